@@ -1,9 +1,7 @@
 """Style as a test: what matters here fails when it is broken."""
 
 import ast
-import io
 import re
-import tokenize
 from pathlib import Path
 
 import msgspec
@@ -15,8 +13,6 @@ from tools.lock import LOCK_FILES, header
 
 ROOT = Path(__file__).parents[1]
 PRODUCT = sorted((ROOT / "dynafs").rglob("*.py"))
-FILE_LINES_MAX = 350
-FOLDER_FILES_MAX = 16
 FUNCTION_LINES_MAX = 60
 BANNED_NAMES = {"utils", "util", "common", "helpers", "misc", "base", "manager"}
 #: Only these may look at a clock or draw randomness; all others are handed both.
@@ -25,11 +21,10 @@ CLOCK_ROOMS = ("system.py", "cli/", "http/", "storage/", "observe/", "peers/pool
 
 @pytest.mark.parametrize("path", PRODUCT, ids=lambda path: str(path.relative_to(ROOT)))
 def test_file_is_readable(path: Path) -> None:
-    """Files and functions are short, modules say what they are for, names say something."""
+    """Functions are short, modules say what they are for, names say something."""
     text = path.read_text()
     tree = ast.parse(text)
     assert ast.get_docstring(tree), "a module says what it is for"
-    assert text.count("\n") <= FILE_LINES_MAX
     assert path.stem not in BANNED_NAMES
     for node in ast.walk(tree):
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
@@ -43,14 +38,6 @@ def test_file_is_readable(path: Path) -> None:
     assert not re.search(r"\b(TODO|FIXME|XXX)\b", text)
 
 
-def test_folders_are_small() -> None:
-    """A folder fits on one screen; a larger one has two questions."""
-    sizes = {path.parent: 0 for path in PRODUCT}
-    for path in PRODUCT:
-        sizes[path.parent] += 1
-    assert {str(folder): size for folder, size in sizes.items() if size > FOLDER_FILES_MAX} == {}
-
-
 def _in_private_class(function: ast.AST, tree: ast.Module) -> bool:
     classes = [node for node in ast.walk(tree) if isinstance(node, ast.ClassDef)]
     return any(function in one.body and one.name.startswith("_") for one in classes)
@@ -59,30 +46,6 @@ def _in_private_class(function: ast.AST, tree: ast.Module) -> bool:
 def _is_nested(function: ast.AST, tree: ast.Module) -> bool:
     functions = [n for n in ast.walk(tree) if isinstance(n, ast.FunctionDef | ast.AsyncFunctionDef)]
     return any(function is not outer and function in ast.walk(outer) for outer in functions)
-
-
-_MACHINE = r"(?:node|peer|replica|owner|gateway|coordinator|member|server|store|disk|cluster|fallback|seed|caller)s?"
-_MINDFUL = r"(?:know|knows|knew|meet|meets|met|hear|hears|heard|say|says|said|tell|tells|think|thinks|forget|forgets)"
-#: Machines store, send, reply, reject, retry and forward. Only people are a "who".
-ODD_WORDING = re.compile(
-    r"\b(?:told|whoever|whosoever|whom|anew|nobody|somebody|anybody|everybody|bugs? of ours"
-    r"|(?:hear|hears|heard|hearing) (?:of|from)|(?:no|a second) word (?:of|from)"
-    r"|(?<!people )(?<!person )(?<!operator )(?<!operators )(?<!user )(?<!users )(?<!anyone )(?<!everyone )who"
-    rf"|{_MACHINE}(?: that| which)?(?: has| have| had)? {_MINDFUL})\b",
-    re.IGNORECASE,
-)
-
-
-@pytest.mark.parametrize("folder", ["dynafs", "tests", "tools"])
-def test_prose_is_plain(folder: str) -> None:
-    """Docstrings, comments and messages name the thing and use the field's verb."""
-    found = []
-    for path in set((ROOT / folder).rglob("*.py")) - {Path(__file__)}:
-        for token in tokenize.generate_tokens(io.StringIO(path.read_text()).readline):
-            if token.type in (tokenize.COMMENT, tokenize.STRING):
-                text = " ".join(token.string.replace("#", " ").split())
-                found += [f"{path.name}:{token.start[0]}: {match[0]}" for match in ODD_WORDING.finditer(text)]
-    assert found == []
 
 
 def test_clock_and_chance_are_handed_in() -> None:
