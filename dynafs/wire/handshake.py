@@ -32,11 +32,13 @@ from dynafs.wire.noise import Cipher, Noise
 #: Of the messages this node sends. Raised when nodes before it would not understand new ones; such messages declare the
 #: first version that has them (`Message.since`). Fields may be appended to messages at any time: nodes without them
 #: ignore them, nodes that miss them take their default.
-WIRE_VERSION = 4
+WIRE_VERSION = 5
 #: Versions that work together, so that nodes can be updated one after another.
 VERSIONS_APART_MAX = 1
 #: The first version that seals. Nodes before it have another handshake: `handshake_v3`.
 SEALED_SINCE = 4
+#: The first version that reuses no nonce at a key change: see `Cipher`.
+UNIQUE_NONCES_SINCE = 5
 LANES = ("control", "bulk")
 SEALS = ("auto", "always", "never")
 #: The key of the handshake is another one than that of gossip.
@@ -108,9 +110,9 @@ class CallerHandshake:
                 check_hello(self._hello, theirs)
                 if self._expected_node and theirs.node != self._expected_node:
                     raise RemoteProtocolError(f"expected node {self._expected_node}, reached {theirs.node}")
-                to_listener, to_caller = self._noise.split()
-                self.session = Session(to_listener, to_caller, is_sealed(self._hello, theirs))
                 self.theirs, self.wire_version = theirs, min(self.wire_version, theirs.wire_version)
+                to_listener, to_caller = self._noise.split(rekeys_late=self.wire_version < UNIQUE_NONCES_SINCE)
+                self.session = Session(to_listener, to_caller, is_sealed(self._hello, theirs))
                 return [Proof(to_listener.encrypt(b""), _signature(self._identity, b"caller", self._noise.digest))]
             case Welcome() if self.theirs is not None and not self.is_done:
                 _check_key(self.theirs, b"listener", self._noise.digest, message.signature)
@@ -150,10 +152,10 @@ class ListenerHandshake:
                 check_hello(self._hello, theirs)
                 mine = msgspec.structs.replace(self._hello, lane=theirs.lane)
                 reply = Exchange(noise.write(msgspec.msgpack.encode(mine)))
-                to_listener, to_caller = noise.split()
+                self.theirs, self.wire_version = theirs, min(self.wire_version, theirs.wire_version)
+                to_listener, to_caller = noise.split(rekeys_late=self.wire_version < UNIQUE_NONCES_SINCE)
                 self._digest = noise.digest
                 self._session = Session(to_caller, to_listener, is_sealed(mine, theirs))
-                self.theirs, self.wire_version = theirs, min(self.wire_version, theirs.wire_version)
                 return [reply]
             case Proof() if self._session is not None and self.theirs is not None and not self.is_done:
                 if self._session.receiving.decrypt(message.mac):

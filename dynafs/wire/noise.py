@@ -34,41 +34,48 @@ class Cipher:
     A message that was altered, repeated, left out or moved fails to decrypt, and all that follow it.
     """
 
-    __slots__ = ("_aead", "_count", "_key", "_messages_per_key")
+    __slots__ = ("_aead", "_count", "_key", "_messages_per_key", "_rekeys_late")
 
-    def __init__(self, key: bytes, messages_per_key: int = MESSAGES_PER_KEY_MAX) -> None:
-        self._key, self._messages_per_key = key, messages_per_key
+    def __init__(self, key: bytes, messages_per_key: int = MESSAGES_PER_KEY_MAX, *, rekeys_late: bool = False) -> None:
+        """rekeys_late: use the previous key for the first message after a key change, as wire version 4 does. This
+        reuses a nonce at the first change, so it is only for peers that would otherwise drop the connection."""
+        self._key, self._messages_per_key, self._rekeys_late = key, messages_per_key, rekeys_late
         self._aead, self._count = AESGCM(key), 0
 
     def encrypt(self, data: Data, associated: Data = b"") -> bytes:
         """Return the next message, encrypted, with its tag behind it. associated: authenticated, but not sent."""
-        return self._aead.encrypt(self._next_nonce(), data, associated)
+        aead, nonce = self._advance()
+        return aead.encrypt(nonce, data, associated)
 
     def encrypt_into(self, data: Data, associated: Data, target: memoryview) -> None:
         """Encrypt the next message into memory of its size and that of the tag."""
-        self._aead.encrypt_into(self._next_nonce(), data, associated, target)
+        aead, nonce = self._advance()
+        aead.encrypt_into(nonce, data, associated, target)
 
     def decrypt(self, data: Data, associated: Data = b"") -> bytes:
         """Return the next message. Raises RemoteProtocolError when it is another one."""
+        aead, nonce = self._advance()
         try:
-            return self._aead.decrypt(self._next_nonce(), data, associated)
+            return aead.decrypt(nonce, data, associated)
         except (InvalidTag, ValueError):
             raise RemoteProtocolError("a message fails its authentication") from None
 
     def decrypt_into(self, data: Data, associated: Data, target: memoryview) -> None:
         """Decrypt the next message into memory of its size. Raises RemoteProtocolError when it is another one."""
+        aead, nonce = self._advance()
         try:
-            self._aead.decrypt_into(self._next_nonce(), data, associated, target)
+            aead.decrypt_into(nonce, data, associated, target)
         except InvalidTag:
             raise RemoteProtocolError("a message fails its authentication") from None
 
-    def _next_nonce(self) -> bytes:
-        count = self._count
+    def _advance(self) -> tuple[AESGCM, bytes]:
+        """Return the key and the nonce of the next message."""
+        previous, count = self._aead, self._count
         if count == self._messages_per_key:
             self._key = self._aead.encrypt(_REKEY_NONCE, bytes(KEY_SIZE_BYTES), b"")[:KEY_SIZE_BYTES]
             self._aead, count = AESGCM(self._key), 0
         self._count = count + 1
-        return _NONCE.pack(count)
+        return previous if self._rekeys_late else self._aead, _NONCE.pack(count)
 
 
 class Noise:
@@ -118,10 +125,10 @@ class Noise:
         """The digest of all that was exchanged, the same on both sides."""
         return self._digest
 
-    def split(self) -> tuple[Cipher, Cipher]:
-        """Return the ciphers from the caller to the listener, and back."""
+    def split(self, *, rekeys_late: bool = False) -> tuple[Cipher, Cipher]:
+        """Return the ciphers from the caller to the listener, and back. rekeys_late: see Cipher."""
         to_listener, to_caller = _derive(self._chaining_key, b"", 2)
-        return Cipher(to_listener), Cipher(to_caller)
+        return Cipher(to_listener, rekeys_late=rekeys_late), Cipher(to_caller, rekeys_late=rekeys_late)
 
     def _mix_public_key(self, public_key: bytes) -> None:
         self._mix_digest(public_key)

@@ -11,7 +11,7 @@ from dynafs.errors import ServerRefused
 from dynafs.files import FileName
 from dynafs.node import Node
 from dynafs.storage.index.stored import stored_record
-from dynafs.wire.handshake import WIRE_VERSION
+from dynafs.wire.messages import CommitIf
 
 CREATE = {"If-None-Match": "*"}
 
@@ -130,7 +130,7 @@ async def test_older_node_keeps_conditions_out_but_not_blind_writes(make_cluster
     """An owner of the version before cannot promise anything, so clients learn that they have to wait."""
     cluster = make_cluster(peers={"allow_wire_version_3": True})
     for name in cluster.names:
-        cluster.nodes[name] = Node(cluster.settings(name), WIRE_VERSION - (name == "n2"))
+        cluster.nodes[name] = Node(cluster.settings(name), CommitIf.since - (name == "n2"))
     await asyncio.gather(*(node.start() for node in cluster.nodes.values()))
     await cluster.wait_connected()
     for number, node in enumerate(cluster.names):

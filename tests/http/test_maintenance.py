@@ -148,11 +148,11 @@ async def unsealed_nodes(session: ClientSession, cluster) -> set[str]:
     return {problem.split()[0] for problem in problems if "wire version that does not seal" in problem}
 
 
-@pytest.mark.parametrize("newest", [WIRE_VERSION, SEALED_SINCE - 1])
+@pytest.mark.parametrize("newest", [WIRE_VERSION, SEALED_SINCE, SEALED_SINCE - 1])
 async def test_versions_of_the_wire_work_together(make_cluster, session: ClientSession, newest: int) -> None:
     """A node of the version before serves and is served, takes part in a change of the ring, and is spared what it
     does not know. Operators see which nodes do not seal their connections."""
-    cluster = make_cluster(count=4, peers={"allow_wire_version_3": newest >= SEALED_SINCE})
+    cluster = make_cluster(count=4, peers={"allow_wire_version_3": newest == SEALED_SINCE})
     for name in cluster.names:
         cluster.nodes[name] = Node(cluster.settings(name), newest - (name in ("n2", "n4")))
     await asyncio.gather(*(node.start() for node in cluster.nodes.values()))
@@ -173,7 +173,7 @@ async def test_versions_of_the_wire_work_together(make_cluster, session: ClientS
     if newest < ReadRows.since + 1:
         with pytest.raises(PeerOutdated, match="update it"):
             await cluster.nodes["n1"].services.cluster.call("n2", ReadRows("demo"))
-    unsealed = {name for name in cluster.names[1:] if newest < SEALED_SINCE or name != "n3"}
+    unsealed = {name for name in cluster.names[1:] if newest - (name != "n3") < SEALED_SINCE}
     async with asyncio.timeout(10):
         while unsealed != await unsealed_nodes(session, cluster):
             await asyncio.sleep(0.1)

@@ -88,6 +88,17 @@ def test_strangers_fail(secret: bytes, changes: dict[str, object]) -> None:
     assert not answering.is_done
 
 
+@pytest.mark.parametrize("versions", [(5, 5), (4, 5), (5, 4)])
+def test_only_a_peer_of_version_4_gets_its_late_key_change(versions: tuple[int, int]) -> None:
+    calling, answering = caller(wire_version=versions[0]), listener(wire_version=versions[1])
+    shake(calling, answering)
+    sending, receiving = answering.session.sending, calling.session.receiving
+    sending._messages_per_key = receiving._messages_per_key = 2
+    records = [sending.encrypt(b"same") for _ in range(5)]
+    assert [receiving.decrypt(record) for record in records] == [b"same"] * 5
+    assert (records[0] == records[2]) == (4 in versions)
+
+
 def test_listener_sends_nothing_to_a_caller_without_the_secret() -> None:
     """Not even a proof of its own, by which guesses of the secret could be tested."""
     with pytest.raises(RemoteProtocolError, match="does not have the cluster secret"):

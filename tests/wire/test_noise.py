@@ -1,5 +1,7 @@
 """Noise: the bytes of another implementation, and everything that must not decrypt."""
 
+from functools import partial
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -85,3 +87,39 @@ def test_messages_out_of_order_are_refused(order: tuple[int, ...]) -> None:
         receiving.decrypt(sealed[number])
     with pytest.raises(RemoteProtocolError):
         receiving.decrypt(sealed[order[-1] if len(order) < 3 else order[1]])
+
+
+@pytest.mark.parametrize("messages_per_key", [1, 2, 3])
+def test_equal_messages_never_give_equal_records(messages_per_key: int) -> None:
+    """Equal records would mean that a key was used twice with one nonce."""
+    returning, in_place = Cipher(SHARED_KEY, messages_per_key), Cipher(SHARED_KEY, messages_per_key)
+    records = [returning.encrypt(b"same") for _ in range(10)]
+    assert len(set(records)) == len(records)
+    for record in records:
+        target = bytearray(len(record))
+        in_place.encrypt_into(b"same", b"", memoryview(target))
+        assert target == record
+
+
+@pytest.mark.parametrize("is_in_place", [False, True])
+def test_first_record_cannot_be_replayed_at_a_key_change(is_in_place: bool) -> None:
+    sending, receiving = Cipher(SHARED_KEY, 2), Cipher(SHARED_KEY, 2)
+    records = [sending.encrypt(b"same") for _ in range(2)]
+    for record in records:
+        receiving.decrypt(record)
+    decrypt = partial(receiving.decrypt_into, target=memoryview(bytearray(4))) if is_in_place else receiving.decrypt
+    with pytest.raises(RemoteProtocolError):
+        decrypt(records[0], b"")
+
+
+def test_late_key_changes_give_the_records_of_wire_version_4() -> None:
+    """Reference: the cipher of release 0b0fedb with this key."""
+    records = [
+        "3ed96904ae9a58077a516311aaffa2be76", "2412bd961584a2ac022405604b48768fed",
+        "3cd87eefe5ff81a9c80e694a03e83f902a", "49e4658882e1f431062990d50308bbda12",
+        "1de3df2c7054a716870c2bfa1ed4d8c6e3", "8ae9dc004081295840b886699c4b8a3508",
+    ]  # fmt: skip
+    sending, receiving = (Cipher(SHARED_KEY, 2, rekeys_late=True) for _ in range(2))
+    for number, record in enumerate(records):
+        assert sending.encrypt(b"%d" % number).hex() == record
+        assert receiving.decrypt(bytes.fromhex(record)) == b"%d" % number
