@@ -5,6 +5,7 @@ import signal
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 
+import hypothesis.core
 import pytest
 import structlog
 from aiohttp import ClientSession
@@ -21,6 +22,21 @@ hypothesis_settings.load_profile("dynafs")
 
 # A shell starts background jobs with this signal ignored, and the commands that tests interrupt would inherit that.
 signal.signal(signal.SIGINT, signal.default_int_handler)
+
+
+def run_seed(config: pytest.Config) -> int:
+    """Return the one seed behind the order of tests, the `rng` fixture and Hypothesis."""
+    return config.getoption("randomly_seed", 0)
+
+
+def pytest_sessionstart(session: pytest.Session) -> None:
+    if session.config.getoption("hypothesis_seed") is None:
+        hypothesis.core.global_force_seed = run_seed(session.config)
+
+
+def pytest_terminal_summary(terminalreporter, exitstatus: int, config: pytest.Config) -> None:
+    if exitstatus == pytest.ExitCode.TESTS_FAILED:
+        terminalreporter.write_line(f"to repeat this run, add --randomly-seed={run_seed(config)}")
 
 
 @pytest.fixture
@@ -67,7 +83,5 @@ def events() -> list[dict[str, object]]:
 
 @pytest.fixture
 def rng(request: pytest.FixtureRequest) -> random.Random:
-    """Return a seeded source of randomness; the seed is shown when the test fails."""
-    seed = random.SystemRandom().randrange(2**32)
-    print(f"seed {seed}")
-    return random.Random(seed)
+    """Return a source of randomness that depends only on the seed of the run and the name of the test."""
+    return random.Random(f"{run_seed(request.config)} {request.node.nodeid}")

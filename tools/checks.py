@@ -19,9 +19,6 @@ CHECKS = (
 TESTS = ("python", "-m", "pytest", "--numprocesses", "3", "--dist", "worksteal")
 #: Tests start hundreds of nodes and commands, which would all compile the package where Python may not write bytecode.
 COMPILE = ("python", "-m", "compileall", "-q", "dynafs")
-#: Runs the tests that failed, one after the other, until one fails again.
-AGAIN = ("python", "-m", "pytest", "--last-failed", "--last-failed-no-failures", "none", "--maxfail", "1")
-FAILED_TESTS = 1  # exit code of pytest
 FIXES = (("ruff", "check", "--fix", "."), ("ruff", "format", "."))
 #: Checks the types that comments in the console's modules give (JSDoc).
 TYPESCRIPT = ("npx", "--yes", "--package", "typescript@7.0.2", "tsc")
@@ -37,16 +34,8 @@ def run_all(commands: tuple[tuple[str, ...], ...]) -> int:
 
 
 def run_tests(*arguments: str) -> int:
-    """Run the tests; return the exit code.
-
-    Tests that fail run again without others beside them. One that passes then depends on how busy the machine is: it is
-    named, so that it gets mended, but says nothing against the change.
-    """
-    code = run_all((COMPILE, (*TESTS, *arguments)))
-    if code != FAILED_TESTS or run_all((AGAIN,)):
-        return code
-    print("warning: the tests above failed beside others and passed alone; make them independent of load")
-    return 0
+    """Run the tests; return the exit code."""
+    return run_all((COMPILE, (*TESTS, *arguments)))
 
 
 def check_page_types() -> int:

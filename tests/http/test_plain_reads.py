@@ -250,7 +250,7 @@ async def test_read_under_way_is_finished_when_the_node_stops(cluster) -> None:
         await put(port, name, body)
         for turns in range(4, 9):
             reader, writer = await asyncio.open_connection("127.0.0.1", port)
-            writer.write(framed("GET", name, b"", random.Random()))
+            writer.write(framed("GET", name, b"", random.Random(0)))
             for _ in range(turns):
                 await asyncio.sleep(0)
             closing = asyncio.create_task(http.close())
