@@ -9,7 +9,8 @@ without tags, the commit at which this branch left main; on main, the commit bef
 Three nodes run the code of REV, extracted into a temporary folder, with the libraries of this environment. All the time
 clients PUT, GET, DELETE and list files of known contents, with fsync on. One node after the other is drained, stopped
 and started with the code of this checkout on the same data. Afterwards every node must return every file and listing as
-confirmed, and a deep census must find all copies.
+confirmed, and a deep census must find all copies. Peer connections are sealed and change their keys every few records;
+they must cross a key change from an old node to a new one, and back.
 
 Exit code 1: a confirmed write is lost, a response is wrong, more than --failures-max requests fail, a node does not
 start, or copies stay missing. Exit code 2: REV is unknown or cannot run beside this checkout.
@@ -23,7 +24,6 @@ import sys
 import tempfile
 from pathlib import Path
 
-from dynafs.wire.handshake import SEALED_SINCE
 from tests.support.one_shot import one_shot_session
 from tests.support.processes import ROOT, NodeEnded, ProcessCluster
 from tools.checkout import UnknownRevision, checked_out, default_revision, git
@@ -35,16 +35,15 @@ from tools.faults.upgrade_load import Load
 
 CLIENTS, ARCHIVE_FILES = 4, 40
 DRAINED_S_MAX, WHOLE_S_MAX = 120.0, 180.0
+QUICK_REKEY = Path(__file__).with_name("quick_rekey")
 
 
 class Upgrade:
     """One rolling upgrade of a running cluster."""
 
-    def __init__(self, cluster: ProcessCluster, client: Client, load: Load, pause_s: float, settings: str) -> None:
-        """pause_s: time in which nodes of both versions serve together, after each restart. settings: appended to the
-        settings of every upgraded node."""
-        self._cluster, self._client, self._load = cluster, client, load
-        self._pause_s, self._settings = pause_s, settings
+    def __init__(self, cluster: ProcessCluster, client: Client, load: Load, pause_s: float) -> None:
+        """pause_s: time in which nodes of both versions serve together, after each restart."""
+        self._cluster, self._client, self._load, self._pause_s = cluster, client, load, pause_s
 
     async def run(self) -> None:
         """Restart every node with the code of this checkout."""
@@ -53,10 +52,8 @@ class Upgrade:
             await self._drain(name)
             self._load.serving.remove(name)
             codes = await self._cluster.stop(name)
-            with self._cluster.configs[name].open("a") as file:
-                file.write(self._settings)
             try:
-                await self._cluster.start(name)
+                await _start(self._cluster, ROOT, name)
             except (NodeEnded, TimeoutError) as error:
                 raise SystemExit(f"FAILED: {name} does not start with new code on its old data: {error}") from None
             self._load.serving.append(name)
@@ -81,15 +78,29 @@ class Upgrade:
             raise
 
 
+async def _start(cluster: ProcessCluster, source: Path, *names: str) -> None:
+    for name in names:
+        cluster.environment[name] = {"PYTHONPATH": f"{source}:{QUICK_REKEY}"}
+    await cluster.start(*names)
+
+
+def _check_key_changes(cluster: ProcessCluster, old_wire: int, new_wire: int) -> None:
+    logs = "".join(cluster.log(name).read_text() for name in cluster.names)
+    for sender, receiver in ((old_wire, new_wire), (new_wire, old_wire), (new_wire, new_wire)):
+        line = f"crossed a key change from wire {sender} to {receiver}"
+        check(f"{logs.count(line)} connections {line}", line in logs)
+    check("no record failed its authentication", "fails its authentication" not in logs)
+
+
 async def _start_old(cluster: ProcessCluster, source: Path) -> None:
     try:
-        await cluster.start(source=source)
+        await _start(cluster, source, *cluster.names)
     except (NodeEnded, TimeoutError) as error:
         raise Incompatible(f"the old code does not start in this environment: {error}") from None
 
 
-async def test(cluster: ProcessCluster, source: Path, settings: str, chosen: argparse.Namespace) -> None:
-    """Start the old nodes, upgrade them, and check all files. settings: see Upgrade."""
+async def test(cluster: ProcessCluster, source: Path, chosen: argparse.Namespace) -> None:
+    """Start the old nodes, upgrade them, and check all files."""
     async with one_shot_session(CLIENT_TIMEOUT) as session:
         client, load = Client(cluster, session, chosen.seed), Load(cluster, session, chosen.seed, CLIENTS)
         try:
@@ -98,7 +109,7 @@ async def test(cluster: ProcessCluster, source: Path, settings: str, chosen: arg
             async with asyncio.TaskGroup() as group:
                 group.create_task(load.run())
                 try:
-                    await Upgrade(cluster, client, load, chosen.seconds, settings).run()
+                    await Upgrade(cluster, client, load, chosen.seconds).run()
                 finally:
                     load.end()
             print_step(f"all nodes are upgraded; {dict(load.requests)} requests. {load.found()}")
@@ -130,9 +141,9 @@ def main() -> int:
         old, new = versions_of(source), versions_of(ROOT)
         check_compatible(old, new)
         print_step(f"wire version {old.wire} to {new.wire}")
-        cluster = ProcessCluster(path / "cluster", storage={"durability": '"fsync"'})
-        settings = "\n[peers]\nallow_wire_version_3 = true\n" if old.wire < SEALED_SINCE <= new.wire else ""
-        asyncio.run(test(cluster, source, settings, chosen))
+        cluster = ProcessCluster(path / "cluster", storage={"durability": '"fsync"'}, peers={"seal": '"always"'})
+        asyncio.run(test(cluster, source, chosen))
+        _check_key_changes(cluster, old.wire, new.wire)
     except (Incompatible, UnknownRevision) as error:
         print(f"test-upgrade: {error}", file=sys.stderr)
         return 2
