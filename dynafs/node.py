@@ -179,15 +179,17 @@ class Node:
 
         Peers may take a node on a new port for another node until the old entry has expired.
         """
+        hosts = {member.node: split_address(member.address)[0] for member in self.settings.cluster.members}
+        member_host = hosts.get(self.settings.node.name, "")
         if port := self.settings.node.gossip_port:
-            await self.gossip.start(host, port, **self._info())
+            await self.gossip.start(host, port, member_host, **self._info())
             return
         former_port = decode_stored("gossip port", int, self.store.fact(GOSSIP_FACT) or b"0")
         try:
-            await self.gossip.start(host, former_port, **self._info())
+            await self.gossip.start(host, former_port, member_host, **self._info())
         except GossipFailed as error:
             log.info("gossip.moved", reason=error.message)
-            await self.gossip.start(host, 0, **self._info())
+            await self.gossip.start(host, 0, member_host, **self._info())
         await self.store.put_fact(GOSSIP_FACT, str(self.gossip.port).encode())
 
     def _info(self) -> dict[str, str]:

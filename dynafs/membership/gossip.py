@@ -12,6 +12,7 @@ import socket
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
+from ipaddress import ip_address
 from typing import NamedTuple
 
 import kinship
@@ -27,7 +28,8 @@ log = get_logger()
 
 #: Longest time that a stopping node spends on announcing that it leaves.
 LEAVE_S = 0.15
-#: After this time a dead node may return with another address.
+#: The shortest time before a dead node may return with another address. kinship also holds the name for its replay
+#: window, so gossip takes about 30 s; calls between peers do not wait for that.
 RECLAIM_S = 1.0
 #: Interval of full state exchanges with one other node. They also spread a returned node that was first rejected
 #: because its former self still held the name.
@@ -107,16 +109,21 @@ class Gossip:
         #: nodes that reads should try last
         self.avoided: frozenset[str] = frozenset()
 
-    async def start(self, host: str, port: int, **changes: str) -> None:
-        """Listen for gossip; port 0 lets the system choose one. changes: new values for fields of NodeInfo. Raises
-        GossipFailed."""
+    async def start(self, host: str, port: int, member_host: str = "", **changes: str) -> None:
+        """Listen for gossip; port 0 lets the system choose one. member_host: where peers reach this node, advertised if
+        it listens on all interfaces. changes: new values for fields of NodeInfo. Raises GossipFailed."""
         self._info = msgspec.structs.replace(self._info, **changes)
         loop = asyncio.get_running_loop()
         try:
-            (_, _, _, _, where), *_ = await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+            (family, _, _, _, where), *_ = await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+            bound, advertise = str(where[0]), None
+            if member_host and ip_address(bound).is_unspecified and (ip := await _advertised_ip(member_host, family)):
+                # kinship would advertise port 0 as it is.
+                port = port or _free_port(bound, family)
+                advertise = joined(ip, port)
             gossip = kinship.Cluster(
                 kinship.Config.lan(
-                    name=self._me, bind=joined(str(where[0]), port), cluster=self._cluster,
+                    name=self._me, bind=joined(bound, port), advertise=advertise, cluster=self._cluster,
                     keys=[self._key, *self._keys[:-1]],
                     meta=msgspec.to_builtins(self._info), dead_reclaim=RECLAIM_S,
                     push_pull_interval=SYNC_S,
@@ -230,6 +237,22 @@ class Gossip:
                 await self._gossip.close()
             except kinship.KinshipError as error:
                 log.debug("gossip.unanswered", host="", port=0, reason=str(error))
+
+
+async def _advertised_ip(host: str, family: int) -> str:
+    """Return the IP address at which peers reach a host; empty if this machine cannot tell."""
+    try:
+        (_, _, _, _, where), *_ = await asyncio.get_running_loop().getaddrinfo(host, 0, family=family)
+    except OSError:
+        return ""
+    ip = ip_address(where[0])
+    # Debian resolves a machine's own name to 127.0.1.1, which is not what peers get for it.
+    return "" if ip.is_unspecified or (ip.is_loopback and host != str(ip)) else str(ip)
+
+
+def _free_port(host: str, family: int) -> int:
+    with socket.create_server((host, 0), family=family) as probe:
+        return int(probe.getsockname()[1])
 
 
 def _checked_member(member: kinship.Member) -> GossipMember:

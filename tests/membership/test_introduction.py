@@ -72,6 +72,24 @@ async def test_secret_address_and_one_seed_are_enough(cluster: LocalCluster, ses
         assert await response.read() == bytes(100_000)
 
 
+async def test_node_on_all_interfaces_gossips_its_member_address(make_cluster) -> None:
+    """The interface of the default route need not be one that peers reach."""
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    port = cluster.peer_ports["n1"]
+    cluster.addresses["n1", "n1"] = f"127.0.0.7:{port}"
+    await cluster.launch("n1", node={"listen": f"0.0.0.0:{port}"})
+    gossip = cluster.nodes["n1"].gossip
+    # Checked first, so that the peer below never contacts another interface.
+    assert gossip._gossip.local.addr.startswith("127.0.0.7:")
+    peer = Gossip("n2", "test", [SECRET.encode()], b"", NodeInfo(), GossipObserver())
+    await peer.start("127.0.0.1", 0)
+    try:
+        assert await peer.join("127.0.0.7", gossip.port)
+        assert peer.members["n1"].address == f"127.0.0.7:{port}"
+    finally:
+        await peer.close()
+
+
 async def test_node_retries_until_a_seed_replies(make_cluster, session: ClientSession) -> None:
     """The cluster may start after the new node."""
     cluster = make_cluster()
