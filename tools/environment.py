@@ -17,8 +17,8 @@ LOCK_FILE = ROOT / "requirements/dev.txt"
 
 def ensure_environment() -> None:
     """Make .venv and install the locked packages, unless that was done for this pyproject.toml and lock file."""
-    if sys.version_info < (3, 11):  # noqa: UP036 - any Python that is installed may run this
-        sys.exit(f"tools/dev needs Python 3.11 or newer, this is {sys.version.split()[0]}")
+    if not (3, 11) <= sys.version_info < (3, 15):  # any Python that is installed may run this
+        sys.exit(f"tools/dev needs Python 3.11 to 3.14, this is {sys.version.split()[0]}")
     stamp = VENV / "installed-for"
     inputs = (ROOT / "pyproject.toml").read_bytes() + LOCK_FILE.read_bytes() + str(ROOT).encode()
     wanted = hashlib.sha256(inputs).hexdigest()

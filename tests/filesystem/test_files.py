@@ -57,6 +57,13 @@ def test_failed_write_leaves_the_old_file(fs, folder: str, monkeypatch: pytest.M
     assert fs.cat_file(f"{folder}/x") == b"good"
 
 
+def test_download_stays_inside_its_folder(fs, folder: str, tmp_path) -> None:
+    fs.pipe({f"{folder}/fine": b"x", f"{folder}/../escaped": b"x"})
+    with pytest.raises(ValueError, match="outside"):
+        fs.get(f"{folder}/", str(tmp_path / "target"), recursive=True)
+    assert not (tmp_path / "escaped").exists()
+
+
 def test_folders_move(fs, folder: str) -> None:
     fs.pipe({f"{folder}/a/b": b"1", f"{folder}/a/c/d": b"2"})
     fs.mv(f"{folder}/a", f"{folder}/z", recursive=True)
