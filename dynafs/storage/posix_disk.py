@@ -68,13 +68,20 @@ class PosixFile:
 
     def evict(self, offset: int, size_bytes: int) -> None:
         """Remove this range from the page cache, except for its last page."""
-        begin = offset & -PAGE_SIZE_BYTES
-        os.posix_fadvise(self._fd, begin, offset + size_bytes - begin, os.POSIX_FADV_DONTNEED)
+        if hasattr(os, "posix_fadvise"):
+            begin = offset & -PAGE_SIZE_BYTES
+            os.posix_fadvise(self._fd, begin, offset + size_bytes - begin, os.POSIX_FADV_DONTNEED)
 
     def read_into(self, room: memoryview, offset: int, *, cached_only: bool = False) -> int:
         """Fill `room` from an offset. Raises BlockingIOError if cached_only is set and the data is not in the page
         cache."""
-        return os.preadv(self._fd, [room], offset, os.RWF_NOWAIT if cached_only else 0)
+        if not cached_only:
+            return os.preadv(self._fd, [room], offset)
+        try:
+            return os.preadv(self._fd, [room], offset, os.RWF_NOWAIT)
+        except (AttributeError, NotImplementedError):
+            # Portable builds of Python, such as conda-forge's, lack preadv2. Every read is a cache miss for them.
+            raise BlockingIOError from None
 
     def close(self) -> None:
         """Close the file. Can be called repeatedly."""

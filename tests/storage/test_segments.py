@@ -1,5 +1,6 @@
 """Segment files on a real file system."""
 
+import os
 from pathlib import Path
 
 import pytest
@@ -54,6 +55,7 @@ def is_cached(segments: SegmentFiles, place: ChunkPlace) -> bool:
     return segments.read(place, cached_only=True) is not None
 
 
+@pytest.mark.skipif(not hasattr(os, "RWF_NOWAIT"), reason="this Python cannot probe the page cache")
 def test_large_bodies_are_evicted_and_cached_again_by_reads(tmp_path: Path) -> None:
     """Large bodies are evicted once they are durable; small ones stay, because readers often want them soon.
 
