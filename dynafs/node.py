@@ -31,6 +31,7 @@ from dynafs.storage.directory import GENERATION_SIZE_BYTES, KEY_SIZE_BYTES, Data
 from dynafs.storage.index.stored import decode_stored
 from dynafs.system import SystemClock, keep_freed_memory
 from dynafs.wire.handshake import WIRE_VERSION, Hello
+from dynafs.wire.handshake_messages import Refusal
 from dynafs.wire.identity import Identity
 from dynafs.wire.messages import AskIntroduction, Introduction
 from dynafs.wire.ring import decode_ring_state, encode_ring_state
@@ -101,6 +102,8 @@ class Node:
         self.services = Services(settings, self._ground(generation))
         self.services.dispatcher.register(AskIntroduction, lambda peer, *_: self._introduce(peer))
         self.services.register.observe(self._on_ring)
+        register = self.services.register
+        credentials.ring_version, credentials.on_key_refused = lambda: register.state.version, self._on_key_refused
         await self._start_gossip()
         self._on_members(self.services.addresses)
         self.listener = PeerListener(
@@ -233,6 +236,11 @@ class Node:
             self.listener.check()
         if state.keys.gossip_salt != before.keys.gossip_salt:
             self.gossip.change_salt(state.keys.gossip_salt)
+
+    def _on_key_refused(self, peer: Hello, refusal: Refusal) -> None:
+        # A node that this one would refuse, such as an expelled one, must not be able to stop it.
+        if not self.keys.problem(peer.node, peer.key):
+            self.services.register.note_refusal(peer.node, refusal.ring_version, refusal.reason)
 
     def _on_members(self, addresses: Mapping[str, str]) -> None:
         """Connect to members at these addresses as well.

@@ -46,6 +46,7 @@ from dynafs.jobs.job import JobRegistry
 from dynafs.jobs.throttle import Throttle
 from dynafs.membership import Calls, DiskHistory, Gossip, Liveness, RingConsensus, RingRegister, SelfStatus
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.founding import Founding
 from dynafs.membership.peer_keys import PeerKeys
 from dynafs.membership.peer_watch import PeerWatch
 from dynafs.membership.secret_change import SecretChange
@@ -206,7 +207,8 @@ class Services:
         )  # fmt: skip
         #: merges a record that other owners already have into the local one
         self._merge = partial(self.record_service.merge_record, is_old=True)
-        self.refill = Refill(self.cluster, store, self.disk, self.consensus, self.stamps, self._merge)
+        founding = Founding(self.cluster, self.register, self.settings)
+        self.refill = Refill(self.cluster, store, self.disk, self.consensus, self.stamps, self._merge, founding)
 
     def _compose_healing(self) -> None:
         """Create the background repair and cleaning jobs."""
@@ -289,7 +291,7 @@ class Services:
     def has_quorum(self) -> bool:
         """Return whether this node can serve the cluster's default R and W: it may answer reads, has asked its peers
         for the current ring, and enough owners of every partition are up."""
-        if not self.disk.is_complete or not self.rebalancer.has_asked:
+        if not self.disk.is_complete or not self.rebalancer.has_asked or self.register.refusal is not None:
             return False
         needed = max(self.settings.cluster.r, self.settings.cluster.w)
         view = self.cluster.view

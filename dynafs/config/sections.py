@@ -100,6 +100,9 @@ class ClusterSettings(Section, frozen=True):
     """Files up to this size are stored in their record instead of in chunks; 0 to 64 KiB."""
     max_clock_skew_ms: Annotated[int, Meta(ge=1, le=DAY_S * 1000)] = 60_000
     """Writes with a time further in the future are rejected. A lower value detects wrong clocks sooner."""
+    founding_quorum: Literal["majority", "all"] = "majority"
+    """Members that must be up before nodes with empty disks serve as a new cluster. With "all", replaced disks are
+    never mistaken for a new cluster while the members that have the data are down."""
 
 
 class PeerSettings(Section, frozen=True):

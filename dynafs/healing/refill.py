@@ -7,8 +7,8 @@ Rule: an empty data directory is a new generation of its node. The node accepts 
 ring, which it asks its peers for. It rejects reads of a partition until it has pulled the records of every other owner
 of that partition. Each peer stores the generation under which it first saw a node. If a peer has another generation
 for this node, the disk was lost, and the node first waits until every operation that may have counted a reply from its
-earlier generation is over. If no peer has one and a majority answered, the cluster is new, and the node does not wait
-for members that have not started yet.
+earlier generation is over. If no peer has one, the cluster is new, and `membership.founding` decides whether the node
+waits for members that have not started yet.
 
 Alternatives: refilling on demand cannot work, since the node does not know what is missing. Riak and Swift count the
 fresh disk as an owner at once and accept the risk. Two disks lost at the same time with W = 2 lose data in any design.
@@ -26,6 +26,7 @@ from dynafs.errors import DynafsError, failure_code
 from dynafs.healing.transfer import Merge, merge_pulled
 from dynafs.membership import DiskHistory, RingConsensus
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.founding import Founding
 from dynafs.observe.events import get_logger
 from dynafs.observe.supervision import supervised
 from dynafs.peers.dispatcher import Dispatcher
@@ -58,10 +59,11 @@ class Refill:
         consensus: RingConsensus,
         stamps: StampSource,
         merge: Merge,
+        founding: Founding,
     ) -> None:
         """merge: merges a peer's record into the local one."""
         self._cluster, self._store, self._disk, self._consensus, self._merge = cluster, store, disk, consensus, merge
-        self._stamps = stamps
+        self._stamps, self._founding = stamps, founding
         if not cluster.others:
             disk.note_no_peers()
         self._task: asyncio.Task[None] | None = None
@@ -120,7 +122,7 @@ class Refill:
     def _is_enough(self) -> bool:
         if all(node in self._disk.pulled for node in self._cluster.others):
             return True
-        return not self._disk.is_lost and 2 * (len(self._answered) + 1) > len(self._cluster.others) + 1
+        return not self._disk.is_lost and self._founding.is_allowed(self._answered)
 
     async def _try(self, work: Coroutine[None, None, None]) -> bool:
         """Do work that a peer or the disk may refuse; return whether it succeeded."""

@@ -5,9 +5,10 @@ The algorithm is single-decree Paxos for each version, in `ring.paxos`; this mod
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from typing import Protocol
 
-from dynafs.errors import DynafsError, RingBehind, RingChanged, RingUndecided
+from dynafs.errors import DynafsError, RingBehind, RingChanged, RingUndecided, failure_code
 from dynafs.membership.ring_register import RingRegister
 from dynafs.ports import Answer, Clock
 from dynafs.ports.peers import R
@@ -49,10 +50,16 @@ class RingConsensus:
         if not register.must_recover:
             return
         replies = await self._fetch_states(nodes)
-        others = [member.node for member in register.state.ring.members if member.node != self._me]
+        others = [node for node in register.state.voters if node != self._me]
+        witnesses = sum(node in replies and replies[node].is_reliable for node in others)
+        is_enough = 2 * witnesses > len(others) or all(node in replies for node in others)
         # Of two members, the other one is in every majority: a later proposal finds what it has accepted.
-        is_pending = len(others) > 1 and any(one.is_pending for one in replies)
-        if len(replies) < min(len(others), len(others) // 2 + 1) or is_pending:
+        is_pending = len(others) > 1 and any(one.is_pending for one in replies.values())
+        if is_enough and is_pending:
+            # Its proposer may have been the lost disk. Any new proposal completes the open vote.
+            with suppress(RingChanged, RingUndecided):
+                await self.propose(self.state.renewed())
+        if not is_enough or is_pending:
             raise RingBehind("too few members reply with their ring state", version=register.state.version)
         await register.abstain()
 
@@ -60,13 +67,13 @@ class RingConsensus:
         """Fetch the ring states of nodes and adopt the newest; return how many nodes replied."""
         return len(await self._fetch_states(nodes))
 
-    async def _fetch_states(self, nodes: Sequence[str]) -> list[RingReply]:
+    async def _fetch_states(self, nodes: Sequence[str]) -> dict[str, RingReply]:
         """Fetch the ring states of nodes and adopt the newest; return their replies."""
-        replies: list[RingReply] = []
-        for answer in await self._call_all(nodes, ReadRing(), b""):
+        replies: dict[str, RingReply] = {}
+        for node, answer in zip(nodes, await self._call_all(nodes, ReadRing(), b""), strict=True):
             if isinstance(answer, Answer):
                 await self._register.learn(decode_ring_state(answer.body))
-                replies.append(answer.message)
+                replies[node] = answer.message
         return replies
 
     async def propose(self, state: RingState) -> None:
@@ -79,9 +86,9 @@ class RingConsensus:
         proposer = f"{self._me} {self._clock.random_bytes(PROPOSER_SIZE_BYTES).hex()}"
         if state.version != before.version + 1:
             raise RingChanged(before.version)
-        voters = [member.node for member in before.ring.members]
+        voters, value, is_unanimous = before.voters, encode_ring_state(state), False
         for attempt in range(ATTEMPTS_MAX):
-            proposal = Proposal(state.version, next_ballot(proposer, seen), voters, encode_ring_state(state))
+            proposal = Proposal(state.version, next_ballot(proposer, seen), voters, value, is_unanimous)
             if await self._attempt(proposal):
                 decided = decode_ring_state(proposal.value)
                 await self._register.learn(decided)
@@ -90,6 +97,7 @@ class RingConsensus:
                     return
             if self.state.version >= state.version:
                 raise RingChanged(self.state.version)
+            is_unanimous = proposal.has_abstention and not is_unanimous
             seen = max(seen, proposal.seen, proposal.ballot)
             await asyncio.sleep(PAUSE_S_MAX * (attempt + 1) / ATTEMPTS_MAX * self._clock.random_bytes(1)[0] / 255)
         raise RingUndecided(state.version, voters)
@@ -113,12 +121,12 @@ class RingConsensus:
         """Run both phases of Paxos once; return whether a value was decided. It may be one that another node
         proposed."""
         ballot = proposal.ballot
-        prepare = PrepareRing(proposal.version, ballot.round, ballot.proposer)
+        prepare = PrepareRing(proposal.version, ballot.round, ballot.proposer, proposal.is_unanimous)
         for node, acceptor in await self._votes(proposal, prepare, b""):
             proposal.add_promise(node, acceptor)
         if not proposal.is_promised or self.state.version >= proposal.version:
             return False
-        accept = AcceptRing(proposal.version, ballot.round, ballot.proposer)
+        accept = AcceptRing(proposal.version, ballot.round, ballot.proposer, proposal.is_unanimous)
         for node, acceptor in await self._votes(proposal, accept, proposal.value):
             proposal.add_agreement(node, acceptor)
         return proposal.is_decided
@@ -131,6 +139,7 @@ class RingConsensus:
         votes: list[tuple[str, Acceptor]] = []
         for node, answer in zip(proposal.voters, await self._call_all(proposal.voters, request, body), strict=True):
             if isinstance(answer, DynafsError):
+                proposal.has_abstention |= failure_code(answer) == RingBehind.code
                 continue
             vote = answer.message
             if vote.version > proposal.version:

@@ -27,9 +27,18 @@ log = get_logger()
 STATE_FACT, ACCEPTOR_FACT, HISTORY_FACT = "ring_state", "ring_acceptor", "ring_history"
 #: Last version on which a node that lost its disk does not vote, because its earlier promises are lost.
 SILENCE_FACT = "ring_silence"
+REFUSAL_FACT = "ring_refusal"
 
 #: Called with the previous and the new ring state.
 OnLearned = Callable[[RingState, RingState], None]
+
+
+class KeyRefusal(msgspec.Struct, frozen=True):
+    """A member refused this node's key, based on this version of the ring."""
+
+    by: str
+    version: int
+    reason: str
 
 
 class RingRegister:
@@ -51,13 +60,17 @@ class RingRegister:
         silence = store.fact(SILENCE_FACT)
         #: last version without a vote from this node; None unless it recovered from a lost disk
         self._abstains_to = None if silence is None else decode_stored("silence", int, silence)
+        refusal = store.fact(REFUSAL_FACT)
+        #: set while a ring that is newer than this node's shuts it out; the node serves nothing meanwhile
+        self.refusal = None if refusal is None else decode_stored("refusal", _decode_refusal, refusal)
+        self._drop_outdated_refusal()
         #: held while durable state changes
         self._lock = asyncio.Lock()
         self._observers: list[OnLearned] = []
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Register the handlers for ring requests from peers."""
-        dispatcher.register(PrepareRing, lambda _, request, _body: self._prepare(request))
+        dispatcher.register(PrepareRing, lambda _, request, _body: self._vote(request, b""))
         dispatcher.register(AcceptRing, lambda _, request, body: self._accept(request, bytes(body)))
         dispatcher.register(LearnRing, lambda _, _request, body: self._learn(bytes(body)))
         dispatcher.register(ReadRing, lambda _, _request, _body: self._read())
@@ -71,13 +84,10 @@ class RingRegister:
         """The current ring state."""
         return self.view.state
 
-    async def _prepare(self, request: PrepareRing) -> Answer[RingVote]:
-        return await self._vote(request.version, Ballot(request.round, request.proposer), b"")
-
     async def _accept(self, request: AcceptRing, body: bytes) -> Answer[RingVote]:
         if decode_ring_state(body).version != request.version:
             raise RequestInvalid("version", "the ring state in the body has another version")
-        return await self._vote(request.version, Ballot(request.round, request.proposer), body)
+        return await self._vote(request, body)
 
     async def _learn(self, body: bytes) -> Answer[Stored]:
         await self.learn(decode_ring_state(body))
@@ -85,7 +95,7 @@ class RingRegister:
 
     def _read(self) -> Answer[RingReply]:
         is_pending = self.pending is not None
-        return Answer(RingReply(self.state.version, is_pending), encode_ring_state(self.state))
+        return Answer(RingReply(self.state.version, is_pending, self.is_reliable), encode_ring_state(self.state))
 
     @property
     def is_reliable(self) -> bool:
@@ -104,11 +114,28 @@ class RingRegister:
                 "this node has not confirmed the current ring with its peers yet", version=self.state.version
             )
 
+    def note_refusal(self, by: str, version: int, reason: str) -> None:
+        """Stop serving if a member with a newer ring refuses this node, until this node has that ring. A restart does
+        not end this: nodes that are shut out together could form a quorum of their own."""
+        if by not in self.view.nodes or version <= (self.refusal or self.state).version:
+            return
+        self.refusal = KeyRefusal(by, version, reason)
+        log.warning("node.shut_out", peer=by, reason=reason)
+        self._store.put_fact(REFUSAL_FACT, msgspec.json.encode(self.refusal)).add_done_callback(_ignore_outcome)
+
+    def check_admitted(self) -> None:
+        """Raise RingBehind while this node is shut out."""
+        if self.refusal is not None:
+            raise RingBehind(f"{self.refusal.by} refuses this node: {self.refusal.reason}", version=self.state.version)
+
+    def _drop_outdated_refusal(self) -> None:
+        if self.refusal is not None and self.refusal.version <= self.state.version:
+            self.refusal = None
+
     async def abstain(self) -> None:
-        """End the recovery from a lost disk. The node's votes on the next version may be lost, so it does not vote on
-        that one; it votes again on the versions after it. Of two members, the other one is in every majority, and its
-        votes are enough."""
-        abstains_to = self.state.version + (len(self.state.ring.members) > 2)
+        """End the recovery from a lost disk. The node's votes on the next version may be lost, so on that one it votes
+        in unanimous ballots only. Of two members, every ballot is unanimous."""
+        abstains_to = self.state.version + (len(self.state.voters) > 2)
         await self._store.put_fact(SILENCE_FACT, str(abstains_to).encode())
         self._abstains_to = abstains_to
         log.info("ring.remembered", version=self.state.version)
@@ -125,10 +152,13 @@ class RingRegister:
         value = self._acceptor.value
         return decode_ring_state(value) if value and self._acceptor.version > self.state.version else None
 
-    async def _vote(self, version: int, ballot: Ballot, value: bytes) -> Answer[RingVote]:
-        self.check_reliable()
-        if self._abstains_to is not None and version <= self._abstains_to:
-            raise RingBehind(f"this node lost its disk; it votes again after version {self._abstains_to}")
+    async def _vote(self, request: PrepareRing | AcceptRing, value: bytes) -> Answer[RingVote]:
+        version, ballot = request.version, Ballot(request.round, request.proposer)
+        self.check_admitted()
+        if not request.is_unanimous:
+            self.check_reliable()
+            if self._abstains_to is not None and version <= self._abstains_to:
+                raise RingBehind(f"this node lost its disk; it votes again after version {self._abstains_to}")
         async with self._lock:
             acceptor = self._acceptor
             if version != acceptor.version:
@@ -154,9 +184,20 @@ class RingRegister:
             await self._store.put_fact(STATE_FACT, encode_ring_state(state))
             before = self.state
             self.view, self._acceptor = RingView(state), self._acceptor.on_learned(state.version)
+            self._drop_outdated_refusal()
         log.info("ring.learned", version=state.version, epoch=state.newest.epoch, step=state.step)
         for on_learned in self._observers:
             on_learned(before, state)
+
+
+def _ignore_outcome(stored: "asyncio.Future[None]") -> None:
+    """The store reports its own failures, and the next connection attempt after a restart is refused again."""
+    if not stored.cancelled():
+        stored.exception()
+
+
+def _decode_refusal(data: bytes) -> KeyRefusal:
+    return msgspec.json.decode(data, type=KeyRefusal)
 
 
 def _decode_history(data: bytes) -> tuple[Past, ...]:

@@ -14,6 +14,7 @@ import structlog
 LIBRARY_MESSAGE_SIZE_MAX = 2000
 #: {event: what happened}. A test checks that exactly the events in this table are logged.
 CATALOGUE = {
+    "node.shut_out": "a member with a newer ring refuses this node's key, so the node stops serving",
     "node.started": "the node is listening",
     "node.stopped": "the node has closed its data directory",
     "node.disk_lost": "this node had another data directory before; it rejects reads until it has refilled its disk",

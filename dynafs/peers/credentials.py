@@ -8,7 +8,7 @@ from dynafs.config import PeerSettings
 from dynafs.errors import RemoteProtocolError
 from dynafs.ports import Clock
 from dynafs.wire.handshake import SEALED_SINCE, CallerHandshake, Hello, ListenerHandshake
-from dynafs.wire.handshake_messages import HandshakeMessage, PlainHello
+from dynafs.wire.handshake_messages import HandshakeMessage, PlainHello, Refusal
 from dynafs.wire.handshake_v3 import PlainCaller, PlainListener
 from dynafs.wire.identity import Identity
 
@@ -42,6 +42,10 @@ class Credentials:
         self._attempts = [(True, secret) for secret in self._secrets if can_seal]
         if self._allows_version_3:
             self._attempts.append((False, self._secrets[0]))
+        #: returns the version of the ring by which the judge decides
+        self.ring_version: Callable[[], int] = lambda: 0
+        #: called when a peer refuses this node's key
+        self.on_key_refused: Callable[[Hello, Refusal], None] = lambda *_: None
         #: {callee: number of the next attempt}, 0 for others
         self._next: dict[str, int] = {}
 
@@ -57,6 +61,8 @@ class Credentials:
         """A node refused a handshake: try the next kind with it, if there is another one."""
         number = self._attempts.index((isinstance(refused, CallerHandshake), refused.secret))
         self._next[callee] = (number + 1) % len(self._attempts)
+        if isinstance(refused, CallerHandshake) and refused.theirs is not None and refused.key_refusal is not None:
+            self.on_key_refused(refused.theirs, refused.key_refusal)
 
     def retry_best(self, callee: str) -> None:
         """Begin with the best handshake again: the node may have been restarted with another version or secret."""

@@ -174,7 +174,9 @@ class ListenerConnection(FramedConnection):
         if refusals is not None:
             log.warning("peer.refused", address=self.address, reason=reason, **refusals._asdict())
         handshake = self._handshake
-        if handshake is None or handshake.theirs is None or handshake.is_done or isinstance(handshake, PlainListener):
+        if isinstance(handshake, ListenerHandshake) and handshake.is_done:
+            self.send_handshake([handshake.key_refusal(reason, self._listener.credentials.ring_version())])
+        elif handshake is None or handshake.theirs is None or isinstance(handshake, PlainListener):
             # Between the exchange and the proof the caller expects sealed bytes already.
             self.send_handshake([Refusal(reason)])
         self.close()

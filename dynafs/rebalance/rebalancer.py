@@ -7,8 +7,9 @@ done: each step is agreed on only once.
 """
 
 import asyncio
+from contextlib import suppress
 
-from dynafs.errors import DynafsError
+from dynafs.errors import DynafsError, RingChanged
 from dynafs.healing.transfer import RATE_BYTES_PER_S_MAX
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.membership import RingConsensus, RingRegister
@@ -64,19 +65,21 @@ class Rebalancer:
         self.has_asked |= await self._consensus.catch_up(nodes) > 0
         if not self.has_asked:
             job.run_soon(MOVING_INTERVAL_S)
-        if not self._register.is_reliable:
-            job.run_soon(MOVING_INTERVAL_S)
-            await self._consensus.recover(nodes)
         job.status.items += len(nodes)
         if (pending := self._register.pending) is not None:
             # The node that proposed it may have crashed before it announced the result.
             job.run_soon(MOVING_INTERVAL_S)
             await self._consensus.propose(pending)
+        if not self._register.is_reliable:
+            job.run_soon(MOVING_INTERVAL_S)
+            await self._consensus.recover(nodes)
         view = self._cluster.view
         if view.state.step is Step.STABLE:
             if self._register.is_abstaining:
                 # Else disks that are replaced one after the other would leave too few votes for any change.
-                await self._consensus.amend(RingState.renewed)
+                job.run_soon(MOVING_INTERVAL_S)
+                with suppress(RingChanged):  # any decision ends the abstention
+                    await self._consensus.propose(view.state.renewed())
             return
         job.run_soon(MOVING_INTERVAL_S)
         if view.state.step is Step.MOVING:

@@ -34,6 +34,7 @@ class Fence:
 
         Raises RingOutdated when this node has a newer ring state, RingBehind when it may have lost one.
         """
+        self._register.check_admitted()
         if not ring_version:
             return
         self._register.check_reliable()

@@ -4,6 +4,9 @@ Each version is one run of single-decree Paxos (Lamport, "Paxos made simple", 20
 version after the one it has; the side with the older version receives the newer state first. If two operators commit at
 the same time, one succeeds and the other gets an error: two rings never share a version.
 
+A voter that lost its disk may have forgotten a vote, so it must not count towards a majority. It still takes part in a
+unanimous ballot, which needs every voter and therefore sees every vote that is left.
+
 Pure: acceptors return the state that the caller must store before it replies.
 """
 
@@ -50,13 +53,16 @@ class Proposal:
     """One attempt of one proposer, folded from the voters' replies.
 
     voters: members of the current ring. value: the proposed state; replaced if an earlier attempt may have decided
-    another.
+    another. is_unanimous: all voters are needed, not just a majority.
     """
 
     version: int
     ballot: Ballot
     voters: Sequence[str]
     value: bytes
+    is_unanimous: bool = False
+    #: whether a voter declined because it may have lost earlier votes
+    has_abstention: bool = False
     _promised: set[str] = field(default_factory=set)
     _agreed: set[str] = field(default_factory=set)
     _refused: set[str] = field(default_factory=set)
@@ -98,18 +104,21 @@ class Proposal:
 
     @property
     def is_promised(self) -> bool:
-        """Whether a majority has promised, so that `value` can be sent for acceptance."""
-        return self._is_majority(self._promised)
+        """Whether a quorum has promised, so that `value` can be sent for acceptance."""
+        return self._is_quorum(self._promised)
 
     @property
     def is_decided(self) -> bool:
-        """Whether a majority has accepted `value`. This is final."""
-        return self._is_majority(self._agreed)
+        """Whether a quorum has accepted `value`. This is final."""
+        return self._is_quorum(self._agreed)
 
     @property
     def is_hopeless(self) -> bool:
-        """Whether this attempt can no longer reach a majority, because of rejections and failures."""
-        return 2 * (len(self.voters) - len(self._refused)) <= len(self.voters)
+        """Whether this attempt can no longer reach a quorum, because of rejections and failures."""
+        return not self._is_quorum(set(self.voters) - self._refused)
+
+    def _is_quorum(self, nodes: set[str]) -> bool:
+        return nodes.issuperset(self.voters) if self.is_unanimous else self._is_majority(nodes)
 
     def _is_majority(self, nodes: set[str]) -> bool:
         return 2 * len(nodes) > len(self.voters)

@@ -89,6 +89,11 @@ class RingState:
         rings = (self.ring, self.newest)
         return tuple(dict.fromkeys(member.node for ring in rings for member in ring.members))
 
+    @property
+    def voters(self) -> list[str]:
+        """The nodes that decide the next version."""
+        return [member.node for member in self.ring.members]
+
     def readers(self, partition: int) -> tuple[str, ...]:
         """Return the owners to read from; a read needs r of them."""
         ring = self.newest if self.step is Step.SWITCHED else self.ring

@@ -39,6 +39,9 @@ VERSIONS_APART_MAX = 1
 SEALED_SINCE = 4
 #: The first version that reuses no nonce at a key change: see `Cipher`.
 UNIQUE_NONCES_SINCE = 5
+#: The first version whose refusal of a key is signed and names its ring version. An older node's ring is only known
+#: not to be the first one, which pins no keys.
+SIGNED_REFUSALS_SINCE, FIRST_RING_WITH_KEYS = 5, 2
 LANES = ("control", "bulk")
 SEALS = ("auto", "always", "never")
 #: The key of the handshake is another one than that of gossip.
@@ -96,6 +99,8 @@ class CallerHandshake:
         #: there from the proof on; what follows the proof is sealed with it
         self.session: Session | None = None
         self.is_done = self.is_refused = False
+        #: set if the listener accepted the secret, but not this node's key
+        self.key_refusal: Refusal | None = None
 
     def first(self, path: str) -> Exchange:
         """Return the message that opens the conversation. path: see Hello."""
@@ -120,9 +125,20 @@ class CallerHandshake:
                 return []
             case Refusal():
                 self.is_refused = True
+                self._note_key_refusal(message)
                 raise RemoteProtocolError(f"refused by the node: {message.reason[:REASON_LENGTH_MAX]}")
             case _:
                 raise RemoteProtocolError(f"{type(message).__name__} out of order in the handshake")
+
+    def _note_key_refusal(self, refusal: Refusal) -> None:
+        if self.theirs is None:
+            return
+        reason = refusal.reason[:REASON_LENGTH_MAX]
+        if self.theirs.wire_version < SIGNED_REFUSALS_SINCE:
+            self.key_refusal = Refusal(reason, FIRST_RING_WITH_KEYS)
+        elif refusal.ring_version:
+            _check_key(self.theirs, b"listener", self._noise.digest, refusal.signature)
+            self.key_refusal = Refusal(reason, refusal.ring_version)
 
 
 class ListenerHandshake:
@@ -165,6 +181,10 @@ class ListenerHandshake:
                 return [Welcome(_signature(self._identity, b"listener", self._digest))]
             case _:
                 raise RemoteProtocolError(f"{type(message).__name__} out of order in the handshake")
+
+    def key_refusal(self, reason: str, ring_version: int) -> Refusal:
+        """Return what replaces the welcome for a caller whose key this version of the ring does not accept."""
+        return Refusal(reason, ring_version, _signature(self._identity, b"listener", self._digest))
 
     def _read_hello(self, message: Exchange) -> tuple[Noise, Hello]:
         """Return the caller's hello, and the exchange with the secret that it has."""

@@ -37,9 +37,12 @@ class Welcome(msgspec.Struct, frozen=True, array_like=True, tag=True):
 
 
 class Refusal(msgspec.Struct, frozen=True, array_like=True, tag=True):
-    """Why the connection closes."""
+    """Why the connection closes. ring_version: of the ring that does not accept the caller's key, 0 for any other
+    reason. signature: as in Welcome, if there is a ring version."""
 
     reason: str
+    ring_version: int = 0
+    signature: bytes = b""
 
 
 HandshakeMessage = Exchange | PlainHello | Proof | Welcome | Refusal

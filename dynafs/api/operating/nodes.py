@@ -12,8 +12,8 @@ class Health(msgspec.Struct, frozen=True):
 
 
 class Readiness(msgspec.Struct, frozen=True):
-    """Whether a node serves. status: "ready", "no quorum", "refilling" or "draining". instance: changes when the node
-    restarts; no other node has it."""
+    """Whether a node serves. status: "ready", "no quorum", "refilling", "draining" or "shut out". instance: changes
+    when the node restarts; no other node has it."""
 
     status: str
     instance: str

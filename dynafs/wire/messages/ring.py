@@ -20,11 +20,15 @@ class RingVote(Message, frozen=True):
 
 
 class PrepareRing(Question[RingVote], frozen=True):
-    """Promise to accept nothing below this ballot (round, proposer) for this version of the ring."""
+    """Promise to accept nothing below this ballot (round, proposer) for this version of the ring.
+
+    is_unanimous: the ballot needs every voter, so one that lost its earlier votes takes part.
+    """
 
     version: int
     round: int
     proposer: str
+    is_unanimous: bool = False
 
 
 class AcceptRing(Question[RingVote], frozen=True):
@@ -33,6 +37,7 @@ class AcceptRing(Question[RingVote], frozen=True):
     version: int
     round: int
     proposer: str
+    is_unanimous: bool = False
 
 
 class LearnRing(Question[Stored], frozen=True):
@@ -40,10 +45,12 @@ class LearnRing(Question[Stored], frozen=True):
 
 
 class RingReply(Message, frozen=True):
-    """Body: the state. is_pending: this node has accepted the next one, which may have been decided."""
+    """Body: the state. is_pending: this node has accepted the next one, which may have been decided.
+    is_reliable: False if it may have lost a newer state with its disk."""
 
     version: int
     is_pending: bool = False
+    is_reliable: bool = True
 
 
 class ReadRing(Question[RingReply], frozen=True):

@@ -12,6 +12,7 @@ from dynafs.rebalance.promise_settlement import PromiseSettlement
 from dynafs.rebalance.rebalancer import Rebalancer
 from dynafs.replica.fence import Fence
 from dynafs.replica.records import RecordService
+from dynafs.ring.paxos import Proposal
 from dynafs.ring.view import RingView
 
 
@@ -69,6 +70,11 @@ async def _skip_recovery(self: RingConsensus, nodes: Sequence[str]) -> None:
     """Vote again after a lost disk without asking the other voters."""
 
 
+def _count_abstainers(self: Proposal, nodes: set[str]) -> bool:
+    """Let nodes that lost their votes make up a majority."""
+    return self._is_majority(nodes)
+
+
 #: {name: [(class, method, replacement)]}
 RING_PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     "new-owners-read-early": [(RingView, "readers", _read_early), (RingView, "writers", _write_to_the_new_only)],
@@ -79,6 +85,7 @@ RING_PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     "promises-of-old-owners": [(Decider, "_prepare", _prepare_by_readers)],
     "former-members-trusted": [(RecordService, "_check_is_known", _trust_former_members)],
     "votes-not-renewed": [(RingRegister, "is_abstaining", property(_vote_no_more))],
+    "abstainers-make-a-majority": [(Proposal, "_is_quorum", _count_abstainers)],
     "chunks-not-pulled": [(PartitionPull, "_take_chunks", _pull_no_chunks)],
     "empty-disk-votes": [
         (RingRegister, "check_reliable", _vote_always),

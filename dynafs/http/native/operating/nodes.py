@@ -30,7 +30,9 @@ class NodeRoutes:
     async def ready(self, _: PlainCall) -> web.StreamResponse:
         """Return 200 when this node should get requests, 503 when others should."""
         services = self._services
-        if not services.disk.is_complete:
+        if services.register.refusal is not None:
+            status = "shut out"
+        elif not services.disk.is_complete:
             status = "refilling"
         elif services.maintenance.is_draining:
             status = "draining"

@@ -1,0 +1,36 @@
+"""Founding: when a node with an empty disk may conclude that there is no earlier data, without asking every member.
+
+A majority of empty nodes is either a new cluster or an old one that lost most of its disks. Only the remaining members
+can tell the two apart, so each of them gets time to connect, and one that is reachable is never skipped.
+"""
+
+from collections.abc import Collection
+
+from dynafs.config import Settings
+from dynafs.membership.cluster import Cluster
+from dynafs.membership.ring_register import RingRegister
+
+
+class Founding:
+    """Decides whether one empty node may start to serve while some members are absent."""
+
+    def __init__(self, cluster: Cluster, register: RingRegister, settings: Settings) -> None:
+        self._cluster, self._register = cluster, register
+        self._needs_all = settings.cluster.founding_quorum == "all"
+        # Long enough for one failed attempt to connect, and its retry.
+        self._grace_s = settings.timeouts.connect_s + settings.timeouts.reconnect_max_s
+        self._grace_until_s: float | None = None
+
+    def is_allowed(self, answered: Collection[str]) -> bool:
+        """Return whether the absent members may be skipped. answered: peers that know no earlier disk of this node."""
+        cluster = self._cluster
+        absent = [node for node in cluster.others if node not in answered]
+        if not absent:
+            return True
+        if 2 * len(absent) > len(cluster.others) or (self._needs_all and cluster.is_member):
+            return False
+        if self._register.refusal is not None or any(map(cluster.is_up, absent)):
+            return False
+        if self._grace_until_s is None:
+            self._grace_until_s = cluster.loop.time() + self._grace_s
+        return cluster.loop.time() >= self._grace_until_s
