@@ -14,6 +14,7 @@ from dynafs.api.scalars import BucketName, FilePath, UnixMs
 KeyId = Annotated[str, Meta(extra_json_schema={"pattern": "^[A-Za-z0-9_-]{3,128}$"})]
 #: A bucket, or the beginning of bucket names followed by "*".
 Scope = Annotated[str, Meta(extra_json_schema={"pattern": r"^([A-Za-z0-9][A-Za-z0-9._-]{0,62}\*?|\*)$"})]
+Secret = Annotated[str, Meta(extra_json_schema={"pattern": "^[!-~]{16,128}$"})]
 KeyName = Annotated[str, Meta(max_length=NAME_SIZE_MAX)]
 Grants = Annotated[dict[Scope, tuple[BucketRight, ...]], Meta(max_length=GRANTS_MAX)]
 
@@ -22,6 +23,7 @@ class Key(msgspec.Struct, frozen=True):
     """An access key without its secret.
 
     expires_unix_ms: 0 for never. grants: {bucket or prefix*: rights there}. rights: of the cluster.
+    is_unreadable: its secret was sealed with a cluster secret that this node does not have, so it is rejected.
     """
 
     id: str
@@ -30,6 +32,7 @@ class Key(msgspec.Struct, frozen=True):
     expires_unix_ms: UnixMs
     grants: dict[str, tuple[BucketRight, ...]]
     rights: tuple[ClusterRight, ...]
+    is_unreadable: bool = False
 
 
 class KeyUses(msgspec.Struct, frozen=True):
@@ -51,10 +54,16 @@ class NewKey(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
 
     name: KeyName = ""
     id: KeyId | None = None
-    secret: Annotated[str, Meta(extra_json_schema={"pattern": "^[!-~]{16,128}$"})] | None = None
+    secret: Secret | None = None
     expires_unix_ms: UnixMs = 0
     grants: Grants = {}
     rights: tuple[ClusterRight, ...] = ()
+
+
+class KeySecret(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """secret: the one that the key's clients have; null to generate a new one."""
+
+    secret: Secret | None = None
 
 
 class MadeKey(msgspec.Struct, frozen=True):

@@ -9,8 +9,10 @@ looks further ones up there, instead of reading a record for each.
 """
 
 import asyncio
+import hmac
 from collections import OrderedDict
 from collections.abc import Callable
+from contextlib import suppress
 from typing import NamedTuple
 
 import msgspec
@@ -18,6 +20,7 @@ import msgspec
 from dynafs.access import ANONYMOUS_ID, AccessKey, SecretSealer
 from dynafs.access.sealed_secret import NONCE_SIZE_BYTES
 from dynafs.catalog.listing import ListingReader
+from dynafs.causality import Stamp
 from dynafs.coordinator.commit import UNSTAMPED, Committer
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import (
@@ -28,6 +31,7 @@ from dynafs.errors import (
     PreconditionFailed,
     QuorumError,
     ReadQuorumLost,
+    RequestInvalid,
 )
 from dynafs.files import FileName, Version, VersionKind
 from dynafs.files.name import KEYS_BUCKET
@@ -90,6 +94,8 @@ class AccessKeys:
         self._unknown, self._unknown_until_s = 0, 0.0
         self._listed = _Listed(None, 0.0)
         self._listing = asyncio.Lock()
+        #: {stamp of a key's version: whether it is unreadable}, so that a repeated check costs only a listing
+        self._checked: dict[Stamp, bool] = {}
 
     def recent(self, key_id: str) -> KnownKey | None:
         """Return a key that was read within `LIFETIME_S`, None when it has to be read."""
@@ -116,7 +122,7 @@ class AccessKeys:
             began_s = self._clock.monotonic_s()
             if began_s >= self._listed.until_s:
                 try:
-                    ids = frozenset(await self._ids())
+                    ids = frozenset(await self._stamps())
                 except QuorumError:
                     ids = None
                 self._listed = _Listed(ids, began_s + LIFETIME_S)
@@ -166,19 +172,53 @@ class AccessKeys:
     async def all(self) -> list[AccessKey]:
         """Return all keys by id. Raises ReadQuorumLost."""
         found: list[AccessKey] = []
-        for key_id in await self._ids():
+        for key_id in await self._stamps():
             try:
                 found.append(await self.show(key_id))
             except NotFound:
                 continue  # revoked since the list was read
         return found
 
-    async def _ids(self) -> list[str]:
-        found: list[str] = []
+    def is_unreadable(self, key: AccessKey) -> bool:
+        """Return whether a key's secret was sealed with a cluster secret that this node does not have."""
+        return bool(key.sealed_secret) and self._sealer.open(key.id, key.sealed_secret) is None
+
+    async def unreadable(self) -> list[str]:
+        """Return the ids of all unreadable keys. Raises ReadQuorumLost."""
+        stamps = await self._stamps()
+        checked = {stamp: self._checked[stamp] for stamp in stamps.values() if stamp in self._checked}
+        for key_id, stamp in stamps.items():
+            if stamp not in checked:
+                with suppress(NotFound):  # revoked since the list was read
+                    checked[stamp] = self.is_unreadable(await self.show(key_id))
+        self._checked = checked
+        return [key_id for key_id, stamp in stamps.items() if checked.get(stamp)]
+
+    async def reissue(self, key_id: str, secret: str) -> AccessKey:
+        """Seal a secret into an unreadable key; its id and rights stay. Raises NotFound, RequestInvalid,
+        QuorumError."""
+
+        def reissued(key: AccessKey | None) -> AccessKey:
+            if key is None:
+                raise NotFound("key", key_id)
+            if self.is_unreadable(key):
+                return self._with_secret(key, secret)
+            # The same secret means that this is a retry.
+            if not hmac.compare_digest(self._sealer.open(key_id, key.sealed_secret) or "", secret):
+                raise RequestInvalid("id", f"{key_id} works; to replace it, create a new key and revoke this one")
+            return key
+
+        key = await self.change(key_id, reissued)
+        assert key is not None
+        return key
+
+    async def _stamps(self) -> dict[str, Stamp]:
+        """Return {id: stamp of its newest version} for all keys."""
+        found: dict[str, Stamp] = {}
         after: bytes | None = b""
         while after is not None:
             page = await self._lister.page(KEYS_BUCKET, "", "", after, PAGE_KEYS, self._policy)
-            found += [key_id for key_id, _ in page.files]
+            found |= {key_id: version.stamp for key_id, version in page.files}
             after = page.after
         return found
 

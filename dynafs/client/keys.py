@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 
 from dynafs.access.rights import BucketRight, ClusterRight
-from dynafs.api.keys import Key, KeyExpiry, KeyGrant, Keys, MadeKey, NewKey, Session, SignedUrl, UrlToSign
+from dynafs.api.keys import Key, KeyExpiry, KeyGrant, Keys, KeySecret, MadeKey, NewKey, Session, SignedUrl, UrlToSign
 from dynafs.client.requests.connection import Connection, encoded
 from dynafs.client.requests.urls import quoted
 
@@ -53,6 +53,10 @@ class KeyCalls(Connection):
     async def expire_key(self, key_id: str, expires_unix_ms: int) -> Key:
         """Set when a key ends, 0 for never; return the key."""
         return await self.json("POST", f"{_path(key_id)}/expire", Key, data=encoded(KeyExpiry(expires_unix_ms)))
+
+    async def reissue_key(self, key_id: str, secret: str | None = None) -> MadeKey:
+        """Give an unreadable key a secret again: the one that its clients have, or a new one."""
+        return await self.json("POST", f"{_path(key_id)}/reissue", MadeKey, data=encoded(KeySecret(secret)))
 
     async def revoke_key(self, key_id: str) -> None:
         """End a key for good. Every node rejects it within seconds."""

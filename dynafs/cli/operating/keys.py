@@ -1,6 +1,7 @@
 """`dynafs key` and `dynafs share`: access keys, and links to one file."""
 
 import shlex
+import sys
 import time
 from datetime import UTC, datetime
 from typing import Annotated
@@ -99,6 +100,13 @@ def _print_keys(found: list[Key]) -> None:
     for key in found:
         table.add_row(key.id, key.name, _end_of(key), "  ".join(_rights_of(key)))
     out.print(table)
+    for key in found:
+        _print_unreadable(key)
+
+
+def _print_unreadable(key: Key) -> None:
+    if key.is_unreadable:
+        out.say(f"{key.id} cannot be opened with this cluster.secret and is rejected: dynafs key reissue {key.id}")
 
 
 @key_app.command("show")
@@ -116,6 +124,7 @@ def show_key(
 def _print_key(key: Key) -> None:
     for line in _described(key):
         out.say(line)
+    _print_unreadable(key)
 
 
 def _described(key: Key) -> list[str]:
@@ -185,6 +194,26 @@ def expire(
     end_unix_ms = 0 if when == "never" else _end_unix_ms(when)
     found = talk(url, token, ca, lambda client: client.expire_key(key_id, end_unix_ms), as_json=as_json)
     show(found, _print_key, as_json=as_json)
+
+
+@key_app.command()
+def reissue(
+    key_id: KeyArgument,
+    secret_stdin: Annotated[
+        bool, typer.Option("--secret-stdin", help="Read its former secret from standard input, so clients keep it.")
+    ] = False,
+    url: UrlOption = DEFAULT_URL,
+    token: TokenOption = "",
+    ca: CaOption = "",
+    as_json: JsonOption = False,
+) -> None:
+    """Give a key a secret again after cluster.secret was lost. It keeps its id and rights."""
+    secret = sys.stdin.buffer.readline().decode(errors="replace").strip() if secret_stdin else None
+    made = talk(url, token, ca, lambda client: client.reissue_key(key_id, secret), as_json=as_json)
+    if secret_stdin:
+        show(made.key, _print_key, as_json=as_json)
+    else:
+        show(made, _print_made, as_json=as_json)
 
 
 @key_app.command()

@@ -10,7 +10,7 @@ from aiohttp import web
 from dynafs.access import ANONYMOUS_ID, AccessKey, check_key_id, check_secret
 from dynafs.access.key import new_anonymous_key
 from dynafs.access.rights import BUCKET_RIGHTS, CLUSTER_RIGHTS
-from dynafs.api.keys import Key, KeyExpiry, KeyGrant, Keys, MadeKey, NewKey
+from dynafs.api.keys import Key, KeyExpiry, KeyGrant, Keys, KeySecret, MadeKey, NewKey
 from dynafs.errors import KeyExists, NotFound, RequestInvalid
 from dynafs.http.access.callers import TOKEN_ID
 from dynafs.http.responses import json_response
@@ -36,21 +36,17 @@ class KeyRoutes:
 
     async def list_all(self, _: PlainCall) -> web.StreamResponse:
         """List all keys."""
-        return json_response(Keys([_shown(one) for one in await self._keys.all()], await self._usage.ask()))
+        return json_response(Keys([self._shown(one) for one in await self._keys.all()], await self._usage.ask()))
 
     async def show(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Show one key."""
-        return json_response(_shown(await self._keys.show(call.target)))
+        return json_response(self._shown(await self._keys.show(call.target)))
 
     async def make(self, call: Call[None, NoQuery, NewKey]) -> web.StreamResponse:
         """Make a key, or import one. Its secret is in this response alone."""
         new = call.body
         made_id = base64.b32encode(self._random_bytes(ID_SIZE_BYTES)).decode() if new.id is None else new.id
-        secret = (
-            base64.urlsafe_b64encode(self._random_bytes(SECRET_SIZE_BYTES)).decode()
-            if new.secret is None
-            else check_secret(new.secret)
-        )
+        secret = self._secret(new.secret)
         if check_key_id(made_id) in (TOKEN_ID, ANONYMOUS_ID):
             raise RequestInvalid("id", f"{made_id} is reserved")
         key = AccessKey(
@@ -62,7 +58,12 @@ class KeyRoutes:
         if await self._find(made_id) is not None:
             raise KeyExists(made_id)
         await self._keys.store(key, secret)
-        return json_response(MadeKey(_shown(key), secret), 201)
+        return json_response(MadeKey(self._shown(key), secret), 201)
+
+    async def reissue(self, call: Call[str, NoQuery, KeySecret]) -> web.StreamResponse:
+        """Give a secret to a key that became unreadable with the loss of the cluster secret."""
+        secret = self._secret(call.body.secret)
+        return json_response(MadeKey(self._shown(await self._keys.reissue(call.target, secret)), secret))
 
     async def allow(self, call: Call[str, NoQuery, KeyGrant]) -> web.StreamResponse:
         """Add rights to a key. The anonymous key is made by its first one."""
@@ -112,7 +113,7 @@ class KeyRoutes:
 
         found = await self._keys.change(key_id, changed)
         assert found is not None
-        return json_response(_shown(found))
+        return json_response(self._shown(found))
 
     async def _find(self, wanted: str) -> AccessKey | None:
         try:
@@ -120,6 +121,11 @@ class KeyRoutes:
         except NotFound:
             return None
 
+    def _secret(self, given: str | None) -> str:
+        if given is not None:
+            return check_secret(given)
+        return base64.urlsafe_b64encode(self._random_bytes(SECRET_SIZE_BYTES)).decode()
 
-def _shown(key: AccessKey) -> Key:
-    return Key(key.id, key.name, key.created_unix_ms, key.expires_unix_ms, key.grants, key.rights)
+    def _shown(self, key: AccessKey) -> Key:
+        is_unreadable = self._keys.is_unreadable(key)
+        return Key(key.id, key.name, key.created_unix_ms, key.expires_unix_ms, key.grants, key.rights, is_unreadable)
