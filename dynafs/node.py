@@ -142,8 +142,9 @@ class Node:
         observer = GossipObserver(self.pool.hurry, self._on_gossip, membership.avoid)
         self.gossip = Gossip(node.name, cluster.id, self._secrets, register.state.keys.gossip_salt, info, observer)
         return Ground(
-            self.clock, self.store, self.pool, disk, register, membership, self.status, self.keys, self.gossip
-        )
+            self.clock, self.store, self.pool, disk, register, membership, self.status, self.keys, self.gossip,
+            self._on_members,
+        )  # fmt: skip
 
     async def _find_cluster(self) -> None:
         """Ask the seeds for the parameters of the cluster, on the first start; store them beside the data."""

@@ -1,5 +1,6 @@
 """Every service of one node, composed over the ports; used by the HTTP server and by `node.py`."""
 
+from collections.abc import Callable, Mapping
 from functools import partial
 from typing import NamedTuple
 
@@ -64,6 +65,7 @@ from dynafs.operations.newcomers import Newcomers
 from dynafs.operations.node_reports import ActivitySurvey, AuditSurvey, KeyUsage, NodeJobs
 from dynafs.operations.node_status import StatusSurvey
 from dynafs.operations.node_trust import NodeTrust
+from dynafs.operations.ring_recovery import RingRecovery
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Clock, Peers, Store
 from dynafs.quorum import QuorumPolicy
@@ -88,7 +90,8 @@ from dynafs.wire.records import RUNS_SINCE
 
 
 class Ground(NamedTuple):
-    """What the services need from their surroundings. gossip: None if the node does not gossip."""
+    """What the services need from their surroundings. gossip: None if the node does not gossip. connect: opens
+    connections to {node: HOST:PORT} outside the ring."""
 
     clock: Clock
     store: Store
@@ -99,6 +102,7 @@ class Ground(NamedTuple):
     status: SelfStatus
     keys: PeerKeys
     gossip: Gossip | None = None
+    connect: Callable[[Mapping[str, str]], None] = lambda _: None
 
 
 class Services:
@@ -238,8 +242,10 @@ class Services:
         policies = PolicySurvey(self.lister, self.buckets)
         puller = PartitionPull(jobs, self.cluster, store, self._merge, self.chunks, self.files)
         promises = PromiseSettlement(self.cluster, store, self._promises, self._decider, self.buckets.quorum_of)
-        self.rebalancer = Rebalancer(self.cluster, self.register, self.consensus, policies, puller, promises, jobs)
-        self.surveyor = StatusSurvey(self.cluster, store, clock, self.status, self.disk)
+        self.rebalancer = Rebalancer(
+            self.cluster, self.register, self.consensus, policies, puller, promises, jobs, self._ground.keys
+        )
+        self.surveyor = StatusSurvey(self.cluster, store, clock, self.status, self.disk, self.register)
         self.maintenance = Maintenance(
             self.cluster, self.status, self.surveyor, policies, self._hints, self.inspector, jobs
         )
@@ -247,11 +253,17 @@ class Services:
         self.audit, self.key_usage = AuditSurvey(self.cluster, RecentEntries()), KeyUsage(self.cluster, clock)
         self.node_jobs = NodeJobs(self.cluster, jobs)
         keys = self._ground.keys
-        self.trust = NodeTrust(self.cluster.me, self.consensus, keys, clock, self.cluster.is_up)
+        self.trust = NodeTrust(
+            self.cluster.me, self.consensus, keys, clock, self.cluster.is_up, jobs, self.settings.timeouts
+        )
         self.secret_change = SecretChange(
             lambda: [node for node in self.cluster.others if node not in keys.with_secret], self._use_new_secret
         )
         self.newcomers = Newcomers(self.cluster, self._ground.gossip, jobs)
+        self.recovery = RingRecovery(
+            self.cluster, self.register, self.consensus, self.disk, self.surveyor, policies, self.newcomers, self.trust,
+            self._ground.connect,
+        )  # fmt: skip
         self.changes = Changes(
             self.cluster, self.surveyor, self.inspector, self.newcomers, self.census, self.node_jobs, self.activity.log,
             self.usage,

@@ -1,11 +1,14 @@
 """Requests of operators: the ring, nodes, jobs, hints, the census."""
 
+from collections.abc import Mapping
+
 from dynafs.api.operating.jobs import Census, Hints, Jobs, JobStatus
 from dynafs.api.operating.nodes import NodeAction, Throttle
 from dynafs.api.operating.placement import Explanation, Places
 from dynafs.api.operating.ring import Ring, RingHistory, RingPlan, RingStatus, RingTransfers
 from dynafs.api.operating.ring_changes import ExpelledNode, RingChange, RingCommit, TrustedNode
 from dynafs.api.operating.ring_keys import RingKeys
+from dynafs.api.operating.ring_recovery import RecoveryCommit, RecoveryNodes, RecoveryPlan
 from dynafs.client.requests.connection import Connection, encoded
 from dynafs.client.requests.urls import quoted, quoted_name
 from dynafs.errors import AnswerUnexpected
@@ -45,6 +48,16 @@ class OperatorCalls(Connection):
     async def trust_node(self, node: str, fingerprint: str) -> RingKeys:
         """Make the cluster accept the key that a node presents, by its fingerprint; return all keys."""
         return await self.json("POST", "/v1/ring/trust", RingKeys, data=encoded(TrustedNode(node, fingerprint)))
+
+    async def recovery_plan(self, nodes: Mapping[str, str]) -> RecoveryPlan:
+        """Return what a recovery of the ring would do. nodes: {new node: HOST:PORT, or empty to look it up}."""
+        body = encoded(RecoveryNodes(dict(nodes)))
+        return await self.json("POST", "/v1/ring/recovery-plan", RecoveryPlan, data=body)
+
+    async def recover_ring(self, nodes: Mapping[str, str], plan_hash: str) -> RecoveryPlan:
+        """Expel the lost members of this plan, and build a new ring from the survivors and these nodes."""
+        body = encoded(RecoveryCommit(plan_hash, dict(nodes)))
+        return await self.json("POST", "/v1/ring/recover", RecoveryPlan, data=body)
 
     async def ring_status(self) -> RingStatus:
         """Return the status of every member, and the problems that need an operator."""

@@ -53,8 +53,9 @@ class Cluster:
 
     @property
     def others(self) -> list[str]:
-        """All other members of the current ring and of the next one."""
-        return [node for node in self.view.nodes if node != self.me]
+        """All other members of the current ring and of the next one, except those that a recovery has given up."""
+        lost = self.view.state.lost
+        return [node for node in self.view.nodes if node != self.me and node not in lost]
 
     def is_up(self, node: str) -> bool:
         """Return whether a node can be called. This node always can."""

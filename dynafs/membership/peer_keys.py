@@ -1,5 +1,6 @@
 """Keys of peers: which key each node presents, and whether the ring accepts it."""
 
+import asyncio
 from collections.abc import Awaitable
 from dataclasses import replace
 from typing import Any
@@ -27,15 +28,23 @@ class PeerKeys:
         #: {node: the key it presented last}
         self.accepted: dict[str, bytes] = {}
         self.refused: dict[str, bytes] = {}
+        #: {node: loop time of its last refusal}
+        self.refused_at_s: dict[str, float] = {}
+        #: {member: new key} that an operator has accepted at this node. The ring may need the member's vote to pin it.
+        self.provisional: dict[str, bytes] = {}
         #: nodes that have proved the present cluster secret
         self.with_secret: set[str] = set()
 
-    def on_learned(self, _: RingState, state: RingState) -> None:
+    def on_learned(self, before: RingState, state: RingState) -> None:
         """Judge by a new ring state."""
+        old, new = before.keys.pinned, state.keys.pinned
+        self.provisional = {node: key for node, key in self.provisional.items() if old.get(node) == new.get(node)}
         self._state, self._is_closed = state, state.keys.is_closed
 
     def problem(self, node: str, key: bytes | None) -> str:
         """Return why the ring does not accept a node with this key, empty if it does."""
+        if key and self.provisional.get(node) == key:
+            return ""
         return self._state.keys.problem(node, key, is_member=node in self._state.nodes)
 
     def judge(self, node: str, key: bytes | None, has_secret: bool) -> str:  # noqa: FBT001  a Judge of peers.credentials
@@ -47,10 +56,13 @@ class PeerKeys:
             return problem
         found, other = (self.refused, self.accepted) if problem else (self.accepted, self.refused)
         other.pop(node, None)
+        self.refused_at_s.pop(node, None)
         if problem and found.get(node) != key:
             log.warning("peer.key_refused", peer=node, key=fingerprint(key), reason=problem)
         if node in found or len(found) < NODES_MAX:
             found[node] = key
+            if problem:
+                self.refused_at_s[node] = asyncio.get_running_loop().time()
         return problem
 
     def shown_to(self, node: str, state: RingState) -> RingState:

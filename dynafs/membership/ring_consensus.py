@@ -13,6 +13,7 @@ from dynafs.membership.ring_register import RingRegister
 from dynafs.ports import Answer, Clock
 from dynafs.ports.peers import R
 from dynafs.ring.paxos import NO_BALLOT, Acceptor, Ballot, Proposal, next_ballot
+from dynafs.ring.recovery import can_follow, starts_recovery
 from dynafs.ring.transition import RingState
 from dynafs.wire.messages import AcceptRing, LearnRing, PrepareRing, Question, ReadRing, RingReply
 from dynafs.wire.ring import decode_ring_state, encode_ring_state
@@ -84,20 +85,22 @@ class RingConsensus:
         """
         before, seen = self.state, NO_BALLOT
         proposer = f"{self._me} {self._clock.random_bytes(PROPOSER_SIZE_BYTES).hex()}"
-        if state.version != before.version + 1:
+        if not can_follow(state, before.version):
             raise RingChanged(before.version)
-        voters, value, is_unanimous = before.voters, encode_ring_state(state), False
+        is_unanimous = is_recovery = starts_recovery(state, before.version)
+        voters = [node for node in state.voters if node in before.nodes] if is_recovery else before.voters
         for attempt in range(ATTEMPTS_MAX):
-            proposal = Proposal(state.version, next_ballot(proposer, seen), voters, value, is_unanimous)
-            if await self._attempt(proposal):
+            ballot = next_ballot(proposer, max(seen, self._register.promised))
+            proposal = Proposal(before.version + 1, ballot, voters, encode_ring_state(state), is_unanimous)
+            if await self._attempt(proposal, is_recovery=is_recovery):
                 decided = decode_ring_state(proposal.value)
                 await self._register.learn(decided)
                 await self._call_all([node for node in state.nodes if node != self._me], LearnRing(), proposal.value)
                 if proposal.is_own:
                     return
-            if self.state.version >= state.version:
+            if self.state.version > before.version:
                 raise RingChanged(self.state.version)
-            is_unanimous = proposal.has_abstention and not is_unanimous
+            is_unanimous = is_recovery or (proposal.has_abstention and not is_unanimous)
             seen = max(seen, proposal.seen, proposal.ballot)
             await asyncio.sleep(PAUSE_S_MAX * (attempt + 1) / ATTEMPTS_MAX * self._clock.random_bytes(1)[0] / 255)
         raise RingUndecided(state.version, voters)
@@ -117,13 +120,15 @@ class RingConsensus:
             return state
         raise RingChanged(self.state.version)
 
-    async def _attempt(self, proposal: Proposal) -> bool:
+    async def _attempt(self, proposal: Proposal, *, is_recovery: bool) -> bool:
         """Run both phases of Paxos once; return whether a value was decided. It may be one that another node
         proposed."""
         ballot = proposal.ballot
         prepare = PrepareRing(proposal.version, ballot.round, ballot.proposer, proposal.is_unanimous)
         for node, acceptor in await self._votes(proposal, prepare, b""):
-            proposal.add_promise(node, acceptor)
+            # Survivors must not complete an ordinary vote: the lost majority may have decided otherwise.
+            is_void = is_recovery and acceptor.value and decode_ring_state(acceptor.value).version == proposal.version
+            proposal.add_promise(node, Acceptor(acceptor.version, acceptor.promised) if is_void else acceptor)
         if not proposal.is_promised or self.state.version >= proposal.version:
             return False
         accept = AcceptRing(proposal.version, ballot.round, ballot.proposer, proposal.is_unanimous)

@@ -16,6 +16,7 @@ from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock, Store
 from dynafs.ring.history import Past, extended
 from dynafs.ring.paxos import NO_BALLOT, Acceptor, Ballot
+from dynafs.ring.recovery import can_follow
 from dynafs.ring.transition import RingState
 from dynafs.ring.view import RingView
 from dynafs.storage.index.stored import decode_stored
@@ -85,7 +86,7 @@ class RingRegister:
         return self.view.state
 
     async def _accept(self, request: AcceptRing, body: bytes) -> Answer[RingVote]:
-        if decode_ring_state(body).version != request.version:
+        if not can_follow(decode_ring_state(body), request.version - 1):
             raise RequestInvalid("version", "the ring state in the body has another version")
         return await self._vote(request, body)
 
@@ -144,6 +145,16 @@ class RingRegister:
     def is_abstaining(self) -> bool:
         """Whether this node does not vote on the next version, because its votes may be lost."""
         return self._abstains_to is not None and self._abstains_to > self.state.version
+
+    @property
+    def is_voting(self) -> bool:
+        """Whether this node's vote on the next version counts towards a majority."""
+        return self.is_reliable and not self.is_abstaining and self.refusal is None
+
+    @property
+    def promised(self) -> Ballot:
+        """The greatest ballot that this node has seen for the next version."""
+        return self._acceptor.promised
 
     @property
     def pending(self) -> RingState | None:

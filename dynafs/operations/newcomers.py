@@ -34,4 +34,9 @@ class Newcomers:
         connected since this node started."""
         kin = {node: one.address for node, one in self._gossip.members.items()} if self._gossip is not None else {}
         found = {**dict.fromkeys(self._seen, ""), **kin}
-        return {node: address for node, address in sorted(found.items()) if node not in self._cluster.view.nodes}
+        view = self._cluster.view
+        return {
+            node: address
+            for node, address in sorted(found.items())
+            if node not in view.nodes and not view.state.keys.is_expelled(node)
+        }

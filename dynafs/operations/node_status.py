@@ -6,7 +6,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from dynafs.errors import DynafsError, NewcomerHoldsRecords, failure_code
-from dynafs.membership import DiskHistory, SelfStatus
+from dynafs.membership import DiskHistory, RingRegister, SelfStatus
 from dynafs.membership.cluster import Cluster
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock, Store
@@ -36,6 +36,7 @@ class NodeReport(NamedTuple):
     started_ms: int = 0
     http: str = ""
     has_old_records: bool = False
+    is_voting: bool = True
 
     @property
     def is_serving(self) -> bool:
@@ -46,9 +47,17 @@ class NodeReport(NamedTuple):
 class StatusSurvey:
     """Collects the status of all nodes, and answers other nodes' surveys."""
 
-    def __init__(self, cluster: Cluster, store: Store, clock: Clock, status: SelfStatus, disk: DiskHistory) -> None:
+    def __init__(
+        self,
+        cluster: Cluster,
+        store: Store,
+        clock: Clock,
+        status: SelfStatus,
+        disk: DiskHistory,
+        register: RingRegister,
+    ) -> None:
         self._cluster, self._store, self._clock = cluster, store, clock
-        self._status, self._disk = status, disk
+        self._status, self._disk, self._register = status, disk, register
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that ask for this node's status."""
@@ -62,16 +71,18 @@ class StatusSurvey:
             state.version, state.ring.epoch, self.stored_bytes(), self._clock.wall_ms(), unreached,
             status.is_draining, self._disk.is_complete, status.started_ms, status.http,
             not self._cluster.is_member and bool((await self._store.scan_records(b"", 1)).rows),
+            is_voting=self._register.is_voting,
         ))  # fmt: skip
 
     def stored_bytes(self) -> int:
         """Return the size of this node's segment files. Raises StoreFailed."""
         return sum(self._store.segment_sizes().values())
 
-    async def ask(self) -> dict[str, NodeReport]:
-        """Return {node: its report} for all nodes of the current and the next ring."""
+    async def ask(self, reaching: tuple[str, ...] = ()) -> dict[str, NodeReport]:
+        """Return {node: its report} for all nodes of the current and the next ring. reaching: nodes that each
+        reports on if it cannot reach them."""
         nodes = self._cluster.view.nodes
-        reports = await asyncio.gather(*(self._survey_node(node, AskStatus()) for node in nodes))
+        reports = await asyncio.gather(*(self._survey_node(node, AskStatus(reaching)) for node in nodes))
         return dict(zip(nodes, reports, strict=True))
 
     async def find_gaps(self, newcomers: Sequence[str]) -> list[str]:
@@ -122,5 +133,5 @@ class StatusSurvey:
         return NodeReport(
             status.version, status.epoch, status.stored_bytes, offset_ms, unreached=status.unreached,
             is_draining=status.is_draining, is_whole=status.is_whole, started_ms=status.started_ms,
-            http=status.http, has_old_records=status.has_old_records,
+            http=status.http, has_old_records=status.has_old_records, is_voting=status.is_voting,
         )  # fmt: skip

@@ -1,16 +1,20 @@
 """What operators read about the ring: the plan of a change, the status of every member, and problems."""
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from dynafs.api.operating.ring import MemberStatus, PlannedLoss, PlannedNode, PlannedTransfer, RingPlan
 from dynafs.errors import PeerUnreachable
+from dynafs.membership.ring_register import KeyRefusal
 from dynafs.operations.node_status import NodeReport
 from dynafs.ring.node_keys import fingerprint
 from dynafs.ring.plan import Plan, copies_without
 from dynafs.ring.transition import RingState, Step
 from dynafs.ring.view import RingView
 from dynafs.wire.handshake import SEALED_SINCE
+
+#: Access keys that a problem names; `dynafs key list` has all.
+NAMED_KEYS_MAX = 10
 
 
 def plan_report(state: RingState, plan: Plan, *, seen_by: str, w: int, copy_size_bytes: int) -> RingPlan:
@@ -54,7 +58,10 @@ def ring_problems(
         found.append(
             "broken: some files cannot be read or written: too few of their owners are up, or this node refills"
         )
+    found += _decision_problems(view.state, reports, has_quorum=has_quorum)
     for node, report in sorted(reports.items()):
+        if node in view.state.lost:
+            continue
         waiting = hints.get(node, 0)
         if report.problem:
             found.append(_absence(node, report.problem, waiting, has_quorum=has_quorum))
@@ -67,6 +74,29 @@ def ring_problems(
     if crowded and len(set(zones.values())) >= view.n:
         found.append(f"{crowded} partitions have two copies in one zone; give the zones similar weights")
     return found
+
+
+def has_voting_majority(state: RingState, reports: Mapping[str, NodeReport]) -> bool:
+    """Return whether the nodes that have reported can decide the next ring state by majority."""
+    voting = {node for node, report in reports.items() if not report.problem and report.is_voting}
+    return 2 * len(voting.intersection(state.voters)) > len(state.voters)
+
+
+def refusal_problems(refusal: KeyRefusal | None) -> list[str]:
+    """Return why this node is shut out, if it is."""
+    if refusal is None:
+        return []
+    return [f"this node is shut out: {refusal.reason}. `dynafs ring check` at {refusal.by} shows what to do"]
+
+
+def access_key_problems(unreadable: Sequence[str]) -> list[str]:
+    """Return which access keys were sealed with another cluster secret."""
+    if not unreadable:
+        return []
+    more = len(unreadable) - NAMED_KEYS_MAX
+    named = ", ".join(unreadable[:NAMED_KEYS_MAX]) + (f" and {more} more in `dynafs key list`" if more > 0 else "")
+    remedy = "Set the former secret as cluster.secret_previous, or run `dynafs key reissue ID` for each"
+    return [f"access keys that cannot be opened with this cluster.secret: {named}. {remedy}"]
 
 
 def room_problems(is_full: Mapping[str, bool]) -> list[str]:
@@ -86,6 +116,19 @@ def encryption_problems(wire_versions: Mapping[str, int], *, allows_plain: bool)
     if not old and allows_plain:
         return ["peers.allow_wire_version_3 is on and no node needs it: remove it from the settings, then restart"]
     return [f"{node} has a wire version that does not seal connections; update it" for node in old]
+
+
+def _decision_problems(state: RingState, reports: Mapping[str, NodeReport], *, has_quorum: bool) -> list[str]:
+    """Return whether the ring is being recovered, cannot change, or may need a recovery."""
+    found, can_decide = [], has_voting_majority(state, reports)
+    if state.is_recovery:
+        found.append("the ring is being recovered: `dynafs ring transfers` shows how far")
+    elif not can_decide:
+        found.append(f"the ring cannot change: too few of {', '.join(state.voters)} are up and able to vote")
+    absent = [node for node, report in reports.items() if report.problem and node not in state.lost]
+    if absent and (state.is_recovery or not can_decide or not has_quorum):
+        found.append(f"bring back {', '.join(absent)}; only if that is impossible, see `dynafs ring recover --help`")
+    return found
 
 
 def _absence(node: str, problem: str, waiting: int, *, has_quorum: bool) -> str:

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 
 from dynafs.contents.files import FileReader
 from dynafs.coordinator.chunks import ReplicatedChunks
-from dynafs.errors import ChunkMissing, DynafsError, PeerRefused, RingBehind
+from dynafs.errors import ChunkMissing, DynafsError, PeerRefused, Promised, RingBehind
 from dynafs.files.policy import CHUNK_SIZE_BYTES_MAX
 from dynafs.healing.last_reference import read_references
 from dynafs.healing.transfer import RATE_BYTES_PER_S_MAX, Merge, pull_record
@@ -68,10 +68,10 @@ class PartitionPull:
         partitions = state.pulls(me)
         for partition in partitions:
             mine = self._sources.setdefault(partition, set())
-            if me in state.ring.owners[partition]:
+            if me in state.sources(partition):
                 mine.add(me)
         for node in self._cluster.others:
-            lacking = [p for p in partitions if node in state.ring.owners[p] and node not in self._sources[p]]
+            lacking = [p for p in partitions if node in state.sources(p) and node not in self._sources[p]]
             if lacking and self._cluster.is_up(node):
                 await self._pull_from(node, lacking, view)
 
@@ -121,7 +121,8 @@ class PartitionPull:
                 await pull_record(self._cluster, self._merge, node, key)
             except DynafsError as error:
                 self._job.note(error)
-                return False
+                # Only a quorum can lift a promise, and there may be none until the recovery is over.
+                return isinstance(error, Promised) and self._cluster.view.state.is_recovery
         self._job.status.mended += 1
         return True
 

@@ -48,6 +48,10 @@ class PromiseSettlement:
         copy from it. Raises DynafsError; the next call begins again."""
         if self._promises.is_settled(view.version):
             return
+        if view.state.is_recovery:
+            # There may be no quorum to decide with, and no absent owner can bring back a write: they are all expelled.
+            self._promises.note_settled(view.version)
+            return
         after = b""
         while keys := await self._store.scan_promises(after, PAGE_KEYS):
             await asyncio.gather(*(self._decide(key) for key in keys if self._is_open(key, view)))

@@ -14,6 +14,7 @@ from dynafs.healing.transfer import RATE_BYTES_PER_S_MAX
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.membership import RingConsensus, RingRegister
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.peer_keys import PeerKeys
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer
 from dynafs.rebalance.partition_pull import PartitionPull, packed, unpacked
@@ -40,9 +41,10 @@ class Rebalancer:
         puller: PartitionPull,
         promises: PromiseSettlement,
         jobs: JobRegistry,
+        keys: PeerKeys,
     ) -> None:
         self._cluster, self._register, self._consensus, self._puller = cluster, register, consensus, puller
-        self._policies, self._promises = policies, promises
+        self._policies, self._promises, self._keys = policies, promises, keys
         self.job = jobs.add("ring", self._work, INTERVAL_S, RATE_BYTES_PER_S_MAX)
         #: whether a peer has sent its ring state since this node started
         self.has_asked = not cluster.others
@@ -70,6 +72,10 @@ class Rebalancer:
             # The node that proposed it may have crashed before it announced the result.
             job.run_soon(MOVING_INTERVAL_S)
             await self._consensus.propose(pending)
+        while self._keys.provisional:
+            job.run_soon(MOVING_INTERVAL_S)
+            node, key = next(iter(self._keys.provisional.items()))
+            await self._consensus.propose(self._register.state.trusting(node, key))
         if not self._register.is_reliable:
             job.run_soon(MOVING_INTERVAL_S)
             await self._consensus.recover(nodes)
@@ -90,8 +96,7 @@ class Rebalancer:
 
     async def _drive(self, view: RingView) -> None:
         """Propose the next step if its conditions hold. Raises DynafsError."""
-        policies = await self._policies.in_use()
-        r_min, needed = min(one.r for one in policies), max(one.n - one.w + 1 for one in policies)
+        r_min, needed = await self._quorums(view.state)
         if view.state.step is Step.MOVING:
             may_advance = await self._is_pulled(view, r_min, needed)
         else:
@@ -113,8 +118,16 @@ class Rebalancer:
     async def progress(self, view: RingView) -> dict[str, list[int]]:
         """Return {new owner: partitions that it has pulled completely}, without nodes that do not answer. Raises
         ReadQuorumLost."""
+        _, needed = await self._quorums(view.state)
+        return await self._pulled(view, needed)
+
+    async def _quorums(self, state: RingState) -> tuple[int, int]:
+        """Return the smallest read quorum in use, and the number of sources that a pull needs."""
+        if state.is_recovery:
+            # The policies may be unreadable, so assume the most demanding ones.
+            return 1, len(state.voters)
         policies = await self._policies.in_use()
-        return await self._pulled(view, max(one.n - one.w + 1 for one in policies))
+        return min(one.r for one in policies), max(one.n - one.w + 1 for one in policies)
 
     async def _pulled(self, view: RingView, needed: int) -> dict[str, list[int]]:
         """Return {new owner: partitions that it has pulled completely}, without nodes that do not answer."""

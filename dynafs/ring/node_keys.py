@@ -51,6 +51,10 @@ class NodeKeys:
         """Return whether a node has a pinned key."""
         return bool(self.pinned.get(node))
 
+    def is_expelled(self, node: str) -> bool:
+        """Return whether no key opens this name."""
+        return self.pinned.get(node) == NO_KEY
+
     def pinning(self, found: Mapping[str, bytes]) -> "NodeKeys":
         """Return them with the keys of nodes that had none."""
         return replace(self, pinned={**{node: key for node, key in found.items() if key}, **self.pinned})

@@ -51,7 +51,7 @@ class RingState:
 
     version: increases by one with every decision. epoch_max: the highest epoch used so far.
     staged: changes prepared by operators for the ring after the newest; no data has moved for them.
-    keys: of nodes, and of those that were expelled.
+    keys: of nodes, and of those that were expelled. is_recovery: the transition is a `ring.recovery`.
 
     Invariant: `next_ring` is set exactly if the step is not STABLE.
     """
@@ -63,6 +63,7 @@ class RingState:
     epoch_max: int = 0
     staged: tuple[Change, ...] = ()
     keys: NodeKeys = field(default_factory=NodeKeys)
+    is_recovery: bool = False
 
     def __post_init__(self) -> None:
         if (self.next_ring is None) != (self.step is Step.STABLE):
@@ -92,12 +93,21 @@ class RingState:
     @property
     def voters(self) -> list[str]:
         """The nodes that decide the next version."""
-        return [member.node for member in self.ring.members]
+        return [member.node for member in (self.newest if self.is_recovery else self.ring).members]
+
+    @property
+    def lost(self) -> list[str]:
+        """The members that a running recovery has given up."""
+        return [node for node in self.ring.zones if node not in self.newest.zones] if self.is_recovery else []
+
+    @property
+    def reading_ring(self) -> Ring:
+        """The ring whose owners serve reads."""
+        return self.newest if self.step is Step.SWITCHED else self.ring
 
     def readers(self, partition: int) -> tuple[str, ...]:
         """Return the owners to read from; a read needs r of them."""
-        ring = self.newest if self.step is Step.SWITCHED else self.ring
-        return ring.owners[partition]
+        return self.reading_ring.owners[partition]
 
     def writers(self, partition: int) -> tuple[tuple[str, ...], ...]:
         """Return one or two sets of owners; a write needs w acks in each."""
@@ -110,6 +120,10 @@ class RingState:
             return []
         owners = enumerate(self.newest.owners)
         return [partition for partition, new in owners if node in new and len(self.writers(partition)) > 1]
+
+    def sources(self, partition: int) -> Collection[str]:
+        """Return the nodes that a partition is pulled from."""
+        return self.newest.zones.keys() if self.is_recovery else self.ring.owners[partition]
 
     def gains(self, node: str) -> list[int]:
         """Return those of its `pulls` that a node does not own yet, so that it fetches all of their data."""
@@ -174,6 +188,8 @@ class RingState:
     def cancelled(self) -> "RingState":
         """Return the state that cancels a transition. Until the switch, the old owners have all data. Raises
         RingError."""
+        if self.is_recovery:
+            raise RingError("a recovery cannot be cancelled: the lost members are expelled")
         if self.step is not Step.MOVING:
             raise RingError(
                 "no ring change is under way" if self.step is Step.STABLE
@@ -196,6 +212,7 @@ class RingState:
 
         knowing: nodes that have this version and reject older ones. r: the smallest read quorum in use.
         """
+        knowing = {*knowing, *self.lost}
         return all(sum(node not in knowing for node in nodes) < r for nodes in self.ring.owners)
 
     def is_pulled(self, done: Collection[tuple[int, str]], r: int) -> bool:

@@ -2,7 +2,7 @@
 
 from dynafs.ring.keyspace import partition_of
 from dynafs.ring.ring import Ring
-from dynafs.ring.transition import RingState, Step
+from dynafs.ring.transition import RingState
 
 
 class RingView:
@@ -30,7 +30,7 @@ class RingView:
     @property
     def reading_ring(self) -> Ring:
         """The ring whose owners serve reads."""
-        return self.state.newest if self.state.step is Step.SWITCHED else self.state.ring
+        return self.state.reading_ring
 
     @property
     def owner_sets(self) -> frozenset[frozenset[str]]:

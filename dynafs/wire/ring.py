@@ -60,6 +60,7 @@ class _PackedState(msgspec.Struct, array_like=True):
     keys: dict[str, bytes] = {}
     expelled: list[bytes] = []
     gossip_salt: bytes = b""
+    is_recovery: bool = False
 
 
 _decoder = msgspec.msgpack.Decoder(_PackedState)
@@ -73,7 +74,7 @@ def encode_ring_state(state: RingState) -> bytes:
     ]
     packed = _PackedState(
         state.version, state.step, state.epoch_max, [_pack(ring) for ring in rings], staged, dict(state.keys.pinned),
-        sorted(state.keys.expelled), state.keys.gossip_salt,
+        sorted(state.keys.expelled), state.keys.gossip_salt, state.is_recovery,
     )  # fmt: skip
     return wrap(STATE_FORMAT, msgspec.msgpack.encode(packed))
 
@@ -87,7 +88,9 @@ def decode_ring_state(data: bytes | bytearray | memoryview) -> RingState:
         next_ring = rings[1] if len(rings) > 1 else None
         staged = tuple(Change(*msgspec.structs.astuple(change)) for change in packed.staged)
         keys = NodeKeys(packed.keys, frozenset(packed.expelled), packed.gossip_salt)
-        return RingState(packed.version, rings[0], packed.step, next_ring, packed.epoch_max, staged, keys)
+        return RingState(
+            packed.version, rings[0], packed.step, next_ring, packed.epoch_max, staged, keys, packed.is_recovery
+        )
     except (msgspec.DecodeError, UnicodeDecodeError, IndexError, RingError) as error:
         raise RemoteProtocolError(f"a ring state cannot be decoded: {error}") from None
 

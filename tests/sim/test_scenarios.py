@@ -36,6 +36,8 @@ FOUND_BY = {
     "former-members-trusted": "removed-node-is-started-again",
     "votes-not-renewed": "two-disks-lost-at-once",
     "abstainers-make-a-majority": "only-witness-of-a-decision-is-down",
+    "founded-at-once": "survivor-is-slow-to-connect",
+    "recovered-from-owners-only": "majority-lost-during-a-change",
     "promises-not-settled": "promise-from-before-the-ring-changes",
     "promises-of-old-owners": "promise-while-the-ring-changes",
     "old-version-accepted": "all-owners-are-replaced",

@@ -10,6 +10,7 @@ from rich.table import Table
 
 from dynafs.api.operating.placement import Places
 from dynafs.api.operating.ring import RingHistory, RingStatus
+from dynafs.cli.operating.recovery import recover
 from dynafs.cli.operating.staging import add_staging_commands
 from dynafs.cli.operating.transition import add_transition_commands
 from dynafs.cli.operating.trust import add_trust_commands
@@ -143,3 +144,4 @@ def _print_places(found: Places, scheme: str, ca: str, *, has_token: bool) -> No
 add_staging_commands(ring_app)
 add_transition_commands(ring_app)
 add_trust_commands(ring_app)
+ring_app.command()(recover)

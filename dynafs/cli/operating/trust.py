@@ -49,8 +49,12 @@ def trust(
 ) -> None:
     """Accept a node's new key, for example after its disk was replaced."""
 
-    def render(_: RingKeys) -> None:
-        out.say(f"the cluster accepts {node} with key {fingerprint}")
+    def render(found: RingKeys) -> None:
+        if node not in found.provisional:
+            out.say(f"the cluster accepts {node} with key {fingerprint}")
+            return
+        out.say(f"{found.seen_by} accepts {node} with key {fingerprint}")
+        out.say("The ring pins it once all members are connected: `dynafs ring check` at this node shows what is left.")
 
     found = talk(url, token, ca, lambda client: client.trust_node(node, fingerprint), as_json=as_json)
     show(found, render, as_json=as_json)

@@ -16,6 +16,7 @@ from dynafs.api.keys import (
     KeyExpiry,
     KeyGrantBody,
     Keys,
+    KeySecret,
     Login,
     MadeKey,
     NewKey,
@@ -31,6 +32,7 @@ from dynafs.api.operating.placement import Explanation, Places
 from dynafs.api.operating.ring import Ring, RingHistory, RingOwners, RingPlan, RingStatus, RingTransfers
 from dynafs.api.operating.ring_changes import ExpelledNode, RingChange, RingCommit, TrustedNode
 from dynafs.api.operating.ring_keys import RingKeys
+from dynafs.api.operating.ring_recovery import RecoveryCommit, RecoveryNodes, RecoveryPlan
 from dynafs.api.outcomes import Outcome
 from dynafs.api.uploads import Copy, NewUpload, Upload, UploadPart
 from dynafs.files.lifecycle import Lifecycle
@@ -48,6 +50,7 @@ from dynafs.http.native.operating.jobs import JobRoutes, job_name
 from dynafs.http.native.operating.keys import KeyRoutes, key_id
 from dynafs.http.native.operating.nodes import NodeRoutes, node_name
 from dynafs.http.native.operating.owners import OwnerRoutes
+from dynafs.http.native.operating.recovery import RecoveryRoutes
 from dynafs.http.native.operating.ring import RingRoutes
 from dynafs.http.native.operating.sessions import SessionRoutes
 from dynafs.http.native.operating.trust import TrustRoutes
@@ -157,6 +160,13 @@ TRUST = Resource(TrustRoutes, (
           takes=JsonBody(TrustedNode, '{"node": "n3", "fingerprint": "0123456789abcdef0123456789abcdef"}')),
 ))  # fmt: skip
 
+RECOVERY = Resource(RecoveryRoutes, (
+    Route("POST", "/v1/ring/recovery-plan", Right.OPERATE, RecoveryRoutes.plan, "Show what a recovery may lose",
+          RecoveryPlan, takes=JsonBody(RecoveryNodes, '{"nodes": {"n4": "", "n5": ""}}')),
+    Route("POST", "/v1/ring/recover", Right.OPERATE, RecoveryRoutes.commit, "Build a new ring from the survivors",
+          RecoveryPlan, takes=JsonBody(RecoveryCommit, '{"hash": "0123456789abcdef", "nodes": {"n4": "", "n5": ""}}')),
+))  # fmt: skip
+
 NODES = Resource(NodeRoutes, (
     Route("GET", "/healthz", Right.OPEN, NodeRoutes.alive, "Check that the node is alive", Health, query=IgnoredQuery),
     Route("GET", "/readyz", Right.OPEN, NodeRoutes.ready, "Check that the node can serve a quorum", Readiness,
@@ -205,6 +215,8 @@ KEYS = Resource(KeyRoutes, (
     Route("GET", "/v1/keys", Right.OPERATE, KeyRoutes.list_all, "List access keys", Keys),
     Route("POST", "/v1/keys", Right.OPERATE, KeyRoutes.make, "Make or import an access key", MadeKey, 201,
           takes=JsonBody(NewKey, '{"name": "backup", "grants": {"photos": ["read"]}}', size_bytes_max=LARGE)),
+    Route("POST", f"{_KEY}/reissue", Right.OPERATE, KeyRoutes.reissue, "Give an unreadable key a secret again",
+          MadeKey, 200, key_id, takes=JsonBody(KeySecret, "{}")),
     Route("GET", _KEY, Right.OPERATE, KeyRoutes.show, "Show an access key", Key, 200, key_id),
     Route("DELETE", _KEY, Right.OPERATE, KeyRoutes.revoke, "Revoke an access key", None, 204, key_id),
     Route("POST", f"{_KEY}/allow", Right.OPERATE, KeyRoutes.allow, "Add rights to an access key", Key, 200, key_id,
@@ -254,7 +266,7 @@ DOCUMENT = Resource(lambda services: DocumentRoutes(ROUTES, limits_of(services))
 ))  # fmt: skip
 
 RESOURCES: tuple[Resource[Any], ...] = (
-    FILES, FORMS, BUCKETS, ARCHIVES, INSPECTION, CHUNKS, OWNERS, RING, TRUST, NODES, JOBS, EVENTS, KEYS, UPLOADS,
-    OUTCOMES, SESSIONS, DOCUMENT,
+    FILES, FORMS, BUCKETS, ARCHIVES, INSPECTION, CHUNKS, OWNERS, RING, TRUST, RECOVERY, NODES, JOBS, EVENTS, KEYS,
+    UPLOADS, OUTCOMES, SESSIONS, DOCUMENT,
 )  # fmt: skip
 ROUTES: tuple[AnyRoute, ...] = tuple(route for resource in RESOURCES for route in resource.routes)

@@ -1,12 +1,16 @@
 """A majority of the members lose their disks, or are gone for good."""
 
 import asyncio
+import random
 
+from dynafs.errors import DynafsError
 from dynafs.ring.change import Change
+from dynafs.ring.transition import Step
+from dynafs.sim.client import Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.operators import Decisions, moved, propose
 from dynafs.sim.scenarios.ring import change, settled
-from dynafs.sim.scenarios.stage import LARGE, Stage, expect, scenario
+from dynafs.sim.scenarios.stage import LARGE, SMALL, Stage, expect, resume_jobs, scenario, stop_jobs
 
 
 def _replace_disks(stage: Stage, *names: str) -> None:
@@ -14,6 +18,39 @@ def _replace_disks(stage: Stage, *names: str) -> None:
     for name in names:
         stage.world.nodes[name].replace_disk()
     stage.world.start(*names)
+
+
+async def _fill(stage: Stage, value: str = "v") -> None:
+    for number in range(8):
+        size_bytes = LARGE if number < 2 else SMALL
+        expect(await stage.put("n1", f"f{number}", f"{value}{number}", size_bytes), "a write fails before the loss")
+    await asyncio.sleep(5.0)
+
+
+def _recover(stage: Stage, through: str, *new: str) -> "asyncio.Task[None]":
+    """Order a recovery as the command does. It may be refused, or lose against another one."""
+    node, nodes = stage.world.nodes[through], {name: f"{name}:1" for name in new}
+    assert node.life is not None
+    recovery = node.services.recovery
+
+    async def order() -> None:
+        try:
+            await recovery.commit(nodes, (await recovery.plan(nodes)).hash)
+        except DynafsError as error:
+            stage.world.trace.note("operator", "recover", error.message)
+
+    return stage.world.loop.create_task(order(), context=node.life.context.copy())
+
+
+async def _expect_recovered(stage: Stage, *lost: str) -> None:
+    await settled(stage)
+    expect(set(lost).isdisjoint(stage.world.ring_state.nodes), "the ring was not recovered")
+    for name in reversed(stage.world.running):
+        for number in range(8):
+            expect(await stage.get(name, f"f{number}"), "a read fails after the recovery")
+    expect(await stage.put("n1", "after", "v", LARGE), "a write fails after the recovery")
+    # The runner starts all nodes in the end, and simulated connections have no keys that would shut these out.
+    _replace_disks(stage, *lost)
 
 
 @scenario(faults=("lost_disk",))
@@ -70,3 +107,96 @@ async def disks_lost_during_a_vote(stage: Stage) -> None:
     await world.wait_connected()
     await settled(stage)
     expect(world.ring_state.ring.epoch == 2, "the decided change is lost")
+
+
+@scenario(faults=("lost_disk",))
+async def survivor_is_slow_to_connect(stage: Stage) -> None:
+    """Two empty nodes find each other before they reach the one with the data. They must not serve as a new cluster."""
+    await _fill(stage)
+    stage.world.partition(["n2", "n3"])
+    _replace_disks(stage, "n2", "n3")
+    await asyncio.sleep(1.5)
+    await stage.get("n2", "f0")
+    expect(not stage.world.nodes["n2"].services.disk.is_complete, "two empty nodes founded a cluster")
+
+
+@scenario(WorldOptions(nodes=5, founders=3), faults=("lost_disk",))
+async def sole_survivor_is_interrupted(stage: Stage) -> None:
+    """Two of three nodes are gone, and a conditional write is stuck. The power fails at some point of the recovery, and
+    the operator repeats the command."""
+    world, rng = stage.world, random.Random(stage.world.options.seed)  # noqa: S311
+    await _fill(stage)
+    world.cut_power("n2", "n3")
+    await stage.client.put("n1", Target("demo", "f3"), "stuck", SMALL, is_swap=True)
+    await asyncio.sleep(10.0)
+    interrupted = _recover(stage, "n1", "n4", "n5")
+    await asyncio.sleep(rng.uniform(0.0, rng.choice([0.03, 3.0])))
+    world.cut_power("n1", "n4")
+    interrupted.cancel()
+    world.start("n1", "n4")
+    await asyncio.sleep(10.0)
+    await _recover(stage, "n1", "n4", "n5")
+    await _expect_recovered(stage, "n2", "n3")
+
+
+@scenario(WorldOptions(nodes=5, founders=3), faults=("lost_disk",))
+async def majority_lost_during_a_change(stage: Stage) -> None:
+    """A node is replacing another one when two old members are lost. The survivor has missed the latest writes, which
+    only the joining node still has. Two operators recover at once, through different survivors."""
+    world = stage.world
+    await _fill(stage)
+    stop_jobs(stage, "ring")
+    await change(stage, Change("replace", "n3", by="n4"))
+    world.kill("n1")
+    for number in range(8):
+        expect(await stage.put("n2", f"f{number}", f"w{number}", LARGE), "a write fails with one node down")
+    world.cut_power("n2", "n3")
+    world.start("n1")
+    stop_jobs(stage, "anti-entropy", "handoff")
+    await asyncio.sleep(10.0)
+    await asyncio.gather(_recover(stage, "n1", "n5"), _recover(stage, "n4", "n5"))
+    for name in world.running:
+        world.nodes[name].services.jobs["ring"].resume()
+    await _expect_recovered(stage, "n2", "n3")
+    resume_jobs(stage)
+
+
+@scenario(WorldOptions(nodes=6, founders=3), faults=("lost_disk",))
+async def new_node_dies_during_recovery(stage: Stage) -> None:
+    """The majority is lost after the switch of a ring change, and one of the new nodes in the recovery that follows."""
+    world, switched = stage.world, asyncio.Event()
+    await _fill(stage)
+    world.nodes["n1"].services.register.observe(lambda _, new: switched.set() if new.step is Step.SWITCHED else None)
+    await change(stage, Change("replace", "n1", by="n4"))
+    await switched.wait()
+    world.cut_power("n2", "n3")
+    await asyncio.sleep(10.0)
+    await _recover(stage, "n1", "n5")
+    world.cut_power("n5")
+    await asyncio.sleep(10.0)
+    await _recover(stage, "n4", "n6")
+    await _expect_recovered(stage, "n2", "n3", "n5")
+
+
+@scenario(WorldOptions(nodes=5), faults=("lost_disk",))
+async def two_owners_of_five_nodes_are_gone(stage: Stage) -> None:
+    """A majority survives, but some partitions have no read quorum, which an ordinary ring change would wait for. One
+    gone node is no reason to recover."""
+    await _fill(stage)
+    for name in ("n4", "n5"):
+        stage.world.cut_power(name)
+        await asyncio.sleep(10.0)
+        expect(stage.world.ring_state.version == 1, "the ring was recovered without need")
+        await _recover(stage, "n1")
+    await _expect_recovered(stage, "n4", "n5")
+
+
+@scenario(WorldOptions(nodes=4, founders=3), faults=("lost_disk",))
+async def one_disk_and_one_machine_are_gone(stage: Stage) -> None:
+    """A node with a new disk waits for a member that never returns. The recovery lets its refill finish."""
+    await _fill(stage)
+    stage.world.cut_power("n3")
+    _replace_disks(stage, "n2")
+    await asyncio.sleep(10.0)
+    await _recover(stage, "n1", "n4")
+    await _expect_recovered(stage, "n3")

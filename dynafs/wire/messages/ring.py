@@ -74,7 +74,7 @@ class NodeStatus(Message, frozen=True):
 
     is_whole: whether it answers for all it owns, False while it refills a lost disk. started_ms: when it started. http:
     HOST:PORT where it serves clients. has_old_records: whether it is outside the ring and holds records from when it
-    was a member.
+    was a member. is_voting: whether its vote on the ring counts towards a majority.
     """
 
     version: int
@@ -87,6 +87,7 @@ class NodeStatus(Message, frozen=True):
     started_ms: int = 0
     http: str = ""
     has_old_records: bool = False
+    is_voting: bool = True
 
 
 class AskStatus(Question[NodeStatus], frozen=True):

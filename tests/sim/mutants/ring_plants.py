@@ -7,12 +7,14 @@ from typing import Any
 from dynafs.causality import Stamp
 from dynafs.coordinator.decision import Decider, Goal
 from dynafs.membership import RingConsensus, RingRegister
+from dynafs.membership.founding import Founding
 from dynafs.rebalance.partition_pull import PartitionPull
 from dynafs.rebalance.promise_settlement import PromiseSettlement
 from dynafs.rebalance.rebalancer import Rebalancer
 from dynafs.replica.fence import Fence
 from dynafs.replica.records import RecordService
 from dynafs.ring.paxos import Proposal
+from dynafs.ring.transition import RingState
 from dynafs.ring.view import RingView
 
 
@@ -75,6 +77,20 @@ def _count_abstainers(self: Proposal, nodes: set[str]) -> bool:
     return self._is_majority(nodes)
 
 
+def _found_at_once(self: Founding, answered: Sequence[str]) -> bool:
+    """Found a cluster as soon as a majority of empty nodes is connected."""
+    return 2 * len(answered) >= len(self._cluster.others)
+
+
+def _old_owners(self: RingState, partition: int) -> Sequence[str]:
+    """Recover from the surviving old owners only."""
+    return self.ring.owners[partition]
+
+
+async def _one_source(self: Rebalancer, state: RingState) -> tuple[int, int]:
+    return 1, 1
+
+
 #: {name: [(class, method, replacement)]}
 RING_PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     "new-owners-read-early": [(RingView, "readers", _read_early), (RingView, "writers", _write_to_the_new_only)],
@@ -86,6 +102,8 @@ RING_PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     "former-members-trusted": [(RecordService, "_check_is_known", _trust_former_members)],
     "votes-not-renewed": [(RingRegister, "is_abstaining", property(_vote_no_more))],
     "abstainers-make-a-majority": [(Proposal, "_is_quorum", _count_abstainers)],
+    "founded-at-once": [(Founding, "is_allowed", _found_at_once)],
+    "recovered-from-owners-only": [(RingState, "sources", _old_owners), (Rebalancer, "_quorums", _one_source)],
     "chunks-not-pulled": [(PartitionPull, "_take_chunks", _pull_no_chunks)],
     "empty-disk-votes": [
         (RingRegister, "check_reliable", _vote_always),

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections import Counter
+from contextlib import suppress
 from dataclasses import replace
 
 from aiohttp import web
@@ -17,15 +18,17 @@ from dynafs.api.operating.ring import (
     TransferProgress,
 )
 from dynafs.api.operating.ring_changes import RingChange, RingCommit
-from dynafs.errors import ChangeRefused, NodesApart, PlanOutdated, RingChanged, RingError
+from dynafs.errors import ChangeRefused, NodesApart, PlanOutdated, QuorumError, RingChanged, RingError
 from dynafs.http.native.operating.changes import change_of
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call, PlainCall
 from dynafs.operations.ring_report import (
+    access_key_problems,
     encryption_problems,
     member_statuses,
     plan_report,
+    refusal_problems,
     ring_problems,
     room_problems,
 )
@@ -177,7 +180,11 @@ class RingRoutes:
         problems += encryption_problems(wire_versions, allows_plain=services.settings.peers.allow_wire_version_3)
         is_full = {node: one.info.full == "1" for node, one in kin.items() if one is not None}
         problems += room_problems(is_full | {self._me: not services.has_room()})
+        problems += refusal_problems(services.register.refusal)
         problems += services.trust.problems()
+        if has_quorum:
+            with suppress(QuorumError):  # the quorum was lost just now
+                problems += access_key_problems(await services.access_keys.unreadable())
         if services.settings.cluster.secret_previous:
             problems += services.secret_change.problems()
         return json_response(RingStatus(

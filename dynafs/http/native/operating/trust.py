@@ -27,4 +27,6 @@ class TrustRoutes:
         return self._keys()
 
     def _keys(self) -> web.StreamResponse:
-        return json_response(RingKeys(self._cluster.me, self._cluster.view.version, self._trust.fingerprints))
+        return json_response(
+            RingKeys(self._cluster.me, self._cluster.view.version, self._trust.fingerprints, self._trust.provisional)
+        )

@@ -1,0 +1,37 @@
+"""Recovering the ring after too many members are gone for good."""
+
+import msgspec
+
+from dynafs.api.scalars import Address, Count, NodeName
+
+
+class RecoveryNodes(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """nodes: {new node: its address for peers, empty for the one it announces}."""
+
+    nodes: dict[NodeName, Address] = {}
+
+
+class RecoveryCommit(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """hash: of the plan for the same nodes."""
+
+    hash: str
+    nodes: dict[NodeName, Address] = {}
+
+
+class RecoveryPlan(msgspec.Struct, frozen=True):
+    """What a recovery would do and may lose.
+
+    lost: members that are expelled. keys: {new node: fingerprint of its key}. partitions_lost: have no complete owner
+    left. partitions_at_risk: have one, but too few to be sure of the latest writes. is_under_way: a recovery with these
+    nodes has already started, so committing changes nothing.
+    """
+
+    seen_by: str
+    hash: str
+    survivors: list[str]
+    lost: list[str]
+    keys: dict[str, str]
+    partitions: Count
+    partitions_lost: Count
+    partitions_at_risk: Count
+    is_under_way: bool

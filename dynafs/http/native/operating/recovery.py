@@ -1,0 +1,24 @@
+"""Recovering the ring after too many members are gone for good."""
+
+from aiohttp import web
+
+from dynafs.api.operating.ring_recovery import RecoveryCommit, RecoveryNodes
+from dynafs.http.responses import json_response
+from dynafs.http.routing.parameters import NoQuery
+from dynafs.http.routing.route import Call
+from dynafs.services import Services
+
+
+class RecoveryRoutes:
+    """Plans and starts a recovery."""
+
+    def __init__(self, services: Services) -> None:
+        self._recovery = services.recovery
+
+    async def plan(self, call: Call[None, NoQuery, RecoveryNodes]) -> web.StreamResponse:
+        """Return what a recovery would do and may lose; change nothing."""
+        return json_response(await self._recovery.plan(call.body.nodes))
+
+    async def commit(self, call: Call[None, NoQuery, RecoveryCommit]) -> web.StreamResponse:
+        """Expel the lost members and start to copy the survivors' data; return the plan."""
+        return json_response(await self._recovery.commit(call.body.nodes, call.body.hash))

@@ -1,0 +1,182 @@
+"""Plans and starts a recovery of the ring (`ring.recovery`), after checking that nothing safer would do."""
+
+import asyncio
+from collections.abc import Callable, Mapping
+
+from blake3 import blake3
+
+from dynafs.api.operating.ring_recovery import RecoveryPlan
+from dynafs.errors import ChangeRefused, NodesApart, PeerUnreachable, PlanOutdated, ReadQuorumLost, RingChanged
+from dynafs.membership import DiskHistory, RingConsensus, RingRegister
+from dynafs.membership.cluster import Cluster
+from dynafs.operations.newcomers import Newcomers
+from dynafs.operations.node_status import CONNECT_PAUSE_S, NodeReport, StatusSurvey
+from dynafs.operations.node_trust import NodeTrust
+from dynafs.operations.ring_report import has_voting_majority
+from dynafs.rebalance.policy_survey import PolicySurvey
+from dynafs.ring import Ring
+from dynafs.ring.change import Change
+from dynafs.ring.node_keys import fingerprint
+from dynafs.ring.plan import HASH_SIZE_BYTES
+from dynafs.ring.recovery import recovered
+from dynafs.ring.transition import RingState, Step
+
+#: The first wire version whose nodes can take part.
+RECOVERY_SINCE = 5
+
+
+class RingRecovery:
+    """Recovers the ring through one survivor. The survivors are the members that this node reaches."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        register: RingRegister,
+        consensus: RingConsensus,
+        disk: DiskHistory,
+        surveyor: StatusSurvey,
+        policies: PolicySurvey,
+        newcomers: Newcomers,
+        trust: NodeTrust,
+        connect: Callable[[Mapping[str, str]], None],
+    ) -> None:
+        """connect: opens connections to {node: HOST:PORT}."""
+        self._cluster, self._register, self._consensus, self._disk = cluster, register, consensus, disk
+        self._surveyor, self._policies, self._newcomers, self._trust = surveyor, policies, newcomers, trust
+        self._connect = connect
+
+    async def plan(self, nodes: Mapping[str, str]) -> RecoveryPlan:
+        """Return what a recovery would do. nodes: {new node: its address, empty to look it up}. Raises RingError."""
+        return (await self._prepare(nodes))[0]
+
+    async def commit(self, nodes: Mapping[str, str], plan_hash: str) -> RecoveryPlan:
+        """Start the recovery if its plan is still the one with this hash. Raises RingError."""
+        plan, state = await self._prepare(nodes)
+        if plan.is_under_way:
+            return plan
+        if plan.hash != plan_hash:
+            raise PlanOutdated("the nodes or the ring have changed; run `dynafs ring recover` again", hash=plan.hash)
+        try:
+            await self._consensus.propose(state)
+        except RingChanged:
+            # Another survivor may have completed this very proposal.
+            if self._consensus.state.newest != state.newest:
+                raise
+        return plan
+
+    async def _prepare(self, nodes: Mapping[str, str]) -> tuple[RecoveryPlan, RingState]:
+        await self._consensus.catch_up(self._cluster.others)
+        before = self._consensus.state
+        reports = await self._surveyor.ask(before.nodes)
+        survivors = {node: one for node, one in reports.items() if not one.problem and node not in before.lost}
+        needed = await self._sources_needed()
+        if before.is_recovery and survivors.keys() >= set(before.voters):
+            if others := sorted(nodes.keys() - survivors.keys()):
+                raise _refused(f"a recovery is under way; add {', '.join(others)} later with `dynafs ring stage join`")
+            return self._describe(before, before, survivors, needed), before
+        self._check_source(survivors)
+        _check_needed(before, survivors, needed)
+        self._check_gone(reports, survivors)
+        joins = await self._joins({node: address for node, address in nodes.items() if node not in survivors})
+        self._check_members([*survivors, *(join.node for join in joins)])
+        presented = self._trust.presented | {join.node: self._trust.key_of(join.node) for join in joins}
+        state = recovered(before, survivors, joins, presented)
+        return self._describe(before, state, survivors, needed), state
+
+    async def _sources_needed(self) -> int:
+        """Return how many owners of a partition are sure to include its latest write."""
+        try:
+            return max(one.n - one.w + 1 for one in await self._policies.in_use())
+        except ReadQuorumLost:
+            return await self._policies.needed()
+
+    def _check_source(self, survivors: Mapping[str, NodeReport]) -> None:
+        """Refuse to let the empty or expelled side of a cluster shut out the side that has the data."""
+        me, refusal = self._cluster.me, self._register.refusal
+        if refusal is not None:
+            raise _refused(f"{refusal.by} has a newer ring that refuses {me}; send this to a node that has the data")
+        if me not in survivors:
+            raise _refused(f"{me} is not a working member; send this to a node that has the data")
+        if not self._disk.is_lost and not any(one.is_whole for one in survivors.values()):
+            raise _refused(f"{me} reaches no member with data; send this to a node that has the data")
+
+    def _check_gone(self, reports: Mapping[str, NodeReport], survivors: Mapping[str, NodeReport]) -> None:
+        """Refuse to expel a member that shows any sign of life."""
+        for node in reports:
+            if node in survivors or self._consensus.state.keys.is_expelled(node):
+                continue
+            if command := self._trust.command_for(node):
+                raise _refused(f"{node} is running with a new key; stop it, or accept it first: `{command}`")
+            seen_by = [name for name, one in survivors.items() if node not in one.unreached]
+            if seen_by or reports[node].problem != PeerUnreachable.code:
+                where = ", ".join(seen_by) or self._cluster.me
+                raise _refused(f"{node} does not answer, but is still connected to {where}; repair it or stop it")
+
+    async def _joins(self, nodes: Mapping[str, str]) -> list[Change]:
+        """Connect to the new nodes, and return a change that adds each."""
+        joins, state = [], self._consensus.state
+        for node, address in sorted(nodes.items()):
+            kin = self._newcomers.kin(node)
+            zone, announced = (kin.info.zone or None, kin.address) if kin else (None, "")
+            join = Change("join", node, zone=zone, address=address or announced)
+            join.check()
+            if node in state.nodes or state.keys.is_expelled(node):
+                raise _refused(f"{node} is the name of a lost member; a new node needs a new name")
+            if not join.address:
+                raise _refused(f"no address of {node} is known: start it first, or name it as {node}=HOST:PORT")
+            joins.append(join)
+        self._connect({join.node: join.address for join in joins})
+        deadline_s = self._cluster.loop.time() + self._cluster.timeout_s
+        while gaps := [f"{node} does not answer" for node in nodes if not self._cluster.is_up(node)]:
+            if self._cluster.loop.time() > deadline_s:
+                raise NodesApart("; ".join(gaps) + ": start it, or check its address; nothing was changed", gaps=gaps)
+            await asyncio.sleep(CONNECT_PAUSE_S)
+        await self._surveyor.check_newcomers(list(nodes))
+        return joins
+
+    def _check_members(self, members: list[str]) -> None:
+        n = self._cluster.view.n
+        if len(members) < n:
+            waiting = ", ".join(node for node in self._newcomers.waiting if node not in members) or "none"
+            raise _refused(
+                f"{n} copies need {n - len(members)} more than {', '.join(members)}. Start new nodes with a survivor "
+                f"in cluster.seeds, and name them: `dynafs ring recover NODE...`. Waiting to join: {waiting}"
+            )
+        if old := [node for node in members if self._cluster.membership.wire_version(node) < RECOVERY_SINCE]:
+            raise _refused(f"upgrade {', '.join(old)} first")
+
+    def _describe(
+        self, before: RingState, state: RingState, survivors: Mapping[str, NodeReport], needed: int
+    ) -> RecoveryPlan:
+        left = _copies_left(state.ring, survivors)
+        keys = {node: fingerprint(self._trust.key_of(node)) for node in state.voters if node not in survivors}
+        lost = sorted(node for node in before.nodes if node not in survivors)
+        contents = repr((state.version, state.newest.digest, lost, keys))
+        return RecoveryPlan(
+            self._cluster.me, blake3(contents.encode()).hexdigest(HASH_SIZE_BYTES), sorted(survivors), lost, keys,
+            len(left), left.count(0), sum(0 < count < needed for count in left), is_under_way=state is before,
+        )  # fmt: skip
+
+
+def _check_needed(state: RingState, survivors: Mapping[str, NodeReport], needed: int) -> None:
+    absent = [node for node in state.nodes if node not in survivors]
+    if not absent:
+        raise _refused("not needed: all members answer")
+    # After the switch there is no way back, and the last step needs the old owners as well.
+    fewest = min(*_copies_left(state.ring, survivors), *_copies_left(state.reading_ring, survivors))
+    if not state.is_recovery and has_voting_majority(state, survivors) and fewest >= needed:
+        cancel = "`dynafs ring cancel` if the running change cannot finish, then " if state.step is Step.MOVING else ""
+        raise _refused(
+            f"not needed: the ring can still change without losing anything; use {cancel}"
+            f"`dynafs ring stage replace {absent[0]} NEW_NODE`"
+        )
+
+
+def _copies_left(ring: Ring, survivors: Mapping[str, NodeReport]) -> list[int]:
+    """Return the number of surviving owners with complete data, for each partition."""
+    whole = {node for node, one in survivors.items() if one.is_whole}
+    return [len(whole.intersection(owners)) for owners in ring.owners]
+
+
+def _refused(reason: str) -> ChangeRefused:
+    return ChangeRefused("recover", reason)
