@@ -76,7 +76,7 @@ class S3Body:
         last. has_checksum: whether X-Amz-Checksum-* is that of the body. declared: algorithm that the body's checksum
         must have, in lower case. Raises S3Error for header fields that contradict each other."""
         self._request, self._headers, self._payload, self._pace = request, headers, payload, pace
-        self.size_bytes = _size_bytes(request, payload)
+        self.size_bytes = _size_bytes(request, headers, payload)
         self._given = _given_checksum(headers) if has_checksum else None
         trailer = headers.get("X-Amz-Trailer", "").strip().lower() if payload.is_framed else ""
         if trailer and not trailer.startswith(_PREFIX):
@@ -182,8 +182,8 @@ def _keep(metadata: dict[str, str], algorithm: str, actual: bytes, given: bytes 
     metadata[CHECKSUM_TYPE_FIELD] = "FULL_OBJECT"
 
 
-def _size_bytes(request: ClientRequest, payload: Payload) -> int | None:
-    text = request.headers.get("X-Amz-Decoded-Content-Length")
+def _size_bytes(request: ClientRequest, headers: Headers, payload: Payload) -> int | None:
+    text = headers.get("X-Amz-Decoded-Content-Length")
     if not payload.is_framed:
         return request.content_length
     if text is None:

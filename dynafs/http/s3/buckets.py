@@ -50,7 +50,7 @@ class BucketOperations:
 
     async def list_buckets(self, call: S3Call) -> web.StreamResponse:
         """List the buckets that the caller may read."""
-        services, query = self._services, call.place.query
+        services, query = self._services, call.parsed.query
         prefix, most = query.get("prefix", ""), call.number("max-buckets", BUCKETS_MAX, BUCKETS_MAX)
         key, rows = call.sender.caller.key, services.settings.limits.listing_rows_max
         after: bytes | None = query.get("continuation-token", "").encode()
@@ -125,7 +125,7 @@ class BucketOperations:
     async def configuration(self, call: S3Call) -> web.StreamResponse:
         """Show that a bucket has no configuration of some kind."""
         await self._services.buckets.find(call.bucket)
-        kind = next(one for one in CONFIGURATIONS if one in call.place.query)
+        kind = next(one for one in CONFIGURATIONS if one in call.parsed.query)
         found = CONFIGURATIONS[kind]
         if isinstance(found, str):
             raise S3Error(found, f"the bucket has no such configuration ({kind})")

@@ -38,7 +38,7 @@ class ListingQuery(NamedTuple):
     @classmethod
     def of(cls, call: S3Call) -> "ListingQuery":
         """Return the parameters of a request. Raises S3Error."""
-        query = call.place.query
+        query = call.parsed.query
         for name in ("prefix", "delimiter", "marker", "start-after", "key-marker"):
             if len(query.get(name, "").encode()) > PATH_SIZE_BYTES_MAX:
                 raise S3Error("InvalidArgument", f"{name} may have at most {PATH_SIZE_BYTES_MAX} bytes")
@@ -77,7 +77,7 @@ class ListingOperations:
 
     async def list_objects(self, call: S3Call) -> web.StreamResponse:
         """List files, version 1."""
-        query, marker = ListingQuery.of(call), call.place.query.get("marker", "")
+        query, marker = ListingQuery.of(call), call.parsed.query.get("marker", "")
         page = await self._page(call, query, query.position_of(marker))
         has_next = page.is_truncated and query.delimiter
         # Client libraries decode all fields of this version but the prefix.
@@ -89,7 +89,7 @@ class ListingOperations:
 
     async def list_objects_v2(self, call: S3Call) -> web.StreamResponse:
         """List files, version 2."""
-        fields, query = call.place.query, ListingQuery.of(call)
+        fields, query = call.parsed.query, ListingQuery.of(call)
         if fields["list-type"] != "2":
             raise S3Error("InvalidArgument", "list-type must be 2")
         token, start = fields.get("continuation-token"), fields.get("start-after", "")
@@ -104,7 +104,7 @@ class ListingOperations:
 
     async def list_versions(self, call: S3Call) -> web.StreamResponse:
         """List files as the only version of each."""
-        query, marker = ListingQuery.of(call), call.place.query.get("key-marker", "")
+        query, marker = ListingQuery.of(call), call.parsed.query.get("key-marker", "")
         page = await self._page(call, query, query.position_of(marker))
         more = "<VersionId>null</VersionId><IsLatest>true</IsLatest>"
         return xml_response("ListVersionsResult", {

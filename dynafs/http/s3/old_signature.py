@@ -4,16 +4,17 @@ boto3 still makes presigned URLs by version 2 by default. In headers only old pr
 """
 
 import hmac
+import re
 from base64 import b64encode
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from dynafs.http.fields import Headers
 from dynafs.http.s3.errors import S3Error
-from dynafs.http.s3.signature import SKEW_S_MAX, SignedRequest, read_date
+from dynafs.http.s3.parsing import V2_PREFIX, S3Request
+from dynafs.http.s3.signature import SKEW_S_MAX, read_date
 from dynafs.wire.hashing import mac_of
 
-SCHEME = "AWS "
 #: Query fields that are signed.
 _SUBRESOURCES = frozenset({
     "accelerate", "acl", "analytics", "cors", "defaultObjectAcl", "delete", "inventory", "lifecycle", "location",
@@ -22,6 +23,10 @@ _SUBRESOURCES = frozenset({
     "response-content-type", "response-expires", "restore", "select", "select-type", "storageClass", "tagging",
     "torrent", "uploadId", "uploads", "versionId", "versioning", "versions", "website",
 })  # fmt: skip
+#: Values are signed decoded, so one that contains this could have swallowed the next field.
+_NEXT_FIELD = re.compile(f"&({'|'.join(sorted(_SUBRESOURCES))})(=|&|$)")
+#: Subresources that are not signed, and show no more than the same URL does without them.
+_HARMLESS = frozenset({"", "attributes", "list-type"})
 
 
 class OldClaim(NamedTuple):
@@ -46,7 +51,7 @@ class OldClaim(NamedTuple):
     @classmethod
     def in_headers(cls, headers: Headers, now_s: float) -> "OldClaim":
         """Return the claim in an Authorization header. Raises S3Error, also for one of another time."""
-        key_id, colon, signature = headers["Authorization"].removeprefix(SCHEME).strip().rpartition(":")
+        key_id, colon, signature = headers["Authorization"].removeprefix(V2_PREFIX).strip().rpartition(":")
         if not colon:
             raise S3Error("InvalidArgument", "Authorization has the form AWS KEY:SIGNATURE")
         date = headers.get("X-Amz-Date", headers.get("Date", ""))
@@ -54,20 +59,18 @@ class OldClaim(NamedTuple):
             raise S3Error("RequestTimeTooSkewed", "the clocks of client and node differ by more than 15 minutes")
         return cls(key_id, signature, "" if "X-Amz-Date" in headers else date)
 
-    def is_signed(self, secret: str, request: SignedRequest, bucket: str) -> bool:
-        """Return whether the key's secret signed this request. bucket: named by the host, empty if the path has it."""
-        fields = {name.lower(): ",".join(request.headers.getall(name)) for name in request.headers}
-        if "authorization" not in fields:
-            # botocore moves header fields into the query of a URL. A client may send them too, with the same values.
-            moved = {name: value for name, value in request.query if name.islower() and name not in _SUBRESOURCES}
-            fields = moved | fields
-        right = b64encode(mac_of(secret.encode(), self._text(fields, request, bucket), "sha1"))
+    def is_signed(self, secret: str, request: S3Request) -> bool:
+        """Return whether the key's secret signed this request."""
+        chosen = sorted((name, value) for name, value in request.pairs if name in _SUBRESOURCES)
+        if any(_NEXT_FIELD.search(value) for _, value in chosen):
+            return False
+        right = b64encode(mac_of(secret.encode(), self._text(request, chosen), "sha1"))
         return hmac.compare_digest(right, self.signature.encode("utf-8", "replace"))
 
-    def _text(self, fields: Mapping[str, str], request: SignedRequest, bucket: str) -> bytes:
-        amazon = "".join(f"{name}:{fields[name].strip()}\n" for name in sorted(fields) if name.startswith("x-amz-"))
-        chosen = sorted((name, value) for name, value in request.query if name in _SUBRESOURCES)
-        resource = f"/{bucket}{request.path}" if bucket else request.path
+    def _text(self, request: S3Request, chosen: Sequence[tuple[str, str]]) -> bytes:
+        fields = {name.lower(): value.strip(" \t") for name, value in request.headers.items()}
+        amazon = "".join(f"{name}:{fields[name]}\n" for name in sorted(fields) if name.startswith("x-amz-"))
+        resource = f"/{request.bucket}{request.path}" if request.is_virtual_hosted else request.path
         if "/" not in resource[1:] and resource != "/":
             resource += "/"  # as Amazon wants it for a bucket
         if chosen:
@@ -77,6 +80,12 @@ class OldClaim(NamedTuple):
             f"{self.time}\n{amazon}{resource}"
         )
         return text.encode("utf-8", "surrogateescape")
+
+
+def check_link_covers(subresource: str) -> None:
+    """Raise S3Error for a subresource that is newer than version 2: anyone could have appended it to the URL."""
+    if subresource not in _SUBRESOURCES and subresource not in _HARMLESS:
+        raise S3Error("AccessDenied", f"signature version 2 does not cover ?{subresource}; presign with version 4")
 
 
 def _unix_s(date: str) -> float:

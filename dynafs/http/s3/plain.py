@@ -2,22 +2,23 @@
 
 from collections.abc import Mapping
 
-from dynafs.access import Right
 from dynafs.errors import DynafsError
 from dynafs.files import FileName
-from dynafs.http.access.bucket_rights import check_right
 from dynafs.http.access.callers import Callers
 from dynafs.http.exchange import Exchange
 from dynafs.http.plain.plain_reads import PlainRead, plain_s3_read
 from dynafs.http.plain.whole_files import FoundFile
-from dynafs.http.s3.authentication import Authenticator, place_of
+from dynafs.http.s3.authentication import Authenticator
 from dynafs.http.s3.call import checksums_of, wants_checksum
 from dynafs.http.s3.errors import error_parts
-from dynafs.http.s3.files.objects import OVERRIDES, ObjectOperations
+from dynafs.http.s3.files.objects import ObjectOperations
+from dynafs.http.s3.parsing import OVERRIDES, parse_request
+from dynafs.http.s3.router import authorize, route_of
 from dynafs.services import Services
 
 #: Of a request that is taken here, unless the limits of the settings are lower.
 SIZE_BYTES_MAX = 4096
+_PLAIN_QUERY = frozenset({*OVERRIDES, "x-id"})
 
 
 def completed(fields: Mapping[str, str], request_id: str) -> dict[str, str]:
@@ -41,15 +42,15 @@ class S3Reads:
     async def find(self, read: PlainRead) -> FoundFile | None:
         """Return the file if the sender may read it; None for what is no file, and while rates are limited. Raises
         DynafsError."""
-        place = place_of(read, read.path, read.headers["Host"], self._domains)
-        if not place.key or not place.query.keys() <= OVERRIDES.keys() or self._exchange.rates.is_on:
+        parsed = parse_request(read.method, read.path, read.headers, self._domains)
+        if not parsed.key or not parsed.query.keys() <= _PLAIN_QUERY or self._exchange.rates.is_on:
             return None
-        sender = await self._authenticator.find(place)
+        sender = await self._authenticator.find(parsed)
         self._exchange.note_use(sender.caller)
-        await check_right(self._services, sender.caller, Right.GET, place.bucket)
-        name = FileName.parse(place.bucket, place.key)
-        version, fields = await self._objects.find(name, sender, place.query)
-        if wants_checksum(read.headers):
+        await authorize(self._services, route_of(parsed), parsed, sender.caller)
+        name = FileName.parse(parsed.bucket, parsed.key)
+        version, fields = await self._objects.find(name, sender, parsed.query)
+        if wants_checksum(parsed.headers):
             fields = checksums_of(version) | fields
         return FoundFile(name, version, fields, sender.caller)
 

@@ -9,16 +9,17 @@ from aiohttp import web
 from dynafs.access import Right
 from dynafs.errors import MethodNotAllowed
 from dynafs.http.access.bucket_rights import check_right
-from dynafs.http.request import ClientRequest
-from dynafs.http.s3.authentication import Place, Sender
+from dynafs.http.access.callers import Caller
 from dynafs.http.s3.buckets import CONFIGURATIONS, BucketOperations
 from dynafs.http.s3.call import S3Call, check_owner
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.files.attributes import AttributeOperations
 from dynafs.http.s3.files.deletion import DeletionOperations
 from dynafs.http.s3.files.multipart import MultipartOperations
-from dynafs.http.s3.files.objects import OVERRIDES, ObjectOperations
+from dynafs.http.s3.files.objects import ObjectOperations
 from dynafs.http.s3.listing import ListingOperations
+from dynafs.http.s3.old_signature import check_link_covers
+from dynafs.http.s3.parsing import PARAMETERS, S3Request, Scheme
 from dynafs.http.s3.subresources.acl import AclOperations
 from dynafs.http.s3.subresources.cors import CorsOperations
 from dynafs.http.s3.subresources.lifecycle import LifecycleOperations
@@ -26,15 +27,17 @@ from dynafs.http.s3.subresources.ownership import OwnershipOperations
 from dynafs.http.s3.subresources.policy import PolicyOperations
 from dynafs.http.s3.subresources.public_access_block import BlockOperations
 from dynafs.http.s3.subresources.tagging import TaggingOperations
+from dynafs.http.s3.unsupported import check_supported, is_ignored
 from dynafs.services import Services
 
 Handler = Callable[[Any, S3Call], Awaitable[web.StreamResponse]]
 
 
 class Operation(NamedTuple):
-    """What a method does. handler: of one of the classes below. needs_key: the right must be that of the caller's key,
-    not one that everyone has."""
+    """What a method does. name: in Amazon's API. handler: of one of the classes below. needs_key: the right must be
+    that of the caller's key, not one that everyone has."""
 
+    name: str
     right: Right
     handler: Handler
     needs_key: bool = False
@@ -44,61 +47,83 @@ class Operation(NamedTuple):
 _COPY = "PUT copy"
 #: {method, what the path names, subresource in the query}
 OPERATIONS: Mapping[tuple[str, str, str], Operation] = {
-    ("GET", "service", ""): Operation(Right.ANY, BucketOperations.list_buckets),
-    ("GET", "bucket", ""): Operation(Right.LIST, ListingOperations.list_objects),
-    ("GET", "bucket", "list-type"): Operation(Right.LIST, ListingOperations.list_objects_v2),
-    ("GET", "bucket", "versions"): Operation(Right.LIST, ListingOperations.list_versions),
-    ("GET", "bucket", "location"): Operation(Right.LIST, BucketOperations.location),
-    ("GET", "bucket", "versioning"): Operation(Right.LIST, BucketOperations.versioning),
-    ("PUT", "bucket", "versioning"): Operation(Right.ADMIN, BucketOperations.set_versioning),
-    ("GET", "bucket", "acl"): Operation(Right.READ, AclOperations.show_of_bucket, needs_key=True),
-    ("PUT", "bucket", "acl"): Operation(Right.ADMIN, AclOperations.replace_of_bucket, needs_key=True),
-    ("GET", "bucket", "policy"): Operation(Right.READ, PolicyOperations.show, needs_key=True),
-    ("PUT", "bucket", "policy"): Operation(Right.ADMIN, PolicyOperations.replace, needs_key=True),
-    ("DELETE", "bucket", "policy"): Operation(Right.ADMIN, PolicyOperations.remove, needs_key=True),
-    ("GET", "bucket", "policyStatus"): Operation(Right.READ, PolicyOperations.show_status, needs_key=True),
-    ("GET", "bucket", "lifecycle"): Operation(Right.READ, LifecycleOperations.show, needs_key=True),
-    ("PUT", "bucket", "lifecycle"): Operation(Right.ADMIN, LifecycleOperations.replace),
-    ("DELETE", "bucket", "lifecycle"): Operation(Right.ADMIN, LifecycleOperations.remove),
-    ("GET", "bucket", "ownershipControls"): Operation(Right.READ, OwnershipOperations.show, needs_key=True),
-    ("PUT", "bucket", "ownershipControls"): Operation(Right.ADMIN, OwnershipOperations.replace, needs_key=True),
-    ("DELETE", "bucket", "ownershipControls"): Operation(Right.ADMIN, OwnershipOperations.remove, needs_key=True),
-    ("GET", "bucket", "publicAccessBlock"): Operation(Right.READ, BlockOperations.show, needs_key=True),
-    ("PUT", "bucket", "publicAccessBlock"): Operation(Right.ADMIN, BlockOperations.replace, needs_key=True),
-    ("DELETE", "bucket", "publicAccessBlock"): Operation(Right.ADMIN, BlockOperations.remove, needs_key=True),
-    ("HEAD", "bucket", ""): Operation(Right.LIST, BucketOperations.head),
-    ("PUT", "bucket", ""): Operation(Right.CREATE, BucketOperations.create),
-    ("DELETE", "bucket", ""): Operation(Right.ADMIN, BucketOperations.delete),
-    ("POST", "bucket", "delete"): Operation(Right.WRITE, DeletionOperations.delete_many),
-    ("GET", "bucket", "uploads"): Operation(Right.WRITE, MultipartOperations.list_uploads),
-    ("GET", "object", ""): Operation(Right.GET, ObjectOperations.get),
-    ("HEAD", "object", ""): Operation(Right.GET, ObjectOperations.get),
-    ("GET", "object", "attributes"): Operation(Right.GET, AttributeOperations.attributes),
-    ("PUT", "object", ""): Operation(Right.WRITE, ObjectOperations.put),
-    (_COPY, "object", ""): Operation(Right.WRITE, ObjectOperations.copy),
-    ("DELETE", "object", ""): Operation(Right.WRITE, DeletionOperations.delete),
-    ("GET", "object", "acl"): Operation(Right.READ, AclOperations.show, needs_key=True),
-    ("PUT", "object", "acl"): Operation(Right.WRITE, AclOperations.replace),
-    ("GET", "object", "tagging"): Operation(Right.READ, TaggingOperations.show, needs_key=True),
-    ("PUT", "object", "tagging"): Operation(Right.WRITE, TaggingOperations.replace),
-    ("DELETE", "object", "tagging"): Operation(Right.WRITE, TaggingOperations.remove),
-    ("GET", "bucket", "cors"): Operation(Right.READ, CorsOperations.show, needs_key=True),
-    ("PUT", "bucket", "cors"): Operation(Right.ADMIN, CorsOperations.replace),
-    ("DELETE", "bucket", "cors"): Operation(Right.ADMIN, CorsOperations.remove),
-    ("GET", "bucket", "tagging"): Operation(Right.READ, TaggingOperations.show_of_bucket, needs_key=True),
-    ("PUT", "bucket", "tagging"): Operation(Right.ADMIN, TaggingOperations.replace_of_bucket),
-    ("DELETE", "bucket", "tagging"): Operation(Right.ADMIN, TaggingOperations.remove_of_bucket),
-    ("POST", "object", "uploads"): Operation(Right.WRITE, MultipartOperations.create),
-    ("PUT", "object", "uploadId"): Operation(Right.WRITE, MultipartOperations.put_part),
-    (_COPY, "object", "uploadId"): Operation(Right.WRITE, MultipartOperations.copy_part),
-    ("POST", "object", "uploadId"): Operation(Right.WRITE, MultipartOperations.complete),
-    ("DELETE", "object", "uploadId"): Operation(Right.WRITE, MultipartOperations.abort),
-    ("GET", "object", "uploadId"): Operation(Right.WRITE, MultipartOperations.list_parts),
+    ("GET", "service", ""): Operation("ListBuckets", Right.ANY, BucketOperations.list_buckets),
+    ("GET", "bucket", ""): Operation("ListObjects", Right.LIST, ListingOperations.list_objects),
+    ("GET", "bucket", "list-type"): Operation("ListObjectsV2", Right.LIST, ListingOperations.list_objects_v2),
+    ("GET", "bucket", "versions"): Operation("ListObjectVersions", Right.LIST, ListingOperations.list_versions),
+    ("GET", "bucket", "location"): Operation("GetBucketLocation", Right.LIST, BucketOperations.location),
+    ("GET", "bucket", "versioning"): Operation("GetBucketVersioning", Right.LIST, BucketOperations.versioning),
+    ("PUT", "bucket", "versioning"): Operation("PutBucketVersioning", Right.ADMIN, BucketOperations.set_versioning),
+    ("GET", "bucket", "acl"): Operation("GetBucketAcl", Right.READ, AclOperations.show_of_bucket, needs_key=True),
+    ("PUT", "bucket", "acl"): Operation("PutBucketAcl", Right.ADMIN, AclOperations.replace_of_bucket, needs_key=True),
+    ("GET", "bucket", "policy"): Operation("GetBucketPolicy", Right.READ, PolicyOperations.show, needs_key=True),
+    ("PUT", "bucket", "policy"): Operation("PutBucketPolicy", Right.ADMIN, PolicyOperations.replace, needs_key=True),
+    ("DELETE", "bucket", "policy"): Operation(
+        "DeleteBucketPolicy", Right.ADMIN, PolicyOperations.remove, needs_key=True
+    ),
+    ("GET", "bucket", "policyStatus"): Operation(
+        "GetBucketPolicyStatus", Right.READ, PolicyOperations.show_status, needs_key=True
+    ),
+    ("GET", "bucket", "lifecycle"): Operation(
+        "GetBucketLifecycleConfiguration", Right.READ, LifecycleOperations.show, needs_key=True
+    ),
+    ("PUT", "bucket", "lifecycle"): Operation(
+        "PutBucketLifecycleConfiguration", Right.ADMIN, LifecycleOperations.replace
+    ),
+    ("DELETE", "bucket", "lifecycle"): Operation("DeleteBucketLifecycle", Right.ADMIN, LifecycleOperations.remove),
+    ("GET", "bucket", "ownershipControls"): Operation(
+        "GetBucketOwnershipControls", Right.READ, OwnershipOperations.show, needs_key=True
+    ),
+    ("PUT", "bucket", "ownershipControls"): Operation(
+        "PutBucketOwnershipControls", Right.ADMIN, OwnershipOperations.replace, needs_key=True
+    ),
+    ("DELETE", "bucket", "ownershipControls"): Operation(
+        "DeleteBucketOwnershipControls", Right.ADMIN, OwnershipOperations.remove, needs_key=True
+    ),
+    ("GET", "bucket", "publicAccessBlock"): Operation(
+        "GetPublicAccessBlock", Right.READ, BlockOperations.show, needs_key=True
+    ),
+    ("PUT", "bucket", "publicAccessBlock"): Operation(
+        "PutPublicAccessBlock", Right.ADMIN, BlockOperations.replace, needs_key=True
+    ),
+    ("DELETE", "bucket", "publicAccessBlock"): Operation(
+        "DeletePublicAccessBlock", Right.ADMIN, BlockOperations.remove, needs_key=True
+    ),
+    ("HEAD", "bucket", ""): Operation("HeadBucket", Right.LIST, BucketOperations.head),
+    ("PUT", "bucket", ""): Operation("CreateBucket", Right.CREATE, BucketOperations.create),
+    ("DELETE", "bucket", ""): Operation("DeleteBucket", Right.ADMIN, BucketOperations.delete),
+    ("POST", "bucket", "delete"): Operation("DeleteObjects", Right.WRITE, DeletionOperations.delete_many),
+    ("GET", "bucket", "uploads"): Operation("ListMultipartUploads", Right.WRITE, MultipartOperations.list_uploads),
+    ("GET", "object", ""): Operation("GetObject", Right.GET, ObjectOperations.get),
+    ("HEAD", "object", ""): Operation("HeadObject", Right.GET, ObjectOperations.get),
+    ("GET", "object", "attributes"): Operation("GetObjectAttributes", Right.GET, AttributeOperations.attributes),
+    ("PUT", "object", ""): Operation("PutObject", Right.WRITE, ObjectOperations.put),
+    (_COPY, "object", ""): Operation("CopyObject", Right.WRITE, ObjectOperations.copy),
+    ("DELETE", "object", ""): Operation("DeleteObject", Right.WRITE, DeletionOperations.delete),
+    ("GET", "object", "acl"): Operation("GetObjectAcl", Right.READ, AclOperations.show, needs_key=True),
+    ("PUT", "object", "acl"): Operation("PutObjectAcl", Right.WRITE, AclOperations.replace),
+    ("GET", "object", "tagging"): Operation("GetObjectTagging", Right.READ, TaggingOperations.show, needs_key=True),
+    ("PUT", "object", "tagging"): Operation("PutObjectTagging", Right.WRITE, TaggingOperations.replace),
+    ("DELETE", "object", "tagging"): Operation("DeleteObjectTagging", Right.WRITE, TaggingOperations.remove),
+    ("GET", "bucket", "cors"): Operation("GetBucketCors", Right.READ, CorsOperations.show, needs_key=True),
+    ("PUT", "bucket", "cors"): Operation("PutBucketCors", Right.ADMIN, CorsOperations.replace),
+    ("DELETE", "bucket", "cors"): Operation("DeleteBucketCors", Right.ADMIN, CorsOperations.remove),
+    ("GET", "bucket", "tagging"): Operation(
+        "GetBucketTagging", Right.READ, TaggingOperations.show_of_bucket, needs_key=True
+    ),
+    ("PUT", "bucket", "tagging"): Operation("PutBucketTagging", Right.ADMIN, TaggingOperations.replace_of_bucket),
+    ("DELETE", "bucket", "tagging"): Operation("DeleteBucketTagging", Right.ADMIN, TaggingOperations.remove_of_bucket),
+    ("POST", "object", "uploads"): Operation("CreateMultipartUpload", Right.WRITE, MultipartOperations.create),
+    ("PUT", "object", "uploadId"): Operation("UploadPart", Right.WRITE, MultipartOperations.put_part),
+    (_COPY, "object", "uploadId"): Operation("UploadPartCopy", Right.WRITE, MultipartOperations.copy_part),
+    ("POST", "object", "uploadId"): Operation("CompleteMultipartUpload", Right.WRITE, MultipartOperations.complete),
+    ("DELETE", "object", "uploadId"): Operation("AbortMultipartUpload", Right.WRITE, MultipartOperations.abort),
+    ("GET", "object", "uploadId"): Operation("ListParts", Right.WRITE, MultipartOperations.list_parts),
 }
-#: {method: its operation on every subresource in CONFIGURATIONS}
+#: {method: its operation on every subresource in CONFIGURATIONS, which completes the name}
 _ON_CONFIGURATIONS: Mapping[str, Operation] = {
-    "GET": Operation(Right.READ, BucketOperations.configuration, needs_key=True),
-    "DELETE": Operation(Right.ADMIN, BucketOperations.remove_configuration),
+    "GET": Operation("GetBucket", Right.READ, BucketOperations.configuration, needs_key=True),
+    "DELETE": Operation("DeleteBucket", Right.ADMIN, BucketOperations.remove_configuration),
 }
 #: {subresource that is not supported: what to use instead}
 INSTEAD: Mapping[str, str] = {
@@ -122,15 +147,51 @@ INSTEAD: Mapping[str, str] = {
 }
 #: {subresource: Amazon's code for a file that has none}, where clients expect that.
 _CODES: Mapping[str, str] = {"legal-hold": "InvalidRequest", "retention": "InvalidRequest", "torrent": "NoSuchKey"}
-#: Query fields that may be empty; any other one without a value is a subresource.
-PARAMETERS = frozenset({
-    "bucket-region", "continuation-token", "delimiter", "encoding-type", "fetch-owner", "key-marker", "marker",
-    "max-buckets", "max-keys", "max-parts", "max-uploads", "part-number-marker", "partNumber", "prefix", "start-after",
-    "upload-id-marker", "version-id-marker", "versionId",
-})  # fmt: skip
-_OWN = tuple(dict.fromkeys(subresource for _, _, subresource in OPERATIONS if subresource))
-_SUBRESOURCES = (*_OWN, *INSTEAD)
-_NAMED = PARAMETERS | OVERRIDES.keys()
+_OWN = frozenset(subresource for _, _, subresource in OPERATIONS if subresource)
+_SUBRESOURCES = _OWN | INSTEAD.keys()
+#: Clients send parameters of listings even if they are empty, including those of other stores.
+_LISTINGS = frozenset({"list-type", "versions"})
+
+
+class Route(NamedTuple):
+    """What a request asks for. kind: what its path names. operation: None if it is not supported."""
+
+    kind: str
+    subresource: str
+    operation: Operation | None
+
+
+def route_of(request: S3Request) -> Route:
+    """Return what a request asks for."""
+    kind = "object" if request.key else "bucket" if request.bucket else "service"
+    subresource = _subresource_in(request.query)
+    is_copy = request.method == "PUT" and "X-Amz-Copy-Source" in request.headers and subresource in ("", "uploadId")
+    operation = OPERATIONS.get((_COPY if is_copy else request.method, kind, subresource))
+    if kind == "bucket" and subresource in CONFIGURATIONS and (general := _ON_CONFIGURATIONS.get(request.method)):
+        words = [word[0].upper() + word[1:] for word in subresource.split("-")]
+        operation = general._replace(name=general.name + "".join(words))
+    return Route(kind, subresource, operation)
+
+
+async def authorize(services: Services, route: Route, request: S3Request, caller: Caller) -> Operation:
+    """Return the operation if the caller may run it, and all that the request asks for is supported. Raises
+    DynafsError."""
+    kind, subresource, operation = route
+    if operation is None and kind == "service":
+        _refuse(request.method, kind, subresource)
+    # The right comes first: nothing shows whether a file or a bucket exists to callers without it.
+    right = _right_of(request.method, operation)
+    needs_key = operation is not None and operation.needs_key
+    if not caller.is_known and (right is Right.ANY or needs_key):
+        caller.refuse(right)
+    await check_right(services, caller, right, request.bucket, is_own=needs_key)
+    check_owner(request.headers.get("X-Amz-Expected-Bucket-Owner"))
+    if operation is None:
+        _refuse(request.method, kind, subresource)
+    if request.scheme is Scheme.V2_QUERY:
+        check_link_covers(subresource)
+    check_supported(request, operation.name, subresource)
+    return operation
 
 
 class S3Router:
@@ -147,37 +208,19 @@ class S3Router:
         used = {one.handler for one in (*OPERATIONS.values(), *_ON_CONFIGURATIONS.values())}
         self._handlers = {one: partial(one, owners[one.__qualname__.partition(".")[0]]) for one in used}
 
-    async def route(self, request: ClientRequest, place: Place, sender: Sender) -> web.StreamResponse:
+    async def dispatch(self, route: Route, call: S3Call) -> web.StreamResponse:
         """Return the response. Raises DynafsError."""
-        kind = "object" if place.key else "bucket" if place.bucket else "service"
-        subresource = _subresource_in(place.query)
-        is_copy = request.method == "PUT" and "X-Amz-Copy-Source" in request.headers and subresource in ("", "uploadId")
-        operation = OPERATIONS.get((_COPY if is_copy else request.method, kind, subresource))
-        if operation is None and kind == "bucket" and subresource in CONFIGURATIONS:
-            operation = _ON_CONFIGURATIONS.get(request.method)
-        if operation is None and kind == "service":
-            _refuse(request.method, kind, subresource)
-        # The right comes first: nothing shows whether a file or a bucket exists to callers without it.
-        right = _right_of(request.method, operation)
-        needs_key = operation is not None and operation.needs_key
-        if not sender.caller.is_known and (right is Right.ANY or needs_key):
-            sender.caller.refuse(right)
-        await check_right(self._services, sender.caller, right, place.bucket, is_own=needs_key)
-        check_owner(request.headers.get("X-Amz-Expected-Bucket-Owner"))
-        if operation is None:
-            _refuse(request.method, kind, subresource)
-        return await self._handlers[operation.handler](S3Call.of(request, place, sender))
+        operation = await authorize(self._services, route, call.parsed, call.sender.caller)
+        return await self._handlers[operation.handler](call)
 
 
 def _subresource_in(query: Mapping[str, str]) -> str:
-    """Return the subresource that a query names, also one that there is not: ignored, it would be another request."""
-    if not query:
-        return ""
-    known = next(filter(query.__contains__, _SUBRESOURCES), None)
-    if known is not None:
-        return known
-    unknown = (name for name, value in query.items() if not value and name not in _NAMED)
-    return next(unknown, "")
+    """Return the subresource that a query names. An unknown field without a value counts as one, and several are joined
+    into a name that no operation has: to ignore any of them would run another request."""
+    found = [name for name in query if name in _SUBRESOURCES]
+    if _LISTINGS.isdisjoint(found):
+        found += [name for name, value in query.items() if not (value or name in PARAMETERS or is_ignored(name))]
+    return "&".join(sorted(set(found)))
 
 
 def _right_of(method: str, operation: Operation | None) -> Right:

@@ -10,21 +10,22 @@ from aiohttp import web
 
 from dynafs.errors import DynafsError, ExpectationFailed
 from dynafs.http.access.callers import UNKNOWN, Callers
-from dynafs.http.access.origins import origin_form
 from dynafs.http.connections.certificate import ServerCertificate
 from dynafs.http.connections.connection_events import ConnectionEvents
 from dynafs.http.connections.connection_limits import ConnectionLimits
 from dynafs.http.connections.listener import Listener, connecting, request_factory
 from dynafs.http.exchange import Exchange
-from dynafs.http.fields import check_single, check_transfer_coding
+from dynafs.http.fields import check_transfer_coding
 from dynafs.http.plain.direct_connection import DirectConnection
 from dynafs.http.plain.whole_files import WholeFiles
 from dynafs.http.request import ClientRequest
-from dynafs.http.s3.authentication import Authenticator, place_of
+from dynafs.http.s3.authentication import Authenticator
+from dynafs.http.s3.call import S3Call
 from dynafs.http.s3.errors import error_parts
 from dynafs.http.s3.forms import FormUploads, is_form
+from dynafs.http.s3.parsing import parse_request
 from dynafs.http.s3.plain import S3Reads, completed
-from dynafs.http.s3.router import S3Router
+from dynafs.http.s3.router import S3Router, route_of
 from dynafs.http.s3.subresources.cors import Pages
 from dynafs.services import Services
 
@@ -89,26 +90,23 @@ class S3Server:
         return await self._exchange.respond(request, self._answer, _refuse)
 
     async def _answer(self, request: ClientRequest) -> web.StreamResponse:
-        target, host = request.raw_path, request.headers.get("Host", "")
         if request.has_odd_form:
             with suppress(ExpectationFailed):  # Amazon ignores what it does not know, and its clients rely on it
                 self._exchange.check_form(request)
-        if not target.startswith("/"):
-            host, target = origin_form(target)
-        check_single(request.headers)
         if "Transfer-Encoding" in request.headers:
             check_transfer_coding(request.headers["Transfer-Encoding"], request.version)
-        place = place_of(request, target, host, self._settings.domains)
+        parsed = parse_request(request.method, request.raw_path, request.headers, self._settings.domains)
         if request.method == "OPTIONS":
             self._exchange.admit(request, UNKNOWN)
-            return await self._pages.preflight(request.headers, place.bucket)
+            return await self._pages.preflight(parsed.headers, parsed.bucket)
         if "Origin" in request.headers:
-            request[PAGE_FIELDS] = await self._pages.fields_for(request.headers, request.method, place.bucket)
-        if is_form(request, place):
-            return await self._forms.post(request, place)
-        sender = await self._authenticator.find(place)
+            request[PAGE_FIELDS] = await self._pages.fields_for(parsed.headers, request.method, parsed.bucket)
+        if is_form(parsed):
+            return await self._forms.post(request, parsed)
+        route = route_of(parsed)
+        sender = await self._authenticator.find(parsed)
         self._exchange.admit(request, sender.caller)
-        return await self._router.route(request, place, sender)
+        return await self._router.dispatch(route, S3Call(request, parsed, sender))
 
     async def close(self) -> None:
         """Stop listening, and give requests under way time to finish."""

@@ -1,7 +1,7 @@
 """Signatures of S3 clients by version 4, in the Authorization header or the query. Pure.
 
 The region is the client's choice: the key is derived with whatever it names, so any region works. Proxies change some
-signed headers on the way; `SignedRequest.variants` has what the client may have signed instead. None of these values
+signed headers on the way; `_variants` has what the client may have signed instead. None of these values
 changes what a request does.
 """
 
@@ -12,12 +12,13 @@ from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from functools import lru_cache
 from hashlib import sha256
-from itertools import islice
+from itertools import product
 from typing import NamedTuple
-from urllib.parse import quote, unquote_plus, unquote_to_bytes
+from urllib.parse import quote, unquote_to_bytes
 
 from dynafs.http.fields import Headers
 from dynafs.http.s3.errors import S3Error
+from dynafs.http.s3.parsing import V4_QUERY_FIELDS, S3Request
 from dynafs.wire.hashing import mac_of
 
 ALGORITHM = "AWS4-HMAC-SHA256"
@@ -71,42 +72,26 @@ class Claim(NamedTuple):
             raise S3Error("AccessDenied", "Request is not valid yet")
 
 
-class SignedRequest(NamedTuple):
-    """What signatures are about. path: percent-encoded, as it was sent. query: decoded."""
+def _variants(request: S3Request, signed: Sequence[str]) -> Iterator[tuple[str, dict[str, str]]]:
+    """Yield (path, {header: value}) as the client may have signed them, the likeliest first."""
+    fields = {name: _canonical_value(request.headers, name) for name in signed}
+    encodings = dict.fromkeys((fields["accept-encoding"], *_ENCODINGS)) if "accept-encoding" in fields else ("",)
+    for path in _paths(request.path):
+        for host, encoding in product(request.hosts, encodings):
+            changed = {"host": host, "accept-encoding": encoding}
+            yield path, {name: changed.get(name, value) for name, value in fields.items()}
 
-    method: str
-    path: str
-    query: Sequence[tuple[str, str]]
-    headers: Headers
 
-    def _value(self, name: str) -> str:
-        lines = self.headers.getall(name, [])
-        text = lines[0].strip() if len(lines) == 1 else ",".join([line.strip() for line in lines])
-        return _SPACES.sub(" ", text) if "  " in text else text
+def _paths(sent: str) -> Iterator[str]:
+    yield sent
+    if (canonical := quote(unquote_to_bytes(sent.encode("utf-8", "surrogateescape")))) != sent:
+        yield canonical
 
-    def variants(self, signed: Sequence[str]) -> Iterator[tuple[str, dict[str, str]]]:
-        """Yield (path, {header: value}) as the client may have signed them, the likeliest first."""
-        fields = {name: self._value(name) for name in signed}
-        yield self.path, fields
-        yield from islice(self._changed(fields), 1, None)
 
-    def _changed(self, fields: dict[str, str]) -> Iterator[tuple[str, dict[str, str]]]:
-        """Yield what a proxy may have made of a request, beginning with no change."""
-        paths = dict.fromkeys((self.path, quote(unquote_to_bytes(self.path.encode("utf-8", "surrogateescape")))))
-        encodings = (fields.get("accept-encoding", ""), *_ENCODINGS) if "accept-encoding" in fields else ("",)
-        hosts = [fields.get("host", ""), *self._forwarded_hosts()]
-        for host in dict.fromkeys(hosts):
-            for encoding in dict.fromkeys(encodings):
-                changed = {"host": host, "accept-encoding": encoding}
-                for path in paths:
-                    yield path, {name: changed.get(name, value) for name, value in fields.items()}
-
-    def _forwarded_hosts(self) -> Iterator[str]:
-        host, port = self.headers.get("X-Forwarded-Host"), self.headers.get("X-Forwarded-Port")
-        if host:
-            yield host
-            if port:
-                yield f"{host}:{port}"
+def _canonical_value(headers: Headers, name: str) -> str:
+    # Not str.strip(), which also removes Unicode spaces that handlers would see.
+    text = ",".join([line.strip(" \t") for line in headers.getall(name, [])])
+    return _SPACES.sub(" ", text) if "  " in text else text
 
 
 def header_claim(headers: Headers) -> Claim:
@@ -131,10 +116,7 @@ def _assignments(text: str) -> Mapping[str, str]:
 def query_claim(query: Sequence[tuple[str, str]]) -> Claim:
     """Return the claim in the query of a URL presigned by version 4. Raises S3Error."""
     fields, code = dict(query), "AuthorizationQueryParametersError"
-    needed = (
-        "X-Amz-Algorithm", "X-Amz-Credential", "X-Amz-Date", "X-Amz-Expires", "X-Amz-SignedHeaders", "X-Amz-Signature",
-    )  # fmt: skip
-    if missing := [name for name in needed if name not in fields]:
+    if missing := [name for name in V4_QUERY_FIELDS if name not in fields]:
         raise S3Error(code, f"the query lacks {missing[0]}")
     if fields["X-Amz-Algorithm"] != ALGORITHM:
         raise S3Error(code, f"X-Amz-Algorithm only supports {ALGORITHM}")
@@ -146,11 +128,11 @@ def query_claim(query: Sequence[tuple[str, str]]) -> Claim:
     return Claim(key_id, scope, signed, fields["X-Amz-Signature"], int(lifetime))
 
 
-def is_signed(claim: Claim, secret: str, request: SignedRequest, payload: str) -> bool:
+def is_signed(claim: Claim, secret: str, request: S3Request, payload: str) -> bool:
     """Return whether the key's secret signed this request. payload: the value of X-Amz-Content-Sha256."""
     key = signing_key(secret, claim.scope.date, claim.scope.region)
-    query = canonical_query([one for one in request.query if one[0] != "X-Amz-Signature"])
-    for path, fields in request.variants(claim.signed):
+    query = canonical_query([one for one in request.pairs if one[0] != "X-Amz-Signature"])
+    for path, fields in _variants(request, claim.signed):
         head = "".join([f"{name}:{value}\n" for name, value in fields.items()])
         text = f"{request.method}\n{path}\n{query}\n{head}\n{';'.join(fields)}\n{payload}"
         digest = sha256(text.encode("utf-8", "surrogateescape")).hexdigest()
@@ -160,12 +142,12 @@ def is_signed(claim: Claim, secret: str, request: SignedRequest, payload: str) -
     return False
 
 
-def check_signed_headers(claim: Claim, headers: Headers) -> None:
+def check_signed_headers(claim: Claim, request: S3Request) -> None:
     """Raise S3Error unless the signature covers the host and every X-Amz-* header: others could have been added on the
     way, and change what the request does."""
     if "host" not in claim.signed:
         raise S3Error("AccessDenied", "the signature must cover the header host")
-    for lower in {name.lower() for name in headers}.difference(claim.signed):
+    for lower in {name.lower() for name in request.headers}.difference(claim.signed, request.hoisted):
         if lower.startswith("x-amz-") and lower not in _HARMLESS:
             raise S3Error("AccessDenied", f"There were headers present in the request which were not signed: {lower}")
 
@@ -194,22 +176,6 @@ def canonical_query(query: Sequence[tuple[str, str]]) -> str:
 
 def _encoded(text: str) -> str:
     return text if _PLAIN.fullmatch(text) else quote(text, safe="")
-
-
-def query_fields(raw: str) -> list[tuple[str, str]]:
-    """Return the decoded fields of a raw query. Raises S3Error for one that is not UTF-8."""
-    found = []
-    for part in raw.split("&") if raw else ():
-        name, _, value = part.partition("=")
-        try:
-            found.append((_decoded(name), _decoded(value)))
-        except UnicodeDecodeError:
-            raise S3Error("InvalidURI", "the query is not valid UTF-8") from None
-    return found
-
-
-def _decoded(text: str) -> str:
-    return unquote_plus(text, errors="strict") if "%" in text or "+" in text else text
 
 
 @lru_cache(maxsize=1024)

@@ -18,7 +18,6 @@ from dynafs.http.s3.call import (
     S3Call,
     attributes_of,
     check_source,
-    check_write,
     checksum_elements,
     checksums_of,
     iso_time,
@@ -36,6 +35,7 @@ from dynafs.http.s3.listing import ListingQuery
 from dynafs.http.s3.subresources.acl import check_file_acl
 from dynafs.http.s3.subresources.lifecycle import abortion_of
 from dynafs.http.s3.subresources.tags import given_field
+from dynafs.http.s3.unsupported import check_write
 from dynafs.multipart.open_uploads import OpenUpload
 from dynafs.multipart.part_choice import Completion, WantedPart
 from dynafs.multipart.upload_sessions import PARTS_MAX, UploadSession
@@ -126,7 +126,7 @@ class MultipartOperations:
             done = await written(self._uploads.complete(upload_id, session, target, completion), name)
             if not metadata:
                 metadata = await self._stored(target, done.etag)
-        location = f"{call.request.scheme}://{call.headers.get('Host', '')}{call.place.signed.path}"
+        location = f"{call.request.scheme}://{call.parsed.hosts[0]}{call.parsed.path}"
         return xml_response("CompleteMultipartUploadResult", {
             "Location": location, "Bucket": name.bucket, "Key": name.path, "ETag": f'"{done.etag}"',
             **checksum_elements(metadata),
@@ -173,7 +173,7 @@ class MultipartOperations:
     async def list_uploads(self, call: S3Call) -> web.StreamResponse:
         """List the uploads of a bucket that are not complete."""
         await self._services.buckets.find(call.bucket)
-        query, fields = ListingQuery.of(call), call.place.query
+        query, fields = ListingQuery.of(call), call.parsed.query
         most = call.number("max-uploads", UPLOADS_SHOWN_MAX, UPLOADS_SHOWN_MAX)
         key, upload_id = fields.get("key-marker", ""), fields.get("upload-id-marker", "")
         after = OpenUpload(key, upload_id) if key else None
@@ -200,7 +200,7 @@ class MultipartOperations:
 
     async def _find(self, call: S3Call) -> tuple[str, UploadSession]:
         """Return the id and the state of an upload of this file. Raises NotFound."""
-        upload_id, name = call.place.query["uploadId"], call.name
+        upload_id, name = call.parsed.query["uploadId"], call.name
         if not UPLOAD_ID.fullmatch(upload_id):
             raise NotFound("upload", upload_id[:100])
         session = await self._uploads.find(upload_id)
@@ -210,7 +210,7 @@ class MultipartOperations:
 
     async def _find_for_part(self, call: S3Call) -> tuple[str, UploadSession, int]:
         """Return an upload that takes parts, and the number of a part. Raises NotFound, S3Error."""
-        text = call.place.query.get("partNumber", "")
+        text = call.parsed.query.get("partNumber", "")
         if not (text.isascii() and text.isdigit() and len(text) <= 5 and 1 <= int(text) <= PARTS_MAX):
             raise S3Error("InvalidArgument", f"Part number must be an integer between 1 and {PARTS_MAX}, inclusive")
         upload_id, session = await self._find(call)

@@ -25,15 +25,11 @@ from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.responses import http_date, not_modified_response
 from dynafs.http.s3 import authentication
 from dynafs.http.s3.call import (
-    CONTROL,
-    ENCRYPTED,
-    ENCRYPTION,
     META_PREFIX,
     S3Call,
     attributes_of,
     check_source,
     check_version_id,
-    check_write,
     checksum_elements,
     checksums_of,
     iso_time,
@@ -48,22 +44,15 @@ from dynafs.http.s3.call import (
 from dynafs.http.s3.encoded_words import encoded
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.files.parts import part_checksum, parts_of
+from dynafs.http.s3.parsing import CONTROL, OVERRIDES
 from dynafs.http.s3.subresources.acl import check_file_acl
 from dynafs.http.s3.subresources.lifecycle import expiration_of
 from dynafs.http.s3.subresources.tags import COUNT_HEADER, HEADER, given_field, given_tags, tags_of
+from dynafs.http.s3.unsupported import ENCRYPTED, ENCRYPTION, check_write
 from dynafs.multipart.upload_sessions import PARTS_MAX
 from dynafs.quorum import QuorumPolicy
 from dynafs.services import Services
 
-#: {query field: header field that it replaces in the response}
-OVERRIDES = {
-    "response-cache-control": "Cache-Control",
-    "response-content-disposition": "Content-Disposition",
-    "response-content-encoding": "Content-Encoding",
-    "response-content-language": "Content-Language",
-    "response-content-type": "Content-Type",
-    "response-expires": "Expires",
-}
 #: Header fields that let a client copy a file onto itself: it asks for another storage class, or for encryption.
 _CHANGES = frozenset({"x-amz-storage-class", ENCRYPTION.lower()})
 #: Attempts to change the metadata of a file that other clients write at the same time.
@@ -116,12 +105,12 @@ class ObjectOperations:
         """Send a file, or a range of it, or only its header fields."""
         request, name, now_s = call.request, call.name, time.time()
         check_version_id(call)
-        version, fields = await self.find(name, call.sender, call.place.query)
+        version, fields = await self.find(name, call.sender, call.parsed.query)
         current, conditions = Validators(version.etag, version.modified_ms // 1000), read_conditions_of(call)
         if conditions is not None and not needs_contents(conditions, current, now_s):
             return not_modified_response(fields)
         ranges = None if conditions is None else select_ranges(conditions, current, version.size_bytes, now_s)
-        if "partNumber" in call.place.query:
+        if "partNumber" in call.parsed.query:
             ranges = [_part_of(call, version, fields)] if version.size_bytes else None
         if ranges is None or len(ranges) > 1:
             # Amazon sends the whole file for several ranges, too.

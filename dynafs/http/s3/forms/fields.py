@@ -29,10 +29,10 @@ class SentForm(NamedTuple):
     file: Form
 
     @classmethod
-    async def read(cls, request: ClientRequest, pace: Pace) -> "SentForm":
+    async def read(cls, request: ClientRequest, content_type: str, pace: Pace) -> "SentForm":
         """Read the fields of a request. Raises S3Error, and what the body raises."""
         try:
-            form = Form(boundary_of(request.headers.get("Content-Type", "")), body_of(request, pace), 1)
+            form = Form(boundary_of(content_type), body_of(request, pace), 1)
             return await cls._read(form)
         except RequestInvalid as error:
             raise S3Error("MalformedPOSTRequest", f"The form cannot be read: {error.message}") from None

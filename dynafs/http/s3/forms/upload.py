@@ -23,21 +23,26 @@ from dynafs.http.fields import Headers
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.request import ClientRequest
 from dynafs.http.responses import stored_file
-from dynafs.http.s3.authentication import Authenticator, Place, refuse_signature
+from dynafs.http.s3.authentication import Authenticator, refuse_signature
 from dynafs.http.s3.bodies import checked
-from dynafs.http.s3.call import attributes_of, check_write, write_condition_of, written, xml_response
+from dynafs.http.s3.call import attributes_of, write_condition_of, written, xml_response
 from dynafs.http.s3.documents import parse
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.forms.fields import FormClaim, SentForm
 from dynafs.http.s3.forms.policy import Policy
+from dynafs.http.s3.parsing import S3Request
 from dynafs.http.s3.subresources.acl import HEADER as ACL_HEADER
 from dynafs.http.s3.subresources.acl import check_file_acl
 from dynafs.http.s3.subresources.tags import FILE_TAGS_MAX, tags_in
+from dynafs.http.s3.unsupported import check_write
 from dynafs.services import Services
 
 #: {beginning of fields that change what is stored: what to do instead}
 _REFUSED = {
     "content-md5": "use a presigned URL for PUT",
+    "content-range": "send the whole file",
+    "if-unmodified-since": "use If-Match",
+    "x-amz-copy-source": "use CopyObject",
     "x-amz-tagging": "use the field `tagging`",
 }
 #: Of a form that everyone may send.
@@ -45,12 +50,12 @@ ANY_FORM = Policy(0, ())
 _WEB_ADDRESS = re.compile(r"https?://[!-~]+", re.IGNORECASE)
 
 
-def is_form(request: ClientRequest, place: Place) -> bool:
+def is_form(parsed: S3Request) -> bool:
     """Return whether a request is a form with a file. Its signature is in the form."""
     return (
-        request.method == "POST"
-        and bool(place.bucket and not place.key and not place.query)
-        and request.headers.get("Content-Type", "").lower().startswith("multipart/form-data")
+        parsed.method == "POST"
+        and bool(parsed.bucket and not parsed.key and parsed.query.keys() <= {"x-id"})
+        and parsed.headers.get("Content-Type", "").lower().startswith("multipart/form-data")
     )
 
 
@@ -61,25 +66,25 @@ class FormUploads:
         self._services, self._exchange = services, exchange
         self._callers, self._authenticator = callers, Authenticator(callers)
 
-    async def post(self, request: ClientRequest, place: Place) -> web.StreamResponse:
+    async def post(self, request: ClientRequest, parsed: S3Request) -> web.StreamResponse:
         """Store the file of a form. Raises DynafsError."""
         pace = Pace(share_of(request), self._services.settings.http)
-        fields, form = await SentForm.read(request, pace)
+        fields, form = await SentForm.read(request, parsed.headers["Content-Type"], pace)
         claim = FormClaim.of(fields)
         caller = await self._caller_of(claim)
         self._exchange.admit(request, caller)
-        await check_right(self._services, caller, Right.WRITE, place.bucket)
+        await check_right(self._services, caller, Right.WRITE, parsed.bucket)
         policy = ANY_FORM
         if claim is not None:
             policy = Policy.of(claim.policy)
-            policy.check({**fields, "bucket": place.bucket}, time.time())
+            policy.check({**fields, "bucket": parsed.bucket}, time.time())
         if not fields.get("key"):
             raise S3Error("InvalidArgument", "Bucket POST must contain a field named 'key', before the file")
-        name = FileName.parse(place.bucket, fields["key"])
+        name = FileName.parse(parsed.bucket, fields["key"])
         headers = CIMultiDict({ACL_HEADER if field == "acl" else field: value for field, value in fields.items()})
         receipt = await self._store(name, headers, sized(form.pieces(), policy), pace)
         request[DETAILS] = [stored_file(name, receipt)]
-        return _response(request, place, fields, receipt.version)
+        return _response(request, parsed, fields, receipt.version)
 
     async def _caller_of(self, claim: FormClaim | None) -> Caller:
         """Return the caller whose key signed a form, or everyone. Raises SignatureRefused."""
@@ -126,17 +131,19 @@ def _tags_in(fields: Headers) -> dict[str, str]:
     return {TAGS_FIELD: tags} if tags else {}
 
 
-def _response(request: ClientRequest, place: Place, fields: Mapping[str, str], version: Version) -> web.StreamResponse:
+def _response(
+    request: ClientRequest, parsed: S3Request, fields: Mapping[str, str], version: Version
+) -> web.StreamResponse:
     """Return the response that the form asks for."""
     etag, key = f'"{version.etag}"', fields["key"]
     target = fields.get("success_action_redirect") or fields.get("redirect", "")
     if _WEB_ADDRESS.fullmatch(target):
-        shown = urlencode({"bucket": place.bucket, "key": key, "etag": etag}, quote_via=quote)
+        shown = urlencode({"bucket": parsed.bucket, "key": key, "etag": etag}, quote_via=quote)
         return ReadyResponse(303, {"ETag": etag, "Location": f"{target}{'&' if '?' in target else '?'}{shown}"})
-    path = place.signed.path.rstrip("/")
-    location = f"{request.scheme}://{request.headers.get('Host', '')}{path}/{quote(key)}"
+    path = parsed.path.rstrip("/")
+    location = f"{request.scheme}://{parsed.hosts[0]}{path}/{quote(key)}"
     headers = {"ETag": etag, "Location": location}
     if fields.get("success_action_status") == "201":
-        shown_file = {"Location": location, "Bucket": place.bucket, "Key": key, "ETag": etag}
+        shown_file = {"Location": location, "Bucket": parsed.bucket, "Key": key, "ETag": etag}
         return xml_response("PostResponse", shown_file, 201, headers, has_namespace=False)
     return ReadyResponse(200 if fields.get("success_action_status") == "200" else 204, headers)

@@ -1,0 +1,207 @@
+"""Parses an S3 request, once. Pure.
+
+S3 lets a client say one thing in several places: the bucket in the path or in a host name, a header in the query, a
+value on several lines. If the signature check read one place and a handler another, the holder of a presigned URL could
+change what it does. So every such choice is made here, and later stages see only the result.
+"""
+
+import re
+from collections.abc import Mapping, Sequence
+from enum import Enum, auto
+from functools import lru_cache
+from typing import NamedTuple
+from urllib.parse import unquote_to_bytes
+
+from multidict import CIMultiDict
+
+from dynafs.errors import NameInvalid
+from dynafs.http.access.origins import authority_of, origin_form
+from dynafs.http.fields import TOKEN, Headers, check_single
+from dynafs.http.routing.parameters import decoded
+from dynafs.http.s3.errors import S3Error
+
+#: Hosts under it are buckets without any setting: BUCKET.localhost is this machine (RFC 6761 section 6.3).
+LOCAL_DOMAIN = "localhost"
+#: What no value of a header field may contain.
+CONTROL = re.compile("[\x00-\x08\x0a-\x1f\x7f\ud800-\udfff]")
+#: {query field: header field that it replaces in the response}
+OVERRIDES = {
+    "response-cache-control": "Cache-Control",
+    "response-content-disposition": "Content-Disposition",
+    "response-content-encoding": "Content-Encoding",
+    "response-content-language": "Content-Language",
+    "response-content-type": "Content-Type",
+    "response-expires": "Expires",
+}
+#: Query fields that are arguments of an operation, unlike subresources, which select one.
+PARAMETERS = frozenset({
+    "bucket-region", "continuation-token", "delimiter", "encoding-type", "fetch-owner", "key-marker", "marker",
+    "max-buckets", "max-keys", "max-parts", "max-uploads", "part-number-marker", "partNumber", "prefix", "start-after",
+    "upload-id-marker", "version-id-marker", "versionId", "x-id", *OVERRIDES,
+})  # fmt: skip
+V2_PREFIX = "AWS "
+V4_QUERY_FIELDS = (
+    "X-Amz-Algorithm", "X-Amz-Credential", "X-Amz-Date", "X-Amz-Expires", "X-Amz-SignedHeaders", "X-Amz-Signature",
+)  # fmt: skip
+_SIGNING = frozenset({*V4_QUERY_FIELDS, "AWSAccessKeyId", "Signature", "Expires"})
+_SINGLE_VALUED = PARAMETERS | _SIGNING | {"uploadId", "list-type"}
+_CONTENT_HEADERS = ("content-type", "content-md5")
+_CHECKSUM_PREFIXES = ("x-amz-checksum-", "x-amz-sdk-checksum-")
+
+
+class Scheme(Enum):
+    """How a request is signed. Forms have NONE: their signature is in the body."""
+
+    NONE = auto()
+    V4_HEADER = auto()
+    V4_QUERY = auto()
+    V2_HEADER = auto()
+    V2_QUERY = auto()
+
+
+class S3Request(NamedTuple):
+    """The head of a request."""
+
+    method: str
+    #: percent-encoded, as it was sent
+    path: str
+    #: both empty if the request names none
+    bucket: str
+    key: str
+    is_virtual_hosted: bool
+    #: the hosts that the client may have signed; with each of them, `path` means this bucket and key
+    hosts: tuple[str, ...]
+    #: subresources and parameters, without the signature and hoisted headers
+    query: Mapping[str, str]
+    #: all fields of the query, for signatures
+    pairs: Sequence[tuple[str, str]]
+    #: including hoisted ones; each X-Amz-* header has one value
+    headers: Headers
+    #: lower-case names of the headers that the client has hoisted into the query
+    hoisted: frozenset[str]
+    scheme: Scheme
+
+
+def parse_request(method: str, target: str, headers: Headers, domains: tuple[str, ...]) -> S3Request:
+    """Return what a request says. domains: whose subdomains are buckets. Raises S3Error, RequestInvalid."""
+    headers = _folded(headers)
+    hosts = [headers.get("Host", "")]
+    if not target.startswith("/"):
+        authority, target = origin_form(target)
+        hosts.insert(0, authority)
+    path, _, raw_query = target.partition("?")
+    pairs = _query_pairs(raw_query)
+    query, hoisted = _split_query(pairs)
+    scheme = _scheme_of(headers, pairs)
+    if scheme not in (Scheme.V2_HEADER, Scheme.V2_QUERY) and "x-amz-copy-source" not in hoisted:
+        # Ignored, as on Amazon: some SDKs presign the checksum of an empty body. Not so in version 2, whose signature
+        # would let anyone move a checksum into the query to get rid of it.
+        hoisted = {name: value for name, value in hoisted.items() if not name.startswith(_CHECKSUM_PREFIXES)}
+    if hoisted:
+        headers = _merged(headers, hoisted, scheme)
+
+    # Without a signature nothing vouches for a forwarded host, and a cache would keep the response under Host.
+    is_cacheable = scheme is Scheme.NONE and method in ("GET", "HEAD")
+    forwarded = [] if is_cacheable else _forwarded_hosts(headers)
+    host_bucket = _bucket_of(hosts[0], domains) or (_bucket_of(forwarded[0], domains) if forwarded else "")
+    signable = tuple(one for one in hosts + forwarded if _bucket_of(one, domains) == host_bucket)
+    bucket, key = host_bucket, path[1:]
+    if not host_bucket:
+        raw_bucket, _, key = key.partition("/")
+        bucket = _name_in(raw_bucket)
+    return S3Request(
+        method, path, bucket, _name_in(key), bool(host_bucket), signable, query, pairs, headers, frozenset(hoisted),
+        scheme,
+    )  # fmt: skip
+
+
+def _scheme_of(headers: Headers, pairs: Sequence[tuple[str, str]]) -> Scheme:
+    if authorization := headers.get("Authorization"):  # an empty one is none, as on Amazon
+        return Scheme.V2_HEADER if authorization.startswith(V2_PREFIX) else Scheme.V4_HEADER
+    names = {name for name, _ in pairs}
+    if not names.isdisjoint(("X-Amz-Signature", "X-Amz-Algorithm", "X-Amz-Credential")):
+        return Scheme.V4_QUERY
+    return Scheme.V2_QUERY if "AWSAccessKeyId" in names else Scheme.NONE
+
+
+def _folded(headers: Headers) -> Headers:
+    """Join the lines of each X-Amz-* header as signatures do, which cannot tell "a,b" from two lines."""
+    names = {name.lower() for name in headers}
+    if len(names) == len(headers):
+        return headers
+    check_single(headers)
+    found = CIMultiDict(headers)
+    for name in names:
+        if name.startswith("x-amz-"):
+            found[name] = ",".join(headers.getall(name))
+    return found
+
+
+def _query_pairs(raw: str) -> list[tuple[str, str]]:
+    parts = (part.partition("=") for part in raw.split("&")) if raw else ()
+    try:
+        return [(_unquoted(name), _unquoted(value)) for name, _, value in parts]
+    except UnicodeError:
+        raise S3Error("InvalidURI", "the query is not valid UTF-8") from None
+
+
+def _unquoted(text: str) -> str:
+    text = text.replace("+", " ")
+    return text if text.isascii() and "%" not in text else unquote_to_bytes(text).decode()
+
+
+def _split_query(pairs: Sequence[tuple[str, str]]) -> tuple[dict[str, str], dict[str, str]]:
+    """Return the operation's own fields, and the hoisted headers.
+
+    Two values for one field are refused: signatures sort the query, so they do not say which one comes last.
+    """
+    fields, hoisted = dict[str, str](), dict[str, str]()
+    for name, value in pairs:
+        lower = name.lower()
+        if name not in _SIGNING and (lower.startswith("x-amz-") or lower in _CONTENT_HEADERS):
+            # With a colon or a line break, one field could pass for others in the text that version 2 signs.
+            if not TOKEN.fullmatch(name) or CONTROL.search(value):
+                raise S3Error("InvalidArgument", f"{name[:100]!r}: use a valid header name, and a printable value")
+            is_ambiguous = hoisted.setdefault(lower, value.strip()) != value.strip()
+        else:
+            is_ambiguous = fields.setdefault(name, value) != value and name in _SINGLE_VALUED
+        if is_ambiguous:
+            raise S3Error("InvalidArgument", f"the query has two values for {name[:100]}")
+    return {name: value for name, value in fields.items() if name and name not in _SIGNING}, hoisted
+
+
+def _merged(headers: Headers, hoisted: Mapping[str, str], scheme: Scheme) -> Headers:
+    found = CIMultiDict(headers)
+    for name, value in hoisted.items():
+        # HTTP libraries add a content type of their own, which is harmless where the whole query is signed.
+        is_default = name == "content-type" and scheme in (Scheme.V4_QUERY, Scheme.NONE)
+        if found.get(name, value) != value and not is_default:
+            raise S3Error("AccessDenied", f"the header {name[:100]} differs from its value in the query")
+        found[name] = value
+    return found
+
+
+def _forwarded_hosts(headers: Headers) -> list[str]:
+    """Return the host that the client used according to the first proxy, without and with the forwarded port."""
+    if "X-Forwarded-Host" not in headers:
+        return []
+    host, port = (headers.get(f"X-Forwarded-{part}", "").partition(",")[0].strip() for part in ("Host", "Port"))
+    return [host, f"{host}:{port}"] if port else [host]
+
+
+@lru_cache(maxsize=512)
+def _bucket_of(host: str, domains: tuple[str, ...]) -> str:
+    """Return the bucket that a host names, empty if it names none."""
+    authority = authority_of(host)
+    if authority is None or authority.is_ip:
+        return ""
+    endings = (f".{one}" for one in (*domains, LOCAL_DOMAIN))
+    return next((authority.host.removesuffix(one) for one in endings if authority.host.endswith(one)), "")
+
+
+def _name_in(raw: str) -> str:
+    """Return a percent-decoded name. Raises S3Error for one that is not UTF-8."""
+    try:
+        return decoded(raw, "path")
+    except NameInvalid:
+        raise S3Error("InvalidURI", "Couldn't parse the specified URI.") from None
