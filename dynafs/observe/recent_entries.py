@@ -7,7 +7,7 @@ import msgspec
 from dynafs.api.operating.audit import AuditEntry
 
 ENTRIES_MAX = 100
-#: An entry keeps its details up to this size; those of large forms are in the log file alone.
+#: An entry keeps its details, and its deleted names, up to this size; larger ones are in the log file alone.
 DETAILS_SIZE_BYTES_MAX = 4096
 
 
@@ -21,6 +21,8 @@ class RecentEntries:
         """Add an entry; the oldest one goes."""
         if entry.details is not None and len(msgspec.json.encode(entry.details)) > DETAILS_SIZE_BYTES_MAX:
             entry = msgspec.structs.replace(entry, details=None)
+        if sum(map(len, entry.deleted)) > DETAILS_SIZE_BYTES_MAX:
+            entry = msgspec.structs.replace(entry, deleted=[])
         self._entries.append(entry)
 
     def all(self) -> list[AuditEntry]:

@@ -14,6 +14,9 @@ class AuditEntry(msgspec.Struct, omit_defaults=True):
     key: id of the access key, `token` for http.token; empty when the request had none that is valid. path:
     percent-encoded. status: 0 when the client closed the connection before a response. error: code of the error.
     details: JSON body, or the files of a form. suppressed: refusals of this address that have no entry of their own.
+    operation: its name in the S3 API. bucket: that an S3 request, a copy, a form or a multipart upload is about. file:
+    its path in that bucket. source: BUCKET/PATH of what is copied or moved. deleted: BUCKET/PATH of each file whose
+    deletion was confirmed.
     """
 
     time: datetime
@@ -27,6 +30,11 @@ class AuditEntry(msgspec.Struct, omit_defaults=True):
     error: str = ""
     details: Any = None
     suppressed: Count = 0
+    operation: str = ""
+    bucket: str = ""
+    file: str = ""
+    source: str = ""
+    deleted: list[str] = []
 
 
 class AuditEntries(msgspec.Struct, frozen=True):

@@ -18,6 +18,7 @@ from dynafs.api.operating.audit import AuditEntry
 from dynafs.config import Settings
 from dynafs.config.sections import SECRET_FIELDS
 from dynafs.errors import DynafsError, Unauthorized
+from dynafs.files import FileName
 from dynafs.http.access.callers import CALLER, Caller
 from dynafs.http.access.refusals import RefusalCount
 from dynafs.http.request import ClientRequest
@@ -38,6 +39,31 @@ REFUSAL_LINES_MAX = 100
 WRONG_KEYS_MAX, WRONG_KEY_DELAY_S = 10, 1.0
 
 
+class Subject(msgspec.Struct):
+    """What a request acts on, where method and path do not show it; see `AuditEntry`. It is filled in from the values
+    that the handler uses, as soon as they are known, so that failed requests have it too."""
+
+    operation: str = ""
+    bucket: str = ""
+    file: str = ""
+    source: str = ""
+    deleted: list[str] = []
+
+    def set_file(self, name: FileName) -> None:
+        """Note the file that is written."""
+        self.bucket, self.file = name.bucket, name.path
+
+
+SUBJECT = web.RequestKey("subject", Subject)
+
+
+def subject_of(request: web.BaseRequest) -> Subject:
+    """Return the subject of a request, to fill it in."""
+    if SUBJECT not in request:
+        request[SUBJECT] = Subject()
+    return request[SUBJECT]
+
+
 class Sent(NamedTuple):
     """What a client has sent. path: percent-encoded, without a query. details: see `AuditEntry`."""
 
@@ -48,6 +74,7 @@ class Sent(NamedTuple):
     path: str
     size_bytes: int
     details: object = None
+    subject: Subject | None = None
 
 
 class AuditLog:
@@ -68,6 +95,7 @@ class AuditLog:
             sent = Sent(
                 request.request_id, request.get(CALLER), request.client.address, request.method,
                 request.raw_path.partition("?")[0], request.content.total_bytes, request.get(DETAILS),
+                request.get(SUBJECT),
             )  # fmt: skip
             self.add_line(sent, status, error)
 
@@ -75,8 +103,10 @@ class AuditLog:
         """Add the line of a request that gets one, unless its address was refused too often."""
         if self._file is None:
             return
-        suppressed = 0
-        if status in REFUSED_STATUSES:
+        suppressed, subject = 0, sent.subject or Subject()
+        # A form can be refused, by a quota, after some of its files were stored.
+        has_stored = isinstance(sent.details, list) and bool(sent.details)
+        if status in REFUSED_STATUSES and not has_stored:
             now_s = time.monotonic()
             if self._refusals.add(sent.address, now_s) > REFUSAL_LINES_MAX:
                 admitted = self._pace.admit(sent.address, now_s)
@@ -85,8 +115,9 @@ class AuditLog:
                 suppressed = admitted
         entry = AuditEntry(
             datetime.now(UTC), sent.request_id, "" if sent.caller is None else sent.caller.key.id, sent.address,
-            sent.method, sent.path[:PATH_SIZE_MAX], status, sent.size_bytes, "" if error is None else error.code,
-            _without_secrets(sent.details), suppressed,
+            sent.method, _loggable(sent.path), status, sent.size_bytes, "" if error is None else error.code,
+            _without_secrets(sent.details), suppressed, subject.operation, _loggable(subject.bucket),
+            _loggable(subject.file), _loggable(subject.source), subject.deleted,
         )  # fmt: skip
         self._file.add(self._encoder.encode(entry) + b"\n")
         self._latest.add(entry)
@@ -102,6 +133,11 @@ class AuditLog:
         """Write what is pending."""
         if self._file is not None:
             await self._file.close()
+
+
+def _loggable(text: str) -> str:
+    """Return a client's text with a bounded length, and without the surrogates that JSON encoders refuse."""
+    return text[:PATH_SIZE_MAX].encode("utf-8", "backslashreplace").decode()
 
 
 def _without_secrets(details: object) -> object:

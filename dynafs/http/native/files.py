@@ -16,6 +16,7 @@ from dynafs.files import BucketPolicy, FileName, Record, Version
 from dynafs.files.conditions import Validators, needs_contents, select_ranges
 from dynafs.files.manifest import FILE_CHUNKS_MAX
 from dynafs.files.ranges import ByteRange
+from dynafs.http.access.audit import subject_of
 from dynafs.http.access.callers import share_of
 from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
@@ -150,6 +151,7 @@ class FileRoutes:
         condition, request = write_condition_of(headers), request_key(call.request)
         target = Target(name, quorum, policy.keeps_both, condition, request)
         receipt = await delete_file(services.assembly, target, seen)
+        subject_of(call.request).deleted.append(str(name))
         stamp = receipt.version.stamp
         return ReadyResponse(204, {
             VERSION: str(stamp), **owners_header(services, name),

@@ -12,7 +12,7 @@ from dynafs.coordinator.forwarding import Receipt
 from dynafs.errors import DynafsError, NameInvalid, RequestInvalid
 from dynafs.files import FileName
 from dynafs.files.name import check_bucket
-from dynafs.http.access.audit import DETAILS
+from dynafs.http.access.audit import DETAILS, subject_of
 from dynafs.http.access.callers import share_of
 from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
@@ -78,6 +78,7 @@ class FormRoutes:
         try:
             while (part := await form.next_file()) is not None:
                 name = FileName.parse(bucket, prefix + _path_of(part.filename))
+                subject_of(request).set_file(name)
                 key = request_key(request, part=f"/{len(stored) + 1}" if stored else "")
                 receipt = await self._store(name, part, form, query, pace, key)
                 stored.append(stored_file(name, receipt))

@@ -3,7 +3,7 @@
 import re
 import time
 from functools import partial
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import msgspec
 from aiohttp import web
@@ -19,8 +19,9 @@ from dynafs.contents.moves import Attributes, copy_file
 from dynafs.errors import NotFound, RequestInvalid
 from dynafs.files import BucketPolicy, FileName, Version
 from dynafs.files.content_type import guess_content_type
+from dynafs.http.access.audit import subject_of
 from dynafs.http.access.bucket_rights import check_right
-from dynafs.http.access.callers import Caller, share_of
+from dynafs.http.access.callers import share_of
 from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
 from dynafs.http.fields import write_condition_of
@@ -69,6 +70,7 @@ class UploadRoutes:
         """Begin an upload."""
         new = call.body
         name = FileName.parse(new.bucket, new.path)
+        subject_of(call.request).set_file(name)
         content_type = guess_content_type(name.path) if new.content_type is UNSET else new.content_type
         await check_right(self._services, call.caller, Right.WRITE, name.bucket)
         policy = await self._services.buckets.find_or_make(name.bucket)
@@ -81,14 +83,14 @@ class UploadRoutes:
 
     async def show(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Show an upload and its parts, so that a client can go on where it was cut off."""
-        session = await self._find(call.caller, call.target)
+        session = await self._find(call, call.target)
         parts = [] if session.result else await self._uploads.parts(call.target)
         return json_response(_shown(call.target, session, parts))
 
     async def put_part(self, call: Call[PartName, NoQuery, None]) -> web.StreamResponse:
         """Store a part, or replace it."""
         services, request, (wanted, number) = self._services, call.request, call.target
-        session = await self._find(call.caller, wanted)
+        session = await self._find(call, wanted)
         if session.result:
             raise RequestInvalid("id", "the upload is complete")
         settings = services.settings.http
@@ -103,7 +105,7 @@ class UploadRoutes:
     async def complete(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Make the file out of its parts. Asked again, return the same result."""
         token = sent_token(call.request.headers)
-        session = await self._find(call.caller, call.target)
+        session = await self._find(call, call.target)
         # An upload does not bring back a bucket that was deleted after it began.
         async with self._services.bucket_writes.of(session.bucket, is_new=False) as policy:
             target = self._target(session.name, policy, call.request)
@@ -113,7 +115,7 @@ class UploadRoutes:
 
     async def abort(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Delete an upload and its parts."""
-        await self._find(call.caller, call.target)
+        await self._find(call, call.target)
         await self._uploads.abort(call.target)
         return web.Response(status=204)
 
@@ -123,6 +125,9 @@ class UploadRoutes:
         token = sent_token(call.request.headers)
         source = FileName.parse(wanted.from_bucket, wanted.from_path)
         target = FileName.parse(wanted.to_bucket, wanted.to_path)
+        subject = subject_of(call.request)
+        subject.set_file(target)
+        subject.source = str(source)
         await check_right(services, caller, Right.GET, source.bucket)
         await check_right(services, caller, Right.WRITE, target.bucket)
         if wanted.is_move:
@@ -141,13 +146,16 @@ class UploadRoutes:
             receipt = await copy_file(
                 services.assembly, origin, place, read, _attributes(wanted), is_move=wanted.is_move
             )
+        if wanted.is_move:
+            subject.deleted.append(str(source))
         fields = session_field(token, target, receipt.version.stamp, is_available=policy.is_available)
         return json_response(stored_file(target, receipt), 201, fields)
 
-    async def _find(self, caller: Caller, wanted: str) -> UploadSession:
+    async def _find(self, call: Call[Any, NoQuery, None], wanted: str) -> UploadSession:
         """Return an upload if the caller may write its file."""
         session = await self._uploads.find(wanted)
-        await check_right(self._services, caller, Right.WRITE, session.bucket)
+        subject_of(call.request).set_file(session.name)
+        await check_right(self._services, call.caller, Right.WRITE, session.bucket)
         return session
 
     def _target(

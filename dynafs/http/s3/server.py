@@ -9,6 +9,7 @@ from typing import NamedTuple
 from aiohttp import web
 
 from dynafs.errors import DynafsError, ExpectationFailed
+from dynafs.http.access.audit import subject_of
 from dynafs.http.access.callers import UNKNOWN, Callers
 from dynafs.http.connections.certificate import ServerCertificate
 from dynafs.http.connections.connection_events import ConnectionEvents
@@ -96,14 +97,17 @@ class S3Server:
         if "Transfer-Encoding" in request.headers:
             check_transfer_coding(request.headers["Transfer-Encoding"], request.version)
         parsed = parse_request(request.method, request.raw_path, request.headers, self._settings.domains)
+        route, subject = route_of(parsed), subject_of(request)
+        subject.bucket, subject.file = parsed.bucket, parsed.key
+        subject.operation = "" if route.operation is None else route.operation.name
         if request.method == "OPTIONS":
             self._exchange.admit(request, UNKNOWN)
             return await self._pages.preflight(parsed.headers, parsed.bucket)
         if "Origin" in request.headers:
             request[PAGE_FIELDS] = await self._pages.fields_for(parsed.headers, request.method, parsed.bucket)
         if is_form(parsed):
+            subject.operation = "PostObject"
             return await self._forms.post(request, parsed)
-        route = route_of(parsed)
         sender = await self._authenticator.find(parsed)
         self._exchange.admit(request, sender.caller)
         return await self._router.dispatch(route, S3Call(request, parsed, sender))

@@ -14,6 +14,7 @@ from dynafs.errors import DynafsError, NotFound, PreconditionFailed
 from dynafs.files import FileName, Version
 from dynafs.files.conditions import parse_date
 from dynafs.files.write_condition import WriteCondition
+from dynafs.http.access.audit import DETAILS, PATH_SIZE_MAX, subject_of
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, check_version_id, quoted_tags, retry_key_of, write_condition_of, xml_response
 from dynafs.http.s3.documents import Element
@@ -70,6 +71,7 @@ class DeletionOperations:
         check_version_id(call)
         wanted = DeleteCondition.by_headers(call)
         await self._delete(call.name, wanted, retry_key_of(call, wanted.condition))
+        subject_of(call.request).deleted.append(str(call.name))
         return ReadyResponse(204, {})
 
     async def _delete(self, name: FileName, wanted: DeleteCondition, request: RequestKey | None = None) -> None:
@@ -94,6 +96,7 @@ class DeletionOperations:
         if not 0 < len(objects) <= DELETED_MAX:
             raise S3Error("MalformedXML", f"name 1 to {DELETED_MAX} objects")
         room = asyncio.Semaphore(DELETED_AT_ONCE)
+        deleted, failed = subject_of(call.request).deleted, dict[str, str]()
 
         async def delete(one: Element) -> tuple[str, dict[str, str | None]]:
             key = one.get("Key") or ""
@@ -104,7 +107,11 @@ class DeletionOperations:
                     await self._delete(FileName.parse(call.bucket, key), DeleteCondition.by_element(one))
                 except DynafsError as error:
                     refusal = refusal_of(error)
+                    # A delete that lost its quorum may still take effect, so the audit log names these, too.
+                    failed[key[:PATH_SIZE_MAX]] = refusal.code
+                    call.request[DETAILS] = {"failed": failed}
                     return "Error", {"Key": key, "Code": refusal.code, "Message": refusal.message}
+            deleted.append(f"{call.bucket}/{key}")
             return "Deleted", {"Key": key, "VersionId": one.get("VersionId") or None}
 
         found = await asyncio.gather(*map(delete, objects))

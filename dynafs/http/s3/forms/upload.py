@@ -14,7 +14,7 @@ from dynafs.coordinator.forwarding import Receipt
 from dynafs.errors import NotSupported
 from dynafs.files import FileName, Version
 from dynafs.files.version import TAGS_FIELD
-from dynafs.http.access.audit import DETAILS
+from dynafs.http.access.audit import DETAILS, subject_of
 from dynafs.http.access.bucket_rights import check_right
 from dynafs.http.access.callers import Caller, Callers, share_of
 from dynafs.http.connections.pace import Pace
@@ -70,6 +70,7 @@ class FormUploads:
         """Store the file of a form. Raises DynafsError."""
         pace = Pace(share_of(request), self._services.settings.http)
         fields, form = await SentForm.read(request, parsed.headers["Content-Type"], pace)
+        subject_of(request).file = fields.get("key", "")
         claim = FormClaim.of(fields)
         caller = await self._caller_of(claim)
         self._exchange.admit(request, caller)

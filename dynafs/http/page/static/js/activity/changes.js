@@ -10,7 +10,7 @@ const SHOWN = 15;
  * @typedef {object} Entry
  * @property {string} time @property {string} request @property {string} key @property {string} address @property {string} method
  * @property {string} path @property {number} status @property {string} [error] @property {number} [suppressed]
- * @property {any} [details]
+ * @property {any} [details] @property {string} [operation] @property {string} [bucket] @property {string} [file]
  */
 
 /** @typedef {(name: string, details: any) => string} Words from what the path names, and the body */
@@ -98,7 +98,8 @@ function outcomeOf({ status, error }) {
 }
 
 /** @param {Entry} entry @returns {string} */
-function inWords({ method, path, details }) {
+function inWords({ method, path, details, operation, bucket, file }) {
+  if (operation) return `${operation} ${[bucket, file].filter(Boolean).join("/")}`;
   const text = `${method} ${path}`;
   for (const [pattern, words] of ACTIONS) {
     const found = text.match(pattern);

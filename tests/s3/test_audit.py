@@ -1,0 +1,83 @@
+"""The audit log names what a request did, wherever the request itself says it."""
+
+import asyncio
+import json
+import re
+import subprocess
+from pathlib import Path
+from shutil import which
+
+from aiohttp import ClientSession
+
+import dynafs
+from tests.http.test_audit import lines_of
+from tests.s3.conftest import TOKEN
+from tests.s3.raw_requests import signed
+from tests.s3.test_forms import send
+from tests.support.missing import skip_unless_ci
+
+MOVE = {"from_bucket": "bbb", "from_path": "k", "to_bucket": "aaa", "to_path": "moved", "is_move": True}
+
+
+def native(server):
+    return ClientSession(server.cluster.url(), headers={"Authorization": f"Bearer {TOKEN}"}, raise_for_status=True)
+
+
+def subjects(lines):
+    return [tuple(one.get(name) for name in ("operation", "bucket", "file", "source", "deleted")) for one in lines]
+
+
+async def test_s3_lines_name_operation_target_and_source(two_buckets):
+    server, s3 = two_buckets
+    await s3.copy_object(Bucket="aaa", Key="a b", CopySource="bbb/k")
+    await signed("v2-query", "DELETE", "/k", bucket="bbb").send(server.url)
+    await s3.delete_bucket_cors(Bucket="bbb")
+    await s3.delete_bucket_website(Bucket="bbb")
+    await s3.delete_bucket(Bucket="bbb")
+    await send(f"{server.url}/aaa", {"key": "refused"})
+    await s3.delete_objects(
+        Bucket="aaa", Delete={"Objects": [{"Key": "k"}, {"Key": "a b", "ETag": "x"}], "Quiet": True}
+    )
+    lines = (await lines_of(server.cluster))[4:]
+    assert subjects(lines) == [
+        ("CopyObject", "aaa", "a b", "bbb/k", None),
+        ("DeleteObject", "bbb", "k", None, ["bbb/k"]),
+        ("DeleteBucketCors", "bbb", None, None, None),
+        ("DeleteBucketWebsite", "bbb", None, None, None),
+        ("DeleteBucket", "bbb", None, None, None),
+        ("PostObject", "aaa", "refused", None, None),
+        ("DeleteObjects", "aaa", None, None, ["aaa/k"]),
+    ]
+    assert lines[-1]["details"] == {"failed": {"a b": "PreconditionFailed"}}
+    assert "Signature" not in json.dumps(lines)
+
+
+async def test_native_lines_name_the_files_of_moves_and_multipart_uploads(two_buckets):
+    server, _ = two_buckets
+    async with native(server) as session:
+        await session.post("/v1/copies", json=MOVE)
+        upload = await (await session.post("/v1/uploads", json={"bucket": "aaa", "path": "k"})).json()
+        await session.put(f"/v1/uploads/{upload['id']}/parts/1", data=b"new")
+        await session.post(f"/v1/uploads/{upload['id']}/complete")
+    move, *steps = subjects(await lines_of(server.cluster))[4:]
+    assert move == (None, "aaa", "moved", "bbb/k", ["bbb/k"])
+    assert steps == [(None, "aaa", "k", None, None)] * 3
+
+
+async def test_the_documented_recipe_lists_every_deleted_file(two_buckets):
+    if which("jq") is None:
+        skip_unless_ci("no jq on this machine; install Debian's package jq")
+    server, s3 = two_buckets
+    keys = ["k", *(f"a-long-name-{number}" for number in range(999))]
+    await s3.delete_objects(Bucket="aaa", Delete={"Objects": [{"Key": key} for key in keys]})
+    async with native(server) as session:
+        await session.post("/v1/copies", json=MOVE)
+        await session.delete("/v1/files/aaa/moved")
+        assert len(await (await session.get("/v1/audit")).read()) < 10_000
+    await server.cluster.stop()
+    [recipe] = re.findall("jq .+", (Path(dynafs.__file__).parent / "docs/operating/watch.md").read_text())
+    output = await asyncio.to_thread(
+        subprocess.check_output, ["sh", "-c", recipe], cwd=server.cluster.path / "n1", text=True
+    )
+    found = {tuple(line.split("\t")[1::2]) for line in output.splitlines()}
+    assert found == {("token", "bbb/k"), ("token", "aaa/moved"), *(("tester", f"aaa/{key}") for key in keys)}
