@@ -108,7 +108,7 @@ class Racer:
             code = type(error).__name__
         except ClientError as error:
             code = error.response["Error"]["Code"]
-            if error.response["ResponseMetadata"]["HTTPStatusCode"] < 500 and code != "ConditionalRequestConflict":
+            if error.response["ResponseMetadata"]["HTTPStatusCode"] < 500:
                 raise
         self._counts[code] += 1
         self._turn += 1

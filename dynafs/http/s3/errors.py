@@ -98,7 +98,8 @@ _REFUSALS: Mapping[type[errors.DynafsError], tuple[int, str]] = {
     errors.BodyIncomplete: (400, "IncompleteBody"),
     errors.BodyTooSlow: (400, "RequestTimeout"),
     errors.PreconditionFailed: (412, "PreconditionFailed"),
-    errors.OutcomeUnknown: (409, "ConditionalRequestConflict"),
+    # Clients take any 4xx to mean that nothing was written.
+    errors.OutcomeUnknown: (500, "InternalError"),
     errors.RequestUnderWay: (503, "SlowDown"),
     errors.FileChanged: (409, "OperationAborted"),
     errors.BucketExists: (409, "BucketAlreadyOwnedByYou"),
