@@ -189,3 +189,10 @@ def test_metadata_has_names_that_header_fields_can_have(name: str) -> None:
 def test_the_narrowest_range_of_sizes_counts() -> None:
     policy = Policy.of(_policy(["content-length-range", 1, 9], ["Content-Length-Range", "3", "20"]))
     assert (policy.smallest_bytes, policy.largest_bytes) == (3, 9)
+
+
+async def test_leading_spaces_count_in_prefixes(page) -> None:
+    _, client = page
+    form = await client.generate_presigned_post("own", "in/${filename}")
+    for key, status in ((" in/x", 403), ("\xa0in/x", 403), ("in/ x", 204)):
+        assert (await send(form["url"], {**form["fields"], "key": key}))[0] == status

@@ -38,8 +38,8 @@ class Condition(NamedTuple):
         """Return whether a field may have this value. value: None for a field that the form lacks."""
         if value is None or not self.is_prefix:
             return value == self.value
-        values = value.split(",") if self.field == "content-type" else [value]
-        return all(one.strip().startswith(self.value) for one in values)
+        values = [one.strip() for one in value.split(",")] if self.field == "content-type" else [value]
+        return all(one.startswith(self.value) for one in values)
 
 
 class Policy(NamedTuple):
