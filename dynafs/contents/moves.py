@@ -17,7 +17,15 @@ from dynafs.coordinator.commit import UNSTAMPED
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.errors import FileChanged, NotFound, NotSupported, PreconditionFailed, RequestInvalid
 from dynafs.files import Record, Version, VersionKind
-from dynafs.files.version import CONTENT_FIELDS, HEADER_FIELDS, MODIFIED_FIELD, TAGS_FIELD, UPLOAD_ID_SIZE_BYTES
+from dynafs.files.version import (
+    CHECKSUM_FIELDS,
+    CONTENT_FIELDS,
+    HEADER_FIELDS,
+    MODIFIED_FIELD,
+    PART_CHECKSUMS_FIELD,
+    TAGS_FIELD,
+    UPLOAD_ID_SIZE_BYTES,
+)
 from dynafs.files.write_condition import WriteCondition
 
 
@@ -25,7 +33,7 @@ class Attributes(NamedTuple):
     """What a copy has instead of what its source has; None: the same.
 
     metadata: the client's own. header_fields: see `files.version.HEADER_FIELDS`. tags: the value of `TAGS_FIELD`, empty
-    for none. keeps_date: the copy was modified when its source was.
+    for none. keeps_date: the copy was modified when its source was. checksum: see `CHECKSUM_FIELDS`.
     """
 
     content_type: str | None = None
@@ -33,6 +41,7 @@ class Attributes(NamedTuple):
     header_fields: dict[str, str] | None = None
     tags: str | None = None
     keeps_date: bool = False
+    checksum: dict[str, str] | None = None
 
     def of(self, version: Version) -> Version:
         """Return a version with these attributes."""
@@ -43,6 +52,9 @@ class Attributes(NamedTuple):
             metadata = version.user_metadata if self.metadata is None else self.metadata
             fields = version.fields_in(HEADER_FIELDS) if self.header_fields is None else self.header_fields
             found = {**metadata, **fields, **version.fields_in(CONTENT_FIELDS | {TAGS_FIELD})}
+        if self.checksum:
+            outdated = CHECKSUM_FIELDS | {PART_CHECKSUMS_FIELD}
+            found = {name: value for name, value in found.items() if name not in outdated} | self.checksum
         found.pop(MODIFIED_FIELD, None)
         if self.keeps_date:
             found[MODIFIED_FIELD] = str(version.modified_ms)

@@ -138,6 +138,7 @@ class UploadSessions:
         version: Version,
         start: int,
         stop: int,
+        metadata: dict[str, str] | None = None,
     ) -> Version:
         """Store bytes start to stop (exclusive) of a stored file's version as a part, or replace it.
 
@@ -154,7 +155,7 @@ class UploadSessions:
                 etag = hashlib.md5(contents.inline, usedforsecurity=False).hexdigest()
             elif stop - start == version.size_bytes and "-" not in version.etag:
                 etag = version.etag
-            draft = contents.added_to(Version(UNSTAMPED, VersionKind.FILE), etag)
+            draft = contents.added_to(Version(UNSTAMPED, VersionKind.FILE, metadata=metadata or {}), etag)
             return (await assembly.commit(draft)).version
 
     async def parts(self, upload_id: str, after: int = 0, limit: int = PARTS_MAX) -> list[ListedPart]:

@@ -30,6 +30,7 @@ from dynafs.http.s3.call import (
 from dynafs.http.s3.checksums import SIZES_BYTES, check_type, default_type, new_checksum
 from dynafs.http.s3.documents import Element
 from dynafs.http.s3.errors import S3Error
+from dynafs.http.s3.files.copy_checksums import copied_checksum
 from dynafs.http.s3.files.parts import described
 from dynafs.http.s3.listing import ListingQuery
 from dynafs.http.s3.subresources.acl import check_file_acl
@@ -101,8 +102,14 @@ class MultipartOperations:
         version = await services.files.newest(source, services.buckets.quorum(policy))
         check_source(call, version)
         chosen = _copied_range(call.headers.get("X-Amz-Copy-Source-Range"), version.size_bytes)
-        part = await self._uploads.copy_part(upload_id, number, session, source, version, chosen.start, chosen.stop)
-        return xml_response("CopyPartResult", {"LastModified": iso_time(part.stamp.wall_ms), "ETag": f'"{part.etag}"'})
+        algorithm = session.checksum_algorithm
+        checksum = await copied_checksum(call, services, source, version, chosen, algorithm) if algorithm else {}
+        part = await self._uploads.copy_part(
+            upload_id, number, session, source, version, chosen.start, chosen.stop, checksum
+        )
+        return xml_response("CopyPartResult", {
+            "LastModified": iso_time(part.stamp.wall_ms), "ETag": f'"{part.etag}"', **checksum_elements(checksum),
+        })  # fmt: skip
 
     async def complete(self, call: S3Call) -> web.StreamResponse:
         """Make the file out of the parts that the client names. Asked again, return the same result."""
@@ -276,9 +283,11 @@ def _check_parts(listed: Sequence[Element], parts: Sequence[Version], kind: Mapp
     make the checksum of the file. kind: of the upload, see `_checksum_kind`."""
     needed = kind.get("ChecksumAlgorithm") if kind.get("ChecksumType") == "COMPOSITE" else None
     for element, part in zip(listed, parts, strict=True):
+        # Programs may list a copied part by its ETag alone. Only uploaded parts have a checksum type.
+        is_uploaded = CHECKSUM_TYPE_FIELD in part.metadata
         for algorithm in SIZES_BYTES:
             given = element.get(f"Checksum{algorithm.upper()}")
-            if given is None and algorithm.upper() == needed and checksum_field(algorithm) in part.metadata:
+            if given is None and algorithm.upper() == needed and is_uploaded:
                 raise S3Error(
                     "InvalidRequest",
                     f"The upload was created using a {algorithm} checksum. The complete request must include the "

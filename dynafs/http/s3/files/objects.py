@@ -18,7 +18,7 @@ from dynafs.files import FileName, Record, Version
 from dynafs.files.conditions import Validators, needs_contents, select_ranges
 from dynafs.files.manifest import FILE_CHUNKS_MAX
 from dynafs.files.ranges import ByteRange
-from dynafs.files.version import HEADER_FIELDS
+from dynafs.files.version import CHECKSUM_TYPE_FIELD, HEADER_FIELDS
 from dynafs.http.fields import Headers
 from dynafs.http.native.download import Sender
 from dynafs.http.plain.ready import ReadyResponse
@@ -43,6 +43,7 @@ from dynafs.http.s3.call import (
 )
 from dynafs.http.s3.encoded_words import encoded
 from dynafs.http.s3.errors import S3Error
+from dynafs.http.s3.files.copy_checksums import copied_checksum
 from dynafs.http.s3.files.parts import part_checksum, parts_of
 from dynafs.http.s3.parsing import CONTROL, OVERRIDES
 from dynafs.http.s3.subresources.acl import check_file_acl
@@ -53,8 +54,8 @@ from dynafs.multipart.upload_sessions import PARTS_MAX
 from dynafs.quorum import QuorumPolicy
 from dynafs.services import Services
 
-#: Header fields that let a client copy a file onto itself: it asks for another storage class, or for encryption.
-_CHANGES = frozenset({"x-amz-storage-class", ENCRYPTION.lower()})
+#: Header fields that let a client copy a file onto itself: it asks for another storage class, checksum or encryption.
+_CHANGES = frozenset({"x-amz-storage-class", "x-amz-checksum-algorithm", ENCRYPTION.lower()})
 #: Attempts to change the metadata of a file that other clients write at the same time.
 CHANGE_ATTEMPTS_MAX = 10
 
@@ -178,10 +179,17 @@ class ObjectOperations:
             )
         policy = await services.buckets.find(source.bucket)
         origin = Target(source, services.buckets.quorum(policy), policy.keeps_both)
+        algorithm, checksum = headers.get("X-Amz-Checksum-Algorithm", "").lower(), dict[str, str]()
 
         async def read() -> Record:
             record = await services.files.read(source, origin.policy)
-            check_source(call, record.files[0])
+            found = record.files[0]
+            check_source(call, found)
+            if algorithm:
+                # Computed here because each attempt may copy another version.
+                whole = ByteRange(0, found.size_bytes)
+                checksum.update(await copied_checksum(call, services, source, found, whole, algorithm))
+                checksum[CHECKSUM_TYPE_FIELD] = "FULL_OBJECT"
             return record
 
         condition = write_condition_of(headers)
@@ -193,7 +201,7 @@ class ObjectOperations:
             attributes = attributes_of(headers) if directive == "REPLACE" else UNCHANGED
             if has_new_tags:
                 attributes = attributes._replace(tags=given_tags(headers))
-            copy = partial(copy_file, services.assembly, origin, target, read, attributes)
+            copy = partial(copy_file, services.assembly, origin, target, read, attributes._replace(checksum=checksum))
             is_change = source == name and condition is None
             receipt = await written(_changed(copy) if is_change else copy(), name)
         version = receipt.version

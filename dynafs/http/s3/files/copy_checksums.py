@@ -1,0 +1,34 @@
+"""Checksums of copies and of copied parts. Their bytes do not pass through the node, so they are read for it."""
+
+import asyncio
+from base64 import b64encode
+from contextlib import closing
+
+from dynafs.files import FileName, Version
+from dynafs.files.ranges import ByteRange
+from dynafs.files.version import CHECKSUM_TYPE_FIELD, checksum_field
+from dynafs.http.access.callers import share_of
+from dynafs.http.connections.pace import Pace
+from dynafs.http.s3.call import S3Call
+from dynafs.http.s3.checksums import new_checksum
+from dynafs.services import Services
+
+
+async def copied_checksum(
+    call: S3Call, services: Services, source: FileName, version: Version, span: ByteRange, algorithm: str
+) -> dict[str, str]:
+    """Return the metadata with the checksum of a range of a version. algorithm: in lower case. Raises S3Error,
+    ChunkUnavailable, Overloaded."""
+    checksum, field, stored = new_checksum(algorithm), checksum_field(algorithm), version.metadata
+    if (
+        span == ByteRange(0, version.size_bytes)
+        and field in stored
+        and stored.get(CHECKSUM_TYPE_FIELD) == "FULL_OBJECT"
+    ):
+        return {field: stored[field]}
+    client = Pace(share_of(call.request), services.settings.http)
+    with closing(await services.files.open(source, version, [span], client)) as download:
+        async for piece in download.pieces():
+            checksum.update(bytes(piece.data))
+            await asyncio.sleep(0)  # cached chunks arrive without a wait, and a large file must not block the node
+    return {field: b64encode(checksum.digest()).decode()}
