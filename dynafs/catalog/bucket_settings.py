@@ -38,6 +38,14 @@ class _Cached(NamedTuple):
     is_old: bool = False
 
 
+def stored_setting(name: str, value: str) -> str:
+    """Return a setting as it is stored. value: JSON in one line. Raises RequestInvalid for one that is too large."""
+    value = value.replace("\x7f", r"\u007f")  # the only control character that encoders leave as it is
+    if len(value.encode()) > SETTING_SIZE_BYTES_MAX:
+        raise RequestInvalid(name, f"a bucket keeps at most {SETTING_SIZE_BYTES_MAX} bytes of it")
+    return value
+
+
 class BucketSettings:
     """Reads and changes the settings of buckets."""
 
@@ -82,9 +90,7 @@ class BucketSettings:
         Raises RequestInvalid for one that is too large, NotFound, BucketClosing, Overloaded while many others change
         the bucket, QuorumError.
         """
-        value = value.replace("\x7f", r"\u007f")  # the only control character that encoders leave as it is
-        if len(value.encode()) > SETTING_SIZE_BYTES_MAX:
-            raise RequestInvalid(name, f"a bucket keeps at most {SETTING_SIZE_BYTES_MAX} bytes of it")
+        value = stored_setting(name, value)
         for _ in range(ATTEMPTS_MAX):
             version = await self._version(bucket)
             if version.etag:

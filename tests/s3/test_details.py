@@ -290,3 +290,12 @@ async def _check_old_signatures(server) -> None:
             {"X-Amz-Date": date}
         ))  # fmt: skip
         assert await refusal(late.list_buckets()) == code
+
+
+async def test_an_abort_checks_when_the_upload_began(own) -> None:
+    _, s3 = own
+    await s3.create_multipart_upload(Bucket="own", Key="k")
+    [found] = (await s3.list_multipart_uploads(Bucket="own"))["Uploads"]
+    upload = {"Bucket": "own", "Key": "k", "UploadId": found["UploadId"]}
+    assert await refusal(s3.abort_multipart_upload(**upload, IfMatchInitiatedTime="2000-01-01")) == "PreconditionFailed"
+    await s3.abort_multipart_upload(**upload, IfMatchInitiatedTime=found["Initiated"])

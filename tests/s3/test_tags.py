@@ -141,3 +141,18 @@ async def _check_buckets(server, s3) -> None:
     await s3.delete_bucket_tagging(Bucket="own")
     assert await refusal(s3.get_bucket_tagging(Bucket="own")) == ("NoSuchTagSet", 404)
     assert await refusal(s3.put_bucket_tagging(Bucket="own2", Tagging=tagging())) == ("AccessDenied", 403)
+
+
+async def test_a_new_bucket_has_the_tags_of_its_request(start_s3) -> None:
+    s3 = await (await start_s3()).client(rights={"*": ("admin",)}, region="us-east-1")
+    tags, large = [{"Key": "a", "Value": "1"}], [{"Key": str(number), "Value": "v" * 256} for number in range(50)]
+
+    def create(wanted):
+        return s3.create_bucket(Bucket="new", CreateBucketConfiguration={"Tags": wanted})
+
+    assert await refusal(create(large)) == ("InvalidArgument", 400)
+    assert not (await s3.list_buckets())["Buckets"]
+    await create(tags)
+    await create(tags)
+    assert await refusal(create(large[:1])) == ("BucketAlreadyOwnedByYou", 409)
+    assert (await s3.get_bucket_tagging(Bucket="new"))["TagSet"] == tags

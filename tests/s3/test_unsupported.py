@@ -87,3 +87,13 @@ async def test_encryption_keys_of_clients_are_refused_everywhere(two_buckets):
         (s3.upload_part_copy, part | source),
     ):  # fmt: skip
         assert await refusal(operation(**wanted)) == ("NotImplemented", 501)
+
+
+async def test_mfa_delete_and_directory_buckets_are_refused(own):
+    _, s3 = own
+    mfa = s3.put_bucket_versioning(
+        Bucket="own", VersioningConfiguration={"Status": "Suspended", "MFADelete": "Enabled"}
+    )
+    assert await refusal(mfa) == ("NotImplemented", 501)
+    directory = s3.create_bucket(Bucket="own", CreateBucketConfiguration={"Bucket": {"Type": "Directory"}})
+    assert await refusal(directory) == ("NotImplemented", 501)

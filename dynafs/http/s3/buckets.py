@@ -7,6 +7,7 @@ from aiohttp import web
 
 from dynafs.access import Right
 from dynafs.catalog.bucket_access import listed_for
+from dynafs.catalog.bucket_settings import stored_setting
 from dynafs.catalog.buckets import created_ms
 from dynafs.errors import NotFound
 from dynafs.http.access.bucket_rights import made_by
@@ -17,6 +18,8 @@ from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.subresources.acl import public_rights
 from dynafs.http.s3.subresources.ownership import check_has_acl, given_ownership
 from dynafs.http.s3.subresources.public_access_block import set_public_rights
+from dynafs.http.s3.subresources.tagging import SETTING as TAGS
+from dynafs.http.s3.subresources.tags import BUCKET_TAGS_MAX, tags_in
 from dynafs.services import Services
 
 #: Names that S3 allows: not those that look like IP addresses. The native API allows more, and buckets with other names
@@ -80,7 +83,7 @@ class BucketOperations:
         if public:
             check_has_acl(settings, "InvalidBucketAclWithObjectOwnership")
         if call.request.body_exists:
-            settings |= _location_in(await call.document(services, "CreateBucketConfiguration"))
+            settings |= _settings_in(await call.document(services, "CreateBucketConfiguration"))
         try:
             await services.buckets.find_open(bucket)
         except NotFound:
@@ -92,6 +95,8 @@ class BucketOperations:
         await self._check_owner(call)
         if public and not await services.public_access.is_set(bucket, public):
             raise S3Error("BucketAlreadyExists", "The bucket exists with another ACL; change it with PutBucketAcl.")
+        if TAGS in settings and (await services.bucket_settings.read(bucket)).get(TAGS) != settings[TAGS]:
+            raise S3Error("BucketAlreadyOwnedByYou", "The bucket exists with other tags; use PutBucketTagging.")
         if call.sender.region == DEFAULT_REGION:
             # As on Amazon, where only this region accepts it.
             return web.Response(headers={"Location": f"/{bucket}"})
@@ -139,12 +144,23 @@ class BucketOperations:
     async def set_versioning(self, call: S3Call) -> web.StreamResponse:
         """Accept that versioning stays off."""
         await self._services.buckets.find(call.bucket)
-        status = (await call.document(self._services, "VersioningConfiguration")).get("Status")
+        wanted = await call.document(self._services, "VersioningConfiguration")
+        if "Enabled" in (wanted.get("MfaDelete"), wanted.get("MFADelete")):
+            raise S3Error("NotImplemented", "MFA delete is not supported; give clients keys without the right to write")
+        status = wanted.get("Status")
         if status == "Enabled":
             raise S3Error("NotImplemented", "versioning is not supported; copy files before you replace them")
         if status not in (None, "Suspended"):
             raise S3Error("MalformedXML", "the Status of versioning is Enabled or Suspended")
         return web.Response()
+
+
+def _settings_in(document: Element) -> dict[str, str]:
+    """Return the settings in a CreateBucketConfiguration. Raises S3Error, RequestInvalid."""
+    if any(one.children for one in (*document.all("Location"), *document.all("Bucket"))):
+        raise S3Error("NotImplemented", "directory buckets are not supported; leave out Location and Bucket")
+    tags = tags_in(document, BUCKET_TAGS_MAX, "Tags") if document.all("Tags") else ""
+    return _location_in(document) | ({TAGS: stored_setting(TAGS, tags)} if tags else {})
 
 
 def _location_in(document: Element) -> dict[str, str]:

@@ -53,6 +53,7 @@ STATUS: Mapping[str, int] = {
     "OperationAborted": 409,
     "ObjectLockConfigurationNotFoundError": 404,
     "OwnershipControlsNotFoundError": 404,
+    "PreconditionFailed": 412,
     "ReplicationConfigurationNotFoundError": 404,
     "RequestTimeTooSkewed": 403,
     "ServerSideEncryptionConfigurationNotFoundError": 404,

@@ -10,6 +10,7 @@ from dynafs.contents.assembly import Target
 from dynafs.contents.chunker import UploadPlan
 from dynafs.errors import NotFound, RangeNotSatisfiable
 from dynafs.files import Version
+from dynafs.files.conditions import parse_date
 from dynafs.files.ranges import ByteRange
 from dynafs.files.version import CHECKSUM_TYPE_FIELD, checksum_field
 from dynafs.http.fields import Headers
@@ -152,6 +153,9 @@ class MultipartOperations:
         upload_id, session = await self._find(call)
         if session.result:
             raise NotFound("upload", upload_id)
+        initiated = call.headers.get("X-Amz-If-Match-Initiated-Time")
+        if initiated is not None and parse_date(initiated, time.time()) != session.began_unix_ms // 1000:
+            raise S3Error("PreconditionFailed", "x-amz-if-match-initiated-time: the upload began at another time")
         await self._uploads.abort(upload_id)
         return web.Response(status=204)
 

@@ -44,11 +44,11 @@ def stored_tags(pairs: Iterable[tuple[str, str]], count_max: int) -> str:
     return msgspec.json.encode(found, order="sorted").decode() if found else ""
 
 
-def tags_in(document: Element, count_max: int) -> str:
-    """Return the tags of a Tagging document as they are stored. Raises S3Error."""
-    sets = document.all("TagSet")
+def tags_in(document: Element, count_max: int, name: str = "TagSet") -> str:
+    """Return the tags of a document as they are stored. name: of the element that has them. Raises S3Error."""
+    sets = document.all(name)
     if len(sets) != 1:
-        raise S3Error("MalformedXML", "a Tagging document has one TagSet")
+        raise S3Error("MalformedXML", f"a {document.name} document has one {name}")
     pairs = []
     for one in sets[0].all("Tag"):
         key, value = one.get("Key"), one.get("Value")
