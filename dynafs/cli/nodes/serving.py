@@ -14,6 +14,7 @@ from dynafs.config import Settings, load_settings
 from dynafs.errors import ConfigError, DynafsError
 from dynafs.membership.gossip import route_logs
 from dynafs.observe.events import configure_logs, get_logger
+from dynafs.observe.lossy_stream import ignore_stderr_failures
 from dynafs.runtime import named
 from dynafs.runtime import serve as serve_node
 
@@ -27,6 +28,7 @@ def run_node(config: Path, *, is_insecure: bool) -> None:
         fail(error.message, EXIT_USAGE)
     # Other users of the machine must not read what a node writes.
     os.umask(0o077)
+    ignore_stderr_failures()
     configure_logs(settings.log.level, settings.log.format, node=settings.node.name)
     route_logs()
     try:
