@@ -245,7 +245,9 @@ class Services:
         self.rebalancer = Rebalancer(
             self.cluster, self.register, self.consensus, policies, puller, promises, jobs, self._ground.keys
         )
-        self.surveyor = StatusSurvey(self.cluster, store, clock, self.status, self.disk, self.register)
+        self.surveyor = StatusSurvey(
+            self.cluster, store, clock, self.status, self.disk, self.register, lambda: self.compactor.dead_bytes
+        )
         self.maintenance = Maintenance(
             self.cluster, self.status, self.surveyor, policies, self._hints, self.inspector, jobs
         )

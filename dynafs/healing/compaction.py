@@ -4,15 +4,23 @@ Rule: a segment with less than half of its bytes live is sealed. Each live chunk
 the current segment, synced and read back. The old file is removed once no durable index entry points to it. A corrupt
 copy stays where it is, and its segment with it, until a good copy has replaced it.
 
+Above the soft mark, space matters more than write amplification: the emptiest segments are rewritten even if they are
+mostly live. Chunks then move from the end of a segment, which is truncated behind them, so that the room for one chunk
+is enough. Above the hard mark the index is compacted as well, because it contains the small files.
+
 Tested by power cuts at every operation (tests/storage/test_crash_points.py) and in the simulator.
 """
 
+from collections import Counter
 from collections.abc import AsyncIterator
 
 from dynafs.errors import DynafsError
+from dynafs.files.name import SYSTEM_PATH_SIZE_BYTES_MAX
 from dynafs.jobs.job import Job, JobRegistry
+from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.ports import Store, StoredChunk
+from dynafs.wire.segments import ENTRY_HEADER_SIZE_BYTES
 
 log = get_logger()
 
@@ -24,6 +32,12 @@ SEAL_SIZE_BYTES_MIN = 1 << 20
 VICTIMS_MAX = 8
 #: Fastest rewriting: a fraction of what disks and hashing can do.
 RATE_BYTES_PER_S_MAX = 64 << 20
+#: Dead share from which a segment is rewritten above the soft mark.
+URGENT_DEAD_SHARE = 0.02
+#: The index does not record the size of an entry's key. Assuming the largest keeps a live segment from looking dead.
+OVERHEAD_BYTES_MAX = ENTRY_HEADER_SIZE_BYTES + SYSTEM_PATH_SIZE_BYTES_MAX
+#: Longest time from a start to the first run, which measures the dead bytes.
+FIRST_RUN_S = 60.0
 
 
 class Compactor:
@@ -32,11 +46,22 @@ class Compactor:
     def __init__(self, store: Store, jobs: JobRegistry, interval_s: float) -> None:
         self._store = store
         self.job = jobs.add("compaction", self._compact, interval_s, RATE_BYTES_PER_S_MAX)
+        self.job.run_soon(FIRST_RUN_S)
+        #: of all segments at the latest pass through the index, None before the first
+        self.dead_bytes: int | None = None
 
     async def _compact(self, job: Job) -> None:
+        await self._compact_segments(job, is_urgent=bool(self._store.reached_mark()))
+        if self._store.reached_mark() in ("hard", "reserve"):
+            start: bytes | None = b""
+            while start is not None:
+                await job.step()
+                start = await self._store.compact_records(start)
+
+    async def _compact_segments(self, job: Job, *, is_urgent: bool) -> None:
         # Not the segments that this run writes: with small chunks, more than half of them can be headers and keys.
         last = max(self._store.segment_sizes(), default=0)
-        while victims := await self._choose(job, last):
+        while victims := await self._choose(job, last, is_urgent=is_urgent):
             for segment in victims:
                 await self._store.seal_segment(segment)
             living: dict[int, list[StoredChunk]] = {segment: [] for segment in victims}
@@ -47,20 +72,24 @@ class Compactor:
             if failed:
                 return
 
-    async def _choose(self, job: Job, last: int) -> list[int]:
-        """Return the segments to rewrite, up to number `last`, those with the fewest live bytes first."""
-        sizes = self._store.segment_sizes()
-        live_bytes = dict.fromkeys(sizes, 0)
+    async def _choose(self, job: Job, last: int, *, is_urgent: bool) -> list[int]:
+        """Return the segments to rewrite, up to number `last`, the emptiest first."""
+        sizes, live = self._store.segment_sizes(), Counter[int]()
+        dead = Counter(sizes)
         async for chunk in self._chunks(job):
-            live_bytes[chunk.segment] = live_bytes.get(chunk.segment, 0) + chunk.size_bytes
+            live[chunk.segment] += chunk.size_bytes
+            dead[chunk.segment] -= chunk.size_bytes + OVERHEAD_BYTES_MAX
+        self.dead_bytes = sum(max(size_bytes, 0) for size_bytes in dead.values())
+        metrics.dead_bytes.set(self.dead_bytes)
         pinned = self._store.pinned_segments()
         newest = max(sizes, default=0)
         victims = [
             segment for segment, size_bytes in sizes.items()
-            if segment <= last and segment not in pinned and 2 * live_bytes[segment] <= size_bytes
+            if segment <= last and segment not in pinned
+            and (2 * live[segment] <= size_bytes or (is_urgent and dead[segment] >= URGENT_DEAD_SHARE * size_bytes))
             and (segment != newest or size_bytes >= SEAL_SIZE_BYTES_MIN)
         ]  # fmt: skip
-        return sorted(victims, key=lambda segment: live_bytes[segment])[:VICTIMS_MAX]
+        return sorted(victims, key=lambda segment: live[segment] / max(sizes[segment], 1))[:VICTIMS_MAX]
 
     async def _chunks(self, job: Job) -> AsyncIterator[StoredChunk]:
         after = b""
@@ -73,8 +102,10 @@ class Compactor:
     async def _rewrite(self, job: Job, segment: int, chunks: list[StoredChunk]) -> bool:
         """Move the live chunks out of a sealed segment and remove it; return whether it was removed."""
         try:
-            for chunk in chunks:
+            for chunk in sorted(chunks, key=lambda one: one.offset, reverse=True):
                 await job.step(job.pace_s(chunk.size_bytes, RATE_BYTES_PER_S_MAX))
+                if self._store.reached_mark() and segment not in self._store.pinned_segments():
+                    await self._store.truncate_segment(segment, chunk.offset + chunk.size_bytes)
                 await self._store.move_chunk(chunk.chunk_id, segment)
                 job.status.items += 1
             if segment in self._store.pinned_segments():

@@ -5,7 +5,7 @@ Problem: a flipped bit in a chunk that is never read goes unnoticed, and the oth
 Rule: all chunks are read in the order of their ids and verified against them, at the pace that finishes one pass in
 `scrub_period_s`, but at least at `RATE_BYTES_PER_S_MIN`, and faster when an operator started the scrub. The store
 quarantines a corrupt chunk, and a good copy from another owner replaces it at once. The position is durable, so a
-restart continues there.
+restart continues there. Each run begins with the chunks that are still in quarantine.
 
 Tested in the simulator: bits flip at random, and all copies must be good again before any read.
 """
@@ -38,6 +38,7 @@ class Scrubber:
         self.job = jobs.add("scrub", self._scrub, period_s / 100, RATE_BYTES_PER_S_MIN)
 
     async def _scrub(self, job: Job) -> None:
+        await self._retry_quarantined(job)
         total_bytes = await self._total_bytes(job)
         after, unsaved_bytes = self._store.fact(POSITION_FACT) or b"", 0
         while True:
@@ -54,6 +55,14 @@ class Scrubber:
                 unsaved_bytes = 0
         if self._store.fact(POSITION_FACT):
             await self._store.put_fact(POSITION_FACT, b"")
+
+    async def _retry_quarantined(self, job: Job) -> None:
+        after = b""
+        while page := self._store.scan_quarantine(after, PAGE_CHUNKS):
+            for chunk_id in page:
+                await job.step()
+                await self._rebuild(job, chunk_id)
+            after = page[-1]
 
     def _rate(self, job: Job, total_bytes: int) -> int:
         least = RATE_ASKED_FOR_BYTES_PER_S_MIN if job.is_requested else RATE_BYTES_PER_S_MIN
@@ -79,7 +88,7 @@ class Scrubber:
             job.note(error)
 
     async def _rebuild(self, job: Job, chunk_id: bytes) -> None:
-        """Replace a corrupt chunk by a good copy from another owner."""
+        """Replace a corrupt chunk by a good copy: that of another owner, or its own if the error was transient."""
         reference = self._store.reference_of(chunk_id)
         if reference is None:
             return

@@ -1,16 +1,18 @@
 """Node status: each node reports its own state; a survey collects the reports."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
 from dynafs.errors import DynafsError, NewcomerHoldsRecords, failure_code
 from dynafs.membership import DiskHistory, RingRegister, SelfStatus
 from dynafs.membership.cluster import Cluster
+from dynafs.operations.disk_status import disk_status
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock, Store
 from dynafs.wire.messages import AskStatus, LearnRing, NodeStatus
+from dynafs.wire.messages.ring import DiskStatus
 from dynafs.wire.ring import encode_ring_state
 
 #: Most nodes in one request, and how long newcomers and members may take to reach each other.
@@ -37,6 +39,7 @@ class NodeReport(NamedTuple):
     http: str = ""
     has_old_records: bool = False
     is_voting: bool = True
+    disk: DiskStatus = DiskStatus()
 
     @property
     def is_serving(self) -> bool:
@@ -55,9 +58,10 @@ class StatusSurvey:
         status: SelfStatus,
         disk: DiskHistory,
         register: RingRegister,
+        dead_bytes: Callable[[], int | None] = lambda: None,
     ) -> None:
         self._cluster, self._store, self._clock = cluster, store, clock
-        self._status, self._disk, self._register = status, disk, register
+        self._status, self._disk, self._register, self._dead_bytes = status, disk, register, dead_bytes
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that ask for this node's status."""
@@ -72,6 +76,7 @@ class StatusSurvey:
             status.is_draining, self._disk.is_complete, status.started_ms, status.http,
             not self._cluster.is_member and bool((await self._store.scan_records(b"", 1)).rows),
             is_voting=self._register.is_voting,
+            disk=disk_status(self._store, self._dead_bytes()),
         ))  # fmt: skip
 
     def stored_bytes(self) -> int:
@@ -133,5 +138,5 @@ class StatusSurvey:
         return NodeReport(
             status.version, status.epoch, status.stored_bytes, offset_ms, unreached=status.unreached,
             is_draining=status.is_draining, is_whole=status.is_whole, started_ms=status.started_ms,
-            http=status.http, has_old_records=status.has_old_records, is_voting=status.is_voting,
+            http=status.http, has_old_records=status.has_old_records, is_voting=status.is_voting, disk=status.disk,
         )  # fmt: skip

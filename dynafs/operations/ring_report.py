@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from dynafs.api.operating.ring import MemberStatus, PlannedLoss, PlannedNode, PlannedTransfer, RingPlan
 from dynafs.errors import PeerUnreachable
 from dynafs.membership.ring_register import KeyRefusal
+from dynafs.operations.disk_status import disk_problems
 from dynafs.operations.node_status import NodeReport
 from dynafs.ring.node_keys import fingerprint
 from dynafs.ring.plan import Plan, copies_without
@@ -43,7 +44,7 @@ def member_statuses(view: RingView, reports: Mapping[str, NodeReport]) -> list[M
         rows.append(MemberStatus(
             node, ("D" if report.problem else "U") + phase, member.zone, member.weight, report.is_draining,
             report.started_ms, owned, owned / (view.partition_count * view.n), report.stored_bytes, report.epoch,
-            report.version, report.clock_offset_ms, report.http, report.problem,
+            report.version, report.clock_offset_ms, report.http, report.problem, dead_bytes=report.disk.dead_bytes,
         ))  # fmt: skip
     return rows
 
@@ -145,7 +146,7 @@ def _changes(count: int) -> str:
 
 
 def _node_problems(node: str, report: NodeReport, view: RingView, clock_skew_ms_max: int) -> list[str]:
-    found = []
+    found = disk_problems(node, report.disk)
     if report.is_draining:
         found.append(f"{node} is being drained; `dynafs node resume {node}` puts it back into service")
     if not report.is_whole:

@@ -62,8 +62,9 @@ class Hint(NamedTuple):
 
 
 class StoredChunk(NamedTuple):
-    """A chunk on this disk with its size and segment."""
+    """A chunk on this disk with its size, its segment and its offset there."""
 
     chunk_id: bytes
     size_bytes: int
     segment: int
+    offset: int = 0

@@ -47,6 +47,10 @@ class Records(Protocol):
         """Return up to `limit` records of all buckets after a key."""
         ...
 
+    async def compact_records(self, start: bytes) -> bytes | None:
+        """Free the space of replaced records from a key on. Return the key to continue at, None at the end."""
+        ...
+
     async def count_files(self, buckets: Sequence[str], slices: bytes) -> list[Usage]:
         """Return the usage of these buckets in some slices of the hash space. slices: one byte for each slice, 0 for
         those to leave out."""
@@ -124,6 +128,10 @@ class Chunks(Protocol):
         """Return a chunk's size according to the index, 0 if it is not stored here."""
         ...
 
+    def scan_quarantine(self, after: bytes, limit: int) -> list[bytes]:
+        """Return up to `limit` ids of quarantined chunks after an id."""
+        ...
+
     async def scan_chunks(self, after: bytes, limit: int) -> list[StoredChunk]:
         """Return up to `limit` chunks after an id, in id order."""
         ...
@@ -180,6 +188,10 @@ class Segments(Protocol):
         """Copy a chunk out of this segment, durably and verified. Raises ChunkCorrupt, StoreFailed."""
         ...
 
+    def truncate_segment(self, segment: int, end: int) -> Future[None]:
+        """Free a sealed segment from an offset on, after the chunks there have been moved."""
+        ...
+
     def remove_segment(self, segment: int) -> Future[None]:
         """Remove a sealed segment after all its chunks have been moved."""
         ...
@@ -215,6 +227,14 @@ class Trees(Protocol):
 
 class Store(Records, Hints, Facts, Chunks, References, Segments, Trees, Protocol):
     """One node's disk. Futures resolve when the data is durable, and fail with StoreError."""
+
+    def reached_mark(self) -> str:
+        """Return the highest watermark that the disk has reached: "soft", "hard" or "reserve"; empty if none."""
+        ...
+
+    def index_state(self) -> str:
+        """Return "damaged" after a checksum error, "failing" while the index rejects writes, else empty."""
+        ...
 
     def check_room(self, *, is_for_others: bool = False) -> None:
         """Raise StoreFull if there is no room for new contents, or with is_for_others, for hints."""

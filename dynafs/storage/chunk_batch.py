@@ -48,7 +48,7 @@ class PutChunk(ChunkWrite):
 
 @dataclass(slots=True)
 class MoveChunk(ChunkWrite):
-    """Copy a chunk to the current segment, unless its place has changed."""
+    """Copy a verified chunk to the current segment, unless its place has changed. This ends a quarantine."""
 
     place: ChunkPlace
     body: Body
@@ -97,6 +97,14 @@ class RemoveSegment(ChunkWrite):
 
 
 @dataclass(slots=True)
+class TruncateSegment(ChunkWrite):
+    """Free the end of a segment, which has no live data after `end`."""
+
+    number: int
+    end: int
+
+
+@dataclass(slots=True)
 class Recount(ChunkWrite):
     """Recompute a branch of the chunk tree."""
 
@@ -124,6 +132,7 @@ class ChunkBatch:
         self.must_sync = False
         self.trees = TreeWrites(index, sums.take())
         self.removed: list[int] = []
+        self.truncated: list[TruncateSegment] = []
         self.sealed: list[int] = []
         self._gone: set[bytes] = set()
         #: {chunk id: {upload id: value, None if removed}}
@@ -151,6 +160,8 @@ class ChunkBatch:
             case RemoveSegment():
                 self.writes.delete("node", indexed_key(write.number))
                 self.removed.append(write.number)
+            case TruncateSegment():
+                self.truncated.append(write)
             case Recount():
                 self.trees.recount(CHUNKS, write.branch)
             case SealSegment():
@@ -180,7 +191,8 @@ class ChunkBatch:
             self.must_sync = True
 
     def _move(self, write: MoveChunk) -> None:
-        is_here = write.chunk_id not in self._gone and self._index.chunk(write.chunk_id) == write.place
+        place = self._index.chunk(write.chunk_id) or self._index.quarantined(write.chunk_id)
+        is_here = write.chunk_id not in self._gone and place == write.place
         if is_here and write.chunk_id not in self.entries:
             unused = Reference(write.chunk_id, bytes(16), b"", 0)
             reference = next(self._references_to(write.chunk_id), unused)

@@ -3,10 +3,9 @@
 import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from itertools import islice
 
-import msgspec
-
-from dynafs.errors import ChunkCorrupt, ChunkMissing, StoreFull
+from dynafs.errors import ChunkCorrupt, ChunkMissing, StoreError, StoreFull
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.ports import Body, Hint, Reference, StoredChunk
@@ -22,21 +21,24 @@ from dynafs.storage.chunk_batch import (
     Release,
     RemoveSegment,
     SealSegment,
+    TruncateSegment,
 )
 from dynafs.storage.chunk_checksums import ChunkChecksums
 from dynafs.storage.commit_lane import CommitLane
-from dynafs.storage.disk import ChunkPlace, Disk
+from dynafs.storage.disk import ChunkPlace, Disk, decode_quarantined
 from dynafs.storage.index.cached_rows import CachedRows
 from dynafs.storage.index.merkle import SUMS_MAX
 from dynafs.storage.index.row_codecs import decode_reference, encode_reference
 from dynafs.storage.index.scans import references_to, scan_chunks, scan_references
-from dynafs.storage.index.stored import decode_stored
 from dynafs.storage.recovery import indexed_key
 from dynafs.storage.segments import SegmentFiles
 from dynafs.storage.watermarks import Watermarks
 from dynafs.wire.segments import chunk_id_of, encode_entry_header
 
 log = get_logger()
+
+#: A bad sector can block a thread for many seconds. After a slow read, a quarantined copy is left alone for a while.
+REREAD_SLOW_S, REREAD_PAUSE_S = 1.0, 10.0
 
 
 class ChunkTable:
@@ -57,6 +59,8 @@ class ChunkTable:
         self._segments = SegmentFiles(disk.segments, segment_size_bytes_max)
         self._sums = CachedRows[int](disk.index, SUMS_MAX)
         self._checksums = ChunkChecksums()
+        #: quarantined chunks that are not to be read now
+        self._slow: set[bytes] = set()
         self._chunks = CommitLane[ChunkWrite]("chunks", disk.worker("chunks"), self._commit_chunks)
 
     def _submit(self, write: ChunkWrite) -> asyncio.Future[None]:
@@ -105,15 +109,31 @@ class ChunkTable:
             batch.fold(write)
         for number in batch.sealed:
             self._segments.seal(number)
-        self._append(batch, is_synced=self._is_synced or any(isinstance(write, MoveChunk) for write in writes))
+        moved = [write.size_bytes for write in writes if isinstance(write, MoveChunk)]
+        if moved:
+            self._disk.make_room(sum(moved))
+        try:
+            self._append(batch, is_synced=self._is_synced or bool(moved))
+        except StoreFull:
+            self._disk.make_room(sum(moved), was_refused=True)
+            raise
         batch.settle_trees()
         self._index.apply(batch.writes)
-        if (self._is_synced and batch.must_sync) or batch.removed:
+        if (self._is_synced and batch.must_sync) or batch.removed or batch.truncated:
             self._index.sync()
         self._sums.put_back(batch.trees.applied())
+        for cut in batch.truncated:
+            self._truncate(cut)
         for number in batch.removed:
             # Remove files only now that no durable index row refers to them.
             self._segments.remove(number)
+
+    def _truncate(self, cut: TruncateSegment) -> None:
+        size_bytes = self._segments.truncate(cut.number, cut.end)
+        # Otherwise the next start would take the segment for one that has lost its end.
+        writes = self._index.batch()
+        writes.put("node", indexed_key(cut.number), b"%d" % size_bytes)
+        self._index.apply(writes)
 
     def _append(self, batch: ChunkBatch, *, is_synced: bool) -> None:
         if not batch.entries:
@@ -133,7 +153,10 @@ class ChunkTable:
 
     def read_chunk_now(self, chunk_id: bytes) -> bytearray | None:
         """Return the verified chunk if it is in the page cache, otherwise None. Raises ChunkMissing, ChunkCorrupt."""
-        place = self._place(chunk_id)
+        place = self._index.chunk(chunk_id)
+        if place is None:
+            self._quarantined_place(chunk_id)
+            return None
         body = self._segments.read(place, cached_only=True)
         if body is None or self._checksums.has(chunk_id, body):
             return body
@@ -142,20 +165,39 @@ class ChunkTable:
 
     async def read_chunk(self, chunk_id: bytes) -> bytearray:
         """Return the verified chunk. Raises ChunkMissing, ChunkCorrupt, StoreFailed."""
-        while True:
-            place = self._place(chunk_id)
+        while (place := self._index.chunk(chunk_id)) is not None:
             body = self._segments.read(place, cached_only=True)
             if body is None:
                 body = await self._disk.read(self._segments.read, place)
                 assert body is not None
-            if len(body) == place.size_bytes or self._place(chunk_id) == place:
+            if len(body) == place.size_bytes or self._index.chunk(chunk_id) == place:
                 return self._verified(chunk_id, place, body)
             # Compaction has moved the chunk and removed its old segment in the meantime.
+        return await self._read_quarantined(chunk_id)
 
-    def _place(self, chunk_id: bytes) -> ChunkPlace:
-        place = self._index.chunk(chunk_id)
-        if place is None:
-            raise ChunkMissing(f"this node has no copy of chunk {chunk_id.hex()}", chunk=chunk_id.hex())
+    async def _read_quarantined(self, chunk_id: bytes) -> bytearray:
+        """Try a quarantined copy again: the error may have been transient, and this may be the only copy."""
+        place, began_s, body = self._quarantined_place(chunk_id), self._loop.time(), None
+        try:
+            body = await self._disk.read(self._segments.read, place)
+        finally:
+            # Without a body, the read was cancelled because a peer was faster, or has failed.
+            if body is None or self._loop.time() - began_s > REREAD_SLOW_S:
+                self._slow.add(chunk_id)
+                self._loop.call_later(REREAD_PAUSE_S, self._slow.discard, chunk_id)
+        if body is None or chunk_id_of(body) != chunk_id:
+            raise _missing(chunk_id)
+        with suppress(StoreError):  # A full disk still serves the chunk.
+            self._marks.check_reserve()
+            await self._submit(MoveChunk(chunk_id, self._loop.create_future(), place, body))
+            log.info("chunk.restored", chunk=chunk_id.hex(), segment=place.segment)
+        return body
+
+    def _quarantined_place(self, chunk_id: bytes) -> ChunkPlace:
+        # Another reader may just have restored the chunk.
+        place = self._index.quarantined(chunk_id) or self._index.chunk(chunk_id)
+        if place is None or chunk_id in self._slow:
+            raise _missing(chunk_id)
         return place
 
     def _verified(self, chunk_id: bytes, place: ChunkPlace, body: bytearray) -> bytearray:
@@ -211,7 +253,11 @@ class ChunkTable:
     def pinned_segments(self) -> set[int]:
         """Return the segments to keep because they contain damaged copies without an intact replacement."""
         rows = self._index.scan("quarantine", b"")
-        return {decode_stored("quarantine", _quarantined_segment, value) for _, value in rows}
+        return {decode_quarantined(value).segment for _, value in rows}
+
+    def scan_quarantine(self, after: bytes, limit: int) -> list[bytes]:
+        """Return up to `limit` ids of quarantined chunks after an id."""
+        return [chunk_id for chunk_id, _ in islice(self._index.scan("quarantine", after + b"\0"), limit)]
 
     def recount_branch(self, branch: int) -> asyncio.Future[None]:
         """Recompute a branch of the chunk tree."""
@@ -233,6 +279,10 @@ class ChunkTable:
         with suppress(ChunkMissing):  # The last reference may have been dropped in the meantime.
             await self.read_chunk(chunk_id)
 
+    def truncate_segment(self, segment: int, end: int) -> asyncio.Future[None]:
+        """Free a sealed segment from an offset on, after the chunks there have been moved."""
+        return self._submit(TruncateSegment(b"", self._loop.create_future(), segment, end))
+
     def remove_segment(self, segment: int) -> asyncio.Future[None]:
         """Remove a sealed segment after all its chunks have been moved."""
         return self._submit(RemoveSegment(b"", self._loop.create_future(), segment))
@@ -243,5 +293,5 @@ class ChunkTable:
         self._segments.close()
 
 
-def _quarantined_segment(value: bytes) -> int:
-    return ChunkPlace(*msgspec.msgpack.decode(value)["place"]).segment
+def _missing(chunk_id: bytes) -> ChunkMissing:
+    return ChunkMissing(f"this node has no copy of chunk {chunk_id.hex()}", chunk=chunk_id.hex())

@@ -4,6 +4,8 @@
     dynafs.json    format, cluster, node, generation
     node.key       private key by which the node proves its name to its peers
     attach.sock    prompt for operators, while the node runs
+    ballast        disk space that the node releases when the disk is full
+    ring           copy of the ring for offline commands
     index/         RocksDB
     segments/      chunk bytes
 
@@ -26,6 +28,7 @@ from dynafs.observe.events import get_logger
 log = get_logger()
 
 IDENTITY_FILE, LOCK_FILE, KEY_FILE = "dynafs.json", "LOCK", "node.key"
+BALLAST_FILE, RING_FILE = "ballast", "ring"
 KEY_SIZE_BYTES = 32
 DIRECTORY_FORMAT = 1
 GENERATION_SIZE_BYTES = 4
@@ -33,6 +36,7 @@ PRIVATE_DIRECTORY, OTHERS = 0o700, 0o077
 #: Entries that a data directory can contain, besides old indexes; lost+found appears on a file system of its own.
 OUR_ENTRIES = frozenset(
     {LOCK_FILE, IDENTITY_FILE, KEY_FILE, "audit.log", "dynafs.new", "attach.sock", "index", "segments", "lost+found"}
+    | {BALLAST_FILE, RING_FILE}
 )
 
 

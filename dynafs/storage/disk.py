@@ -36,6 +36,11 @@ def decode_place(packed: bytes) -> ChunkPlace:
     return decode_stored("place of a chunk", _unpacked, packed)
 
 
+def decode_quarantined(packed: bytes) -> ChunkPlace:
+    """Return the place in a row of the quarantine. Raises StoreCorrupt."""
+    return decode_stored("quarantine", lambda row: ChunkPlace(*msgspec.msgpack.decode(row)["place"]), packed)
+
+
 def _unpacked(packed: bytes) -> ChunkPlace:
     return ChunkPlace(*_places.decode(packed))
 
@@ -95,6 +100,10 @@ class SegmentMedium(Protocol):
 
     def release_preallocated(self, number: int) -> None:
         """Release preallocated space after a segment's end, if there is any."""
+        ...
+
+    def truncate(self, number: int, size_bytes: int) -> None:
+        """Free the space after the first `size_bytes` of a sealed segment, if possible."""
         ...
 
     def remove(self, number: int) -> None:
@@ -162,6 +171,15 @@ class Index(ABC):
     def close(self) -> None:
         """Flush and close the index."""
 
+    @property
+    def state(self) -> str:
+        """Empty if the index is healthy; "damaged" after a checksum error, "failing" while it rejects writes."""
+        return ""
+
+    def compact(self, family: str, start: bytes) -> bytes | None:  # noqa: ARG002
+        """Free the space of replaced rows from `start` on. Return the key to continue at, None at the end."""
+        return None
+
     def record(self, key: bytes) -> bytes:
         """Return a record's bytes, empty if there is none."""
         return self.get("records", key) or b""
@@ -170,6 +188,11 @@ class Index(ABC):
         """Return a chunk's location, None if it is not stored here."""
         packed = self.get("chunks", chunk_id)
         return None if packed is None else decode_place(packed)
+
+    def quarantined(self, chunk_id: bytes) -> ChunkPlace | None:
+        """Return the location of a chunk's quarantined copy, None if there is none."""
+        packed = self.get("quarantine", chunk_id)
+        return None if packed is None else decode_quarantined(packed)
 
 
 class Worker(Protocol):
@@ -224,6 +247,15 @@ class Disk(Protocol):
 
     def room_bytes(self) -> tuple[int, int]:
         """Return (size of the file system, free space available to the node)."""
+        ...
+
+    @property
+    def is_exhausted(self) -> bool:
+        """Whether the remaining space was released by `make_room`, and so is not for new contents."""
+        ...
+
+    def make_room(self, size_bytes: int, *, was_refused: bool = False) -> None:
+        """Release reserved space if a write needs it. was_refused: the disk is full, whatever it reports."""
         ...
 
     def worker(self, name: str) -> Worker:

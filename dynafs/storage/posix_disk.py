@@ -18,6 +18,8 @@ T = TypeVar("T")
 
 #: fallocate(2): keep the file's size.
 FALLOC_FL_KEEP_SIZE = 1
+#: Largest share of the free space to preallocate.
+PREALLOCATED_SHARE_MAX = 1 / 8
 #: Linux's maximum number of buffers in one vectored write (IOV_MAX).
 VECTOR_LENGTH_MAX = 1024
 #: Unit of `st_blocks`, whatever the file system's blocks are.
@@ -53,9 +55,13 @@ class PosixFile:
         return os.pwritev(self._fd, buffers[:VECTOR_LENGTH_MAX], offset)
 
     def preallocate(self, offset: int, size_bytes: int) -> None:
-        """Preallocate blocks after an offset. File systems without support ignore it."""
-        if _fallocate is not None:
-            _fallocate(self._fd, FALLOC_FL_KEEP_SIZE, ctypes.c_int64(offset), ctypes.c_int64(size_bytes))
+        """Preallocate blocks after the end of the file, unless space is scarce or the file system cannot."""
+        status = os.fstatvfs(self._fd)
+        if _fallocate is None or size_bytes > status.f_bavail * status.f_frsize * PREALLOCATED_SHARE_MAX:
+            return
+        if _fallocate(self._fd, FALLOC_FL_KEEP_SIZE, ctypes.c_int64(offset), ctypes.c_int64(size_bytes)):
+            # ext4 keeps the blocks of a failed call, which may be all that a quota had left.
+            self.release_preallocated(offset)
 
     def release_preallocated(self, size_bytes: int) -> None:
         """Release the preallocated blocks after the written data."""
@@ -129,6 +135,13 @@ class PosixSegments:
         status = path.stat()
         if status.st_blocks * BLOCK_SIZE_BYTES > status.st_size + PAGE_SIZE_BYTES:
             os.truncate(path, status.st_size)
+
+    def truncate(self, number: int, size_bytes: int) -> None:
+        """Cut a segment to this size, unless a backup shares the file through a hard link."""
+        path = self._file_path(number)
+        status = path.stat()
+        if status.st_nlink == 1 and size_bytes < status.st_size:
+            os.truncate(path, size_bytes)
 
     def remove(self, number: int) -> None:
         """Remove a segment, durably."""
@@ -208,8 +221,20 @@ class PosixDisk:
 
     def room_bytes(self) -> tuple[int, int]:
         """Return (size of the file system, free space available to the node)."""
+        if self.is_exhausted:
+            # No write may come that would let the ballast grow back.
+            self.make_room(0)
         status = os.statvfs(self._directory.path)
         return status.f_blocks * status.f_frsize, status.f_bavail * status.f_frsize
+
+    @property
+    def is_exhausted(self) -> bool:
+        """Whether the node is using the space of its ballast."""
+        return self.index.ballast.is_short
+
+    def make_room(self, size_bytes: int, *, was_refused: bool = False) -> None:
+        """Shrink the ballast if a write needs its space."""
+        self.index.ballast.make_room(size_bytes, was_refused=was_refused)
 
     def worker(self, name: str) -> ThreadWorker:
         """Return a new worker that has not been started."""

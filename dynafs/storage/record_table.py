@@ -28,6 +28,7 @@ from dynafs.storage.index.scans import (
 from dynafs.storage.index.stored import decode_stored
 from dynafs.storage.recent_rows import RecentRows
 from dynafs.storage.watermarks import Watermarks
+from dynafs.wire.records import listing_row
 
 _CEILING_KEY = b"clock_ceiling"
 #: Minimum time between two syncs of records. Under load, each sync then serves twice as many writers: on a cluster with
@@ -132,8 +133,8 @@ class RecordTable:
             try:
                 self._marks.check_reserve()
             except StoreFull:
-                # A smaller record frees space, above all that of a deleted file.
-                if len(data) >= len(self.latest_record(key)):
+                # A smaller record frees space, and so does a tombstone of any size: chunks wait for it.
+                if len(data) >= len(self.latest_record(key)) and listing_row(data):
                     raise
             self._marks.add(len(data))
         is_new = False

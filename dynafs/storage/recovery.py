@@ -4,7 +4,6 @@ An entry is valid if its header's checksum and its body's hash match. After an i
 next valid header, so damage only affects the entries that it covers.
 """
 
-import errno
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -12,9 +11,9 @@ from dynafs.errors import RemoteProtocolError
 from dynafs.observe.events import get_logger
 from dynafs.storage.disk import ChunkPlace, Index, SegmentFile, SegmentMedium
 from dynafs.storage.index.merkle import TreeWrites
-from dynafs.storage.index.rocks_index import translate
 from dynafs.storage.index.row_codecs import encode_reference
 from dynafs.storage.index.stored import decode_stored
+from dynafs.storage.os_errors import DAMAGE_ERRNOS, translate
 from dynafs.wire.frames import BODY_SIZE_BYTES_MAX
 from dynafs.wire.segments import (
     ENTRY_HEADER_SIZE_BYTES,
@@ -147,13 +146,23 @@ def _read(file: SegmentFile, size_bytes: int, offset: int) -> bytes:
     data = bytearray(size_bytes)
     view, filled = memoryview(data), 0
     while filled < size_bytes:
-        try:
-            got = file.read_into(view[filled:], offset + filled)
-        except OSError as error:
-            if error.errno != errno.EIO:
-                raise
-            got = min(PAGE_SIZE_BYTES - (offset + filled) % PAGE_SIZE_BYTES, size_bytes - filled)
+        got = _read_once(file, view[filled:], offset + filled)
+        if got is None:
+            # The error may be transient, or belong to a later page.
+            page = view[filled:][: PAGE_SIZE_BYTES - (offset + filled) % PAGE_SIZE_BYTES]
+            got = _read_once(file, page, offset + filled)
+            got = len(page) if got is None else got
         if not got:
             break
         filled += got
     return bytes(view[:filled])
+
+
+def _read_once(file: SegmentFile, room: memoryview, offset: int) -> int | None:
+    """Return the number of bytes read, None if the disk reports damage."""
+    try:
+        return file.read_into(room, offset)
+    except OSError as error:
+        if error.errno not in DAMAGE_ERRNOS:
+            raise
+        return None

@@ -81,11 +81,25 @@ class LocalStore:
         self.pinned_segments = chunks.pinned_segments
         self.seal_segment = chunks.seal_segment
         self.move_chunk = chunks.move_chunk
+        self.scan_quarantine = chunks.scan_quarantine
+        self.truncate_segment = chunks.truncate_segment
         self.remove_segment = chunks.remove_segment
 
     def check_room(self, *, is_for_others: bool = False) -> None:
         """Raise StoreFull if there is no room for new contents, or with is_for_others, for hints."""
         self.marks.check(is_for_others=is_for_others)
+
+    def reached_mark(self) -> str:
+        """Return the highest watermark that the disk has reached, empty if none."""
+        return self.marks.level
+
+    def index_state(self) -> str:
+        """Return "damaged" or "failing", empty if the index is healthy."""
+        return self._index.state
+
+    async def compact_records(self, start: bytes) -> bytes | None:
+        """Free the space of replaced records from a key on. Return the key to continue at, None at the end."""
+        return await self._disk.read(self._index.compact, "records", start)
 
     async def tree_sums(self, kind: str, firsts: Sequence[int], span: int) -> list[bytes]:
         """Return a 16-byte checksum for each range of `span` leaves, starting at these leaves, ascending."""

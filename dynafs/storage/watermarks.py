@@ -3,7 +3,7 @@
     below soft        everything
     soft to hard      no hints for other nodes
     hard to reserve   no new contents; only deletes, index repairs and compaction
-    above reserve     only writes that free space
+    above reserve     only writes that free space; also while the node uses its `ballast`
 
 The file system is asked for its free space at intervals; written bytes are subtracted in between. So the level falls
 again whenever space is freed, by any program.
@@ -43,6 +43,10 @@ class Watermarks:
     @property
     def level(self) -> str:
         """The highest mark that disk usage has reached: "soft", "hard" or "reserve"; empty below all."""
+        level = self._measured_level()
+        return "reserve" if self._disk.is_exhausted else level
+
+    def _measured_level(self) -> str:
         now_s = self._loop.time()
         if self._free_bytes > self._enough_bytes and now_s - self._asked_s <= FREE_SPACE_VALID_S:
             return self._level

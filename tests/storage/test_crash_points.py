@@ -70,7 +70,10 @@ class Machine:
         """Compact the oldest segment."""
         oldest = min(store.segment_sizes())
         await store.seal_segment(oldest)
-        for chunk in await store.scan_chunks(b"", 1000):
+        living = [one for one in await store.scan_chunks(b"", 1000) if one.segment == oldest]
+        for chunk in sorted(living, key=lambda one: one.offset, reverse=True):
+            if self.seed % 2:
+                await store.truncate_segment(oldest, chunk.offset + chunk.size_bytes)
             await store.move_chunk(chunk.chunk_id, oldest)
         await store.remove_segment(oldest)
 

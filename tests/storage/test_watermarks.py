@@ -14,7 +14,7 @@ def test_disk_marks_count_writes_since_the_last_measurement() -> None:
     """Writes reach the marks; space freed by other programs lifts them."""
 
     class Disk:
-        free_bytes = 150
+        free_bytes, is_exhausted = 150, False
 
         def room_bytes(self) -> tuple[int, int]:
             return 1000, self.free_bytes

@@ -125,11 +125,11 @@ class ProcessCluster:
             shutil.rmtree(entry) if entry.is_dir() else entry.unlink()
 
     def size_bytes(self, name: str) -> int:
-        """Return the size of a node's data directory."""
+        """Return the size of a node's data directory without its ballast."""
         total = 0
         for file in self.data(name).rglob("*"):
             with contextlib.suppress(FileNotFoundError):
-                total += file.stat().st_size if file.is_file() else 0
+                total += file.stat().st_size if file.is_file() and file.name != "ballast" else 0
         return total
 
 

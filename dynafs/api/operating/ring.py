@@ -42,6 +42,7 @@ class MemberStatus(msgspec.Struct, frozen=True):
 
     state: U or D for up or down, then N normal, J joining, L leaving, M staying in a ring that changes.
     share: of all copies, 0 to 1. bytes: stored. clock_offset_ms: how far its clock is ahead of that of `seen_by`.
+    dead_bytes: the part of `bytes` that compaction has yet to free, as of its latest run; null before the first.
     http: HOST:PORT for clients. problem: code of why it did not answer, else empty.
     """
 
@@ -59,6 +60,7 @@ class MemberStatus(msgspec.Struct, frozen=True):
     clock_offset_ms: OffsetMs
     http: str
     problem: str
+    dead_bytes: Count | None = None
 
 
 class RingStatus(msgspec.Struct, frozen=True):

@@ -53,6 +53,14 @@ class SimDisk:
         """Return (size of the file system, free bytes)."""
         return 1 << 30, int((1 << 30) * (1 - self.platter.used_share))
 
+    @property
+    def is_exhausted(self) -> bool:
+        """Never: a platter has no ballast."""
+        return False
+
+    def make_room(self, size_bytes: int, *, was_refused: bool = False) -> None:
+        """Do nothing."""
+
     def worker(self, name: str) -> "SimWorker":  # noqa: ARG002
         """Return a worker that is not started yet."""
         return SimWorker(self, self._life)
@@ -168,6 +176,12 @@ class _TimedSegments:
 
     def release_preallocated(self, number: int) -> None:
         """Do nothing: a platter has no blocks to allocate."""
+
+    def truncate(self, number: int, size_bytes: int) -> None:
+        # Durable at once, which is the worst case for an index that still refers to these bytes.
+        if (file := self._disk.platter.files.get(number)) is not None:
+            del file.content[size_bytes:], file.synced[size_bytes:]
+        self._disk.pass_time(self._disk.conditions.write_s)
 
     def remove(self, number: int) -> None:
         self._disk.pass_time(self._disk.conditions.sync_s)

@@ -1,11 +1,10 @@
 """The index, implemented with RocksDB.
 
 After a failed write, RocksDB rejects all others until it is reopened. The index reopens it in place, before the next
-write, as soon as a probe shows that the disk accepts writes again; until then, reads continue. RocksDB rewrites the
+write, as soon as a probe shows that the disk has room for that; until then, reads continue. RocksDB rewrites the
 contents of its log when it opens, so everything visible afterwards is durable.
 """
 
-import errno
 import os
 import threading
 import time
@@ -16,16 +15,19 @@ from typing import Any, cast
 
 from rocksdict import BlockBasedOptions, Cache, DBCompressionType, Options, Rdict, ReadOptions, WriteBatch
 
-from dynafs.errors import StoreError, StoreFailed, StoreFull
+from dynafs.errors import StoreError, StoreFailed
 from dynafs.observe.events import get_logger
 from dynafs.observe.supervision import report_failure, reporting
+from dynafs.storage.ballast import Ballast
+from dynafs.storage.directory import BALLAST_FILE
 from dynafs.storage.disk import FAMILIES, Batch, Index, ScanTooLong
+from dynafs.storage.os_errors import translate
 
 log = get_logger()
 
 #: Minimum time between two attempts to reopen the index.
 REOPEN_EVERY_S = 1.0
-PROBE_SIZE_BYTES = 4096
+PROBE_SIZE_BYTES = 64 << 10
 #: Maximum number of files that RocksDB keeps open. Without it, a large index could use up the process's descriptors.
 OPEN_TABLES_MAX = 512
 #: RocksDB marks removed rows, and scans step over the marks until compaction removes them. After this many removals
@@ -41,7 +43,12 @@ class RocksIndex(Index):
 
     def __init__(self, path: Path, cache_size_bytes: int, write_buffer_size_bytes: int) -> None:
         self._path = path
-        self._cache_size_bytes, self._write_buffer_size_bytes = cache_size_bytes, write_buffer_size_bytes
+        try:
+            self.ballast = Ballast(path.with_name(BALLAST_FILE), write_buffer_size_bytes)
+        except OSError as error:
+            raise translate(error, "open the ballast file") from error
+        self._cache_size_bytes, self._write_buffer_size_bytes = cache_size_bytes, self.ballast.write_buffer_size_bytes
+        self._is_damaged = False
         #: guards the attributes below; notified when the last writer has finished
         self._gate = threading.Condition()
         self._writers = 0
@@ -51,11 +58,17 @@ class RocksIndex(Index):
         self._reopener: threading.Thread | None = None
         self._brief = ReadOptions()
         self._brief.set_max_skippable_internal_keys(BRIEF_MARKS_MAX)
-        self._open()
+        try:
+            with self.ballast.lent(is_start=True):
+                self._open()
+        except BaseException:
+            self.ballast.close()
+            raise
 
     def _open(self) -> None:
         cache = Cache(self._cache_size_bytes)
-        options = _options(cache)
+        options = _options(cache, self.ballast.disk_bytes)
+        families = {name: _options(cache, self.ballast.disk_bytes) for name in FAMILIES}
         options.create_if_missing(True)  # noqa: FBT003  the library's signature
         options.create_missing_column_families(True)  # noqa: FBT003
         options.set_db_write_buffer_size(self._write_buffer_size_bytes)
@@ -64,12 +77,22 @@ class RocksIndex(Index):
         options.set_max_open_files(OPEN_TABLES_MAX)
         try:
             self._path.mkdir(mode=0o700, exist_ok=True)
-            self._db = Rdict(str(self._path), options, column_families={name: _options(cache) for name in FAMILIES})
+            self._db = Rdict(str(self._path), options, column_families=families)
         except Exception as error:
             raise translate(error, "open the index") from error
         self._tables = {name: self._db.get_column_family(name) for name in FAMILIES}
         self._handles = {name: self._db.get_column_family_handle(name) for name in FAMILIES}
         self.opening += 1
+        self.ballast.note_flushed()
+
+    @property
+    def state(self) -> str:
+        """See `Index.state`."""
+        return "damaged" if self._is_damaged else "failing" if self._is_broken else ""
+
+    def _failure(self, error: Exception, doing: str) -> StoreError:
+        self._is_damaged |= str(error).startswith("Corruption")
+        return translate(error, doing)
 
     def get(self, family: str, key: bytes) -> bytes | None:
         """Return a raw value. Raises StoreFailed while the index is being reopened."""
@@ -78,7 +101,7 @@ class RocksIndex(Index):
         except KeyError:
             raise _closed() from None
         except Exception as error:
-            raise translate(error, "read the index") from error
+            raise self._failure(error, "read the index") from error
         return value
 
     def scan(self, family: str, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
@@ -89,7 +112,7 @@ class RocksIndex(Index):
         try:
             cursor.status()
         except Exception as error:
-            raise translate(error, "read the index") from error
+            raise self._failure(error, "read the index") from error
 
     def scan_briefly(self, family: str, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
         """Scan like `scan`. Raises ScanTooLong after BRIEF_MARKS_MAX marks of removed rows in a row."""
@@ -114,6 +137,7 @@ class RocksIndex(Index):
     def apply(self, batch: Batch) -> None:
         """Apply a batch atomically. Raises StoreError."""
         rocks = cast("RocksBatch", batch)
+        self.ballast.before_write(rocks.raw.size_in_bytes())
         with self._writing("write the index"):
             if rocks.opening != self.opening:
                 raise StoreFailed("the index was reopened during a write")
@@ -138,6 +162,18 @@ class RocksIndex(Index):
             # Not WriteOptions.sync: rocksdict holds the interpreter lock during that, but releases it here.
             self._db.flush_wal(True)  # noqa: FBT003
 
+    def compact(self, family: str, start: bytes) -> bytes | None:
+        """See `Index.compact`. One table at a time, which limits the space that it takes."""
+        self._reopen_if_broken()
+        with self._writing("compact the index"), self.ballast.lent():
+            if not start:
+                # The log contains the old rows too, and is only removed when all families are flushed.
+                for table in self._tables.values():
+                    table.flush()
+            end = min((one["end_key"] for one in self._db.live_files() if one["end_key"] > start), default=None)
+            self._tables[family].compact_range(start, end)
+        return end
+
     @contextmanager
     def _writing(self, doing: str) -> Iterator[None]:
         """Keep the index open during a write, and note a failure of RocksDB."""
@@ -151,7 +187,7 @@ class RocksIndex(Index):
             raise
         except Exception as error:
             self._is_broken = True
-            raise translate(error, doing) from error
+            raise self._failure(error, doing) from error
         finally:
             with self._gate:
                 self._writers -= 1
@@ -167,28 +203,32 @@ class RocksIndex(Index):
             if time.monotonic() < self._retry_at_s:
                 raise StoreFailed("a write to the index has failed; the index will be reopened soon")
             self._retry_at_s = time.monotonic() + REOPEN_EVERY_S
-            _probe(self._path.with_name("probe"))
-            while self._writers:
-                self._gate.wait()
-            if self._tables:
-                self._close_broken()
-            try:
-                self._open()
-                # `on_reopened` writes to the index itself.
-                self._is_broken = False
-                self.on_reopened()
-            except BaseException as error:
-                # Also after an unexpected exception: an index without all segment entries must not accept writes.
-                self._is_broken = True
-                self._reopen_later()
-                if not isinstance(error, Exception):
-                    raise
-                if not isinstance(error, StoreError | OSError):
-                    report_failure("recovery of the index", error)
-                raise translate(error, "reopen the index") from error
-            # Invalidates batches that others have started in the meantime.
-            self.opening += 1
+            with self.ballast.lent():
+                _probe(self._path.with_name("probe"), self.ballast.opening_bytes)
+                self._reopen()
         log.info("store.mended", opening=self.opening)
+
+    def _reopen(self) -> None:
+        while self._writers:
+            self._gate.wait()
+        if self._tables:
+            self._close_database()
+        try:
+            self._open()
+            # `on_reopened` writes to the index itself.
+            self._is_broken = False
+            self.on_reopened()
+        except BaseException as error:
+            # Also after an unexpected exception: an index without all segment entries must not accept writes.
+            self._is_broken = True
+            self._reopen_later()
+            if not isinstance(error, Exception):
+                raise
+            if not isinstance(error, StoreError | OSError):
+                report_failure("recovery of the index", error)
+            raise translate(error, "reopen the index") from error
+        # Invalidates batches that others have started in the meantime.
+        self.opening += 1
 
     def _reopen_later(self) -> None:
         """Keep retrying in a thread, because a closed index cannot be read either."""
@@ -202,13 +242,13 @@ class RocksIndex(Index):
             with suppress(StoreError), reporting("reopening of the index"):
                 self._reopen_if_broken()
 
-    def _close_broken(self) -> None:
+    def _close_database(self) -> None:
         # Writers may still hold failed batches, which share these dictionaries.
         self._tables.clear()
         self._handles.clear()
         try:
             self._db.close()
-        except Exception as error:  # noqa: BLE001  repeats an earlier failure; unwritten data is in its log
+        except Exception as error:  # noqa: BLE001  the flush has failed; its data is still in the log
             log.debug("store.close_failed", error=str(error))
         self._db = None
 
@@ -216,9 +256,8 @@ class RocksIndex(Index):
         """Flush and close the index."""
         self._is_closed = True
         if self._tables:
-            self._tables.clear()
-            self._handles.clear()
-            self._db.close()
+            self._close_database()
+        self.ballast.close()
 
 
 def _rows(cursor: Any, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
@@ -260,30 +299,21 @@ def _closed() -> StoreFailed:
     return StoreFailed("the index is being reopened")
 
 
-def _probe(path: Path) -> None:
-    """Write and sync a page. Raises StoreError if the disk does not accept it."""
+def _probe(path: Path, size_bytes: int) -> None:
+    """Write and sync this many bytes. Raises StoreError if the disk does not accept them."""
     try:
-        file = os.open(path, os.O_CREAT | os.O_TRUNC | os.O_WRONLY | os.O_CLOEXEC, 0o600)
-        try:
-            if os.write(file, bytes(PROBE_SIZE_BYTES)) < PROBE_SIZE_BYTES:
-                raise OSError(errno.ENOSPC, "No space left for a whole page")
-            os.fdatasync(file)
-        finally:
-            os.close(file)
-        path.unlink()
+        with os.fdopen(os.open(path, os.O_CREAT | os.O_TRUNC | os.O_WRONLY | os.O_CLOEXEC, 0o600), "wb") as file:
+            path.unlink()
+            for _ in range(0, size_bytes, PROBE_SIZE_BYTES):
+                # Random, because a file system may compress zeros.
+                file.write(os.urandom(PROBE_SIZE_BYTES))
+            file.flush()
+            os.fdatasync(file.fileno())
     except OSError as error:
         raise translate(error, "write to the disk") from error
 
 
-def translate(error: Exception, doing: str) -> StoreFailed | StoreFull:
-    """Return the StoreError for an exception of RocksDB or the operating system."""
-    text = str(error)
-    if getattr(error, "errno", None) == 28 or "No space left" in text:
-        return StoreFull(f"no space left to {doing}")
-    return StoreFailed(f"cannot {doing}: {text}")
-
-
-def _options(cache: Any) -> Any:
+def _options(cache: Any, disk_bytes: int) -> Any:
     options = Options(raw_mode=True)
     table = BlockBasedOptions()
     table.set_block_cache(cache)
@@ -291,4 +321,8 @@ def _options(cache: Any) -> Any:
     options.set_block_based_table_factory(table)
     options.set_compression_type(DBCompressionType.lz4())
     options.add_compact_on_deletion_collector_factory(MARKS_WINDOW_ROWS, MARKS_PER_WINDOW, MARKS_SHARE)
+    # RocksDB's defaults, scaled down on a small disk so that one compaction fits into the space above the hard mark.
+    options.set_target_file_size_base(min(64 << 20, disk_bytes // 128))
+    options.set_max_bytes_for_level_base(min(256 << 20, disk_bytes // 32))
+    options.set_max_compaction_bytes(min(1600 << 20, disk_bytes // 32))
     return options

@@ -86,7 +86,7 @@ def scan_chunks(index: Index, after: bytes, limit: int) -> list[StoredChunk]:
     """Return up to `limit` chunks after an id."""
     rows = islice(index.scan("chunks", after + b"\0" if after else b""), limit)
     places = ((chunk_id, decode_place(packed)) for chunk_id, packed in rows)
-    return [StoredChunk(chunk_id, place.size_bytes, place.segment) for chunk_id, place in places]
+    return [StoredChunk(chunk_id, place.size_bytes, place.segment, place.offset) for chunk_id, place in places]
 
 
 def scan_references(index: Index, after: bytes, limit: int) -> list[Reference]:

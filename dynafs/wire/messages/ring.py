@@ -69,6 +69,15 @@ class ReadPulled(Question[Pulled], frozen=True):
     needed: Count
 
 
+class DiskStatus(msgspec.Struct, frozen=True, array_like=True):
+    """dead_bytes: that compaction has yet to free, None if unknown. quarantined: damaged chunks without a replacement.
+    index: "damaged" or "failing", empty if it is healthy."""
+
+    dead_bytes: int | None = None
+    quarantined: int = 0
+    index: str = ""
+
+
 class NodeStatus(Message, frozen=True):
     """version, epoch: of the node's ring state. stored_bytes: of chunks with their overhead.
 
@@ -88,6 +97,7 @@ class NodeStatus(Message, frozen=True):
     http: str = ""
     has_old_records: bool = False
     is_voting: bool = True
+    disk: DiskStatus = DiskStatus()
 
 
 class AskStatus(Question[NodeStatus], frozen=True):

@@ -1,0 +1,33 @@
+"""The health of a node's disk: what the node reports, and what `ring check` makes of it."""
+
+from dynafs.errors import StoreError
+from dynafs.ports import Store
+from dynafs.wire.messages.ring import DiskStatus
+
+#: Quarantined chunks are counted up to this number.
+QUARANTINED_MAX = 1000
+
+
+def disk_status(store: Store, dead_bytes: int | None) -> DiskStatus:
+    """Return the status of this node's disk."""
+    try:
+        quarantined = len(store.scan_quarantine(b"", QUARANTINED_MAX))
+    except StoreError:
+        return DiskStatus(dead_bytes, 0, store.index_state() or "failing")
+    return DiskStatus(dead_bytes, quarantined, store.index_state())
+
+
+def disk_problems(node: str, disk: DiskStatus) -> list[str]:
+    """Return what is wrong with a node's disk, each with its remedy."""
+    found = []
+    if disk.index == "damaged":
+        found.append(f"the index of {node} is damaged: stop the node and run `dynafs storage rebuild-index`")
+    elif disk.index:
+        found.append(f"the last write to the index of {node} failed: its log has the disk's error")
+    if disk.quarantined:
+        count = f"{disk.quarantined}{' or more' if disk.quarantined >= QUARANTINED_MAX else ''}"
+        found.append(
+            f"{node} has damaged chunks ({count}): `dynafs scrub start` there retries them, "
+            "`dynafs census` lists the files"
+        )
+    return found

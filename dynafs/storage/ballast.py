@@ -1,0 +1,136 @@
+"""The ballast: a file that holds disk space for the day when the disk is full.
+
+Problem: it takes space to free space. A delete writes a tombstone, compaction copies chunks, and RocksDB turns its log
+into tables whenever it opens. Watermarks keep this node from using the last byte, but not other programs.
+
+Rule: the file shrinks by what such a write needs, and grows back when there is room. Until then the node accepts no new
+contents. A running node never gives up the part that its next start needs.
+
+Alternatives: deleting the whole file at once would hand its space to the program that is filling the disk.
+"""
+
+import os
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+from dynafs.storage.os_errors import FULL_ERRNOS
+
+#: Size of the file without the part for RocksDB's log. Less on a very small disk.
+BASE_SIZE_BYTES = 16 << 20
+#: Free space is checked this often, instead of before every write of the index.
+CHECK_EVERY_S = 0.02
+#: Time for a writer to use the space that was released for it.
+HOLD_S = 1.0
+
+
+class Ballast:
+    """The ballast of one data directory. Thread-safe."""
+
+    def __init__(self, path: Path, write_buffer_size_bytes: int) -> None:
+        """Open or create the file. Raises OSError."""
+        self._file = os.fdopen(os.open(path, os.O_CREAT | os.O_WRONLY | os.O_CLOEXEC, 0o600), "wb", buffering=0)
+        status = os.fstatvfs(self._file.fileno())
+        #: size of the file system
+        self.disk_bytes = max(status.f_blocks * status.f_frsize, BASE_SIZE_BYTES)
+        self._base_bytes = min(BASE_SIZE_BYTES, self.disk_bytes // 8)
+        #: free space for small writes between two checks
+        self._headroom_bytes = self._base_bytes // 8
+        #: limit for RocksDB's memtables, so that the ballast can cover them on a small disk too
+        self.write_buffer_size_bytes = min(write_buffer_size_bytes, self.disk_bytes // 32)
+        #: upper bound for the tables that RocksDB writes when it opens
+        self._unflushed_bytes = 0
+        #: whether the file is smaller than it should be for lack of space
+        self.is_short = False
+        self._check_at_s = self._grow_at_s = 0.0
+        self._loans = 0
+        self._lock = threading.RLock()
+
+    def before_write(self, size_bytes: int) -> None:
+        """Make room for a write of the index, and reserve the space to replay it."""
+        # RocksDB fills new memtables while it flushes the full ones.
+        self._unflushed_bytes = min(self._unflushed_bytes + size_bytes, 2 * self.write_buffer_size_bytes)
+        if (now_s := time.monotonic()) >= self._check_at_s:
+            self._check_at_s = now_s + CHECK_EVERY_S
+            self.make_room(size_bytes)
+
+    def make_room(self, size_bytes: int = 0, *, was_refused: bool = False) -> None:
+        """Shrink the file until this many bytes can be written, or let it grow if there is space to spare.
+
+        was_refused: a write has failed for lack of space. That is the only sign of a quota; statvfs does not show it.
+        """
+        with self._lock, suppress(OSError):
+            if self._loans or self._file.closed:
+                return
+            spare_bytes = (0 if was_refused else self._free_bytes()) - size_bytes - self._headroom_bytes
+            if spare_bytes < 0:
+                self._shrink_to(max(self._size_bytes() + spare_bytes, self._start_bytes + self._unflushed_bytes))
+                self._grow_at_s = time.monotonic() + HOLD_S
+            elif time.monotonic() >= self._grow_at_s:
+                self._grow(spare_bytes)
+
+    @contextmanager
+    def lent(self, *, is_start: bool = False) -> Iterator[None]:
+        """Release the space for an operation of unknown size, then take back what it has left."""
+        with self._lock, suppress(OSError):
+            self._loans += 1
+            self._shrink_to(0 if is_start else self._start_bytes)
+        try:
+            yield
+        finally:
+            with self._lock:
+                self._loans, self._grow_at_s = self._loans - 1, 0.0
+                self.make_room()
+
+    def note_flushed(self) -> None:
+        """Note that RocksDB's log is empty."""
+        self._unflushed_bytes = 0
+
+    @property
+    def opening_bytes(self) -> int:
+        """The most space that RocksDB needs to open now."""
+        return self._unflushed_bytes + self._headroom_bytes
+
+    @property
+    def _start_bytes(self) -> int:
+        return self._base_bytes // 4
+
+    def _shrink_to(self, size_bytes: int) -> None:
+        self.is_short = True
+        if size_bytes < self._size_bytes():
+            self._file.truncate(size_bytes)
+
+    def _grow(self, spare_bytes: int) -> None:
+        """Allocate one step too many and release it again, which proves that a quota leaves headroom as well."""
+        step_bytes, before = self._headroom_bytes, self._size_bytes()
+        wanted = self._base_bytes + self._unflushed_bytes // step_bytes * step_bytes
+        self.is_short = self.is_short and before < wanted
+        if before >= wanted:
+            return
+        reached, limit, can_allocate = before, min(wanted + step_bytes, before + spare_bytes), True
+        try:
+            while reached < limit:
+                size_bytes = min(step_bytes, limit - reached)
+                os.posix_fallocate(self._file.fileno(), reached, size_bytes)
+                reached += size_bytes
+        except OSError as error:
+            can_allocate = error.errno in FULL_ERRNOS
+        kept = max(before, reached - step_bytes)
+        self.is_short = can_allocate and kept < wanted
+        if kept < wanted:
+            self._grow_at_s = time.monotonic() + HOLD_S
+        self._file.truncate(kept)
+
+    def _size_bytes(self) -> int:
+        return os.fstat(self._file.fileno()).st_size
+
+    def _free_bytes(self) -> int:
+        status = os.fstatvfs(self._file.fileno())
+        return status.f_bavail * status.f_frsize
+
+    def close(self) -> None:
+        """Close the file, which keeps its space."""
+        with self._lock:
+            self._file.close()

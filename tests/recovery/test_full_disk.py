@@ -1,0 +1,120 @@
+"""The procedure for a full disk, on a small tmpfs."""
+
+import asyncio
+import os
+import shutil
+import subprocess
+from contextlib import suppress
+
+import pytest
+
+from tests.cli.in_process import dynafs
+from tests.support.file_requests import put
+from tests.support.stored_files import WAIT_S_MAX, read_back, ring_check, running, store
+
+HEALING = {"collection_interval_s": 0.5, "collection_grace_s": 2.0, "compaction_interval_s": 1.0}
+
+
+@pytest.fixture
+def disk(tmp_path):
+    """Return a file system of 64 MiB. The node's log is on it too."""
+    try:
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64m", "tmpfs", tmp_path], check=True, capture_output=True)
+    except (OSError, subprocess.CalledProcessError):
+        pytest.skip("needs the right to mount a tmpfs")
+    yield tmp_path
+    subprocess.run(["umount", "--lazy", tmp_path], check=True)
+
+
+def fill(disk) -> None:
+    """Take every free byte, as another program would."""
+    with suppress(OSError), (disk / "other").open("ab", buffering=0) as file:
+        while True:
+            file.write(bytes(1 << 20))
+
+
+async def delete(cluster, session, files, paths) -> None:
+    """Delete files. A write that races with the other program may fail, so each is retried."""
+    async with asyncio.timeout(WAIT_S_MAX):
+        for path in paths:
+            while (await session.delete(f"{cluster.url('n1')}/v1/files/demo/{path}")).status in (503, 507):
+                await asyncio.sleep(0.1)
+            assert (await session.head(f"{cluster.url('n1')}/v1/files/demo/{path}")).status == 404
+            del files[path]
+
+
+async def until_free(disk, size_bytes) -> None:
+    async with asyncio.timeout(WAIT_S_MAX):
+        while shutil.disk_usage(disk).free < size_bytes:
+            await asyncio.sleep(0.1)
+
+
+async def test_deleting_a_third_of_the_files_frees_their_space(disk, session) -> None:
+    """All chunks are in one segment, whose live part is far larger than the free space."""
+    async with running(disk, healing=HEALING) as cluster:
+        files, url = {}, f"{cluster.url('n1')}/v1/files/demo"
+        while (status := await put(session, f"{url}/{len(files)}", body := os.urandom(1_000_000))) == 201:
+            files[str(len(files))] = body
+        assert status == 507
+        await ring_check(cluster, 1, "the disk of n1 is full")
+        doomed = list(files)[::3]
+        await delete(cluster, session, files, doomed)
+        await until_free(disk, len(doomed) * 500_000)
+        await ring_check(cluster, 0)
+        await read_back(cluster, files | await store(cluster, {"new": body}))
+
+
+async def test_disk_filled_by_another_program_stops_starts_reads_and_deletes(disk, session) -> None:
+    async with running(disk, healing=HEALING) as cluster:
+        large = {f"large{i}": os.urandom(1_000_000) for i in range(36)}
+        files = await store(cluster, large | {f"small{i}": os.urandom(50_000) for i in range(100)} | {"empty": b""})
+        fill(disk)
+        await cluster.kill("n1")
+        await cluster.start()
+        fill(disk)
+        assert await cluster.stop() == {"n1": 0}
+        fill(disk)
+        await cluster.start()
+        await read_back(cluster, files)
+        await ring_check(cluster, 1, "the disk of n1 is full")
+        assert await put(session, f"{cluster.url('n1')}/v1/files/demo/new", b"new") == 507
+        fill(disk)
+        await delete(cluster, session, files, ["empty", *list(large)[::2]])
+        await ring_check(cluster, 0)
+        await read_back(cluster, files | await store(cluster, {"new": b"new"}))
+
+
+async def test_space_of_small_files_is_freed(disk, session) -> None:
+    """They are in the index, not in segments."""
+    async with running(disk, healing=HEALING) as cluster:
+        files = await store(cluster, {f"{i:03}": os.urandom(60_000) for i in range(400)})
+        fill(disk)
+        await delete(cluster, session, files, list(files)[::2])
+        await ring_check(cluster, 0)
+        await read_back(cluster, files | await store(cluster, {"new": b"new"}))
+
+
+async def test_reads_and_restarts_outlast_a_program_that_takes_all_released_space(disk, session) -> None:
+    async with running(disk) as cluster:
+        files = await store(cluster, {str(i): os.urandom(20_000) for i in range(300)})
+        status = 204
+        while status == 204:
+            fill(disk)
+            await asyncio.sleep(0.03)
+            status = (await session.delete(f"{cluster.url('n1')}/v1/files/demo/{files.popitem()[0]}")).status
+        assert status == 507
+        await session.delete(f"{cluster.url('n1')}/v1/files/demo/{files.popitem()[0]}")
+        await read_back(cluster, files)
+        fill(disk)
+        assert await cluster.stop() == {"n1": 0}
+        await cluster.start()
+        await read_back(cluster, files)
+
+
+async def test_dead_bytes_are_shown(disk, session) -> None:
+    async with running(disk, healing=HEALING) as cluster:
+        files = await store(cluster, {name: os.urandom(2 << 20) for name in "abc"})
+        await delete(cluster, session, files, ["b"])
+        async with asyncio.timeout(WAIT_S_MAX):
+            while "2.0 MiB" not in (await dynafs("ring", "status", url=cluster.url("n1")))[1]:
+                await asyncio.sleep(0.2)

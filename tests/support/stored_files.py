@@ -1,0 +1,65 @@
+"""Real node processes with files in the bucket `demo`, for tests that damage or fill their disks."""
+
+import asyncio
+import os
+import sys
+from contextlib import asynccontextmanager
+
+from dynafs.client import DynafsClient
+from tests.cli.in_process import dynafs
+from tests.support.processes import ROOT, ProcessCluster
+
+WAIT_S_MAX = 60
+
+
+@asynccontextmanager
+async def running(path, count=1, **sections):
+    """Yield a started cluster."""
+    cluster = ProcessCluster(path, count, **sections)
+    try:
+        await cluster.start()
+        yield cluster
+    finally:
+        await cluster.stop()
+
+
+async def store(cluster, files, w=None):
+    """Write {path: contents}, by default to all owners, and return it."""
+    async with DynafsClient(cluster.url("n1"), is_ring_aware=False) as client:
+        for path, contents in files.items():
+            await client.put("demo", path, contents, w=w or min(3, len(cluster.names)))
+    return files
+
+
+async def read_back(cluster, files, node="n1"):
+    async with DynafsClient(cluster.url(node), is_ring_aware=False) as client:
+        assert [path for path, contents in files.items() if await client.get("demo", path) != contents] == []
+
+
+async def ring_check(cluster, code, text=""):
+    """Wait until `ring check` ends with this code and text."""
+    async with asyncio.timeout(WAIT_S_MAX):
+        while (found := await dynafs("ring", "check", url=cluster.url("n1")))[0] != code or text not in found[1]:
+            await asyncio.sleep(0.2)
+
+
+async def command(*arguments, answer=""):
+    """Run `dynafs` in a process of its own; return its exit code and all its output."""
+    process = await asyncio.create_subprocess_exec(
+        sys.executable, "-m", "dynafs", *map(str, arguments), env={**os.environ, "PYTHONPATH": str(ROOT)},
+        stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT,
+    )  # fmt: skip
+    output, _ = await process.communicate(answer.encode())
+    return process.returncode, output.decode()
+
+
+def flip(directory, pattern, contents):
+    """Flip a bit in the middle of these contents, in every matching file that has them. A second call undoes it."""
+    middle, flipped = len(contents) // 2, 0
+    for path in directory.glob(pattern):
+        data = bytearray(path.read_bytes())
+        if (at := data.find(contents[middle : middle + 16])) >= 0:
+            data[at + 16] ^= 1
+            path.write_bytes(data)
+            flipped += 1
+    assert flipped
