@@ -6,7 +6,7 @@ from typing import NamedTuple
 from dynafs.errors import RangeNotSatisfiable
 
 #: Requests with more ranges receive the whole file, because each range costs the read of a chunk.
-RANGE_COUNT_MAX = 16
+RANGE_COUNT_MAX = 64
 _UNIT = "bytes="
 _SPEC = re.compile(r"([0-9]*)-([0-9]*)")
 #: Positions with more digits lie behind the end of every file.

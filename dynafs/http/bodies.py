@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping
 from typing import TypeVar
 
 import msgspec
@@ -67,14 +67,14 @@ async def small_body(request: web.BaseRequest, settings: HttpSettings, size_byte
     return bytes(whole)
 
 
-def json_body(body: bytes, kind: type[T], example: str) -> T:
+def json_body(body: bytes, kind: type[T], example: str, blanks: Mapping[str, object] | None = None) -> T:
     """Return a decoded JSON body. Raises RequestInvalid, which names the field that is missing, unknown, wrong or
     repeated.
 
-    example: a valid body, for the error's message.
+    example: a valid body, for the error's message. blanks: {field: a value that counts as absent}.
     """
     try:
-        found = _decoded(body, kind)
+        found = _decoded(_without(body, blanks) if blanks else body, kind)
         # msgspec takes the last one of two, and RFC 8259 section 4 leaves it open which one counts.
         json.loads(body, object_pairs_hook=_check_unique)
     except RecursionError:
@@ -82,6 +82,12 @@ def json_body(body: bytes, kind: type[T], example: str) -> T:
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         raise RequestInvalid(_field_of(error), f"{error}; for example {example}") from None
     return found
+
+
+def _without(body: bytes, blanks: Mapping[str, object]) -> bytes:
+    fields = msgspec.json.decode(body, type=dict[str, msgspec.Raw])
+    absent = {name: msgspec.json.encode(value) for name, value in blanks.items()}
+    return msgspec.json.encode({name: raw for name, raw in fields.items() if bytes(raw) != absent.get(name)})
 
 
 def _decoded(body: bytes, kind: type[T]) -> T:

@@ -52,7 +52,7 @@ async def test_file_field_left_empty_is_no_file(cluster, session: ClientSession)
      ("If-Unmodified-Since", "Sun, 06 Nov 1994 08:49:37 GMT", 501),
      ("Content-MD5", "AAAA", 400), ("Repr-Digest", "sha-256=:AAAA:", 400), ("X-Content-Blake3", "00", 400),
      ("X-Meta-Color", "blue", 400), ("Content-Range", "bytes 0-0/1", 400), ("X-Dynafs-Context", "gA==", 400),
-     ("Content-Encoding", "gzip", 400), ("X-Amz-Meta-Color", "blue", 400)],
+     ("Content-Encoding", "gzip", 400)],
 )  # fmt: skip
 async def test_header_of_one_file_is_refused_on_a_form(cluster, session, field: str, value: str, status: int) -> None:
     """What would be dropped is refused, and nothing is stored or overwritten."""

@@ -108,8 +108,8 @@ async def test_body_of_an_operator_is_plain(cluster: LocalCluster, session: Clie
 
 async def test_unknown_query_parameters_are_refused(cluster: LocalCluster, session: ClientSession) -> None:
     """Probes and scrapers may send what they like; what operators ask for is not dropped."""
-    for path in ("ring", "ring/plan", "ring/history", "ring/status", "ring/transfers", "cluster", "census", "hints"):
-        async with session.get(f"{cluster.url()}/v1/{path}?epoch=1") as response:
+    for method, path in (("GET", "jobs"), ("GET", "buckets"), ("POST", "ring/clear"), ("POST", "ring/cancel")):
+        async with session.request(method, f"{cluster.url()}/v1/{path}?epoch=1") as response:
             assert response.status == 400, path
             assert (await response.json())["error"]["field"] == "epoch"
     async with session.get(f"{cluster.url()}/v1/nowhere?epoch=1") as response:

@@ -221,7 +221,6 @@ BODIES: list[tuple[list[Field], bytes, tuple[int, ...]]] = [
     ([("X-Amz-Content-Sha256", "0" * 64)], b"body", (501,)),
     ([("X-Amz-Checksum-Crc32", "AAAAAA==")], b"body", (501,)),
     ([("X-Amz-Trailer", "x-amz-checksum-crc32")], b"body", (501,)),
-    ([("X-Amz-Meta-Colour", "red")], b"body", (501,)),
     ([("X-Amz-Date", "20260101T000000Z"), ("X-Amz-Cf-Id", "a")], b"body", (201,)),
     ([("Trailer", "x-amz-checksum-crc32c"), ("Transfer-Encoding", "chunked")], CHUNKED, (501,)),
     ([("Content-Encoding", "gzip,, br,")], b"body", (201,)),

@@ -109,13 +109,18 @@ class Callers:
             return self._everything if is_plain else None
         scheme, _, value = authorization.partition(" ")
         if scheme.lower() != "bearer":
-            return None
+            return self._everything if self._is_token(authorization) else None
         value = value.strip(" ")
-        if self._token and _is_same(value, self._token):
+        if self._is_token(value):
             return self._everything
         key_id, _, secret = value.partition(".")
         known = self._usable(self._keys.recent(key_id))
         return Caller(known.key, known.secret) if known is not None and _is_same(secret, known.secret) else None
+
+    def _is_token(self, text: str) -> bool:
+        """Return whether a text passes as http.token. A node without one admits everyone, so there any single word
+        does, except ID.SECRET: an access key keeps its own rights."""
+        return _is_same(text, self._token) if self._token else "." not in text and " " not in text
 
     async def find(self, method: str, path: str, query: str, headers: Mapping[str, str]) -> Caller:
         """Return the caller. path, query: percent-encoded. Raises Unauthorized for a credential that is wrong, expired

@@ -21,7 +21,7 @@ from dynafs.files.name import check_bucket
 from dynafs.files.quota import Quota
 from dynafs.http.access.bucket_rights import check_right, made_by
 from dynafs.http.access.callers import Caller
-from dynafs.http.native.queries import BucketsQuery, ListingQuery, PageQuery
+from dynafs.http.native.queries import BucketsQuery, ListingQuery
 from dynafs.http.responses import json_response, listed_file
 from dynafs.http.routing.parameters import NoQuery, decoded
 from dynafs.http.routing.route import Call
@@ -111,17 +111,21 @@ class BucketRoutes:
         await self._services.bucket_deleter.delete(call.target)
         return web.Response(status=204)
 
-    async def list_buckets(self, call: Call[None, PageQuery, None]) -> web.StreamResponse:
+    async def list_buckets(self, call: Call[None, ListingQuery, None]) -> web.StreamResponse:
         """List the names of the buckets that the caller may read, a page at a time."""
-        names, cursor = await self._names(call.caller, call.query.cursor, call.query.limit or self._rows_max)
+        query = call.query
+        limit = query.limit or self._rows_max
+        names, cursor = await self._names(call.caller, query.cursor, limit, query.prefix, query.delimiter)
         return json_response(BucketPage(names, cursor))
 
-    async def _names(self, caller: Caller, cursor: str, limit: int) -> tuple[list[str], str | None]:
+    async def _names(
+        self, caller: Caller, cursor: str, limit: int, prefix: str = "", delimiter: str = ""
+    ) -> tuple[list[str], str | None]:
         """Return a page of the buckets that a caller may read, and the cursor of the next page."""
         after: bytes | None = _position_of(cursor)
         rows, names = limit, list[str]()
         while after is not None and len(names) < limit:
-            page = await self._services.lister.page("", "", "", after, rows, self._default)
+            page = await self._services.lister.page("", prefix, delimiter, after, rows, self._default)
             names += [name for name, _ in listed_for(caller.key, page.files)]
             after, rows = page.after, self._rows_max
         # The cursor must not name a bucket that the caller may not read, either.

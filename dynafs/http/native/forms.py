@@ -20,7 +20,7 @@ from dynafs.http.disposition import boundary_of
 from dynafs.http.fields import Headers, check_write_fields, write_condition_of
 from dynafs.http.form import FilePart, Form
 from dynafs.http.native.queries import QuorumQuery
-from dynafs.http.native.upload_headers import FOREIGN_META_PREFIX, content_type_of, expected_digests, metadata_of
+from dynafs.http.native.upload_headers import content_type_of, expected_digests, metadata_of
 from dynafs.http.own_writes import sent_token
 from dynafs.http.request_keys import request_key
 from dynafs.http.responses import json_response, stored_file
@@ -122,8 +122,7 @@ def _check_request(headers: Headers) -> None:
     ignored: browsers send it about the request itself."""
     for field in headers:
         lower = field.lower()
-        prefix = next((one for one in (METADATA_PREFIX, FOREIGN_META_PREFIX) if lower.startswith(one.lower())), "")
-        name = f"{prefix.title()}*" if prefix else _OF_ONE_FILE.get(lower)
+        name = f"{METADATA_PREFIX}*" if lower.startswith(METADATA_PREFIX.lower()) else _OF_ONE_FILE.get(lower)
         if name is not None:
             raise RequestInvalid(name, "is about one file; send it with that file's part of the form, or use PUT")
     if headers.get("Content-Encoding", "identity").lower() != "identity":

@@ -21,8 +21,6 @@ CONTENT_TYPE_SIZE_BYTES_MAX = 256
 _UNPRINTABLE = re.compile("[\x00-\x08\x0a-\x1f\x7f-\x9f\u2028\u2029\ud800-\udfff]")
 _HEADER_FIELDS = {name.lower(): name for name in HEADER_FIELDS}
 _META_PREFIX = METADATA_PREFIX.lower()
-#: S3's prefix of metadata, which is not supported.
-FOREIGN_META_PREFIX = "x-amz-meta-"
 
 _DIGEST_SIZES = {"md5": 16, "sha-256": 32, "blake3": 32}
 #: An entry of Repr-Digest and Content-Digest; parameters mean nothing (RFC 9530 section 2).
@@ -59,12 +57,6 @@ def user_metadata_of(headers: Headers) -> dict[str, str]:
     for name in headers:
         lower = name.lower()
         if not lower.startswith(_META_PREFIX):
-            if lower.startswith(FOREIGN_META_PREFIX):
-                field = lower.title()
-                raise NotSupported(
-                    f"{field}: S3 clients use the address in the setting s3.listen; here, use {METADATA_PREFIX}NAME",
-                    field=field,
-                )
             continue
         value = ", ".join(headers.getall(name))
         if lower == _META_PREFIX or "\t" in value or _UNPRINTABLE.search(value):

@@ -17,7 +17,7 @@ from dynafs.api.outcomes import RequestKeyText
 from dynafs.api.scalars import BucketName, ChunkId, FilePath, NodeName
 from dynafs.api.uploads import PartNumber, UploadId
 from dynafs.http.responses import json_response
-from dynafs.http.routing.parameters import IgnoredQuery, plain_type, query_fields
+from dynafs.http.routing.parameters import NoQuery, plain_type, query_fields
 from dynafs.http.routing.route import FORM, AnyRoute, Call, JsonBody
 
 Schema = Mapping[str, object]
@@ -87,7 +87,7 @@ class DocumentRoutes:
         """limits: see `parameters.QueryParser`."""
         self._document = cache(partial(document, tuple(routes), limits))
 
-    async def get(self, _: Call[None, IgnoredQuery, None]) -> web.StreamResponse:
+    async def get(self, _: Call[None, NoQuery, None]) -> web.StreamResponse:
         """Return the document."""
         # In a thread: to write it takes long, and few ask for it.
         return json_response(await asyncio.to_thread(self._document))

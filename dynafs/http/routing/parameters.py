@@ -41,24 +41,24 @@ class NoQuery(msgspec.Struct, frozen=True):
     """The query of a route that has no query parameters."""
 
 
-class IgnoredQuery(msgspec.Struct, frozen=True):
-    """The query of a route for probes and scrapers, which may add parameters of their own."""
-
-
 class QueryParser(Generic[Q]):
     """Parses queries into a struct: each field is a query parameter.
 
     Fields are whole numbers with `ge` and `le`, literals, booleans (true, false) or text, and may be optional.
     """
 
-    def __init__(self, kind: type[Q], limits: Mapping[str, int]) -> None:
-        """limits: {name: greatest value} for fields with this name as "limit" in `msgspec.Meta(extra=...)`."""
+    def __init__(self, kind: type[Q], limits: Mapping[str, int], *, is_read: bool = False) -> None:
+        """limits: {name: greatest value} for fields with this name as "limit" in `msgspec.Meta(extra=...)`.
+
+        is_read: a read without parameters ignores its query, which probes and cache busters add: there is no
+        parameter that it could be a misspelling of.
+        """
         self._kind = kind
         fields = query_fields(cast("Hashable", kind))
         self._parsers = {one.name: _value_parser(one, limits) for one in fields}
         self._required = [one.name for one in fields if one.required]
         self._default = None if self._required else kind()
-        self._is_ignored = kind is IgnoredQuery
+        self._is_ignored = is_read and not fields
 
     def parse(self, raw: str) -> Q:
         """Return the parameters of a query string. Raises RequestInvalid for a parameter that is unknown, repeated,

@@ -39,12 +39,14 @@ PlainCall = Call[None, NoQuery, None]
 
 class JsonBody(NamedTuple, Generic[B]):
     """The JSON body that a route takes. example: a valid one, for errors and OpenAPI. is_required: no: an empty body
-    is `{}`. size_bytes_max: larger for bodies with lists or metadata."""
+    is `{}`. size_bytes_max: larger for bodies with lists or metadata. blanks: {field: a value that means the same as
+    leaving it out}."""
 
     kind: type[B]
     example: str
     is_required: bool = True
     size_bytes_max: int = 4096
+    blanks: Mapping[str, object] | None = None
 
 
 class HeaderField(NamedTuple):

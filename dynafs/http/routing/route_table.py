@@ -57,7 +57,7 @@ from dynafs.http.native.operating.trust import TrustRoutes
 from dynafs.http.native.outcomes import OutcomeRoutes, sent_key
 from dynafs.http.native.uploads import UploadRoutes, part_name, upload_id
 from dynafs.http.routing.openapi import DocumentRoutes
-from dynafs.http.routing.parameters import IgnoredQuery, file_name, limits_of
+from dynafs.http.routing.parameters import file_name, limits_of
 from dynafs.http.routing.route import FORM, OCTETS, AnyRoute, JsonBody, Resource, Route
 
 _FILE, _BUCKET, _CHUNK = "/v1/files/{bucket}/{path}", "/v1/files/{bucket}", "/v1/chunks/{id}"
@@ -94,7 +94,7 @@ FORMS = Resource(FormRoutes, tuple(
 
 BUCKETS = Resource(BucketRoutes, (
     Route("GET", "/v1/files", Right.ANY, BucketRoutes.list_buckets, "List the names of all buckets", BucketPage,
-          query=queries.PageQuery),
+          query=queries.ListingQuery),
     Route("GET", _BUCKET, Right.LIST, BucketRoutes.list_files, "List files", FilePage, 200, bucket_name,
           queries.ListingQuery),
     Route("PUT", "/v1/buckets/{bucket}", Right.CREATE, BucketRoutes.make, "Make a bucket with a policy", Bucket, 201,
@@ -146,7 +146,8 @@ RING = Resource(RingRoutes, (
     Route("GET", "/v1/ring/plan", Right.INSPECT, RingRoutes.plan, "Show what the staged changes would take", RingPlan),
     Route("GET", "/v1/ring/transfers", Right.INSPECT, RingRoutes.transfers, "Show how far a change is", RingTransfers),
     Route("POST", "/v1/ring/stage", Right.OPERATE, RingRoutes.stage, "Stage a change", RingPlan,
-          takes=JsonBody(cast("type[RingChange]", RingChange), '{"kind": "leave", "node": "n3"}')),
+          takes=JsonBody(cast("type[RingChange]", RingChange), '{"kind": "leave", "node": "n3"}',
+                         blanks={"by": "", "weight": None, "zone": None, "address": ""})),
     Route("POST", "/v1/ring/clear", Right.OPERATE, RingRoutes.clear, "Drop all staged changes", RingPlan),
     Route("POST", "/v1/ring/commit", Right.OPERATE, RingRoutes.commit, "Begin to move to a plan's ring", RingTransfers,
           takes=JsonBody(RingCommit, '{"hash": "0123456789abcdef"}')),
@@ -168,11 +169,10 @@ RECOVERY = Resource(RecoveryRoutes, (
 ))  # fmt: skip
 
 NODES = Resource(NodeRoutes, (
-    Route("GET", "/healthz", Right.OPEN, NodeRoutes.alive, "Check that the node is alive", Health, query=IgnoredQuery),
+    Route("GET", "/healthz", Right.OPEN, NodeRoutes.alive, "Check that the node is alive", Health),
     Route("GET", "/readyz", Right.OPEN, NodeRoutes.ready, "Check that the node can serve a quorum", Readiness,
-          query=IgnoredQuery, others={503: ("not ready", Readiness)}),
-    Route("GET", "/metrics", Right.INSPECT, NodeRoutes.metrics, "Read metrics for Prometheus", "text/plain",
-          query=IgnoredQuery),
+          others={503: ("not ready", Readiness)}),
+    Route("GET", "/metrics", Right.INSPECT, NodeRoutes.metrics, "Read metrics for Prometheus", "text/plain"),
     Route("GET", "/v1/activity", Right.INSPECT, NodeRoutes.activity, "Show every node's requests of the last hour",
           Activity),
     Route("GET", "/v1/audit", Right.OPERATE, NodeRoutes.audit, "Show the latest changes and refusals at all nodes",
@@ -261,12 +261,13 @@ SESSIONS = Resource(SessionRoutes, (
 ))  # fmt: skip
 
 DOCUMENT = Resource(lambda services: DocumentRoutes(ROUTES, limits_of(services)), (
-    Route("GET", "/openapi.json", Right.ANY, DocumentRoutes.get, "Read this document", msgspec.Raw,
-          query=IgnoredQuery),
+    Route("GET", "/openapi.json", Right.ANY, DocumentRoutes.get, "Read this document", msgspec.Raw),
 ))  # fmt: skip
 
 RESOURCES: tuple[Resource[Any], ...] = (
     FILES, FORMS, BUCKETS, ARCHIVES, INSPECTION, CHUNKS, OWNERS, RING, TRUST, RECOVERY, NODES, JOBS, EVENTS, KEYS,
     UPLOADS, OUTCOMES, SESSIONS, DOCUMENT,
 )  # fmt: skip
+#: {path: the path that it is another spelling of}
+ALIASES = {"/v1/files/": "/v1/files"}
 ROUTES: tuple[AnyRoute, ...] = tuple(route for resource in RESOURCES for route in resource.routes)

@@ -18,7 +18,7 @@ from dynafs.http.fields import check_fields
 from dynafs.http.routing.parameters import QueryParser, decoded, limits_of
 from dynafs.http.routing.path_tree import PathTree
 from dynafs.http.routing.route import AnyRoute, Call, JsonBody
-from dynafs.http.routing.route_table import RESOURCES
+from dynafs.http.routing.route_table import ALIASES, RESOURCES
 from dynafs.services import Services
 
 #: The method that every path has without a route.
@@ -59,7 +59,7 @@ class Router:
 
     async def route(self, request: web.BaseRequest, caller: Caller, path: str, query: str) -> web.StreamResponse:
         """Return the response. Raises DynafsError. path and query: raw, still percent-encoded."""
-        place = self._paths.find(path)
+        place = self._paths.find(ALIASES.get(path, path))
         operation = None if place is None else place.operations.get(request.method)
         if not caller.is_unlimited:
             await self._check_right(caller, place, operation, path)
@@ -100,7 +100,7 @@ class Router:
         body = await small_body(request, self._settings, takes.size_bytes_max)
         if not body and not takes.is_required:
             body = b"{}"
-        return json_body(body, takes.kind, takes.example)
+        return json_body(body, takes.kind, takes.example, takes.blanks)
 
 
 def allowed_methods(methods: Iterable[str]) -> str:
@@ -113,7 +113,8 @@ def allowed_methods(methods: Iterable[str]) -> str:
 
 def _operation(route: AnyRoute, owner: object, limits: Mapping[str, int]) -> _Operation:
     takes_conditions = any(one.name == "If-Match" for one in route.headers)
-    return _Operation(route, MethodType(route.handler, owner), QueryParser(route.query, limits), takes_conditions)
+    query = QueryParser(route.query, limits, is_read=route.method in ("GET", "HEAD"))
+    return _Operation(route, MethodType(route.handler, owner), query, takes_conditions)
 
 
 def _place(path: str, operations: dict[str, _Operation]) -> _Place:
