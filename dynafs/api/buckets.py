@@ -6,6 +6,7 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from dynafs.access import BucketRight
+from dynafs.api.result import Result
 from dynafs.api.scalars import Copies, Count
 from dynafs.files.lifecycle import NO_RULES, Lifecycle
 from dynafs.files.policy import CHUNK_SIZE_BYTES_MAX, CHUNK_SIZE_BYTES_MIN, BucketPolicy
@@ -34,7 +35,7 @@ _AVAILABLE = {"required": ["consistency"], "properties": {"consistency": {"const
 NewBucketBody = Annotated[NewBucket, Meta(extra_json_schema={"if": _KEEP_BOTH, "then": _AVAILABLE})]
 
 
-class Bucket(msgspec.Struct, frozen=True):
+class Bucket(Result, frozen=True):
     """A bucket, its policy, its quota, what it holds, and the rules that delete its files.
 
     size_bytes: of all its files, with concurrent versions, without copies. files and size_bytes are null while no owner
@@ -52,7 +53,7 @@ class Bucket(msgspec.Struct, frozen=True):
     public: tuple[BucketRight, ...] | None = ()
 
 
-class Buckets(msgspec.Struct, frozen=True):
+class Buckets(Result, frozen=True):
     """A page of buckets. cursor: of the next page, null at the last one."""
 
     buckets: list[Bucket]

@@ -2,13 +2,13 @@
 
 from typing import Annotated
 
-import msgspec
 from msgspec import Meta
 
+from dynafs.api.result import Result
 from dynafs.api.scalars import Count, UnixMs
 
 
-class StoredFile(msgspec.Struct, frozen=True):
+class StoredFile(Result, frozen=True):
     """A file after its PUT. stored_on: nodes that have confirmed it."""
 
     bucket: str
@@ -19,13 +19,13 @@ class StoredFile(msgspec.Struct, frozen=True):
     stored_on: list[str]
 
 
-class StoredFiles(msgspec.Struct, frozen=True):
+class StoredFiles(Result, frozen=True):
     """The files of a form after its POST."""
 
     files: list[StoredFile]
 
 
-class FileVersion(msgspec.Struct, frozen=True):
+class FileVersion(Result, frozen=True):
     """One version of a file.
 
     version: its stamp. kind: "file" or "tombstone". metadata: X-Meta-* fields without the prefix. headers: other fields
@@ -42,7 +42,7 @@ class FileVersion(msgspec.Struct, frozen=True):
     headers: dict[str, str]
 
 
-class ListedFile(msgspec.Struct, frozen=True):
+class ListedFile(Result, frozen=True):
     """A file in a listing: its newest version, as in FileVersion. siblings: concurrent versions beside it."""
 
     path: str
@@ -53,11 +53,11 @@ class ListedFile(msgspec.Struct, frozen=True):
     content_type: str
     modified_unix_ms: UnixMs
     metadata: dict[str, str]
-    headers: dict[str, str]
+    headers: dict[str, str] = {}
     siblings: Count = 0
 
 
-class FilePage(msgspec.Struct, frozen=True):
+class FilePage(Result, frozen=True):
     """A page of a bucket's files. prefixes: names folded at the delimiter. cursor: of the next page, null at the last
     one."""
 
@@ -67,7 +67,7 @@ class FilePage(msgspec.Struct, frozen=True):
     cursor: str | None
 
 
-class BucketPage(msgspec.Struct, frozen=True):
+class BucketPage(Result, frozen=True):
     """A page of the buckets' names. cursor: of the next page, null at the last one."""
 
     buckets: list[str]
@@ -80,7 +80,7 @@ class Sibling(FileVersion, frozen=True):
     url: str
 
 
-class Siblings(msgspec.Struct, frozen=True):
+class Siblings(Result, frozen=True):
     """The concurrent versions of a file, the newest first. context: sent with a write, it replaces all of them."""
 
     bucket: str
@@ -89,7 +89,7 @@ class Siblings(msgspec.Struct, frozen=True):
     context: str
 
 
-class ChunkCopies(msgspec.Struct, frozen=True):
+class ChunkCopies(Result, frozen=True):
     """One chunk of a file. copies: {owner: "present", "missing", "quarantined", or the code of an error}."""
 
     index: Count
@@ -97,7 +97,7 @@ class ChunkCopies(msgspec.Struct, frozen=True):
     copies: dict[str, str]
 
 
-class FileMetadata(msgspec.Struct, frozen=True):
+class FileMetadata(Result, frozen=True):
     """A file's newest version, as in FileVersion, and where its data lies.
 
     is_inline: the contents are in the record, there are no chunks. record: {owner: "current", "stale", "missing", or

@@ -9,6 +9,7 @@ from msgspec import Meta
 from dynafs.access.key import GRANTS_MAX, NAME_SIZE_MAX
 from dynafs.access.rights import BUCKET_RIGHTS, CLUSTER_RIGHTS, BucketRight, ClusterRight
 from dynafs.access.signed_url import LIFETIME_S_MAX
+from dynafs.api.result import Result
 from dynafs.api.scalars import BucketName, FilePath, UnixMs
 
 KeyId = Annotated[str, Meta(extra_json_schema={"pattern": "^[A-Za-z0-9_-]{3,128}$"})]
@@ -19,7 +20,7 @@ KeyName = Annotated[str, Meta(max_length=NAME_SIZE_MAX)]
 Grants = Annotated[dict[Scope, tuple[BucketRight, ...]], Meta(max_length=GRANTS_MAX)]
 
 
-class Key(msgspec.Struct, frozen=True):
+class Key(Result, frozen=True):
     """An access key without its secret.
 
     expires_unix_ms: 0 for never. grants: {bucket or prefix*: rights there}. rights: of the cluster.
@@ -66,7 +67,7 @@ class KeySecret(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     secret: Secret | None = None
 
 
-class MadeKey(msgspec.Struct, frozen=True):
+class MadeKey(Result, frozen=True):
     """A new key with its secret, which no later response contains."""
 
     key: Key
@@ -106,7 +107,7 @@ class Login(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     secret: str
 
 
-class Session(msgspec.Struct, frozen=True):
+class Session(Result, frozen=True):
     """As which key a request is served, and what it may do.
 
     needs_key: whether a request without a credential may do less than this one. grants, rights: as in `Key`.
@@ -131,7 +132,7 @@ class UrlToSign(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     lasts_s: Annotated[int, Meta(ge=1, le=LIFETIME_S_MAX)] = 3600
 
 
-class SignedUrl(msgspec.Struct, frozen=True):
+class SignedUrl(Result, frozen=True):
     """url: path and query, to be put behind the address of any node."""
 
     url: str

@@ -2,16 +2,16 @@
 
 from typing import Annotated, Literal
 
-import msgspec
 from msgspec import Meta
 
 from dynafs.api.files import StoredFile
+from dynafs.api.result import Result
 
 #: An Idempotency-Key without quotes.
 RequestKeyText = Annotated[str, Meta(extra_json_schema={"pattern": r"^(?!\.{1,2}$)[!#-\[\]-~]{1,255}$"})]
 
 
-class Outcome(msgspec.Struct, frozen=True):
+class Outcome(Result, frozen=True):
     """What became of the write that was sent with an Idempotency-Key.
 
     state: "done"; "not_done": no such write took effect during the last day; "unknown": it is under way, or other

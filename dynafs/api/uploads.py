@@ -6,6 +6,7 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from dynafs.api.files import StoredFile
+from dynafs.api.result import Result
 from dynafs.api.scalars import BucketName, Count, FilePath, UnixMs
 
 UploadId = Annotated[str, Meta(extra_json_schema={"pattern": "^[0-9a-f]{24}$"})]
@@ -27,7 +28,7 @@ class NewUpload(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     metadata: dict[MetadataName, MetadataValue] = {}
 
 
-class UploadPart(msgspec.Struct, frozen=True):
+class UploadPart(Result, frozen=True):
     """A part that is stored. number: from 1."""
 
     number: PartNumber
@@ -35,7 +36,7 @@ class UploadPart(msgspec.Struct, frozen=True):
     etag: str
 
 
-class Upload(msgspec.Struct, frozen=True):
+class Upload(Result, frozen=True):
     """An upload in parts.
 
     part_unit_bytes: size of the file's chunks. If all parts but the last have a multiple of it, the file has the ETag

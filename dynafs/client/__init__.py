@@ -8,6 +8,8 @@ It speaks HTTP to any node, or HTTPS: `DynafsClient("https://n1:8080", token, ca
 it. Requests for the contents of files go to owners of the file, from the second request on, so that no node has to
 forward them (see `requests.routing`). `is_ring_aware=False` sends all requests to the given URL, such as a proxy.
 
+Results are the structs of `dynafs.api`, and also mappings of their JSON: `stored.etag` or `stored["etag"]`.
+
 Errors: ServerRefused carries the node's error code. ServerUnreachable: no response. AnswerUnexpected: the response is
 not one of a dynafs node. Reads raise SiblingsFound and ContentMismatch, writes raise SourceChanged. `put` and
 `delete` are never repeated when they may have reached a node, and when a write loses its quorum, the caller decides

@@ -6,19 +6,19 @@ from pathlib import Path
 from secrets import token_hex
 from typing import TypeVar
 
-import msgspec
-
 from dynafs.api import headers as fields
 from dynafs.api.buckets import Bucket, Buckets, NewBucket
 from dynafs.api.files import BucketPage, FileMetadata, FilePage, ListedFile, StoredFile
 from dynafs.api.outcomes import Outcome
+from dynafs.api.result import Result
 from dynafs.api.uploads import NewUpload
 from dynafs.client import part_upload
 from dynafs.client.body import Body
+from dynafs.client.digest import PIECE_SIZE_BYTES
 from dynafs.client.keys import KeyCalls
 from dynafs.client.operating import OperatorCalls
 from dynafs.client.remote_file import RemoteFile
-from dynafs.client.requests.connection import encoded
+from dynafs.client.requests.connection import CONNECT_TIMEOUT_S, IDLE_TIMEOUT_S, encoded
 from dynafs.client.requests.retries import attempt, with_retries
 from dynafs.client.requests.routed import RoutedConnection
 from dynafs.client.requests.urls import quoted, quoted_name
@@ -31,11 +31,13 @@ from dynafs.files.content_type import guess_content_type
 from dynafs.files.lifecycle import Lifecycle
 from dynafs.files.quota import Quota
 
+__all__ = ["CONNECT_TIMEOUT_S", "IDLE_TIMEOUT_S", "PIECE_SIZE_BYTES", "DynafsClient", "Prefix", "RemoteFile", "Source"]
+
 Source = bytes | bytearray | Path | LocalSource | AsyncIterator[bytes]
 Page = TypeVar("Page", FilePage, BucketPage, Buckets)
 
 
-class Prefix(msgspec.Struct, frozen=True):
+class Prefix(Result, frozen=True):
     """The names of a listing that start with `prefix`, folded at a delimiter."""
 
     prefix: str

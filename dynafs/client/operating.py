@@ -25,9 +25,14 @@ class OperatorCalls(Connection):
         """Return the plan for the staged changes of the ring."""
         return await self.json("GET", "/v1/ring/plan", RingPlan)
 
-    async def stage(self, change: RingChange) -> RingPlan:
-        """Stage one more change of the ring; return the plan for all staged changes."""
-        return await self.json("POST", "/v1/ring/stage", RingPlan, data=encoded(change))
+    async def stage(self, change: RingChange | None = None, **fields: object) -> RingPlan:
+        """Stage one more change of the ring; return the plan for all staged changes.
+
+        Pass a struct, `stage(Leave("n3"))`, or its JSON fields, `stage(kind="leave", node="n3")`.
+        """
+        if change is not None and fields:
+            raise TypeError("stage() takes a change or its fields, not both")
+        return await self.json("POST", "/v1/ring/stage", RingPlan, data=encoded(change or fields))
 
     async def clear_staged(self) -> RingPlan:
         """Discard all staged changes; return the plan without them."""
@@ -75,10 +80,12 @@ class OperatorCalls(Connection):
         """Return the owners and fallbacks of a file, whether or not it exists."""
         return await self.json("GET", f"/v1/ring/locate/{quoted_name(bucket, path)}", Places)
 
-    async def act_on_node(self, node: str, action: str, *, for_restart: bool = False) -> NodeAction:
-        """Drain, resume or restart a node. for_restart: the drained node returns within a minute, with its data."""
+    async def act_on_node(self, node: str, action: str, *, for_restart: bool | str = False, **query: str) -> NodeAction:
+        """Drain, resume or restart a node. for_restart: the drained node returns within a minute, with its data.
+        query: further query parameters."""
         path = f"/v1/nodes/{quoted(node, 'node')}/{quoted(action, 'action')}"
-        query = {"for_restart": "true"} if for_restart else {}
+        if for_restart:
+            query["for_restart"] = for_restart if isinstance(for_restart, str) else "true"
         return await self.json("POST", path, NodeAction, query=query, statuses=(202,))
 
     async def throttle_ring(self, bytes_per_s_max: int) -> Throttle:
@@ -97,21 +104,20 @@ class OperatorCalls(Connection):
                 return status
         raise AnswerUnexpected(f"unexpected response from {self.url}: it has no job named {name}", url=self.url)
 
-    async def act_on_job(self, name: str, action: str) -> JobStatus:
-        """Start, pause or resume a background job; return its status."""
-        return await self._order_job(name, action, {})
+    async def act_on_job(self, name: str, action: str, **query: str | int | None) -> JobStatus:
+        """Start, pause, resume or limit a background job; return its status. query: parameters of the route, such as
+        `deep` for a census and `bytes_per_s_max` for a limit."""
+        path = f"/v1/jobs/{quoted(name, 'name')}/{quoted(action, 'action')}"
+        texts = {key: _query_value(value) for key, value in query.items()}
+        return await self.json("POST", path, JobStatus, query=texts, statuses=(202,))
 
     async def limit_job(self, name: str, bytes_per_s_max: int) -> JobStatus:
         """Limit the rate of a background job; 0 restores its own limit. Return its status."""
-        return await self._order_job(name, "limit", {"bytes_per_s_max": str(bytes_per_s_max)})
+        return await self.act_on_job(name, "limit", bytes_per_s_max=bytes_per_s_max)
 
     async def start_census(self, *, deep: bool = False) -> JobStatus:
         """Start a census; return the status of its job. deep: read and verify every chunk, too."""
-        return await self._order_job("census", "start", {"deep": "true"} if deep else {})
-
-    async def _order_job(self, name: str, action: str, query: dict[str, str]) -> JobStatus:
-        path = f"/v1/jobs/{quoted(name, 'name')}/{quoted(action, 'action')}"
-        return await self.json("POST", path, JobStatus, query=query, statuses=(202,))
+        return await self.act_on_job("census", "start", deep=bool(deep))
 
     async def census(self) -> Census:
         """Return the result of the node's latest census."""
@@ -124,3 +130,10 @@ class OperatorCalls(Connection):
     async def explain(self, bucket: str, path: str) -> Explanation:
         """Return what every node holds of a file, and what repair does next."""
         return await self.json("GET", f"/v1/explain/{quoted_name(bucket, path)}", Explanation)
+
+
+def _query_value(value: str | int | None) -> str:
+    """Return the text of a query parameter; empty, which omits it, for None and False."""
+    if value is None or isinstance(value, bool):
+        return "true" if value else ""
+    return str(value)

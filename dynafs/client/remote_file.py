@@ -22,7 +22,7 @@ class RemoteFile:
     one version.
     """
 
-    def __init__(self, response: aiohttp.ClientResponse, name: str) -> None:
+    def __init__(self, response: aiohttp.ClientResponse, name: str = "the file") -> None:
         """name: for messages."""
         self._response, self._name = response, name
         headers = response.headers

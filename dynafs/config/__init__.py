@@ -5,7 +5,7 @@ are errors. All problems are reported at once, each with its field and the fix.
 """
 
 from dynafs.config.addresses import is_loopback, joined, network_of, split_address
-from dynafs.config.checks import check_settings
+from dynafs.config.checks import SECRET_SIZE_BYTES_MIN, check_settings
 from dynafs.config.loading import load_settings
 from dynafs.config.sections import (
     AuditSettings,
@@ -25,6 +25,7 @@ from dynafs.config.sections import (
 )
 
 __all__ = [
+    "SECRET_SIZE_BYTES_MIN",
     "AuditSettings",
     "ClusterSettings",
     "HealingSettings",

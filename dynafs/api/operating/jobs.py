@@ -1,11 +1,10 @@
 """Background work: jobs, the census, hints."""
 
-import msgspec
-
+from dynafs.api.result import Result
 from dynafs.api.scalars import Copies, Count, CountsByCopies, Number, UnixMs
 
 
-class JobStatus(msgspec.Struct):
+class JobStatus(Result, frozen=False):  # type: ignore[misc]
     """A background job of one node. Counts start when the node starts.
 
     state: "idle", "starting", "busy", "paused", or "failed" from a run that ended in a bug until the next run.
@@ -22,7 +21,7 @@ class JobStatus(msgspec.Struct):
     begun: Count = 0
     runs: Count = 0
     failures: Count = 0
-    items: Count = 0
+    items: Count = 0  # type: ignore[assignment]
     mended: Count = 0
     queued: Count = 0
     bytes_per_s: Count = 0
@@ -31,14 +30,14 @@ class JobStatus(msgspec.Struct):
     last_error: str = ""
 
 
-class Jobs(msgspec.Struct, frozen=True):
+class Jobs(Result, frozen=True):
     """All background jobs of one node."""
 
     seen_by: str
     jobs: list[JobStatus]
 
 
-class StoredHints(msgspec.Struct, frozen=True):
+class StoredHints(Result, frozen=True):
     """Hints that `keeper` stores until it can hand them over to `target`."""
 
     keeper: str
@@ -48,14 +47,14 @@ class StoredHints(msgspec.Struct, frozen=True):
     oldest_unix_ms: UnixMs
 
 
-class Hints(msgspec.Struct, frozen=True):
+class Hints(Result, frozen=True):
     """The hints of all nodes. silent: {node: code of why it did not answer}."""
 
     hints: list[StoredHints]
     silent: dict[str, str]
 
 
-class MissingCopies(msgspec.Struct, frozen=True):
+class MissingCopies(Result, frozen=True):
     """Something with too few good copies. path: BUCKET/PATH of the file. what: "record", "manifest" or a chunk.
     copies: good ones. nodes: {owner without one: state of its copy, or the code of an error}."""
 
@@ -65,7 +64,7 @@ class MissingCopies(msgspec.Struct, frozen=True):
     nodes: dict[str, str]
 
 
-class Census(msgspec.Struct, frozen=True):
+class Census(Result, frozen=True):
     """Good copies of everything, as the latest census of one node counted them.
 
     number: of the census since the node started. is_deep: whether every chunk was read and verified. deleted: count of

@@ -1,17 +1,16 @@
 """Nodes: whether they are alive and ready, which are up, and what operators order."""
 
-import msgspec
-
+from dynafs.api.result import Result
 from dynafs.api.scalars import BytesPerS, Copies
 
 
-class Health(msgspec.Struct, frozen=True):
+class Health(Result, frozen=True):
     """status: "alive"."""
 
     status: str
 
 
-class Readiness(msgspec.Struct, frozen=True):
+class Readiness(Result, frozen=True):
     """Whether a node serves. status: "ready", "no quorum", "refilling", "draining" or "shut out". instance: changes
     when the node restarts; no other node has it."""
 
@@ -19,7 +18,7 @@ class Readiness(msgspec.Struct, frozen=True):
     instance: str
 
 
-class ClusterView(msgspec.Struct, frozen=True):
+class ClusterView(Result, frozen=True):
     """The cluster as one node sees it. is_up: {node: whether it is}. is_refilled: whether `seen_by` has all of
     its data."""
 
@@ -33,14 +32,14 @@ class ClusterView(msgspec.Struct, frozen=True):
     is_refilled: bool
 
 
-class NodeAction(msgspec.Struct, frozen=True):
+class NodeAction(Result, frozen=True):
     """An order that a node carries out. action: "drain", "resume" or "restart"."""
 
     node: str
     action: str
 
 
-class Throttle(msgspec.Struct, frozen=True):
+class Throttle(Result, frozen=True):
     """The limit that nodes fetch data with while the ring changes. failed: {node: why it did not take the limit}."""
 
     bytes_per_s_max: BytesPerS

@@ -1,11 +1,10 @@
 """One file's place in the cluster: where it belongs, and which node holds what of it."""
 
-import msgspec
-
+from dynafs.api.result import Result
 from dynafs.api.scalars import Count
 
 
-class NodeCopy(msgspec.Struct):
+class NodeCopy(Result, frozen=False):  # type: ignore[misc]
     """What one node holds of a file.
 
     role: "owner" or "fallback". state: "current", "stale", "missing", "nothing" for a fallback without a copy, or the
@@ -20,7 +19,7 @@ class NodeCopy(msgspec.Struct):
     keeps_for: dict[str, Count] = {}
 
 
-class BadCopy(msgspec.Struct, frozen=True):
+class BadCopy(Result, frozen=True):
     """A copy of a chunk that is missing, quarantined or out of reach."""
 
     chunk: str
@@ -28,7 +27,7 @@ class BadCopy(msgspec.Struct, frozen=True):
     state: str
 
 
-class Explanation(msgspec.Struct):
+class Explanation(Result, frozen=False):  # type: ignore[misc]
     """Everything about one file. chunk_copies: {state: copies}. next_steps: sentences."""
 
     seen_by: str
@@ -44,7 +43,7 @@ class Explanation(msgspec.Struct):
     next_steps: list[str] = []
 
 
-class Place(msgspec.Struct, frozen=True):
+class Place(Result, frozen=True):
     """A node of a file's preference list. role: "owner" or "fallback". address: for peers. http: for clients."""
 
     node: str
@@ -55,7 +54,7 @@ class Place(msgspec.Struct, frozen=True):
     http: str
 
 
-class Places(msgspec.Struct, frozen=True):
+class Places(Result, frozen=True):
     """Where a file's record belongs, whether or not the file exists. nodes: in order of preference."""
 
     bucket: str

@@ -10,10 +10,11 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
+from dynafs.api.result import Result, ResultWithKeys
 from dynafs.api.scalars import Copies, Count, CountsByCopies, Number, OffsetMs, UnixMs
 
 
-class RingMember(msgspec.Struct, frozen=True):
+class RingMember(Result, frozen=True):
     """partitions: how many it owns. share: how many it should own by its weight."""
 
     node: str
@@ -24,7 +25,7 @@ class RingMember(msgspec.Struct, frozen=True):
     share: Number
 
 
-class Ring(msgspec.Struct, frozen=True):
+class Ring(Result, frozen=True):
     """The ring as one node has it. waiting: {node that is no member: its address for peers, empty when unknown}."""
 
     epoch: Count
@@ -37,7 +38,7 @@ class Ring(msgspec.Struct, frozen=True):
     waiting: dict[str, str]
 
 
-class MemberStatus(msgspec.Struct, frozen=True):
+class MemberStatus(Result, frozen=True):
     """A member as it reports itself.
 
     state: U or D for up or down, then N normal, J joining, L leaving, M staying in a ring that changes.
@@ -63,7 +64,7 @@ class MemberStatus(msgspec.Struct, frozen=True):
     dead_bytes: Count | None = None
 
 
-class RingStatus(msgspec.Struct, frozen=True):
+class RingStatus(ResultWithKeys, frozen=True):
     """All members. hints: stored for nodes that were away. problems: sentences, none when the ring is healthy. keys:
     {node: fingerprint of its key}, also of nodes that wait. staged: changes that are prepared, in words."""
 
@@ -79,11 +80,11 @@ class RingStatus(msgspec.Struct, frozen=True):
     has_quorum: bool
     problems: list[str]
     nodes: list[MemberStatus]
-    keys: dict[str, str] = {}
+    keys: dict[str, str] = {}  # type: ignore[assignment]
     staged: list[str] = []
 
 
-class PlannedNode(msgspec.Struct, frozen=True):
+class PlannedNode(Result, frozen=True):
     """A member and its partitions before and after the change. incoming: partitions that it has to fetch."""
 
     node: str
@@ -95,7 +96,7 @@ class PlannedNode(msgspec.Struct, frozen=True):
     incoming_bytes: Count
 
 
-class PlannedTransfer(msgspec.Struct, frozen=True):
+class PlannedTransfer(Result, frozen=True):
     """How many partitions one node fetches from another, while all nodes are up."""
 
     source: str = msgspec.field(name="from")
@@ -103,7 +104,7 @@ class PlannedTransfer(msgspec.Struct, frozen=True):
     copies: Count
 
 
-class PlannedLoss(msgspec.Struct, frozen=True):
+class PlannedLoss(Result, frozen=True):
     """What is left after the loss of a node or zone. kind: "node" or "zone". copies: {copies left: partitions}."""
 
     kind: str
@@ -111,7 +112,7 @@ class PlannedLoss(msgspec.Struct, frozen=True):
     copies: CountsByCopies
 
 
-class RingPlan(msgspec.Struct, frozen=True):
+class RingPlan(ResultWithKeys, frozen=True):
     """What the staged changes would take.
 
     epoch: of the newest ring, which the plan changes. hash: names the plan for its commit. moves: copies of partitions
@@ -136,10 +137,10 @@ class RingPlan(msgspec.Struct, frozen=True):
     nodes: list[PlannedNode]
     transfers: list[PlannedTransfer]
     losses: list[PlannedLoss]
-    keys: dict[str, str] = {}
+    keys: dict[str, str] = {}  # type: ignore[assignment]
 
 
-class TransferProgress(msgspec.Struct, frozen=True):
+class TransferProgress(Result, frozen=True):
     """A node that fetches data. partitions: how many it did not own before. done: how many it has, null when it does
     not answer or nothing moves. pending: numbers of partitions that it lacks, the first 1024."""
 
@@ -149,7 +150,7 @@ class TransferProgress(msgspec.Struct, frozen=True):
     pending: list[Count]
 
 
-class RingTransfers(msgspec.Struct, frozen=True):
+class RingTransfers(Result, frozen=True):
     """How far a change of the ring is."""
 
     seen_by: str
@@ -160,7 +161,7 @@ class RingTransfers(msgspec.Struct, frozen=True):
     nodes: list[TransferProgress]
 
 
-class PastRing(msgspec.Struct, frozen=True):
+class PastRing(Result, frozen=True):
     """outcome: "founded", "moving", "reached" or "cancelled". changes: from the ring before."""
 
     epoch: Count
@@ -170,14 +171,14 @@ class PastRing(msgspec.Struct, frozen=True):
     ended_unix_ms: UnixMs
 
 
-class RingHistory(msgspec.Struct, frozen=True):
+class RingHistory(Result, frozen=True):
     """The rings that one node has seen, the oldest first."""
 
     seen_by: str
     rings: list[PastRing]
 
 
-class OwnerNode(msgspec.Struct, frozen=True):
+class OwnerNode(Result, frozen=True):
     """A member for clients that send requests to owners. http: HOST:PORT, empty when this client cannot reach it.
     instance: what /readyz answers at that address and nowhere else."""
 
@@ -193,7 +194,7 @@ class OwnerNode(msgspec.Struct, frozen=True):
 OwnerRow = Annotated[list[Annotated[int, Meta(ge=0, lt=4096)]], Meta(min_length=1, max_length=255)]
 
 
-class RingOwners(msgspec.Struct, frozen=True):
+class RingOwners(Result, frozen=True):
     """The owners of all partitions. owners: a row for each partition."""
 
     seen_by: str

@@ -1,15 +1,14 @@
 """The keys of nodes."""
 
-import msgspec
-
+from dynafs.api.result import ResultWithKeys
 from dynafs.api.scalars import Count
 
 
-class RingKeys(msgspec.Struct, frozen=True):
+class RingKeys(ResultWithKeys, frozen=True):
     """keys: {node: fingerprint of its key}. provisional: members whose new key only `seen_by` accepts so far; the ring
     pins it when all members are connected."""
 
     seen_by: str
     version: Count
-    keys: dict[str, str]
+    keys: dict[str, str]  # type: ignore[assignment]
     provisional: list[str] = []

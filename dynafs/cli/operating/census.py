@@ -56,8 +56,8 @@ async def take_census(client: DynafsClient, on_progress: Callable[[int], None], 
     on_progress: called with the number of files and deletes counted so far. Raises CensusFailed, DynafsError.
     """
     last = await client.start_census(deep=deep)
-    # A census that was already running ends first.
-    runs_before = last.begun
+    # A census that was already running ends first. Nodes of the first release report only `runs`.
+    runs_before = max(last.begun, last.runs)
     while (status := await client.job("census")).runs + status.failures <= runs_before:
         if status.state in ("idle", "failed"):
             raise CensusFailed(status.last_error or "the node restarted during the census")

@@ -14,9 +14,11 @@ import aiohttp
 import msgspec
 from yarl import URL
 
+from dynafs import __version__
 from dynafs.api.files import Siblings
 from dynafs.client.requests.failures import reason_of, refusal
 from dynafs.client.requests.own_writes import OwnWrites
+from dynafs.client.requests.releases import OpenApiSummary
 from dynafs.client.requests.trust import trusted
 from dynafs.client.requests.urls import check_url, quoted
 from dynafs.errors import (
@@ -37,6 +39,7 @@ CONNECTIONS_MAX, CONNECTIONS_PER_NODE_MAX = 300, 100
 #: The largest JSON body is a full page of a listing: 1000 names of 1 KiB with 4 KiB of metadata each, escaped.
 JSON_SIZE_BYTES_MAX = 64 << 20
 ERROR_SIZE_BYTES_MAX = 1 << 20
+_OPENAPI = "/openapi.json"
 
 T = TypeVar("T")
 
@@ -122,8 +125,28 @@ class Connection:
         self._own_writes.note(response.headers)
         async with response:
             if response.status not in statuses:
-                raise await self._error_of(response)
+                error = await self._error_of(response)
+                if response.status in (405, 501) or error.evidence.get("what") == "route":
+                    error.message += await self._version_hint(response)
+                    error.args = (error.message,)
+                raise error
             yield response
+
+    async def node_version(self) -> str:
+        """Return the version of dynafs that the node runs."""
+        return (await self.json("GET", _OPENAPI, OpenApiSummary)).release
+
+    async def _version_hint(self, response: aiohttp.ClientResponse) -> str:
+        """Return a suffix for an error message if the node runs another version than this client, else nothing."""
+        if response.headers.get("Server") != "dynafs" or response.url.path.endswith(_OPENAPI):
+            return ""
+        try:
+            version = await self.node_version()
+        except DynafsError:
+            return ""
+        if version == __version__:
+            return ""
+        return f"; {self.url} runs dynafs {version} and this client is {__version__}: upgrade the older one"
 
     async def _deliver(self, request: Outgoing, file: FileName | None) -> aiohttp.ClientResponse:  # noqa: ARG002
         """Return the response to a request. Raises as `_send`."""
@@ -171,18 +194,18 @@ class Connection:
         ignored. Raises as `request`."""
         request = self.request(method, target, statuses=statuses, data=data, headers=headers, query=query, file=file)
         async with request as response:
-            return self._decoded(response, await body_of(response, JSON_SIZE_BYTES_MAX), shape)
+            return await self._decoded(response, await body_of(response, JSON_SIZE_BYTES_MAX), shape)
 
-    def _decoded(self, response: aiohttp.ClientResponse, body: bytes, shape: type[T]) -> T:
+    async def _decoded(self, response: aiohttp.ClientResponse, body: bytes, shape: type[T]) -> T:
         try:
             return msgspec.json.decode(body, type=shape)
         except (msgspec.MsgspecError, ValueError, RecursionError) as error:
-            raise self._unexpected(response, str(error) or "not JSON") from error
+            raise self._unexpected(response, str(error) or "not JSON", await self._version_hint(response)) from error
 
-    def _unexpected(self, response: aiohttp.ClientResponse, reason: str) -> AnswerUnexpected:
+    def _unexpected(self, response: aiohttp.ClientResponse, reason: str, hint: str = "") -> AnswerUnexpected:
         what = f"{response.method} {response.url.raw_path}"
         return AnswerUnexpected(
-            f"unexpected response from {self.base_of(response)} to {what}: {reason}; is it a dynafs node?",
+            f"unexpected response from {self.base_of(response)} to {what}: {reason}{hint or '; is it a dynafs node?'}",
             url=self.base_of(response), status=response.status,
         )  # fmt: skip
 
@@ -191,7 +214,7 @@ class Connection:
         if response.status >= 400:
             return refusal(self.base_of(response), response.status, await body_of(response, ERROR_SIZE_BYTES_MAX))
         if response.status == 300:
-            found = self._decoded(response, await body_of(response, JSON_SIZE_BYTES_MAX), Siblings)
+            found = await self._decoded(response, await body_of(response, JSON_SIZE_BYTES_MAX), Siblings)
             return SiblingsFound(f"{found.bucket}/{found.path}", found.versions, found.context)
         location = response.headers.get("Location", "")
         where = f" to {location}" if location else ""
@@ -214,7 +237,7 @@ async def body_of(response: aiohttp.ClientResponse, size_bytes_max: int) -> byte
     return bytes(body)
 
 
-def encoded(body: msgspec.Struct) -> bytes:
+def encoded(body: msgspec.Struct | dict[str, object]) -> bytes:
     """Return a struct as the JSON body of a request. Raises NameInvalid when a text in it is not valid UTF-8."""
     try:
         return msgspec.json.encode(body)
