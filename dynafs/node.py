@@ -17,6 +17,7 @@ from dynafs.membership.disk_history import STATE_FACT, first_state
 from dynafs.membership.gossip import GossipObserver, NodeInfo
 from dynafs.membership.peer_keys import PeerKeys
 from dynafs.membership.ring_register import STATE_FACT as RING_FACT
+from dynafs.membership.self_status import RestartChecker
 from dynafs.observe.events import get_logger
 from dynafs.peers import PeerListener, PeerPool
 from dynafs.peers.asking import ask_at
@@ -51,7 +52,11 @@ class Node:
     """One running node. Use `start`, then `stop`."""
 
     def __init__(
-        self, settings: Settings, wire_version: int = WIRE_VERSION, restart: Callable[[], None] | None = None
+        self,
+        settings: Settings,
+        wire_version: int = WIRE_VERSION,
+        restart: Callable[[], None] | None = None,
+        check_restart: RestartChecker | None = None,
     ) -> None:
         """settings: checked already. wire_version: of the messages that the node sends. restart: called when an
         operator orders a restart; it stops the node and starts it again.
@@ -60,7 +65,7 @@ class Node:
         """
         self.settings, self._wire_version = settings, wire_version
         self.clock = SystemClock()
-        self.status = SelfStatus(self.clock.wall_ms(), restart)
+        self.status = SelfStatus(self.clock.wall_ms(), restart, check_restart)
         cluster = settings.cluster
         self._secrets = [one.encode() for one in (cluster.secret, cluster.secret_previous) if one]
         if settings.cluster.members:

@@ -9,6 +9,7 @@ import msgspec
 
 from dynafs.config import Settings
 from dynafs.errors import ConfigError
+from dynafs.membership.self_status import RestartChecker
 from dynafs.node import Node
 from dynafs.observe.events import get_logger
 from dynafs.observe.supervision import on_loop_failure
@@ -33,11 +34,11 @@ def named(settings: Settings) -> Settings:
     return msgspec.structs.replace(settings, node=msgspec.structs.replace(settings.node, name=name))
 
 
-async def serve(settings: Settings, stopped: asyncio.Event) -> bool:
+async def serve(settings: Settings, stopped: asyncio.Event, check_restart: RestartChecker | None = None) -> bool:
     """Run a node until `stopped` is set or an operator orders a restart; return whether it should start again."""
     asyncio.get_running_loop().set_exception_handler(on_loop_failure)
     restarted = asyncio.Event()
-    node = Node(settings, restart=restarted.set)
+    node = Node(settings, restart=restarted.set, check_restart=check_restart)
     waits = [asyncio.create_task(event.wait()) for event in (stopped, restarted)]
     starting = asyncio.create_task(node.start())
     try:

@@ -65,6 +65,7 @@ from dynafs.operations.newcomers import Newcomers
 from dynafs.operations.node_reports import ActivitySurvey, AuditSurvey, KeyUsage, NodeJobs
 from dynafs.operations.node_status import StatusSurvey
 from dynafs.operations.node_trust import NodeTrust
+from dynafs.operations.restart_check import RestartChecks
 from dynafs.operations.ring_recovery import RingRecovery
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Clock, Peers, Store
@@ -121,6 +122,7 @@ class Services:
             self.register, self.record_service, self.chunk_service, self._rows, self._trees, self._hints,
             self._reference_service, self.committer, self.refill, self.reaper, self.rebalancer, self.surveyor,
             self.maintenance, self.activity, self.node_jobs, self.bucket_writes, self.audit, self.key_usage,
+            self.restart_checks,
         ):  # fmt: skip
             service.register(self.dispatcher)
         self.register.observe(self.bucket_writes.on_ring_learned)
@@ -253,6 +255,7 @@ class Services:
         )
         self.activity = ActivitySurvey(self.cluster, ActivityLog(metrics.http, clock.wall_ms))
         self.audit, self.key_usage = AuditSurvey(self.cluster, RecentEntries()), KeyUsage(self.cluster, clock)
+        self.restart_checks = RestartChecks(self.cluster, self.status)
         self.node_jobs = NodeJobs(self.cluster, jobs)
         keys = self._ground.keys
         self.trust = NodeTrust(

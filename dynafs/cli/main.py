@@ -104,11 +104,22 @@ def serve(
     insecure: Annotated[
         bool, typer.Option("--insecure", help="Allow a public address without a token or without TLS.")
     ] = False,
+    check: Annotated[
+        bool,
+        typer.Option("--check", help="Only check settings, data directory and peers; safe beside the running node."),
+    ] = False,
+    as_json: JsonOption = False,
 ) -> None:
     """Run one node in the foreground."""
     from dynafs.cli.nodes.serving import run_node  # noqa: PLC0415
+    from dynafs.cli.nodes.start_check import run_check  # noqa: PLC0415
 
-    run_node(config, is_insecure=insecure)
+    if check:
+        run_check(config, is_insecure=insecure, as_json=as_json)
+    elif as_json:
+        fail("dynafs serve has no option --json without --check; log.format sets the format of the log", EXIT_USAGE)
+    else:
+        run_node(config, is_insecure=insecure)
 
 
 # After `dev` and `serve`, so that `--help` lists these first.

@@ -14,6 +14,7 @@ from dynafs.errors import (
     DynafsError,
     NotSafe,
     RequestInvalid,
+    RestartRefused,
     ServerRefused,
     ServerUnreachable,
     SiblingsFound,
@@ -146,7 +147,9 @@ def exit_code(error: DynafsError | OSError) -> int:
     """
     if isinstance(error, ServerRefused):
         return EXIT_USAGE if error.remote_code in (NotSafe.code, CODE_OF_OTHERS) else EXIT_REFUSED
-    is_usage = isinstance(error, OSError | ServerUnreachable | AnswerUnexpected | RequestInvalid | GaveUp)
+    is_usage = isinstance(
+        error, OSError | ServerUnreachable | AnswerUnexpected | RequestInvalid | GaveUp | RestartRefused
+    )
     return EXIT_USAGE if is_usage else EXIT_REFUSED
 
 
@@ -164,6 +167,8 @@ def details_of(error: DynafsError | OSError) -> list[str]:
         return ["use --token or set DYNAFS_TOKEN: an access key as ID.SECRET, or the node's http.token"]
     if isinstance(error, ServerRefused) and error.evidence.get("what") == "bucket":
         return [f"dynafs ls shows all buckets; dynafs mb {error.evidence.get('name')} makes this one"]
+    if isinstance(error, RestartRefused):
+        return error.problems
     if not isinstance(error, SiblingsFound):
         return []
     return [

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 
 from dynafs.api.operating.jobs import Census, Hints, Jobs, JobStatus
-from dynafs.api.operating.nodes import NodeAction, Throttle
+from dynafs.api.operating.nodes import NodeAction, RestartCheck, Throttle
 from dynafs.api.operating.placement import Explanation, Places
 from dynafs.api.operating.ring import Ring, RingHistory, RingPlan, RingStatus, RingTransfers
 from dynafs.api.operating.ring_changes import ExpelledNode, RingChange, RingCommit, TrustedNode
@@ -87,6 +87,10 @@ class OperatorCalls(Connection):
         if for_restart:
             query["for_restart"] = for_restart if isinstance(for_restart, str) else "true"
         return await self.json("POST", path, NodeAction, query=query, statuses=(202,))
+
+    async def check_restart(self, node: str) -> RestartCheck:
+        """Return whether the version installed on a node accepts its settings, data and peers. Stops nothing."""
+        return await self.json("GET", f"/v1/nodes/{quoted(node, 'node')}/restart-check", RestartCheck)
 
     async def throttle_ring(self, bytes_per_s_max: int) -> Throttle:
         """Limit the rate at which each node fetches data while the ring changes; 0 removes the limit."""

@@ -77,3 +77,13 @@ class LockHeld(DynafsError):
 
     def __init__(self, name: str, holder: str) -> None:
         super().__init__(f"{name} is locked by {holder}", name=name, holder=holder)
+
+
+class RestartRefused(DynafsError):
+    """The checks before a rolling restart found problems, so no node was stopped."""
+
+    code = "restart_refused"
+
+    def __init__(self, problems: Sequence[str]) -> None:
+        super().__init__("the rolling restart is not safe; no node was stopped", problems=list(problems))
+        self.problems = list(problems)

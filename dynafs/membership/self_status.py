@@ -1,18 +1,24 @@
 """The status that a node reports about itself: start time, HTTP address, and whether it is draining."""
 
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable, Collection
 
+from dynafs.api.operating.nodes import RestartCheck
 from dynafs.observe.events import get_logger
 
 log = get_logger()
+
+#: Called with the members of the ring; returns whether this node would come back from a restart.
+RestartChecker = Callable[[Collection[str]], Awaitable[RestartCheck]]
 
 
 class SelfStatus:
     """The status of one node. restart: stops the node and starts it again; None when this is not supported."""
 
-    def __init__(self, started_ms: int, restart: Callable[[], None] | None = None) -> None:
+    def __init__(
+        self, started_ms: int, restart: Callable[[], None] | None = None, check_restart: RestartChecker | None = None
+    ) -> None:
         """started_ms: milliseconds since 1970 by this node's clock."""
-        self.started_ms, self.restart = started_ms, restart
+        self.started_ms, self.restart, self.check_restart = started_ms, restart, check_restart
         self._http, self._is_draining = "", False
 
     @property

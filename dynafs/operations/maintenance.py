@@ -23,7 +23,7 @@ from dynafs.ring.names import BYTES_PER_S_MAX, checked_node
 from dynafs.ring.plan import Plan
 from dynafs.ring.safety import reason_of
 from dynafs.ring.transition import Step
-from dynafs.wire.messages import LimitJob, OperatorRequest, RestartNode, SetDraining, Stored
+from dynafs.wire.messages import LimitJob, RestartNode, SetDraining, Stored
 
 log = get_logger()
 
@@ -31,6 +31,7 @@ log = get_logger()
 CHECK_PAUSE_S = 0.05
 #: Pause before a restart, so that the reply to the order can still be sent.
 RESTART_PAUSE_S = 0.2
+CANNOT_RESTART = "this node was not started by `dynafs serve`; restart its host"
 
 
 class Maintenance:
@@ -60,14 +61,14 @@ class Maintenance:
         """Whether this node is being drained."""
         return self._status.is_draining
 
-    def serve(self, request: OperatorRequest) -> Answer[Stored]:
+    def serve(self, request: SetDraining | RestartNode | LimitJob) -> Answer[Stored]:
         """Carry out an order that came through another node. Raises DynafsError."""
         match request:
             case SetDraining():
                 self._status.set_draining(is_on=request.is_on)
             case RestartNode():
                 if self._status.restart is None:
-                    raise RequestInvalid("restart", "this node was not started by `dynafs serve`; restart its host")
+                    raise RequestInvalid("restart", CANNOT_RESTART)
                 asyncio.get_running_loop().call_later(RESTART_PAUSE_S, self._status.restart)
             case LimitJob():
                 job = self._jobs.by_name.get(request.name)
@@ -165,7 +166,7 @@ class Maintenance:
                 return
             await asyncio.sleep(CHECK_PAUSE_S)
 
-    async def _send_order(self, node: str, request: OperatorRequest) -> None:
+    async def _send_order(self, node: str, request: SetDraining | RestartNode | LimitJob) -> None:
         check_known(self._cluster, node)
         await self._cluster.call(node, request)
 

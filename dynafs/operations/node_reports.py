@@ -108,7 +108,7 @@ class NodeJobs:
         if not node:
             return self._statuses()
         check_known(self._cluster, node)
-        return _decoded((await self._cluster.call(node, ReadJobs())).body, Jobs)
+        return decode_report((await self._cluster.call(node, ReadJobs())).body, Jobs)
 
     async def control(self, node: str, order: ControlJob) -> JobStatus:
         """Carry out an order at a node, at this one if `node` is empty; return the job's status. Raises NotFound,
@@ -118,7 +118,7 @@ class NodeJobs:
         # All nodes have the same jobs: what is wrong with an order shows here.
         self._job(order)
         check_known(self._cluster, node)
-        return _decoded((await self._cluster.call(node, order)).body, JobStatus)
+        return decode_report((await self._cluster.call(node, order)).body, JobStatus)
 
     def _carry_out(self, order: ControlJob) -> JobStatus:
         job = self._job(order)
@@ -155,7 +155,7 @@ async def _ask_all(cluster: Cluster, request: Question[Report], kind: type[T]) -
         if isinstance(answer, BaseException):
             silent[node] = failure_code(answer)
         else:
-            found[node] = _decoded(answer.body, kind)
+            found[node] = decode_report(answer.body, kind)
     return found, silent
 
 
@@ -163,7 +163,8 @@ def _report(value: object) -> Answer[Report]:
     return Answer(Report(), msgspec.msgpack.encode(value))
 
 
-def _decoded(body: bytes | bytearray, kind: type[T]) -> T:
+def decode_report(body: bytes | bytearray, kind: type[T]) -> T:
+    """Return the body of a Report. Raises RemoteProtocolError."""
     try:
         return msgspec.msgpack.decode(body, type=kind)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:

@@ -60,6 +60,38 @@ def name_in(path: Path) -> str | None:
         raise StoreRefused(f"{path / IDENTITY_FILE} cannot be read: {error}") from None
 
 
+def read_identity(directory: Path, cluster: str, node: str) -> Identity | None:
+    """Return the identity of a data directory, None if it holds no data. Changes nothing.
+
+    Raises StoreRefused if this node or this version must not open it, and OSError.
+    """
+    path = directory / IDENTITY_FILE
+    if not path.exists():
+        if any(directory.glob("segments/*")) or (directory / "index").exists():
+            raise StoreRefused(f"{path} is missing but the directory holds data; restore the file")
+        return None
+    try:
+        identity = msgspec.json.decode(path.read_bytes(), type=Identity)
+    except (UnicodeDecodeError, msgspec.DecodeError) as error:
+        raise StoreRefused(f"{path} is damaged: {error}") from None
+    if identity.format > DIRECTORY_FORMAT:
+        raise StoreRefused(f"{directory} has format {identity.format}; this dynafs reads up to {DIRECTORY_FORMAT}")
+    if (identity.cluster, identity.node) != (cluster, node):
+        raise StoreRefused(
+            f"{directory} belongs to node {identity.node} of cluster {identity.cluster}, "
+            f"not to node {node} of cluster {cluster}"
+        )
+    return identity
+
+
+def read_node_key(path: Path) -> bytes:
+    """Return the private key in a file. Raises StoreRefused, OSError."""
+    key = path.read_bytes()
+    if len(key) != KEY_SIZE_BYTES:
+        raise StoreRefused(f"{path} is damaged; restore it, or remove it and trust the node's new key")
+    return key
+
+
 def is_in_use(path: Path) -> bool:
     """Return whether a process has the data directory open. Changes nothing."""
     try:
@@ -111,12 +143,9 @@ class DataDirectory:
                     file.flush()
                     os.fsync(file.fileno())
                 new_path.replace(path)
-            key = path.read_bytes()
+            return read_node_key(path)
         except OSError as error:
             raise StoreRefused(f"{path} cannot be used: {error.strerror}") from None
-        if len(key) != KEY_SIZE_BYTES:
-            raise StoreRefused(f"{path} is damaged; restore it, or remove it and trust the node's new key")
-        return key
 
     @property
     def index_path(self) -> Path:
@@ -153,23 +182,10 @@ class DataDirectory:
             raise StoreRefused(f"data directory {self.path} is in use by another process") from None
 
     def _load_identity(self, cluster: str, node: str, new_generation: str) -> None:
-        path = self.path / IDENTITY_FILE
-        if not path.exists():
-            if any(self.segments_path.iterdir()) or self.index_path.exists():
-                raise StoreRefused(f"{path} is missing but the directory holds data; restore the file")
+        identity = read_identity(self.path, cluster, node)
+        if identity is None:
             self._keep(Identity(DIRECTORY_FORMAT, cluster, node, new_generation))
             return
-        try:
-            identity = msgspec.json.decode(path.read_bytes(), type=Identity)
-        except (UnicodeDecodeError, msgspec.DecodeError) as error:
-            raise StoreRefused(f"{path} is damaged: {error}") from None
-        if identity.format > DIRECTORY_FORMAT:
-            raise StoreRefused(f"{self.path} has format {identity.format}; this dynafs reads up to {DIRECTORY_FORMAT}")
-        if (identity.cluster, identity.node) != (cluster, node):
-            raise StoreRefused(
-                f"{self.path} belongs to node {identity.node} of cluster {identity.cluster}, "
-                f"not to node {node} of cluster {cluster}"
-            )
         if not self.index_path.exists():
             # The records were lost with the index, so the node no longer stores everything that it has acknowledged.
             self._keep(msgspec.structs.replace(identity, generation=new_generation))

@@ -8,7 +8,9 @@ from dynafs.cli.output import EXIT_USAGE, GaveUp, exit_code
 from dynafs.client import DynafsClient
 
 
-async def test_wait_for_copies_ends_at_the_deadline_and_names_what_is_missing(cluster, session: ClientSession) -> None:
+async def test_wait_for_copies_ends_at_the_deadline_and_names_what_is_missing(
+    cluster, session: ClientSession, capsys
+) -> None:
     """However long the census takes; the error names the missing copies."""
     async with session.put(cluster.file_url("demo/first"), data=b"x") as response:
         assert response.status == 201
@@ -29,3 +31,4 @@ async def test_wait_for_copies_ends_at_the_deadline_and_names_what_is_missing(cl
             messages.append(raised.value.message)
     assert "copies of 1 file and 1 partition are missing" in messages[0]
     assert "demo/missed record (n3 missing)" in messages[0]
+    assert "; waiting up to" in capsys.readouterr().err

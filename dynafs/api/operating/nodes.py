@@ -1,7 +1,7 @@
 """Nodes: whether they are alive and ready, which are up, and what operators order."""
 
 from dynafs.api.result import Result
-from dynafs.api.scalars import BytesPerS, Copies
+from dynafs.api.scalars import BytesPerS, Copies, Count
 
 
 class Health(Result, frozen=True):
@@ -37,6 +37,21 @@ class NodeAction(Result, frozen=True):
 
     node: str
     action: str
+
+
+class RestartCheck(Result, frozen=True):
+    """Whether a node would come back from a restart.
+
+    version, wire_version: of the dynafs that is installed there. problems: sentences, none if the node can restart.
+    is_checked: false if the node runs a version without this check.
+    """
+
+    node: str
+    version: str = ""
+    wire_version: Count = 0
+    problems: list[str] = []
+    warnings: list[str] = []
+    is_checked: bool = True
 
 
 class Throttle(Result, frozen=True):

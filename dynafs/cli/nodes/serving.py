@@ -8,6 +8,7 @@ from pathlib import Path
 
 import uvloop
 
+from dynafs.cli.nodes.installed import InstalledVersion
 from dynafs.cli.nodes.interpreter import own_command, own_environment
 from dynafs.cli.output import EXIT_USAGE, fail, message_of
 from dynafs.config import Settings, load_settings
@@ -32,7 +33,7 @@ def run_node(config: Path, *, is_insecure: bool) -> None:
     configure_logs(settings.log.level, settings.log.format, node=settings.node.name)
     route_logs()
     try:
-        if uvloop.run(_serve(settings)):
+        if uvloop.run(_serve(settings, InstalledVersion(config, settings, is_insecure=is_insecure))):
             # The process stays the same, so a supervisor does not notice. An updated package starts with its new code.
             os.execve(sys.executable, own_command(*sys.argv[1:]), own_environment())  # noqa: S606
     except DynafsError as error:
@@ -51,10 +52,10 @@ def _load_or_exit(config: Path, *, is_insecure: bool = False) -> Settings:
         fail(f"invalid settings in {config}:", EXIT_USAGE, error.problems)
 
 
-async def _serve(settings: Settings) -> bool:
+async def _serve(settings: Settings, installed: InstalledVersion) -> bool:
     """Run a node until it stops; return whether to start it again."""
     stopped = asyncio.Event()
     loop = asyncio.get_running_loop()
     for one in (signal.SIGINT, signal.SIGTERM):
         loop.add_signal_handler(one, stopped.set)
-    return await serve_node(settings, stopped)
+    return await serve_node(settings, stopped, installed.check)

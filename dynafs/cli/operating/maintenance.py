@@ -11,6 +11,7 @@ from dynafs.api.operating.nodes import NodeAction
 from dynafs.api.operating.ring import MemberStatus, RingStatus
 from dynafs.cli.arguments import node_callback
 from dynafs.cli.operating.census import missing_in, take_census
+from dynafs.cli.operating.preflight import preflight
 from dynafs.cli.operating.transition import YesOption
 from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption, shared_options
 from dynafs.cli.output import EXIT_USAGE, GaveUp, confirm, fail, show, talk
@@ -20,6 +21,8 @@ from dynafs.errors import ServerUnreachable
 
 #: Pause between two looks at a node.
 POLL_S = 0.3
+#: Pause between two progress lines during a wait.
+PROGRESS_S = 5.0
 
 node_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shared_options)
 cluster_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shared_options)
@@ -76,6 +79,10 @@ def restart(
     rolling: Annotated[
         bool, typer.Option("--rolling", help="Required: restart one node after another, so that the cluster serves.")
     ] = False,
+    check: Annotated[bool, typer.Option("--check", help="Only run the checks; restart nothing.")] = False,
+    skip_checks: Annotated[
+        bool, typer.Option("--skip-checks", help="Restart without the checks; a node may not come back.")
+    ] = False,
     yes: YesOption = False,
     timeout_s: TimeoutOption = 600.0,
     url: UrlOption = DEFAULT_URL,
@@ -85,20 +92,28 @@ def restart(
 ) -> None:
     """Restart all nodes, one after another.
 
-    The next node restarts once the last one is back and all data has all its copies. Exit code 2 if that takes longer
-    than --timeout.
+    First every node checks that its installed version accepts its settings, data and peers. The next node restarts once
+    the last one is back and all data has all its copies. Exit code 2 if a check fails, or a node takes longer than
+    --timeout.
     """
     if not rolling:
         fail("add --rolling: nodes restart one after another, so that the cluster serves meanwhile", EXIT_USAGE)
+    if check and skip_checks:
+        fail("--check and --skip-checks: use one of them", EXIT_USAGE)
+    checks = [] if skip_checks else talk(url, token, ca, preflight, as_json=as_json)
+    if check:
+        show({"checks": checks}, lambda _: out.say("no problems found; nothing was restarted"), as_json=as_json)
+        return
     if not yes:
         confirm("Restart all nodes, one after another?")
 
     async def work(client: DynafsClient) -> dict[str, float]:
         seconds = {}
-        for member in (await client.ring_status()).nodes:
+        members = (await client.ring_status()).nodes
+        for number, member in enumerate(members, 1):
             started_s = time.monotonic()
-            with err.waiting(f"restarting {member.node}"):
-                await _restart(client, member.node, timeout_s)
+            err.say(f"restarting {member.node} ({number} of {len(members)})")
+            await _restart(client, member.node, timeout_s)
             seconds[member.node] = round(time.monotonic() - started_s, 1)
             if not as_json:
                 out.say(f"{member.node} is back after {seconds[member.node]} s; all data has all its copies")
@@ -114,7 +129,7 @@ async def _restart(client: DynafsClient, node: str, timeout_s: float) -> None:
     before, wait = _member(await client.ring_status(), node), _Wait(client, node, timeout_s)
     await client.act_on_node(node, "drain", for_restart=True)
     await client.act_on_node(node, "restart")
-    await wait.until(lambda: _is_back(client, before), "is not back")
+    await wait.until(lambda: _is_back(client, before), "is not back (see its log)")
     await wait.until(wait.is_whole, "is back, but the copies are not counted yet")
 
 
@@ -134,6 +149,19 @@ class _Wait:
         restarts.
         """
         self._missing = missing
+        reporting = asyncio.create_task(self._report())
+        try:
+            await self._poll(is_met)
+        finally:
+            reporting.cancel()
+
+    async def _report(self) -> None:
+        while True:
+            await asyncio.sleep(PROGRESS_S)
+            left_s = max(self._deadline_s - time.monotonic(), 0)
+            err.say(f"{self._node} {self._missing}; waiting up to {left_s:.0f} s more")
+
+    async def _poll(self, is_met: Callable[[], Awaitable[bool]]) -> None:
         while True:
             last = ""
             try:

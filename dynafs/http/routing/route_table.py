@@ -27,7 +27,7 @@ from dynafs.api.keys import (
 from dynafs.api.operating.activity import Activity
 from dynafs.api.operating.audit import AuditEntries
 from dynafs.api.operating.jobs import Census, Hints, Jobs, JobStatus
-from dynafs.api.operating.nodes import ClusterView, Health, NodeAction, Readiness, Throttle
+from dynafs.api.operating.nodes import ClusterView, Health, NodeAction, Readiness, RestartCheck, Throttle
 from dynafs.api.operating.placement import Explanation, Places
 from dynafs.api.operating.ring import Ring, RingHistory, RingOwners, RingPlan, RingStatus, RingTransfers
 from dynafs.api.operating.ring_changes import ExpelledNode, RingChange, RingCommit, TrustedNode
@@ -184,6 +184,8 @@ NODES = Resource(NodeRoutes, (
           NodeAction, 202, node_name),
     Route("POST", "/v1/nodes/{node}/restart", Right.OPERATE, NodeRoutes.restart, "Restart a node", NodeAction, 202,
           node_name),
+    Route("GET", "/v1/nodes/{node}/restart-check", Right.OPERATE, NodeRoutes.check,
+          "Check that a node would come back from a restart", RestartCheck, 200, node_name),
     Route("POST", "/v1/ring/throttle", Right.OPERATE, NodeRoutes.throttle, "Limit the rate of transfers on all nodes",
           Throttle, query=queries.RateQuery),
 ))  # fmt: skip

@@ -18,6 +18,7 @@ from dynafs.wire.messages.codec import (
 from dynafs.wire.messages.listings import CountFiles, FileCounts, ListRecords, ListReply, ReadRows, RowsReply
 from dynafs.wire.messages.message import Message, Question, R_co, Stored
 from dynafs.wire.messages.operations import (
+    CheckRestart,
     CloseBucket,
     ControlJob,
     LimitJob,
@@ -88,6 +89,7 @@ __all__ = [
     "AcceptRing",
     "AskIntroduction",
     "AskStatus",
+    "CheckRestart",
     "ChunkReply",
     "ChunkStates",
     "CloseBucket",

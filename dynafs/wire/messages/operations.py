@@ -67,6 +67,12 @@ class ControlJob(Question[Report], frozen=True):
     bytes_per_s_max: Count = 0
 
 
+class CheckRestart(Question[Report], frozen=True):
+    """Return whether the installed version could take over from the node, as RestartCheck."""
+
+    since: ClassVar[int] = 5
+
+
 class CloseBucket(Question[Stored], frozen=True):
     """Drop the cached policy of a bucket that is being deleted, and reply when no request writes files to it any more.
     Rejected with `bucket_in_use` if that takes long."""
@@ -77,5 +83,5 @@ class CloseBucket(Question[Stored], frozen=True):
 
 
 #: Commands from operators, and what they read.
-OperatorRequest = SetDraining | RestartNode | LimitJob
+OperatorRequest = SetDraining | RestartNode | LimitJob | CheckRestart
 ReportRequest = ReadActivity | ReadAudit | ReadKeyUses | ReadJobs | ControlJob

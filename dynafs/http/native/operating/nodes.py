@@ -77,6 +77,10 @@ class NodeRoutes:
         await self._services.maintenance.restart_node(call.target)
         return json_response(NodeAction(call.target, "restart"), 202)
 
+    async def check(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
+        """Return whether a node would come back from a restart."""
+        return json_response(await self._services.restart_checks.ask(call.target))
+
     async def throttle(self, call: Call[None, RateQuery, None]) -> web.StreamResponse:
         """Limit how fast every node fetches data while the ring changes."""
         limit = call.query.bytes_per_s_max

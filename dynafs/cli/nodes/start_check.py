@@ -1,0 +1,135 @@
+"""`dynafs serve --check`: whether this version would start with a settings file and rejoin its cluster.
+
+The check writes nothing and takes no lock, so it can run beside the node that it would replace.
+"""
+
+import asyncio
+import errno
+import os
+import socket
+from pathlib import Path
+
+import msgspec
+
+from dynafs import __version__
+from dynafs.cli.output import EXIT_USAGE, fail, message_of
+from dynafs.cli.terminal import err, out, print_json
+from dynafs.config import Settings, load_settings, split_address
+from dynafs.errors import ConfigError, DynafsError, PeerTimeout, PeerUnreachable
+from dynafs.http import take_descriptors
+from dynafs.http.connections.certificate import ServerCertificate
+from dynafs.node import ring_of
+from dynafs.observe.events import configure_logs
+from dynafs.peers.asking import ask_at
+from dynafs.peers.credentials import Credentials
+from dynafs.runtime import named
+from dynafs.storage.directory import KEY_FILE, read_identity, read_node_key
+from dynafs.system import SystemClock
+from dynafs.wire.handshake import WIRE_VERSION, Hello
+from dynafs.wire.identity import Identity
+from dynafs.wire.messages import AskIntroduction
+from dynafs.wire.ring import decode_ring_state
+
+
+class StartCheck(msgspec.Struct):
+    """The output of `--check --json`. Nodes of other versions read it: only add fields, with defaults.
+
+    unreached: members that did not answer. addresses_in_use: listening addresses that some process holds. Only the
+    running node knows whether these two, and `data_dir`, are problems.
+    """
+
+    version: str
+    wire_version: int
+    problems: list[str] = []
+    warnings: list[str] = []
+    data_dir: str = ""
+    unreached: list[str] = []
+    addresses_in_use: list[str] = []
+
+
+def run_check(config: Path, *, is_insecure: bool, as_json: bool) -> None:
+    """Print the result of the check; exit with an error if it found problems."""
+    configure_logs("error", "auto")
+    found = StartCheck(__version__, WIRE_VERSION)
+    try:
+        _check(named(load_settings(config, os.environ, is_insecure=is_insecure)), found)
+    except ConfigError as error:
+        found.problems += error.problems
+    except (DynafsError, OSError) as error:
+        found.problems.append(message_of(error))
+    if as_json:
+        print_json(found)
+    for warning in [*found.warnings, *(f"{member} does not answer" for member in found.unreached)]:
+        err.warn(warning)
+    if found.problems:
+        fail(f"dynafs {__version__} cannot run with {config}:", EXIT_USAGE, found.problems)
+    if not as_json:
+        out.say(f"dynafs {__version__} can run with {config}")
+
+
+def listening_addresses(settings: Settings) -> list[str]:
+    """Return the addresses that a node needs for itself alone."""
+    return [address for address in (settings.peer_listen, settings.http.listen, settings.s3.listen) if address]
+
+
+def _check(settings: Settings, found: StartCheck) -> None:
+    take_descriptors(settings)
+    ServerCertificate.of(settings.http)
+    for address in listening_addresses(settings):
+        _check_address(address, found)
+    path = Path(settings.node.data_dir)
+    found.data_dir = str(path.resolve())
+    if read_identity(path, settings.cluster.id, settings.node.name) is None:
+        found.warnings.append(f"{path} holds no data, so the node would start empty; peers were not contacted")
+    elif not (path / KEY_FILE).exists():
+        found.warnings.append(
+            f"{path} has no node key, so peers were not contacted; if it is from release fdb88d9, stop all nodes "
+            "before starting this version"
+        )
+    else:
+        asyncio.run(_check_peers(settings, Identity(read_node_key(path / KEY_FILE)), found))
+
+
+def _check_address(address: str, found: StartCheck) -> None:
+    try:
+        family, kind, _, _, where = socket.getaddrinfo(*split_address(address), type=socket.SOCK_STREAM)[0]
+        with socket.socket(family, kind) as probe:
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            probe.bind(where)
+    except OSError as error:
+        if error.errno == errno.EADDRINUSE:
+            found.addresses_in_use.append(address)
+        else:
+            found.problems.append(f"cannot listen on {address}: {message_of(error)}")
+
+
+async def _check_peers(settings: Settings, identity: Identity, found: StartCheck) -> None:
+    """Connect to the configured members and seeds. The handshake compares wire version, secret, key and first ring."""
+    cluster = settings.cluster
+    members = {one.node: one.address for one in cluster.members if one.node != settings.node.name}
+    peers = members or {seed: seed for seed in cluster.seeds}
+    hello = Hello(WIRE_VERSION, cluster.id, settings.node.name, "control", ring_of(settings).digest if members else b"")
+    # The previous secret first: a peer that saw the new one would report that the running node already has it.
+    secrets = [secret.encode() for secret in (cluster.secret_previous, cluster.secret) if secret]
+    current, refusals, silent = set[str](), dict[str, str](), set[str]()
+
+    async def connect(peer: str) -> None:
+        for secret in secrets:
+            credentials = Credentials(hello, [secret], SystemClock(), settings.peers, identity)
+            try:
+                answer, _ = await ask_at(peers[peer], credentials, AskIntroduction(), settings.timeouts)
+            except PeerUnreachable as error:
+                refusals[peer] = error.reason
+            except (OSError, PeerTimeout):
+                silent.add(peer)
+                return
+            else:
+                refusals.pop(peer, None)
+                current.update(decode_ring_state(bytes(answer.body)).nodes)
+                return
+
+    await asyncio.gather(*map(connect, peers))
+    # The settings keep naming the founding members after these have left.
+    relevant = [peer for peer in peers if peer in current or not current]
+    found.problems += [f"cannot connect to {peer}: {refusals[peer]}" for peer in relevant if peer in refusals]
+    found.unreached += [peer for peer in relevant if peer in silent]

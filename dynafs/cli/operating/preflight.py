@@ -1,0 +1,67 @@
+"""What a rolling restart checks before it stops the first node."""
+
+from dynafs import __version__
+from dynafs.api.operating.nodes import RestartCheck
+from dynafs.api.operating.ring import MemberStatus
+from dynafs.cli.terminal import err
+from dynafs.client import DynafsClient
+from dynafs.client.requests.releases import FIRST_RELEASE, SECOND_RELEASE
+from dynafs.errors import RestartRefused, ServerRefused
+from dynafs.wire.handshake import VERSIONS_APART_MAX, WIRE_VERSION
+
+#: Of release 0b0fedb, whose nodes cannot run the check.
+_UNCHECKED_WIRE_VERSION = 4
+
+
+async def preflight(client: DynafsClient) -> list[RestartCheck]:
+    """Check every member, and report on standard error. Raises RestartRefused with the problems of all nodes."""
+    release = await client.node_version()
+    if release == FIRST_RELEASE:
+        raise RestartRefused([
+            f"the nodes run dynafs {release}, whose wire version 2 no later release speaks",
+            "stop all nodes, then start them with the new version: see dynafs/docs/operating/upgrade-notes.md",
+        ])  # fmt: skip
+    checks = [await _check(client, member, release) for member in (await client.ring_status()).nodes]
+    problems = [f"{one.node}: {problem}" for one in checks for problem in one.problems]
+    if problems := problems or _version_conflicts(checks):
+        raise RestartRefused(problems)
+    if unchecked := [one.node for one in checks if not one.is_checked]:
+        err.warn(
+            f"installation, settings and data of {', '.join(unchecked)} were not checked: dynafs {SECOND_RELEASE} "
+            f"cannot do that. All nodes are up, and {__version__} can work with them. For the full check, run "
+            "`dynafs serve --config FILE --check` on each machine"
+        )
+    return checks
+
+
+async def _check(client: DynafsClient, member: MemberStatus, release: str) -> RestartCheck:
+    """release: of the node that forwards the request."""
+    node = member.node
+    if member.problem:
+        reason = f"does not answer ({member.problem}): it is down, or runs an incompatible version such as fdb88d9"
+        return RestartCheck(node, problems=[reason])
+    if release == SECOND_RELEASE:
+        return RestartCheck(node, is_checked=False)
+    err.say(f"checking {node}")
+    try:
+        found = await client.check_restart(node)
+    except ServerRefused as error:
+        if error.status < 500:
+            raise
+        return RestartCheck(node, problems=[error.message])
+    for warning in found.warnings:
+        err.warn(f"{node}: {warning}")
+    if found.is_checked and not found.problems:
+        err.say(f"{node} can restart with dynafs {found.version}")
+    return found
+
+
+def _version_conflicts(checks: list[RestartCheck]) -> list[str]:
+    """Compare the installed versions with each other. Nodes that cannot tell are assumed to get this command's."""
+    versions = {f"the installation of {one.node}": one.wire_version for one in checks if one.is_checked}
+    if len(versions) < len(checks):
+        versions |= {f"dynafs {SECOND_RELEASE}": _UNCHECKED_WIRE_VERSION, f"dynafs {__version__}": WIRE_VERSION}
+    oldest, newest = min(versions, key=versions.__getitem__), max(versions, key=versions.__getitem__)
+    if versions[newest] - versions[oldest] <= VERSIONS_APART_MAX:
+        return []
+    return [f"{oldest} (wire version {versions[oldest]}) cannot work with {newest} (wire version {versions[newest]})"]

@@ -1,0 +1,182 @@
+"""The checks before a rolling restart, and upgrades from both releases, on real processes."""
+
+import asyncio
+import json
+import os
+import socket
+from collections.abc import AsyncIterator, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from dynafs import __version__
+from dynafs.client import DynafsClient
+from tests.cli.in_process import dynafs
+from tests.cli.test_commands import dynafs as dynafs_process
+from tests.support.processes import ROOT, ProcessCluster
+from tests.support.releases import release
+
+RESTART = ("cluster", "restart", "--rolling", "--yes")
+FILES = {"empty": b"", "small": b"hello", "folder/large": os.urandom(2_500_000)}
+
+
+@pytest.fixture
+async def nodes(tmp_path: Path) -> AsyncIterator[ProcessCluster]:
+    made = ProcessCluster(tmp_path / "cluster")
+    yield made
+    await made.stop()
+
+
+def install(nodes: ProcessCluster, name: str, source: Path) -> Path:
+    """Point a node's installation at a checkout."""
+    link = nodes.path / f"{name}-installed"
+    link.unlink(missing_ok=True)
+    link.symlink_to(source)
+    return link
+
+
+async def start(nodes: ProcessCluster, source: Path) -> None:
+    for name in nodes.names:
+        await nodes.launch(name, source=install(nodes, name, source))
+    await nodes.wait_ready()
+    await wait_healthy(nodes)
+    async with DynafsClient(nodes.url("n1")) as client:
+        for path, body in FILES.items():
+            await client.put("demo", path, body, w=3)
+
+
+async def wait_healthy(nodes: ProcessCluster) -> None:
+    for name in nodes.names:
+        async with DynafsClient(nodes.url(name)) as client, asyncio.timeout(60):
+            while (await client.ring_status()).problems:
+                await asyncio.sleep(0.1)
+
+
+@contextmanager
+def edited(path: Path, old: str, new: str) -> Iterator[None]:
+    text = path.read_text()
+    assert old in text
+    path.write_text(text.replace(old, new))
+    yield
+    path.write_text(text)
+
+
+async def refusal(nodes: ProcessCluster) -> str:
+    """Return the errors of a rolling restart that must leave every node alone."""
+    code, _, err = await dynafs(*RESTART, "--timeout", 10, url=nodes.url("n1"))
+    logs = "".join(nodes.log(name).read_text() for name in nodes.processes)
+    assert (code, "no node was stopped" in err, "node.draining" in logs) == (2, True, False), err
+    return err
+
+
+async def assert_upgraded(nodes: ProcessCluster) -> None:
+    for name in nodes.names:
+        async with DynafsClient(nodes.url(name), is_ring_aware=False) as client:
+            assert await client.node_version() == __version__
+            assert {row.path: await client.get("demo", row.path) async for row in client.list("demo")} == FILES
+
+
+async def test_no_node_stops_while_any_would_not_come_back(nodes: ProcessCluster, tmp_path: Path) -> None:
+    await start(nodes, ROOT)
+    n1, n2, n3 = nodes.configs.values()
+    with (
+        edited(n1, "[http]", "[http]\nlisten_on = 1"),
+        edited(nodes.data("n2") / "dynafs.json", '"format": ', '"format": 99'),
+        edited(n3, '\nsecret = "', '\nsecret = "another '),
+    ):
+        err = await refusal(nodes)
+    assert "n1: http.listen_on: unknown setting" in err
+    assert f"n2: {nodes.data('n2')} has format 99" in err
+    assert "n3: cannot connect to n1: refused by the node: the caller does not have the cluster secret" in err
+
+    with (
+        socket.create_server(("127.0.0.1", 0)) as taken,
+        edited(n1, f':{nodes.port}"', f':{taken.getsockname()[1]}"'),
+        edited(n1, f'{nodes.data("n1")}"', f'{tmp_path}/elsewhere"'),
+        edited(n2, 'node = "n3"', 'node = "n4"'),
+        edited(n3, '\nsecret = "', '\nsecret = "the next secret of this cluster"\nsecret_previous = "'),
+    ):
+        err = await refusal(nodes)
+    assert "is in use by another process" in err
+    assert "n1: node.data_dir is now" in err
+    assert not (tmp_path / "elsewhere").exists()
+    assert "n2: cannot connect to n1: refused by the node: the rings differ" in err
+    assert "n3 can restart" in err
+
+    (tmp_path / "broken/dynafs").mkdir(parents=True)
+    (tmp_path / "broken/dynafs/__init__.py").write_text("import a_missing_library")
+    install(nodes, "n1", release("0b0fedb", tmp_path))
+    install(nodes, "n2", release("fdb88d9", tmp_path))
+    install(nodes, "n3", tmp_path / "broken")
+    err = await refusal(nodes)
+    assert "n1 can restart with dynafs 0.1.0" in err
+    assert "n2: the installed version has wire version 2" in err
+    assert "n3: the installed version does not run: ModuleNotFoundError" in err
+
+
+async def test_rolling_upgrade_from_0b0fedb(nodes: ProcessCluster, tmp_path: Path) -> None:
+    await start(nodes, release("0b0fedb", tmp_path))
+    code, out, err = await dynafs_process("serve", "--config", nodes.configs["n1"], "--check")
+    assert (code, err) == (0, ""), out
+    await nodes.kill("n3")
+    assert "n3: does not answer" in await refusal(nodes)
+
+    await nodes.start("n3")
+    await wait_healthy(nodes)
+    code, out, err = await dynafs(*RESTART, "--check", "--json", url=nodes.url("n3"))
+    assert [one["is_checked"] for one in json.loads(out)["checks"]] == [False, False, True], err
+
+    for name in nodes.names:
+        install(nodes, name, ROOT)
+    code, out, err = await dynafs(*RESTART, url=nodes.url("n1"))
+    assert (code, out.count("is back after")) == (0, 3), err
+    assert "n1, n2, n3 were not checked" in err
+    assert "restarting n2 (2 of 3)" in err
+    await assert_upgraded(nodes)
+
+
+async def test_upgrade_from_fdb88d9_takes_a_full_stop(nodes: ProcessCluster, tmp_path: Path, session) -> None:
+    """Follows the upgrade notes."""
+
+    async def json_fields() -> set[str]:
+        targets = "files files/demo buckets/demo metadata/demo/folder/large explain/demo/small ring/locate/demo/small"
+        targets += " ring ring/plan ring/status ring/history ring/transfers cluster jobs hints census"
+        found = set()
+        for target in targets.split():
+            async with session.get(f"{url}/v1/{target}") as response:
+                assert response.status == 200, target
+                found.update(fields_of(await response.json(), target))
+        return found
+
+    url = nodes.url("n1")
+    await start(nodes, release("fdb88d9", tmp_path))
+    assert "stop all nodes" in await refusal(nodes)
+    for command in (("ls", "demo"), ("ring", "status"), ("jobs",), ("get", "demo/folder/large", tmp_path / "copy")):
+        code, _, err = await dynafs(*command, url=url)
+        assert code == 0, err
+    for command in (("ls",), ("stat", "demo/small"), ("key", "list"), ("rb", "demo")):
+        code, _, err = await dynafs(*command, url=url)
+        assert (code > 0, "runs dynafs 0.1.0 (fdb88d9)" in err) == (True, True), err
+    for number in (1, 2):
+        assert json.loads((await dynafs("census", "--json", url=url))[1])["number"] == number
+    old_fields = await json_fields()
+
+    code, _, err = await dynafs_process("serve", "--config", nodes.configs["n1"], "--check")
+    assert (code, "stop all nodes" in err) == (0, True), err
+    await nodes.stop()
+    await nodes.start()
+    await wait_healthy(nodes)
+    await assert_upgraded(nodes)
+    assert (await dynafs("census", "--deep", url=url))[0] == 0
+    assert old_fields <= await json_fields()
+
+
+def fields_of(value: object, path: str) -> Iterator[str]:
+    yield path
+    if isinstance(value, dict):
+        for name, inner in value.items():
+            yield from fields_of(inner, f"{path}.{name}")
+    elif isinstance(value, list):
+        for inner in value:
+            yield from fields_of(inner, path)
