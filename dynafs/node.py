@@ -1,5 +1,6 @@
 """The composition root: creates all parts of a node, starts and stops them."""
 
+import importlib
 import os
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -306,3 +307,10 @@ class Node:
             "peers": self.pool, "ring": services.ring, "jobs": services.jobs.by_name,
             "ask": services.cluster.call,
         }  # fmt: skip
+
+
+def __getattr__(name: str) -> Any:
+    """Keep `serve` and `named` importable from here, as in the first release. Lazy: `runtime` imports this module."""
+    if name in ("serve", "named"):
+        return getattr(importlib.import_module("dynafs.runtime"), name)
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
