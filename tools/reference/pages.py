@@ -12,6 +12,7 @@ from tools.reference.metrics import metrics_page
 from tools.reference.picture import put_picture
 from tools.reference.routes import routes_page
 from tools.reference.settings import settings_page
+from tools.reference.surface_listing import surface_listing
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGES: Mapping[str, Callable[[], str]] = {
@@ -21,6 +22,7 @@ PAGES: Mapping[str, Callable[[], str]] = {
     "dynafs/docs/reference/events.md": events_page,
     "dynafs/docs/reference/metrics.md": metrics_page,
     "dynafs/docs/reference/errors.md": errors_page,
+    "dynafs/docs/reference/surface.txt": surface_listing,
     "dynafs/docs/internals/put.svg": put_picture,
 }
 
