@@ -112,7 +112,7 @@ class PeerSettings(Section, frozen=True):
     """Encrypt and authenticate what nodes send each other. "auto": except on direct connections between loopback
     addresses. "never": needs --insecure unless all addresses are loopback ones; "always" refuses such nodes."""
     allow_wire_version_3: bool = False
-    """Also connect to nodes of wire version 3, which do not seal connections: only while they are being updated."""
+    """Accept the unencrypted handshake of wire version 3. No release had that version: leave this off."""
 
 
 class HttpSettings(Section, frozen=True):
