@@ -77,8 +77,8 @@ class Credentials:
             return ListenerHandshake(self._secrets, random_bytes, hello, self._identity)
         if not self._allows_version_3:
             raise RemoteProtocolError(
-                f"wire version {first.wire_version} does not seal connections; peers.allow_wire_version_3 on this node "
-                "accepts it during an update"
+                f"wire version {first.wire_version} does not seal connections; stop all nodes and start them with the "
+                "new version (see the upgrade notes)"
             )
         return PlainListener(self._secrets[0], random_bytes, hello)
 
