@@ -53,27 +53,35 @@ class Result(msgspec.Struct, frozen=True, dict=True):
         return super().__hash__()
 
     def get(self, name: str, default: Any = None) -> Any:
+        """As `dict.get`."""
         return self._json.get(name, default)
 
     def keys(self) -> KeysView[str]:
+        """As `dict.keys`."""
         return self._json.keys()
 
     def values(self) -> ValuesView[Any]:
+        """As `dict.values`."""
         return self._json.values()
 
     def items(self) -> ItemsView[str, Any]:
+        """As `dict.items`."""
         return self._json.items()
 
     def copy(self) -> dict[str, Any]:
+        """As `dict.copy`."""
         return self._json.copy()
 
     def pop(self, name: str, *default: Any) -> Any:
+        """As `dict.pop`."""
         return self._json.pop(name, *default)
 
     def setdefault(self, name: str, default: Any = None) -> Any:
+        """As `dict.setdefault`."""
         return self._json.setdefault(name, default)
 
     def update(self, *others: Any, **values: Any) -> None:
+        """As `dict.update`."""
         self._json.update(*others, **values)
 
 

@@ -8,9 +8,9 @@ class Unauthorized(DynafsError):
 
     code = "unauthorized"
 
-    def __init__(self, message: str, *, is_wrong: bool = False) -> None:
+    def __init__(self, message: str, *, is_wrong: bool = False, **evidence: object) -> None:
         """is_wrong: the request has a key or a signature, which is not valid."""
-        super().__init__(message)
+        super().__init__(message, **evidence)
         self.is_wrong = is_wrong
 
 

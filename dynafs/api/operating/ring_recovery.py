@@ -2,6 +2,7 @@
 
 import msgspec
 
+from dynafs.api.result import ResultWithKeys
 from dynafs.api.scalars import Address, Count, NodeName
 
 
@@ -18,7 +19,7 @@ class RecoveryCommit(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     nodes: dict[NodeName, Address] = {}
 
 
-class RecoveryPlan(msgspec.Struct, frozen=True):
+class RecoveryPlan(ResultWithKeys, frozen=True):
     """What a recovery would do and may lose.
 
     lost: members that are expelled. keys: {new node: fingerprint of its key}. partitions_lost: have no complete owner
@@ -30,7 +31,7 @@ class RecoveryPlan(msgspec.Struct, frozen=True):
     hash: str
     survivors: list[str]
     lost: list[str]
-    keys: dict[str, str]
+    keys: dict[str, str]  # type: ignore[assignment]
     partitions: Count
     partitions_lost: Count
     partitions_at_risk: Count
