@@ -19,6 +19,7 @@ from dynafs.membership.gossip import GossipObserver, NodeInfo
 from dynafs.membership.peer_keys import PeerKeys
 from dynafs.membership.ring_register import STATE_FACT as RING_FACT
 from dynafs.membership.self_status import RestartChecker
+from dynafs.membership.stored_ring import check_index_is_replaceable, write_ring_file
 from dynafs.observe.events import get_logger
 from dynafs.peers import PeerListener, PeerPool
 from dynafs.peers.asking import ask_at
@@ -88,6 +89,7 @@ class Node:
         keep_freed_memory()
         descriptor_max = take_descriptors(settings)
         new_generation = clock.random_bytes(GENERATION_SIZE_BYTES).hex()
+        check_index_is_replaceable(settings)
         directory = DataDirectory(Path(settings.node.data_dir), settings.cluster.id, name, new_generation)
         identity = Identity(directory.node_key(clock.random_bytes(KEY_SIZE_BYTES)))
         self.store = open_store_in(directory, settings.storage, clock.wall_ms)
@@ -98,6 +100,7 @@ class Node:
         await self._check_ring()
         stored = self.store.fact(RING_FACT)
         state = RingState.first(self.ring) if stored is None else decode_stored("ring state", decode_ring_state, stored)
+        write_ring_file(directory.path, state)
         self.keys = PeerKeys(state)
         # A ring change pins this node's key with those of its peers.
         self.keys.judge(name, identity.key, has_secret=True)

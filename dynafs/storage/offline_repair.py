@@ -3,14 +3,54 @@
 import os
 import shutil
 import time
+from collections import deque
+from contextlib import closing
 from pathlib import Path
 
 from dynafs.config import StorageSettings
-from dynafs.storage.directory import GENERATION_SIZE_BYTES, DataDirectory
+from dynafs.errors import StoreCorrupt, StoreError
+from dynafs.storage.directory import GENERATION_SIZE_BYTES, IDENTITY_FILE, DataDirectory, write_durably
+from dynafs.storage.disk import FAMILIES
+from dynafs.storage.index.index_files import CURRENT_FILE, current_manifest, current_naming, data_files
 from dynafs.storage.index.listing_rows import build_listing_rows
+from dynafs.storage.index.read_only_index import ReadOnlyIndex
 from dynafs.storage.index.rocks_index import RocksIndex
 from dynafs.storage.posix_disk import PosixSegments
 from dynafs.storage.recovery import rebuild
+
+
+def is_index_lost(path: Path) -> bool:
+    """Return whether a data directory has been used, but has no index now."""
+    return (path / IDENTITY_FILE).exists() and not data_files(path / "index")
+
+
+def restore_index(directory: DataDirectory) -> bool:
+    """Verify all tables of the index, and point a damaged CURRENT file at the manifest again, which loses nothing.
+
+    Return whether CURRENT was rewritten. Raises StoreCorrupt for other damage, without changing anything, and OSError.
+    """
+    path = directory.index_path.absolute()
+    if not data_files(path):
+        return False
+    with closing(ReadOnlyIndex(path)) as index:
+        if index.manifest is None:
+            raise _beyond_repair(index.damage)
+        try:
+            for family in FAMILIES:
+                deque(index.scan(family, b""), maxlen=0)
+        except StoreError as error:
+            raise _beyond_repair(error.message) from error
+    if index.manifest == current_manifest(path):
+        return False
+    write_durably(path / CURRENT_FILE, current_naming(index.manifest))
+    return True
+
+
+def _beyond_repair(reason: str) -> StoreCorrupt:
+    return StoreCorrupt(
+        f"the index cannot be repaired in place: {reason}. If no other node has its records, save the files with "
+        "`dynafs storage export`. Then replace the index with --from-scratch"
+    )
 
 
 def rebuild_index(directory: DataDirectory, settings: StorageSettings) -> int:

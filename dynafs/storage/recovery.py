@@ -123,9 +123,15 @@ def _entry_at(file: SegmentFile, number: int, offset: int) -> FoundEntry | None:
     if not is_intact(header, key) or header.body_size_bytes > BODY_SIZE_BYTES_MAX:
         return None
     place = ChunkPlace(number, offset + header.body_offset, header.body_size_bytes)
-    if chunk_id_of(_read(file, place.size_bytes, place.offset)) != header.chunk_id:
+    if read_chunk_at(file, header.chunk_id, place) is None:
         return None
     return FoundEntry(header, key, place)
+
+
+def read_chunk_at(file: SegmentFile, chunk_id: bytes, place: ChunkPlace) -> bytes | None:
+    """Return the chunk at a place of a segment, None if it is damaged. Raises OSError."""
+    body = _read(file, place.size_bytes, place.offset)
+    return body if chunk_id_of(body) == chunk_id else None
 
 
 def _next_magic(file: SegmentFile, offset: int) -> int | None:

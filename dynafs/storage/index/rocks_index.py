@@ -21,6 +21,7 @@ from dynafs.observe.supervision import report_failure, reporting
 from dynafs.storage.ballast import Ballast
 from dynafs.storage.directory import BALLAST_FILE
 from dynafs.storage.disk import FAMILIES, Batch, Index, ScanTooLong
+from dynafs.storage.index.index_files import CURRENT_FILE, current_manifest, data_files
 from dynafs.storage.os_errors import translate
 
 log = get_logger()
@@ -36,6 +37,7 @@ REMOVALS_MAX = 2000
 MARKS_WINDOW_ROWS, MARKS_PER_WINDOW, MARKS_SHARE = 1024, 256, 0.25
 #: Marks that a brief scan steps over at once, in a few microseconds.
 BRIEF_MARKS_MAX = 100
+REPAIR_ADVICE = "run `dynafs storage rebuild-index` while the node is stopped"
 
 
 class RocksIndex(Index):
@@ -66,6 +68,9 @@ class RocksIndex(Index):
             raise
 
     def _open(self) -> None:
+        if current_manifest(self._path) is None and data_files(self._path):
+            # Without CURRENT, RocksDB would start an empty database and delete the tables.
+            raise StoreFailed(f"cannot open the index: {self._path / CURRENT_FILE} names no manifest; {REPAIR_ADVICE}")
         cache = Cache(self._cache_size_bytes)
         options = _options(cache, self.ballast.disk_bytes)
         families = {name: _options(cache, self.ballast.disk_bytes) for name in FAMILIES}
@@ -79,7 +84,7 @@ class RocksIndex(Index):
             self._path.mkdir(mode=0o700, exist_ok=True)
             self._db = Rdict(str(self._path), options, column_families=families)
         except Exception as error:
-            raise translate(error, "open the index") from error
+            raise self._failure(error, "open the index") from error
         self._tables = {name: self._db.get_column_family(name) for name in FAMILIES}
         self._handles = {name: self._db.get_column_family_handle(name) for name in FAMILIES}
         self.opening += 1
@@ -91,8 +96,10 @@ class RocksIndex(Index):
         return "damaged" if self._is_damaged else "failing" if self._is_broken else ""
 
     def _failure(self, error: Exception, doing: str) -> StoreError:
-        self._is_damaged |= str(error).startswith("Corruption")
-        return translate(error, doing)
+        if not str(error).startswith("Corruption"):
+            return translate(error, doing)
+        self._is_damaged = True
+        return StoreFailed(f"cannot {doing}: {error}; {REPAIR_ADVICE}")
 
     def get(self, family: str, key: bytes) -> bytes | None:
         """Return a raw value. Raises StoreFailed while the index is being reopened."""
@@ -108,7 +115,7 @@ class RocksIndex(Index):
         """Yield (key, value) from `start` on, in key order. Send a key into the generator to skip to it. Raises
         StoreFailed at a damaged block: without that, it would look like the end of the family."""
         cursor = self._cursor(family)
-        yield from _rows(cursor, start)
+        yield from cursor_rows(cursor, start)
         try:
             cursor.status()
         except Exception as error:
@@ -117,7 +124,7 @@ class RocksIndex(Index):
     def scan_briefly(self, family: str, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
         """Scan like `scan`. Raises ScanTooLong after BRIEF_MARKS_MAX marks of removed rows in a row."""
         cursor = self._cursor(family, self._brief)
-        yield from _rows(cursor, start)
+        yield from cursor_rows(cursor, start)
         try:
             cursor.status()
         except Exception:  # noqa: BLE001  another error is met again by `scan`
@@ -260,7 +267,8 @@ class RocksIndex(Index):
         self.ballast.close()
 
 
-def _rows(cursor: Any, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
+def cursor_rows(cursor: Any, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
+    """Yield the rows of a RocksDB iterator, as `Index.scan` does."""
     cursor.seek(start)
     while cursor.valid():
         jump = yield cursor.key(), cursor.value()

@@ -1,0 +1,114 @@
+"""Reads the index of a stopped node without modifying it, as far as its damage allows.
+
+rocksdict writes into a database's directory even in read-only mode. So RocksDB gets a temporary directory of symbolic
+links, where its own repair is harmless too.
+"""
+
+import tempfile
+from collections.abc import Generator
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from rocksdict import AccessType, DBRecoveryMode, Options, Rdict
+
+from dynafs.errors import StoreFailed, StoreRefused
+from dynafs.storage.disk import Batch, Index
+from dynafs.storage.index.index_files import CURRENT_FILE, current_manifest, current_naming, data_files, manifests
+from dynafs.storage.index.rocks_index import cursor_rows
+from dynafs.storage.os_errors import translate
+
+#: Few, because an export opens many indexes.
+OPEN_TABLES_MAX = 32
+
+
+class ReadOnlyIndex(Index):
+    """The index of any release. One that cannot be opened is empty.
+
+    manifest: the one that was usable, if any. damage: why rows may be missing or outdated, else empty.
+    """
+
+    def __init__(self, path: Path, *, may_salvage: bool = False) -> None:
+        """may_salvage: without a usable manifest, read whatever tables there are. Raises OSError."""
+        self._path, self._scratch = path.absolute(), tempfile.TemporaryDirectory(prefix="dynafs-")
+        self._tables: dict[str, Any] = {}
+        self.manifest: Path | None = None
+        self.damage = ""
+        if not data_files(path):
+            self.damage = "the index is missing"
+            return
+        current = current_manifest(self._path)
+        for manifest in sorted(manifests(self._path), key=lambda one: one != current):
+            links = self._link([*data_files(self._path), manifest])
+            (links / CURRENT_FILE).write_bytes(current_naming(manifest))
+            # The first mode rejects a damaged log; the second skips the damage.
+            self.damage = self._open(links, DBRecoveryMode.tolerate_corrupted_tail_records())
+            if not self.damage or not self._open(links, DBRecoveryMode.skip_any_corrupted_record()):
+                self.manifest = manifest
+                return
+        self.damage = self.damage or "the index has no manifest"
+        if may_salvage:
+            links = self._link(data_files(self._path))
+            with suppress(Exception):
+                Rdict.repair(str(links), _options())
+            self._open(links, DBRecoveryMode.skip_any_corrupted_record())
+
+    def _link(self, files: list[Path]) -> Path:
+        links = Path(tempfile.mkdtemp(dir=self._scratch.name))
+        for file in files:
+            (links / file.name).symlink_to(file)
+        return links
+
+    def _open(self, links: Path, mode: Any) -> str:
+        """Try to open the database. Return why that failed, empty on success."""
+        options = _options()
+        options.set_wal_recovery_mode(mode)
+        try:
+            families = {name: _options() for name in Rdict.list_cf(str(links), options)}
+            if "records" not in families:
+                return "the manifest of the index lists no records"
+            database = Rdict(str(links), options, families, AccessType.read_only(error_if_log_file_exist=False))
+            self._tables = {name: database.get_column_family(name) for name in families}
+        except Exception as error:  # noqa: BLE001  the library has no class of its own
+            return str(error).replace(str(links), str(self._path))
+        return ""
+
+    def get(self, family: str, key: bytes) -> bytes | None:
+        """Return a raw value. Raises StoreFailed."""
+        try:
+            return self._tables[family].get(key) if family in self._tables else None
+        except Exception as error:
+            raise translate(error, "read the index") from error
+
+    def scan(self, family: str, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
+        """Yield (key, value) from `start` on, in key order. Raises StoreFailed at a damaged block."""
+        if family in self._tables:
+            cursor = self._tables[family].iter()
+            yield from cursor_rows(cursor, start)
+            try:
+                cursor.status()
+            except Exception as error:
+                raise StoreFailed(f"the index has a damaged block in its family {family!r}") from error
+
+    def batch(self) -> Batch:
+        """Raise StoreRefused."""
+        raise StoreRefused("the index is read-only")
+
+    def apply(self, batch: Batch) -> None:  # noqa: ARG002
+        """Raise StoreRefused."""
+        raise StoreRefused("the index is read-only")
+
+    def sync(self) -> None:
+        """Do nothing."""
+
+    def close(self) -> None:
+        """Close the index and remove the links."""
+        self._tables.clear()
+        self._scratch.cleanup()
+
+
+def _options() -> Any:
+    options = Options(raw_mode=True)
+    options.create_if_missing(False)  # noqa: FBT003  the library's signature
+    options.set_max_open_files(OPEN_TABLES_MAX)
+    return options
