@@ -140,7 +140,7 @@ app.add_typer(ring_app, name="ring", help="Show and change which nodes own which
 app.add_typer(key_app, name="key", help="Make and change access keys.")
 app.add_typer(node_app, name="node", help="Take a node out of service, and back.")
 app.add_typer(cluster_app, name="cluster", help="Maintain all nodes.")
-app.add_typer(storage_app, name="storage", help="Repair the data directory of a stopped node.")
+app.add_typer(storage_app, name="storage", help="Repair or export the data directories of stopped nodes.")
 
 
 def run() -> None:

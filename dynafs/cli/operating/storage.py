@@ -1,14 +1,15 @@
-"""`dynafs storage`: repair the data directory of a stopped node."""
+"""`dynafs storage`: repair or export the data directories of stopped nodes."""
 
 import os
+from collections import Counter
 from pathlib import Path
 from secrets import token_hex
 from typing import Annotated
 
 import typer
 
-from dynafs.cli.output import EXIT_USAGE, fail
-from dynafs.cli.terminal import out
+from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, fail, human_size, message_of
+from dynafs.cli.terminal import err, out
 from dynafs.config import load_settings
 from dynafs.errors import DynafsError
 
@@ -17,7 +18,7 @@ storage_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None)
 
 @storage_app.callback()
 def storage() -> None:
-    """Repair the data directory of a stopped node."""
+    """Repair or export the data directories of stopped nodes."""
 
 
 @storage_app.command("rebuild-index")
@@ -27,21 +28,75 @@ def rebuild(
         bool,
         typer.Option("--from-scratch", help="Move an unreadable index aside. Its records are lost on this node."),
     ] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="Do not ask before giving up the only copy of records.")] = False,
 ) -> None:
-    """Rebuild the index of chunks from the segment files."""
+    """Check the index, repair it if no record is lost by that, and index the segment files again."""
     # Only here, see `main`.
+    from dynafs.membership.stored_ring import check_index_is_replaceable, is_single_copy  # noqa: PLC0415
     from dynafs.runtime import named  # noqa: PLC0415
     from dynafs.storage.directory import DataDirectory  # noqa: PLC0415
-    from dynafs.storage.offline_repair import rebuild_index, set_index_aside  # noqa: PLC0415
+    from dynafs.storage.offline_repair import rebuild_index, restore_index, set_index_aside  # noqa: PLC0415
 
     try:
         settings = named(load_settings(config, os.environ, is_insecure=True))
+        if not from_scratch:
+            check_index_is_replaceable(settings)
+        elif is_single_copy(settings):
+            _confirm_loss(is_confirmed=yes)
         with DataDirectory(
             Path(settings.node.data_dir), settings.cluster.id, settings.node.name, token_hex(4)
         ) as directory:
             if from_scratch and (aside := set_index_aside(directory)) is not None:
                 out.say(f"moved the old index to {aside}")
+            if restore_index(directory):
+                out.say("restored index/CURRENT; the records are kept")
             count = rebuild_index(directory, settings.storage)
-    except DynafsError as error:
-        fail(error.message, EXIT_USAGE)
+    except (DynafsError, OSError) as error:
+        fail(message_of(error), EXIT_USAGE)
     out.say(f"{count} chunks indexed")
+
+
+def _confirm_loss(*, is_confirmed: bool) -> None:
+    err.warn(
+        "this cluster keeps a single copy: every file, bucket and access key of this node is lost with its index. "
+        "Try without --from-scratch first, then save what is readable with `dynafs storage export`."
+    )
+    if not is_confirmed:
+        confirm("Give up every file of this node?")
+
+
+@storage_app.command()
+def export(
+    directories: Annotated[
+        list[Path], typer.Argument(metavar="DATA_DIR...", help="Data directories of stopped nodes of one cluster.")
+    ],
+    to: Annotated[Path, typer.Option("--to", metavar="FOLDER", help="A new or empty folder.")],
+    copies: Annotated[
+        int, typer.Option("--copies", metavar="N", min=1, help="cluster.n, for directories of dynafs 0.1.")
+    ] = 1,
+) -> None:
+    """Write all files of stopped nodes to FOLDER/BUCKET/PATH. The data directories are only read.
+
+    Exit code 0: complete; 1: files are or may be missing; 2: the export was refused or did not finish.
+    """
+    from dynafs.export.run import export_files  # noqa: PLC0415
+    from dynafs.export.target import REPORT_FILE  # noqa: PLC0415
+
+    counts, size_bytes = Counter[str](), 0
+    try:
+        with err.waiting("opening the directories") as show_progress:
+            for entry in export_files(directories, to, copies):
+                counts[entry.outcome] += 1
+                size_bytes += entry.size_bytes
+                show_progress(f"{human_size(size_bytes)} exported")
+                if entry.reason:
+                    subject = f"{entry.name} -> {entry.file}" if entry.file else entry.name
+                    out.say(": ".join(filter(None, (entry.outcome, subject, entry.reason))))
+    except BrokenPipeError:
+        raise
+    except (DynafsError, OSError) as error:
+        fail(message_of(error), EXIT_USAGE, [f"the export to {to} did not finish"] if counts else [])
+    written = counts["exported"] + counts["renamed"]
+    out.say(f"files exported: {written:,} ({human_size(size_bytes)}), listed in {to / REPORT_FILE}")
+    if counts["incomplete"]:
+        fail("the export is incomplete", EXIT_REFUSED)

@@ -1,0 +1,50 @@
+"""Whether the given directories cover the ring. Files of an uncovered partition are missing without a trace."""
+
+from collections.abc import Iterator, Sequence
+
+from dynafs.export.report import Entry
+from dynafs.export.source import Source
+from dynafs.ring.transition import RingState
+
+
+def check_coverage(sources: Sequence[Source], copies: int) -> Iterator[Entry]:
+    """Yield what may be missing. Call it after reading the records, which finds their damage.
+
+    copies: cluster.n, for directories that have no ring.
+    """
+    for source in sources:
+        if source.damage:
+            yield Entry("warning", reason=f"{source.path} may lack records: {source.damage}")
+    intact = {one.identity.node for one in sources if one.identity and not one.damage}
+    state = max((one.ring for one in sources if one.ring), key=lambda one: one.version, default=None)
+    if state is None:
+        members = {node for one in sources for node in one.peers} | {s.identity.node for s in sources if s.identity}
+    else:
+        members = set(state.nodes)
+    absent = ", ".join(sorted(members - intact))
+    if state is not None and (gaps := _uncovered(state, sources)):
+        reason = (
+            f"{len(gaps)} of {state.ring.partition_count} partitions have no intact owner among these directories, "
+            f"so files may be missing without being listed; add up-to-date directories of {absent or 'the owners'}"
+        )
+        yield Entry("incomplete", reason=reason, partitions=gaps)
+    elif not intact:
+        yield Entry("incomplete", reason="no directory is intact, so files may be missing without being listed")
+    elif state is None and len(members - intact) >= copies:
+        reason = (
+            f"files of {absent} may be missing: these directories do not record which partitions they own; "
+            "add the other directories, or pass cluster.n as --copies"
+        )
+        yield Entry("incomplete", reason=reason)
+    elif absent:
+        yield Entry("warning", reason=f"writes and deletes that reached only {absent} are not included")
+
+
+def _uncovered(state: RingState, sources: Sequence[Source]) -> list[int]:
+    gaps = set(range(state.ring.partition_count))
+    for source in sources:
+        if source.identity and not source.damage:
+            # By its own ring too: a directory from before a ring change lacks the partitions that it gained.
+            node, own = source.identity.node, source.ring or state
+            gaps -= {one for one in gaps if node in state.readers(one) and node in own.readers(one)}
+    return sorted(gaps)

@@ -1,0 +1,152 @@
+"""One data directory, opened read-only. Damage is noted and skipped."""
+
+import fcntl
+import sqlite3
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, suppress
+from functools import cached_property
+from itertools import takewhile
+from pathlib import Path
+
+import msgspec
+
+from dynafs.errors import DynafsError, StoreError, StoreRefused
+from dynafs.files import Record
+from dynafs.membership.disk_history import GENERATION_FACT, STATE_FACT, RefillState
+from dynafs.membership.stored_ring import stored_ring
+from dynafs.storage.directory import DIRECTORY_FORMAT, IDENTITY_FILE, LOCK_FILE, Identity
+from dynafs.storage.disk import ChunkPlace
+from dynafs.storage.index.read_only_index import ReadOnlyIndex
+from dynafs.storage.posix_disk import PosixSegments
+from dynafs.storage.recovery import indexed_key, read_chunk_at, scan_segment
+from dynafs.wire.records import decode_record
+
+
+class Source:
+    """A stopped node's data. damage: why it may lack records that it has confirmed, else empty."""
+
+    def __init__(self, path: Path, stack: ExitStack) -> None:
+        """stack: closes it. Raises StoreRefused, OSError."""
+        self.path, self._stack = path, stack
+        if not {"index", "segments"} & {one.name for one in path.iterdir()}:
+            raise StoreRefused(f"{path} is not a data directory: it contains neither index nor segments")
+        self._lock()
+        self.identity = _identity_in(path)
+        self._index = stack.enter_context(closing(ReadOnlyIndex(path / "index", may_salvage=True)))
+        self._segments = PosixSegments(path / "segments")
+        self.damage = self._index.damage or ("" if self.identity else f"{IDENTITY_FILE} is missing or damaged")
+        self.ring = stored_ring(path, self._index)
+        #: nodes that this one has met, and the digest of the cluster's first ring
+        self.peers: set[str] = set()
+        self.ring_digest: bytes | None = None
+        try:
+            self._read_facts()
+        except (StoreError, msgspec.DecodeError) as error:
+            self.damage = self.damage or str(error)
+
+    def _lock(self) -> None:
+        """Refuse a running node, and keep a stopped one from starting."""
+        try:
+            fcntl.flock(self._stack.enter_context((self.path / LOCK_FILE).open("rb")), fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except FileNotFoundError:
+            return
+        except BlockingIOError:
+            raise StoreRefused(f"data directory {self.path} is in use; stop its node first") from None
+
+    def _read_facts(self) -> None:
+        self.ring_digest = self._index.get("node", b"ring_digest")
+        self.peers = {key.decode()[len(GENERATION_FACT) :] for key, _ in self._rows("node", GENERATION_FACT.encode())}
+        refill = self._index.get("node", STATE_FACT.encode())
+        if refill is None:
+            self.damage = self.damage or "its node has not run with this index"
+            return
+        # A node that founded its cluster alone never records a refill as complete.
+        is_alone = not self.peers if self.ring is None else self.ring.ring.n == 1
+        state = msgspec.json.decode(refill, type=RefillState)
+        if not state.is_complete and (state.is_lost or not is_alone):
+            self.damage = self.damage or "its node had not finished refilling"
+
+    def _rows(self, family: str, prefix: bytes, start: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
+        return takewhile(lambda row: row[0].startswith(prefix), self._index.scan(family, max(prefix, start)))
+
+    def records(self, prefix: bytes) -> Iterator[tuple[bytes, Record | None]]:
+        """Yield (key, record) for the keys with a prefix, in order; None for a record that is damaged."""
+        start, is_resumed = prefix, False
+        while True:
+            try:
+                for key, data in self._rows("records", prefix, start):
+                    yield key, self._decoded(data)
+                    start, is_resumed = key + b"\0", False
+            except StoreError as error:
+                self.damage = self.damage or error.message
+            else:
+                return
+            if is_resumed:
+                yield start, None
+                start += b"\0"
+            # A scan cannot step over a damaged block, but the listing rows have the keys in and after it.
+            try:
+                (start, _), is_resumed = next(self._rows("live", prefix, start)), True
+            except (StopIteration, StoreError):
+                return
+
+    def _decoded(self, data: bytes) -> Record | None:
+        try:
+            return decode_record(data)
+        except DynafsError as error:
+            self.damage = self.damage or error.message
+            return None
+
+    def indexed_chunk(self, chunk_id: bytes) -> bytes | None:
+        """Return a verified chunk from the place in the index, None if there is no intact one."""
+        try:
+            place = self._index.chunk(chunk_id) or self._index.quarantined(chunk_id)
+        except StoreError:
+            return self._look_up(self._all_entries, chunk_id)
+        return None if place is None else self._read(chunk_id, place)
+
+    def unindexed_chunk(self, chunk_id: bytes) -> bytes | None:
+        """Return a verified chunk that a crash or damage has kept out of the index. The first call scans segments."""
+        return self._look_up(self._all_entries if self._index.damage else self._tail_entries, chunk_id)
+
+    def _look_up(self, entries: sqlite3.Connection, chunk_id: bytes) -> bytes | None:
+        row = entries.execute("SELECT segment, start, size FROM entries WHERE id = ?", (chunk_id,)).fetchone()
+        return None if row is None else self._read(chunk_id, ChunkPlace(*row))
+
+    def _read(self, chunk_id: bytes, place: ChunkPlace) -> bytes | None:
+        with suppress(OSError), closing(self._segments.open(place.segment)) as file:
+            return read_chunk_at(file, chunk_id, place)
+        return None
+
+    @cached_property
+    def _all_entries(self) -> sqlite3.Connection:
+        return self._scan(dict.fromkeys(self._segments.numbers(), 0))
+
+    @cached_property
+    def _tail_entries(self) -> sqlite3.Connection:
+        try:
+            starts = {one: int(self._index.get("node", indexed_key(one)) or 0) for one in self._segments.numbers()}
+        except StoreError:
+            return self._all_entries
+        return self._scan(starts)
+
+    def _scan(self, starts: dict[int, int]) -> sqlite3.Connection:
+        """Return the entries from {segment: offset} on, in a temporary database: they may not fit into memory."""
+        entries = self._stack.enter_context(closing(sqlite3.connect("")))
+        entries.execute("CREATE TABLE entries (id PRIMARY KEY, segment, start, size) WITHOUT ROWID")
+        for number, start in starts.items():
+            with suppress(OSError):
+                found = scan_segment(self._segments.open(number), number, start)
+                rows = ((one.header.chunk_id, *one.place) for one in found)
+                entries.executemany("INSERT OR IGNORE INTO entries VALUES (?, ?, ?, ?)", rows)
+        return entries
+
+
+def _identity_in(path: Path) -> Identity | None:
+    try:
+        identity = msgspec.json.decode((path / IDENTITY_FILE).read_bytes(), type=Identity)
+    except (FileNotFoundError, UnicodeDecodeError, msgspec.DecodeError):
+        return None
+    if identity.format > DIRECTORY_FORMAT:
+        raise StoreRefused(f"{path} has format {identity.format}; this dynafs reads up to {DIRECTORY_FORMAT}")
+    return identity
