@@ -19,7 +19,8 @@ class MissingCopy(msgspec.Struct, frozen=True):
 
 
 class CensusReport(msgspec.Struct):
-    """The counts of one census. silent: {node that did not answer: error code}."""
+    """The counts of one census. silent: {node that did not answer: error code}. missing_references: {node: number of
+    references that its good copies lack}."""
 
     n: int
     is_deep: bool = False
@@ -31,6 +32,7 @@ class CensusReport(msgspec.Struct):
     deleted: int = 0
     lacking: list[MissingCopy] = []
     silent: dict[str, str] = {}
+    missing_references: dict[str, int] = {}
 
     @property
     def is_whole(self) -> bool:

@@ -134,7 +134,7 @@ class CopyCount:
                     continue
                 states: dict[bytes, dict[str, str]] = {chunk_id: {} for chunk_id in ids}
                 for node, some in by_owner(self._cluster, ids):
-                    for chunk_id, state in zip(some, await self._states(node, some), strict=True):
+                    for chunk_id, state in zip(some, await self._states(node, some, version), strict=True):
                         states[chunk_id][node] = state
                 manifest.counted = number
                 for chunk_id, found in states.items():
@@ -145,16 +145,18 @@ class CopyCount:
             manifest.states = {"all": error.message}
             self._unsettled.append(manifest)
 
-    async def _states(self, node: str, ids: tuple[bytes, ...]) -> list[str]:
+    async def _states(self, node: str, ids: tuple[bytes, ...], version: Version) -> list[str]:
+        """Return the states of a version's chunks on a node, and count the good copies without its reference."""
         if node in self._report.silent:
             return [self._report.silent[node]] * len(ids)
         is_deep = self._report.is_deep
+        request = StatChunks(b"".join(ids), verify=is_deep, upload_id=version.upload_id)
         try:
-            answer = await self._cluster.call(
-                node, StatChunks(b"".join(ids), verify=is_deep), timeout_s=60.0 if is_deep else None
-            )
+            answer = await self._cluster.call(node, request, timeout_s=60.0 if is_deep else None)
         except DynafsError as error:
             return [failure_code(error)] * len(ids)
+        if count := answer.message.unreferenced:
+            self._report.missing_references[node] = self._report.missing_references.get(node, 0) + count
         return states_of(answer.message, len(ids))
 
     async def _check_again(self, entries: Iterable[_Unsettled]) -> None:
@@ -177,7 +179,7 @@ class CopyCount:
                     continue
                 else:
                     for node in entry.bad:
-                        (state,) = await self._states(node, (entry.place,))
+                        (state,) = await self._states(node, (entry.place,), entry.version)
                         # A copy that is still bad keeps its first state.
                         entry.states[node] = state if state in GOOD else entry.states[node]
                 self._count_or_keep(entry)

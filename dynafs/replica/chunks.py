@@ -66,7 +66,7 @@ class ChunkService:
     def _stat(self, request: StatChunks) -> Answer[ChunkStates] | Awaitable[Answer[ChunkStates]]:
         if request.verify:
             return self._verify_chunks(request)
-        return Answer(ChunkStates([self._store.chunk_state(one) for one in checked_ids(request.chunk_ids)]))
+        return self._stat_reply(request, [self._store.chunk_state(one) for one in checked_ids(request.chunk_ids)])
 
     async def _verify_chunks(self, request: StatChunks) -> Answer[ChunkStates]:
         states = []
@@ -78,4 +78,12 @@ class ChunkService:
                 except StoreError as error:
                     state = error.code
             states.append(state)
-        return Answer(ChunkStates(states))
+        return self._stat_reply(request, states)
+
+    def _stat_reply(self, request: StatChunks, states: list[str]) -> Answer[ChunkStates]:
+        if not request.upload_id:
+            return Answer(ChunkStates(states))
+        present = [one for one, state in zip(checked_ids(request.chunk_ids), states, strict=True) if state == "present"]
+        return Answer(
+            ChunkStates(states, sum(self._store.reference(one, request.upload_id) is None for one in present))
+        )

@@ -69,7 +69,8 @@ class Census(Result, frozen=True):
 
     number: of the census since the node started. is_deep: whether every chunk was read and verified. deleted: count of
     tombstones. lacking: those with the fewest copies, at most 200. silent: {node: code of why it did not answer}.
-    is_whole: whether everything has n good copies.
+    is_whole: whether everything has n good copies. missing_references: {node: number of references from files that its
+    chunks lack}; they endanger no data, and the job `walk` restores them.
     """
 
     seen_by: str
@@ -85,3 +86,4 @@ class Census(Result, frozen=True):
     lacking: list[MissingCopies]
     silent: dict[str, str]
     is_whole: bool
+    missing_references: dict[str, int] = {}

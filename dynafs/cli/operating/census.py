@@ -100,5 +100,8 @@ def _print_report(report: Census) -> None:
     for one in report.lacking:
         states = ", ".join(f"{node} {state}" for node, state in one.nodes.items())
         out.print(marked("red", f"{one.copies} of {n}"), f" {one.path}  {one.what}  {states}", soft_wrap=True)
+    if report.missing_references:
+        where = ", ".join(f"{count} on {node}" for node, count in sorted(report.missing_references.items()))
+        out.print(marked("yellow", f"missing references: {where}; the next walk restores them"), soft_wrap=True)
     if report.is_whole:
         out.say("all data has all its copies")

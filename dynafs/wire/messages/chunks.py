@@ -30,16 +30,19 @@ class ReadChunk(Question[ChunkReply], frozen=True):
 
 class ChunkStates(Message, frozen=True):
     """One of "present", "missing", "quarantined" per chunk, in the order requested; or an error code after verifying
-    it."""
+    it. unreferenced: how many of the present ones lack the reference that StatChunks asked about."""
 
     states: list[str]
+    unreferenced: int = 0
 
 
 class StatChunks(Question[ChunkStates], frozen=True):
     """Return the state of these chunks. chunk_ids: concatenated, at most 1024.
 
-    verify: read them, and return the error code of those that fail.
+    verify: read them, and return the error code of those that fail. upload_id: count the missing references of this
+    upload, too.
     """
 
     chunk_ids: bytes
     verify: bool = False
+    upload_id: bytes = b""
