@@ -77,6 +77,7 @@ from dynafs.rebalance.rebalancer import Rebalancer
 from dynafs.replica.chunks import ChunkService
 from dynafs.replica.fence import Fence
 from dynafs.replica.hints import HintBook
+from dynafs.replica.manifests import ManifestService
 from dynafs.replica.promises import PromiseBook
 from dynafs.replica.records import RecordService
 from dynafs.replica.references import ReferenceService
@@ -123,6 +124,7 @@ class Services:
             self._reference_service, self.committer, self.refill, self.reaper, self.rebalancer, self.surveyor,
             self.maintenance, self.activity, self.node_jobs, self.bucket_writes, self.audit, self.key_usage,
             self.restart_checks,
+            self._manifests,
         ):  # fmt: skip
             service.register(self.dispatcher)
         self.register.observe(self.bucket_writes.on_ring_learned)
@@ -165,7 +167,7 @@ class Services:
         self.downloads = ByteBudget("download", limits.download_bytes, wait_s)
         self.files = FileReader(self.records, self.committer, self.chunks, self.downloads, limits.download_chunks_ahead)
         self.own_writes = OwnWriteReader(self.cluster, self.records)
-        self.references = ReferenceNotifier(self.cluster, self.files)
+        self.references = ReferenceNotifier(self.cluster, self.files, self.chunks)
         renew_after_s = settings.healing.collection_grace_s / 2
         chunker = ChunkerServices(
             self.chunks, self.references, clock, self.sending,
@@ -189,7 +191,7 @@ class Services:
         self.bucket_access = BucketAccess(self.access_keys, self.buckets, clock)
         self.assembly = AssemblyServices(
             self.files, self.chunks, self.references, self.committer, self.outcomes, self.quotas, clock,
-            cluster.inline_limit_bytes, self._is_updated,
+            cluster.inline_limit_bytes, self._is_updated, renew_after_s,
         )  # fmt: skip
         self.uploads = UploadSessions(self.cluster, self.assembly, self.uploader, self.lister, self.own_quorum)
         self.open_uploads = OpenUploads(self.lister, self.own_quorum)
@@ -207,6 +209,7 @@ class Services:
         )  # fmt: skip
         self._rows = RowService(store, fence, self.settings.limits.listing_rows_max)
         self._trees = TreeService(store, fence, self._promises)
+        self._manifests = ManifestService(store, fence, self._hints)
         self._reference_service = ReferenceService(
             store, clock, fence, healing.reference_age_s,
             partial(self.jobs.run_soon, "collection", healing.collection_grace_s / 10),
@@ -227,12 +230,12 @@ class Services:
         )  # fmt: skip
         self.reaper = TombstoneReaper(self.cluster, store, self._promises, clock, healing.tombstone_grace_s)
         restorer = ChunkRestorer(self.cluster, self.files, self.chunks)
-        self.anti_entropy = AntiEntropy(self.cluster, store, self._merge, restorer, clock, jobs, healing)
+        self.anti_entropy = AntiEntropy(self.cluster, store, self.disk, self._merge, restorer, clock, jobs, healing)
         self.walker = RecordWalk(
-            self.cluster, store, self.handoff, self.reaper, self.files, restorer, jobs, healing.walk_interval_s
+            self.cluster, store, self.handoff, self.reaper, self.files, restorer, clock, jobs, healing.walk_interval_s
         )
         self.scrubber = Scrubber(store, self.chunks, jobs, healing.scrub_period_s)
-        self.collector = GarbageCollector(self.cluster, store, self.handoff, clock, jobs, healing)
+        self.collector = GarbageCollector(self.cluster, store, self.chunks, self.handoff, clock, jobs, healing)
         self.compactor = Compactor(store, jobs, healing.compaction_interval_s)
 
     def _compose_operations(self) -> None:
@@ -281,6 +284,8 @@ class Services:
         self.refill.start()
         self.watch.start()
         self.jobs.start()
+        if self.disk.is_complete:
+            self.walker.resume(self.settings.healing.anti_entropy_after_return_s)
         if not self.cluster.is_member:
             # What it holds from when it was a member belongs to others, and is in the way of joining again.
             self.walker.job.run_soon()

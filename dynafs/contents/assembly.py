@@ -14,7 +14,7 @@ from dynafs.catalog.quotas import Quotas
 from dynafs.causality import Context
 from dynafs.contents.files import FileReader
 from dynafs.contents.outcomes import Outcomes, RequestKey
-from dynafs.contents.references import RELEASED_IDS_MAX, ReferenceNotifier
+from dynafs.contents.references import RELEASED_IDS_MAX, ReferenceNotifier, all_chunk_ids
 from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.coordinator.commit import UNSTAMPED, Committer
 from dynafs.coordinator.forwarding import Receipt
@@ -49,7 +49,8 @@ class Source(NamedTuple):
 
 class AssemblyServices(NamedTuple):
     """What an assembly uses. inline_limit_bytes: size up to which contents are in the record. is_updated: returns
-    whether all nodes have the wire version with conditional writes and with parts of any size."""
+    whether all nodes have the wire version with conditional writes and with parts of any size. renew_after_s: age at
+    which references are renewed before the commit."""
 
     files: FileReader
     chunks: ReplicatedChunks
@@ -60,6 +61,7 @@ class AssemblyServices(NamedTuple):
     clock: Clock
     inline_limit_bytes: int
     is_updated: Callable[[], bool]
+    renew_after_s: float
 
 
 class Assembly:
@@ -70,6 +72,7 @@ class Assembly:
         self._upload_id = services.clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
         self._ids: list[bytes] = []
         self._is_offered = False
+        self._started_s = services.clock.monotonic_s()
 
     async def __aenter__(self) -> Self:
         """Return the assembly itself."""
@@ -107,6 +110,7 @@ class Assembly:
         raises, and with a request key what `Outcomes.write_once` raises."""
         target = self._target
         draft = msgspec.structs.replace(draft, stamp=UNSTAMPED, upload_id=self._upload_id, keeps_both=target.keeps_both)
+        await self._renew(draft)
         self._is_offered = True
         try:
             if target.request is None:
@@ -122,6 +126,13 @@ class Assembly:
         else:
             self._is_offered = receipt.version.upload_id == self._upload_id
             return receipt
+
+    async def _renew(self, draft: Version) -> None:
+        """Renew the references of a slow assembly: until the commit, no record protects its chunks."""
+        services, key = self._services, self._target.name.key
+        if services.clock.monotonic_s() - self._started_s > services.renew_after_s:
+            async for ids in all_chunk_ids(services.files, key, draft):
+                await services.references.renew(key, self._upload_id, ids, self._target.policy)
 
     async def _write(self, draft: Version) -> Receipt:
         target, committer = self._target, self._services.committer

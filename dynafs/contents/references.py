@@ -10,7 +10,8 @@ from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequenc
 from typing import NamedTuple
 
 from dynafs.contents.files import FileReader
-from dynafs.errors import DynafsError, WriteQuorumLost, failure_code
+from dynafs.coordinator.chunks import ReplicatedChunks
+from dynafs.errors import ChunkUnavailable, DynafsError, RingOutdated, WriteQuorumLost, failure_code
 from dynafs.files import FileName, Version
 from dynafs.files.manifest import PAGE_CHUNKS
 from dynafs.jobs.tasks import BoundedTasks
@@ -19,6 +20,7 @@ from dynafs.observe.events import get_logger
 from dynafs.observe.supervision import reporting
 from dynafs.quorum import QuorumPolicy, Verdict, WriteFold
 from dynafs.ring import file_hash
+from dynafs.ring.view import RingView
 from dynafs.wire.messages import ConfirmReferences, ReleaseReferences
 from dynafs.wire.messages.replies import states_of
 
@@ -42,8 +44,8 @@ class _Release(NamedTuple):
 class ReferenceNotifier:
     """Notifies the owners of chunks about uploads that no longer need them."""
 
-    def __init__(self, cluster: Cluster, files: FileReader) -> None:
-        self._cluster, self._files = cluster, files
+    def __init__(self, cluster: Cluster, files: FileReader, chunks: ReplicatedChunks) -> None:
+        self._cluster, self._files, self._chunks = cluster, files, chunks
         self._waiting: deque[_Release] = deque()
         self._waiting_ids = 0
         self.work = BoundedTasks("release of references", 1)
@@ -101,27 +103,45 @@ class ReferenceNotifier:
         await asyncio.gather(*calls, return_exceptions=True)
 
     async def renew(self, key: bytes, upload_id: bytes, ids: Sequence[bytes], policy: QuorumPolicy) -> None:
-        """Renew an upload's references at W owners of each chunk.
+        """Renew an upload's references at W owners of each chunk. A chunk that too few confirm is stored again: new
+        owners may not have pulled it yet.
 
-        Raises WriteQuorumLost when fewer than W still have a chunk, because the upload took too long.
+        Raises WriteQuorumLost when that fails, or when no node has the chunk because the upload took too long.
         """
-        for fold in (await self.unconfirmed(key, upload_id, ids, policy)).values():
-            raise WriteQuorumLost(policy.w, fold.acked, fold.failed, outcome="not_written")
+        for chunk_id, fold in (await self.unconfirmed(key, upload_id, ids, policy)).items():
+            try:
+                body = await self._chunks.read_without_repair(chunk_id)
+            except ChunkUnavailable:
+                raise WriteQuorumLost(policy.w, fold.acked, fold.failed, outcome="not_written") from None
+            await self._chunks.store(chunk_id, upload_id, key, body, policy)
 
     async def unconfirmed(
         self, key: bytes, upload_id: bytes, ids: Sequence[bytes], policy: QuorumPolicy
     ) -> dict[bytes, WriteFold]:
         """Create or renew an upload's references at the owners of chunks. Return {chunk: replies} of those that fewer
-        than W of them confirm."""
-        nodes_of = self._cluster.possible_holders if policy.is_available else self._cluster.owners
-        folds = {chunk_id: WriteFold(policy.w, nodes_of(chunk_id)) for chunk_id in ids}
+        than W of them confirm. Like any write, this needs W in each ring, and owners reject an outdated ring."""
+        folds = await self._confirm(key, upload_id, ids, policy, self._cluster.view)
+        ahead = {node for fold in folds.values() for node, code in fold.failed.items() if code == RingOutdated.code}
+        if not ahead:
+            return folds
+        await self._cluster.catch_up(sorted(ahead))
+        return await self._confirm(key, upload_id, list(folds), policy, self._cluster.view)
+
+    async def _confirm(
+        self, key: bytes, upload_id: bytes, ids: Sequence[bytes], policy: QuorumPolicy, view: RingView
+    ) -> dict[bytes, WriteFold]:
+        if policy.is_available:
+            ring_version, folds = 0, {one: WriteFold(policy.w, view.possible_holders(one)) for one in ids}
+        else:
+            ring_version, folds = view.version, {one: WriteFold(policy.w, *view.writers(one)) for one in ids}
         batches: dict[str, list[tuple[bytes, ...]]] = {}
-        for node, some in _by_node(nodes_of, list(folds)):
+        for node, some in _by_node(lambda chunk_id: folds[chunk_id].waiting, list(folds)):
             batches.setdefault(node, []).append(some)
 
         async def confirm(node: str) -> None:
             for some in batches[node]:
-                for chunk_id, state in zip(some, await self._states(node, some, upload_id, key), strict=True):
+                request = ConfirmReferences(b"".join(some), upload_id, key, is_upload=True, ring_version=ring_version)
+                for chunk_id, state in zip(some, await self._states(node, some, request), strict=True):
                     if state == "present":
                         folds[chunk_id].add_ack(node)
                     else:
@@ -130,8 +150,7 @@ class ReferenceNotifier:
         await asyncio.gather(*map(confirm, batches))
         return {chunk_id: fold for chunk_id, fold in folds.items() if fold.verdict is not Verdict.MET}
 
-    async def _states(self, node: str, ids: Sequence[bytes], upload_id: bytes, key: bytes) -> list[str]:
-        request = ConfirmReferences(b"".join(ids), upload_id, key, is_upload=True)
+    async def _states(self, node: str, ids: Sequence[bytes], request: ConfirmReferences) -> list[str]:
         try:
             answer = await self._cluster.call(node, request)
         except DynafsError as error:

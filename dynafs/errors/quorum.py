@@ -142,6 +142,7 @@ class ChunkUnavailable(DynafsError):
         super().__init__(
             f"no reachable node has an intact copy of chunk {chunk_id}", chunk=chunk_id, failures=dict(failures)
         )
+        self.failures = dict(failures)
 
 
 class ClockSkewed(DynafsError):

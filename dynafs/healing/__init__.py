@@ -6,8 +6,8 @@ them, and the space of unused data must be freed, without a leader and without r
 Rule: hints deliver the writes that an owner missed (`handoff`). Hash trees find the copies that differ
 (`tree_comparison`, `leaf_exchange`, `anti_entropy`). A walk over all records confirms which chunks are in use
 (`record_walk`). A scrub reads and verifies every chunk (`scrub`). An empty disk is refilled before its node answers
-reads (`refill`). A chunk is removed when no version uses it, confirmed twice by every node that may hold one
-(`garbage_collection`, `upload_lookup`, `last_reference`); a tombstone when every owner holds it (`tombstones`); a
+reads (`refill`). A chunk is removed when its references are dead and no record on any node lists it
+(`garbage_collection`, `upload_lookup`, `manifest_scan`); a tombstone when every owner holds it (`tombstones`); a
 segment when most of it is dead (`compaction`).
 
 Tested in the simulator: after every run all copies are in place, nothing else is stored, and no hint is left.

@@ -16,12 +16,14 @@ updates need none.
 Tested in the simulator: all owners must agree within a bounded time after every fault, before any read.
 """
 
+from dynafs.causality.stamp import hybrid_time
 from dynafs.config import HealingSettings
 from dynafs.errors import DynafsError
 from dynafs.healing.leaf_exchange import LeafExchange
 from dynafs.healing.transfer import RATE_BYTES_PER_S_MAX, ChunkRestorer, Merge
 from dynafs.healing.tree_comparison import TreeReader
 from dynafs.jobs.job import Job, JobRegistry
+from dynafs.membership import DiskHistory
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
 from dynafs.ports import Clock, Store
@@ -42,6 +44,7 @@ class AntiEntropy:
         self,
         cluster: Cluster,
         store: Store,
+        disk: DiskHistory,
         merge: Merge,
         restorer: ChunkRestorer,
         clock: Clock,
@@ -49,7 +52,7 @@ class AntiEntropy:
         settings: HealingSettings,
     ) -> None:
         """merge: merges a peer's record into the local one."""
-        self._cluster, self._store, self._clock = cluster, store, clock
+        self._cluster, self._store, self._disk, self._clock = cluster, store, disk, clock
         self._after_return_s = settings.anti_entropy_after_return_s
         self._rebuild_interval_s = settings.tree_rebuild_interval_s
         self._rebuild_due_s = clock.monotonic_s() + self._rebuild_interval_s
@@ -66,6 +69,9 @@ class AntiEntropy:
         if self._clock.monotonic_s() >= self._rebuild_due_s:
             await self._rebuild(job)
             self._rebuild_due_s = self._clock.monotonic_s() + self._rebuild_interval_s
+        if hybrid_time(self._clock.wall_ms()) < self._disk.lost_before:
+            # After a lost disk this node refuses writes for a while. A delete that it misses keeps its chunks stored.
+            job.run_soon(self._after_return_s)
         self._exchange.begin()
         for kind in TREE_KINDS:
             differing: dict[int, list[str]] = {}

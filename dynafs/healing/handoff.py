@@ -134,6 +134,7 @@ class Handoff:
             return
         if not hint.chunk_id:
             if self._store.read_record(hint.key) == self._store.latest_record(hint.key):
+                self._hints.note_handoff()
                 await self._store.put_record(hint.key, b"")
         elif (reference := self._store.reference(hint.chunk_id, hint.upload_id)) is not None:
             await self._store.drop_reference(reference)

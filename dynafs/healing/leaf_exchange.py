@@ -17,8 +17,8 @@ from dynafs.ring import BRANCH_LEAVES, file_hash
 from dynafs.wire.messages import ConfirmReferences, StoreRecord
 from dynafs.wire.records import record_digest
 
-#: References sent along with one chunk; the walk adds the others.
-REFERENCES_MAX = 64
+#: References of one chunk that are sent at the same time.
+PAGE_REFERENCES = 64
 #: Uploads whose state is cached during a run.
 UPLOADS_MAX = 10_000
 #: Records transferred at the same time.
@@ -133,10 +133,16 @@ class LeafExchange:
                 lacking = [node for node, rows in leaf.theirs.items() if chunk_id not in rows]
                 if lacking and self._is_sender(chunk_id, lacking):
                     lacks[chunk_id] = lacking
-        references = await self._live_references(list(lacks)) if lacks else {}
-        for chunk_id, nodes in lacks.items():
+        first_pages: dict[bytes, list[Reference]] = {}
+        references = await self._store.references_to(list(lacks), PAGE_REFERENCES) if lacks else []
+        for one in references:
+            first_pages.setdefault(one.chunk_id, []).append(one)
+        # One look-up for all chunks fills the cache.
+        await self._live(references)
+        for chunk_id, page in first_pages.items():
             try:
-                await self._send_chunk(chunk_id, nodes, references.get(chunk_id, ()))
+                for node in lacks[chunk_id]:
+                    await self._send_chunk(node, chunk_id, page)
             except DynafsError as error:
                 self._job.note(error)
 
@@ -145,28 +151,30 @@ class LeafExchange:
         able = (node for node in self._cluster.owners(chunk_id) if self._cluster.is_up(node) and node not in lacking)
         return next(able, None) == self._cluster.me
 
-    async def _send_chunk(self, chunk_id: bytes, lacking: Sequence[str], references: Sequence[Reference]) -> None:
-        for node in lacking if references else ():
-            first = references[0]
-            lack = MissingCopy(node, chunk_id, first.upload_id, first.key)
-            await self._restorer.restore(self._job, lack, self._store.chunk_size_bytes(chunk_id))
-            for other in references[1:]:
-                await self._cluster.call(node, ConfirmReferences(chunk_id, other.upload_id, other.key))
+    async def _send_chunk(self, node: str, chunk_id: bytes, page: Sequence[Reference]) -> None:
+        """Send a chunk with all its live references, if it has any. page: its first references."""
+        is_sent = False
+        while True:
+            live = await self._live(page)
+            if live and not is_sent:
+                first, is_sent = live.pop(), True
+                lack = MissingCopy(node, chunk_id, first.upload_id, first.key)
+                await self._restorer.restore(self._job, lack, self._store.chunk_size_bytes(chunk_id))
+            requests = [ConfirmReferences(chunk_id, one.upload_id, one.key) for one in live]
+            await asyncio.gather(*(self._cluster.call(node, request) for request in requests))
+            if len(page) < PAGE_REFERENCES:
+                return
+            await self._job.step()
+            page = await self._store.references_to([chunk_id], PAGE_REFERENCES, page[-1].upload_id)
 
-    async def _live_references(self, chunk_ids: Sequence[bytes]) -> dict[bytes, list[Reference]]:
-        """Return {chunk id: its references from uploads that still have a version}, as far as the files' owners
-        answer."""
-        references = await self._store.references_to(chunk_ids, REFERENCES_MAX)
+    async def _live(self, references: Sequence[Reference]) -> list[Reference]:
+        """Return the references from uploads that still have a version, as far as the files' owners answer."""
         if len(self._is_live) >= UPLOADS_MAX:
             self._is_live.clear()
-        unknown = {(one.key, one.upload_id): None for one in references}.keys() - self._is_live.keys()
+        unknown = {(one.key, one.upload_id) for one in references if (one.key, one.upload_id) not in self._is_live}
         found = await self._uploads.find(sorted(unknown), self._owners_up)
         self._is_live |= {upload: bool(nodes) for upload, nodes in found.holders.items()}
-        live: dict[bytes, list[Reference]] = {}
-        for one in references:
-            if self._is_live.get((one.key, one.upload_id)):
-                live.setdefault(one.chunk_id, []).append(one)
-        return live
+        return [one for one in references if self._is_live[one.key, one.upload_id]]
 
     def _owners_up(self, hash_bytes: bytes) -> list[str]:
         return [node for node in self._cluster.owners(hash_bytes) if self._cluster.is_up(node)]

@@ -6,7 +6,8 @@ tombstone may be removed, or whether a record is stored on a node that does not 
 Rule: a node walks its records in key order, a page at a time. It creates hints for records that other nodes own and
 proposes old tombstones for removal. For files of which it is the first owner that is up, it confirms the references at
 the owners of their chunks, and sends a verified copy to owners that lack one. It works sequentially and holds at most
-one chunk in memory, so it is slow and does not disturb clients.
+one chunk in memory, so it is slow and does not disturb clients. Its position and the end of the last walk are durable,
+so restarts neither repeat a walk nor postpone the next one.
 
 Alternatives: references could have a hash tree of their own. But what matters is that a reference was confirmed
 recently, and a tree would not show that.
@@ -15,6 +16,8 @@ Tested in the simulator: all owners must agree within a bounded time after every
 """
 
 from collections.abc import Awaitable, Sequence
+
+import msgspec
 
 from dynafs.contents.files import FileReader
 from dynafs.contents.references import all_chunk_ids, by_owner
@@ -25,7 +28,7 @@ from dynafs.healing.tombstones import TombstoneReaper
 from dynafs.healing.transfer import RATE_BYTES_PER_S_MAX, ChunkRestorer, MissingCopy
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.membership.cluster import Cluster
-from dynafs.ports import Store
+from dynafs.ports import Clock, Store
 from dynafs.ring import file_hash
 from dynafs.storage.index.stored import stored_record
 from dynafs.wire.messages import ConfirmReferences
@@ -33,6 +36,16 @@ from dynafs.wire.messages.replies import states_of
 
 #: Records per page.
 PAGE_RECORDS = 128
+PROGRESS_FACT = "walk_progress"
+
+
+class _Progress(msgspec.Struct, frozen=True):
+    """after: the last key that an unfinished walk has visited. ring_version: at its start. finished_ms: wall-clock time
+    at which it ended, 0 if it has not."""
+
+    after: bytes = b""
+    ring_version: int = 0
+    finished_ms: int = 0
 
 
 class RecordWalk:
@@ -46,17 +59,33 @@ class RecordWalk:
         reaper: TombstoneReaper,
         files: FileReader,
         restorer: ChunkRestorer,
+        clock: Clock,
         jobs: JobRegistry,
         interval_s: float,
     ) -> None:
         self._cluster, self._store = cluster, store
         self._handoff, self._reaper = handoff, reaper
         self._files, self._restorer = files, restorer
+        self._clock, self._interval_s = clock, interval_s
         self.job = jobs.add("walk", self._walk, interval_s, RATE_BYTES_PER_S_MAX)
 
+    def resume(self, delay_s: float) -> None:
+        """Schedule the first walk after a restart. delay_s: time for peers to connect, if a walk is due already."""
+        passed_s = (self._clock.wall_ms() - self._progress().finished_ms) / 1000
+        self.job.run_soon(max(self._interval_s - passed_s, delay_s))
+
+    def _progress(self) -> _Progress:
+        try:
+            return msgspec.msgpack.decode(self._store.fact(PROGRESS_FACT) or b"", type=_Progress)
+        except msgspec.DecodeError:
+            # Never stored, or damaged. A walk from the start is always right.
+            return _Progress()
+
     async def _walk(self, job: Job) -> None:
-        """Go through all records once. Failures are noted and retried in the next walk."""
-        after: bytes | None = b""
+        """Finish an interrupted walk, or go through all records. Failures are noted and retried in the next walk."""
+        progress, ring_version = self._progress(), self._cluster.view.version
+        # An operator expects a whole walk, and under another ring the visited records may have other owners.
+        after: bytes | None = b"" if job.is_requested or progress.ring_version != ring_version else progress.after
         while after is not None:
             page = await self._store.scan_records(after, PAGE_RECORDS)
             keys, strays = list[bytes](), list[bytes]()
@@ -71,6 +100,8 @@ class RecordWalk:
                 await self._repair_chunks(key)
             job.status.items += len(keys)
             after = page.after
+            progress = _Progress(finished_ms=self._clock.wall_ms()) if after is None else _Progress(after, ring_version)
+            await self._try(self._store.put_fact(PROGRESS_FACT, msgspec.msgpack.encode(progress)))
 
     async def _try(self, work: Awaitable[object]) -> None:
         try:

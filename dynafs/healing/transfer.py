@@ -1,18 +1,21 @@
-"""Sending chunks: an owner that lacks a chunk gets a verified copy."""
+"""Transfers between owners: verified copies of chunks, their references, and records."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable, Iterable
 from typing import NamedTuple
 
 from dynafs.contents.files import FileReader
 from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.coordinator.copies import repair_chunk
 from dynafs.errors import RemoteProtocolError, RequestInvalid
+from dynafs.files.manifest import CHUNK_ID_SIZE_BYTES
 from dynafs.jobs.job import Job
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
+from dynafs.ports import Reference, Store
 from dynafs.ring.names import excerpt
-from dynafs.wire.messages import ReadRecord, StoreChunk
+from dynafs.wire.messages import FindReferences, ReadRecord, StoreChunk
+from dynafs.wire.messages.bulk import reply_rows
 
 log = get_logger()
 
@@ -48,6 +51,33 @@ class ChunkRestorer:
             request = StoreChunk(lack.chunk_id, lack.upload_id, lack.key)
             await repair_chunk(self._cluster, lack.node, request, body)
         job.status.mended += 1
+
+
+async def read_references(cluster: Cluster, node: str, chunk_id: bytes) -> AsyncIterator[list[Reference]]:
+    """Yield a node's references to a chunk, page by page. Their times tell only whether they are released. Raises
+    DynafsError."""
+    after, has_more = b"", True
+    while has_more:
+        answer = await cluster.call(node, FindReferences(chunk_id, after))
+        page = [
+            Reference(chunk_id, row[CHUNK_ID_SIZE_BYTES:], key, 0 if number in answer.message.released else 1)
+            for number, (row, key) in enumerate(reply_rows(answer.body, "reference and key"))
+        ]
+        if not page:
+            return
+        yield page
+        after, has_more = page[-1].upload_id, answer.message.has_more
+
+
+async def add_references(store: Store, references: Iterable[Reference]) -> None:
+    """Store references to local chunks; released ones stay released. Raises StoreError."""
+    writes = []
+    for one in references:
+        if store.reference(one.chunk_id, one.upload_id) is None:
+            writes.append(store.confirm_reference(one.chunk_id, one.upload_id, one.key))
+        if one.is_released:
+            writes.append(store.release_reference(one.chunk_id, one.upload_id))
+    await asyncio.gather(*writes)
 
 
 async def pull_record(cluster: Cluster, merge: Merge, node: str, key: bytes) -> None:

@@ -59,5 +59,5 @@ class UploadLookup:
                 found.holders[upload].append(node)
 
     async def _ask(self, node: str, uploads: list[Upload]) -> list[Upload]:
-        answer = await self._cluster.call(node, FindUploads(), msgspec.msgpack.encode(uploads))
+        answer = await self._cluster.call(node, FindUploads(scans_manifests=True), msgspec.msgpack.encode(uploads))
         return [uploads[row] for row in answer.message.rows if 0 <= row < len(uploads)]

@@ -43,6 +43,11 @@ class Reference(NamedTuple):
     key: bytes
     since_ms: int
 
+    @property
+    def is_released(self) -> bool:
+        """Whether the next collection checks it."""
+        return not self.since_ms
+
 
 class Hint(NamedTuple):
     """A copy that a fallback stores for `target`, an owner that was down: the record under `key`, or one of the file's

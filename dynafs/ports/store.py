@@ -144,8 +144,8 @@ class References(Protocol):
         """Return up to `limit` references after a pair of chunk and upload id, in this order."""
         ...
 
-    async def references_to(self, chunk_ids: Sequence[bytes], limit: int) -> list[Reference]:
-        """Return up to `limit` references for each of these chunks."""
+    async def references_to(self, chunk_ids: Sequence[bytes], limit: int, after: bytes = b"") -> list[Reference]:
+        """Return up to `limit` references for each of these chunks, after an upload id."""
         ...
 
     def reference_of(self, chunk_id: bytes) -> Reference | None:
@@ -164,8 +164,9 @@ class References(Protocol):
         """Mark a reference to be checked soon, if it exists."""
         ...
 
-    def drop_reference(self, reference: Reference) -> Future[None]:
-        """Remove a reference unless it has changed since it was read. The chunk is removed with its last reference."""
+    def drop_reference(self, reference: Reference, *, keeps_last: bool = False) -> Future[None]:
+        """Remove a reference unless it has changed since it was read. The chunk is removed with its last reference;
+        with keeps_last, both stay instead."""
         ...
 
 

@@ -13,13 +13,12 @@ from dynafs.contents.files import FileReader
 from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.errors import ChunkMissing, DynafsError, PeerRefused, Promised, RingBehind
 from dynafs.files.policy import CHUNK_SIZE_BYTES_MAX
-from dynafs.healing.last_reference import read_references
-from dynafs.healing.transfer import RATE_BYTES_PER_S_MAX, Merge, pull_record
+from dynafs.healing.transfer import RATE_BYTES_PER_S_MAX, Merge, add_references, pull_record, read_references
 from dynafs.healing.tree_comparison import TreeReader, place_of
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
-from dynafs.ports import Store
+from dynafs.ports import Reference, Store
 from dynafs.ring.transition import RingState
 from dynafs.ring.view import RingView
 from dynafs.wire.messages import LEAVES_MAX, TREE_KINDS, LearnRing, ReadChunk
@@ -140,21 +139,21 @@ class PartitionPull:
         return failed
 
     async def _take_chunk(self, node: str, chunk_id: bytes) -> None:
-        references = await read_references(self._cluster, node, [chunk_id])
-        if not references:
-            # The source has no reference to it any more: the chunk is garbage there and not needed here.
-            return
-        first, *others = references
+        # Without any reference, the source has removed the chunk since it was listed.
+        async for references in read_references(self._cluster, node, chunk_id):
+            if self._store.chunk_state(chunk_id) != "present":
+                await self._take_body(node, references[0])
+            await add_references(self._store, references)
+
+    async def _take_body(self, node: str, first: Reference) -> None:
         # The size is not known before the reply, so reserve the largest.
         with await self._files.take(CHUNK_SIZE_BYTES_MAX):
-            body = await self._body(node, chunk_id)
+            body = await self._body(node, first.chunk_id)
             size_bytes = len(body)
-            await self._store.put_chunk(chunk_id, first.upload_id, first.key, body)
+            await self._store.put_chunk(first.chunk_id, first.upload_id, first.key, body)
             del body
         # Pace after the budget is released: a paused job waits here, and must not hold memory that clients need.
         await self._job.step(self._job.pace_s(size_bytes, RATE_BYTES_PER_S_MAX))
-        for other in others:
-            await self._store.confirm_reference(chunk_id, other.upload_id, other.key)
         self._job.status.mended += 1
         metrics.chunks_repaired.inc()
 

@@ -14,6 +14,7 @@ from dynafs.wire.messages import CountHints, HintCounts
 PAGE_HINTS = 256
 #: Size of a hint on disk without the data that it refers to.
 HINT_SIZE_BYTES = 256
+TOKEN_SIZE_BYTES = 8
 
 
 class HintBook:
@@ -28,6 +29,12 @@ class HintBook:
         self._stored_bytes = 0
         #: hints that are not durable yet
         self._pending: dict[Hint, None] = {}
+        #: differs after each start and each handoff of a record; see `healing.manifest_scan`
+        self.handoff_token = clock.random_bytes(TOKEN_SIZE_BYTES)
+
+    def note_handoff(self) -> None:
+        """Note that a record is about to be removed here because its owners have it."""
+        self.handoff_token = self._clock.random_bytes(TOKEN_SIZE_BYTES)
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Register the handler for hint counts."""

@@ -48,17 +48,19 @@ class ReferenceService:
         dispatcher.register(ConfirmReferences, lambda _, request, _body: self.confirm(request))
         dispatcher.register(ReleaseReferences, lambda _, request, _body: self.release(request))
         dispatcher.register(FindReferences, lambda _, request, _body: self.find_references(request))
-        dispatcher.register(FindUploads, lambda _, _request, body: self.find_uploads(bytes(body)))
+        dispatcher.register(FindUploads, lambda _, request, body: self.find_uploads(request, bytes(body)))
 
     async def confirm(self, request: ConfirmReferences) -> Answer[ChunkStates]:
-        """Renew the references to the chunks that this node stores; return the state of every chunk."""
+        """Renew the references to the chunks that this node stores; return the state of every chunk. Raises
+        RingOutdated, RingBehind."""
+        self._fence.check(request.ring_version)
         check_key(request.key)
         ids = checked_ids(request.chunk_ids)
         states = [self._store.chunk_state(chunk_id) for chunk_id in ids]
         stale = {
-            number: self._store.confirm_reference(chunk_id, request.upload_id, request.key)
+            number: self._fence.track(self._store.confirm_reference(chunk_id, request.upload_id, request.key))
             for number, (chunk_id, state) in enumerate(zip(ids, states, strict=True))
-            if state == "present" and (request.is_upload or not self._is_fresh(chunk_id, request.upload_id))
+            if state == "present" and (request.is_upload or self._needs_renewal(chunk_id, request.upload_id))
         }
         outcomes = await asyncio.gather(*stale.values(), return_exceptions=True)
         for number, outcome in zip(stale, outcomes, strict=True):
@@ -68,9 +70,10 @@ class ReferenceService:
                 raise outcome
         return Answer(ChunkStates(states))
 
-    def _is_fresh(self, chunk_id: bytes, upload_id: bytes) -> bool:
+    def _needs_renewal(self, chunk_id: bytes, upload_id: bytes) -> bool:
         held = self._store.reference(chunk_id, upload_id)
-        return held is not None and is_within(held, self._clock.wall_ms(), self._fresh_ms)
+        # A repair must not undo a release that overtook it: the space would stay taken until the reference is old.
+        return held is None or not (held.is_released or is_within(held, self._clock.wall_ms(), self._fresh_ms))
 
     async def release(self, request: ReleaseReferences) -> Answer[Stored]:
         """Mark references as released, so that collection checks them soon."""
@@ -79,11 +82,15 @@ class ReferenceService:
         await asyncio.gather(*(self._store.release_reference(one, request.upload_id) for one in ids))
         return Answer(Stored())
 
-    def find_uploads(self, body: bytes) -> Answer[Standing]:
+    def find_uploads(self, request: FindUploads, body: bytes) -> Answer[Standing]:
         """Return which uploads still have a version on this node, durable or not yet. Raises
         ReplicaIncomplete."""
         self._fence.check_all_held()
         rows = checked_rows(body, "key and upload id")
+        if not request.scans_manifests:
+            # The sender would remove a chunk with the last reference that it knows of. An error would stop that too,
+            # but also its repairs, which ask the same question.
+            return Answer(Standing(list(range(len(rows)))))
         return Answer(Standing([number for number, row in enumerate(rows) if self._has_version(*row)]))
 
     def _has_version(self, key: bytes, upload_id: bytes) -> bool:
@@ -91,7 +98,9 @@ class ReferenceService:
         return any(version.upload_id == upload_id for data in held for version in stored_record(data).versions)
 
     async def find_references(self, request: FindReferences) -> Answer[FoundReferences]:
-        """Return local references to chunks, for an owner that is about to remove them."""
-        here = await self._store.references_to(checked_ids(request.chunk_ids)[:PAGE_CHUNKS], REFERENCES_MAX)
+        """Return a page of the local references to chunks, for a new owner that pulls them."""
+        ids = checked_ids(request.chunk_ids)[:PAGE_CHUNKS]
+        here = await self._store.references_to(ids, REFERENCES_MAX, request.after)
         rows = [(one.chunk_id + one.upload_id, one.key) for one in here]
-        return Answer(FoundReferences(), msgspec.msgpack.encode(rows))
+        released = tuple(number for number, one in enumerate(here) if one.is_released)
+        return Answer(FoundReferences(released, len(here) >= REFERENCES_MAX), msgspec.msgpack.encode(rows))

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from itertools import chain
 
 import msgspec
 
@@ -83,10 +84,11 @@ class Release(ChunkWrite):
 
 @dataclass(slots=True)
 class DropReference(ChunkWrite):
-    """Remove a reference if its value is unchanged, and the chunk with its last reference."""
+    """Remove a reference if its value is unchanged, and the chunk with its last reference, unless keeps_last."""
 
     upload_id: bytes
     value: bytes
+    keeps_last: bool = False
 
 
 @dataclass(slots=True)
@@ -227,21 +229,29 @@ class ChunkBatch:
         row, value = chunk_id + upload_id, self._reference(chunk_id, upload_id)
         if value is None or decode_reference(row, value) != decode_reference(row, write.value):
             return
+        is_last = self._is_last(chunk_id, upload_id)
+        if is_last and write.keeps_last:
+            return
         self.writes.delete("references", row)
         self._references.setdefault(chunk_id, {})[upload_id] = None
-        if next(self._references_to(chunk_id), None) is None:
+        if is_last:
             self.writes.delete("chunks", chunk_id)
             self.writes.delete("quarantine", chunk_id)
             self.entries.pop(chunk_id, None)
             self._gone.add(chunk_id)
 
-    def _references_to(self, chunk_id: bytes) -> Iterator[Reference]:
-        """Yield the references to a chunk, including changes in this batch."""
+    def _is_last(self, chunk_id: bytes, upload_id: bytes) -> bool:
+        # Later rows first: references are dropped in order, and skipping all dropped ones each time is quadratic.
+        others = chain(self._references_to(chunk_id, upload_id), self._references_to(chunk_id))
+        return all(one.upload_id == upload_id for one in others)
+
+    def _references_to(self, chunk_id: bytes, first: bytes = b"") -> Iterator[Reference]:
+        """Yield the references to a chunk: those of this batch, then the stored ones from an upload id on."""
         changed = self._references.get(chunk_id, {})
         for upload_id, value in changed.items():
             if value is not None:
                 yield decode_reference(chunk_id + upload_id, value)
-        for row, value in self._index.scan("references", chunk_id):
+        for row, value in self._index.scan("references", chunk_id + first):
             if not row.startswith(chunk_id):
                 return
             if row[len(chunk_id) :] not in changed:

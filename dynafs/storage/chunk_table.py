@@ -96,10 +96,12 @@ class ChunkTable:
         """Mark a reference to be checked soon, if it exists."""
         return self._submit(Release(chunk_id, self._loop.create_future(), upload_id))
 
-    def drop_reference(self, reference: Reference) -> asyncio.Future[None]:
-        """Remove a reference unless it has changed since it was read. The chunk is removed with its last reference."""
+    def drop_reference(self, reference: Reference, *, keeps_last: bool = False) -> asyncio.Future[None]:
+        """Remove a reference unless it has changed since it was read. The chunk is removed with its last reference;
+        with keeps_last, both stay instead."""
         value = encode_reference(reference.key, reference.since_ms)
-        return self._submit(DropReference(reference.chunk_id, self._loop.create_future(), reference.upload_id, value))
+        future = self._loop.create_future()
+        return self._submit(DropReference(reference.chunk_id, future, reference.upload_id, value, keeps_last))
 
     def _commit_chunks(self, writes: Sequence[ChunkWrite]) -> None:
         batch = ChunkBatch(self._index, self._wall_ms, self._sums)
@@ -231,9 +233,9 @@ class ChunkTable:
         """Return up to `limit` references after a pair of chunk and upload id, in this order."""
         return await self._disk.read(scan_references, self._index, after, limit)
 
-    async def references_to(self, chunk_ids: Sequence[bytes], limit: int) -> list[Reference]:
-        """Return up to `limit` references for each of these chunks."""
-        return await self._disk.read(references_to, self._index, chunk_ids, limit)
+    async def references_to(self, chunk_ids: Sequence[bytes], limit: int, after: bytes = b"") -> list[Reference]:
+        """Return up to `limit` references for each of these chunks, after an upload id."""
+        return await self._disk.read(references_to, self._index, chunk_ids, limit, after)
 
     def reference_of(self, chunk_id: bytes) -> Reference | None:
         """Return any reference to the chunk, None if there is none."""

@@ -95,11 +95,12 @@ def scan_references(index: Index, after: bytes, limit: int) -> list[Reference]:
     return [decode_reference(row, value) for row, value in rows]
 
 
-def references_to(index: Index, chunk_ids: Sequence[bytes], limit: int) -> list[Reference]:
-    """Return up to `limit` references for each of these chunks."""
+def references_to(index: Index, chunk_ids: Sequence[bytes], limit: int, after: bytes = b"") -> list[Reference]:
+    """Return up to `limit` references for each of these chunks, after an upload id."""
     found: list[Reference] = []
     for chunk_id in chunk_ids:
-        rows = takewhile(lambda row: row[0].startswith(chunk_id), index.scan("references", chunk_id))  # noqa: B023
+        first = chunk_id + after + b"\0"
+        rows = takewhile(lambda row: row[0].startswith(chunk_id), index.scan("references", first))  # noqa: B023
         found += [decode_reference(row, value) for row, value in islice(rows, limit)]
     return found
 

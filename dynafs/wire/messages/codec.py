@@ -25,7 +25,7 @@ from dynafs.wire.messages.records import (
     ScanRecords,
     StoreRecord,
 )
-from dynafs.wire.messages.references import FoundReferences, ReferenceRequest, Standing
+from dynafs.wire.messages.references import FoundReferences, ReferenceRequest, ScannedManifests, Standing
 from dynafs.wire.messages.ring import (
     AskIntroduction,
     AskStatus,
@@ -82,6 +82,7 @@ Reply = (
     | Introduction
     | Standing
     | FoundReferences
+    | ScannedManifests
     | HintCounts
     | ScannedRecords
     | Report

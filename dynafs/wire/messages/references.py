@@ -1,19 +1,27 @@
 """Messages about the references from uploads to chunks."""
 
+from typing import ClassVar, NamedTuple
+
+import msgspec
+
+from dynafs.errors import RemoteProtocolError
+from dynafs.files import Manifest
 from dynafs.wire.messages.chunks import ChunkStates
-from dynafs.wire.messages.message import Message, Question, Stored, UploadId
+from dynafs.wire.messages.message import Count, Message, Question, Stored, UploadId
 
 
 class ConfirmReferences(Question[ChunkStates], frozen=True):
     """This upload of this file uses these chunks (concatenated, at most 1024); the reply has the state of each.
 
-    is_upload: the upload is about to be committed, so an earlier confirmation does not suffice.
+    is_upload: the upload is about to be committed, so an earlier confirmation does not suffice. ring_version: as in
+    ReadRecord.
     """
 
     chunk_ids: bytes
     upload_id: UploadId
     key: bytes
     is_upload: bool = False
+    ring_version: int = 0
 
 
 class ReleaseReferences(Question[Stored], frozen=True):
@@ -24,13 +32,21 @@ class ReleaseReferences(Question[Stored], frozen=True):
 
 
 class FoundReferences(Message, frozen=True):
-    """Body: [(chunk id and upload id, key)], at most 16 per chunk."""
+    """Body: [(chunk id and upload id, key)], at most 16 per chunk.
+
+    released: indexes of the rows that are due for a check. has_more: whether another page may follow; nodes before wire
+    version 5 send only the first.
+    """
+
+    released: tuple[int, ...] = ()
+    has_more: bool = False
 
 
 class FindReferences(Question[FoundReferences], frozen=True):
-    """Return the local references to these chunks (concatenated, at most 64)."""
+    """Return the local references to these chunks (concatenated, at most 64), after an upload id."""
 
     chunk_ids: bytes
+    after: bytes = b""
 
 
 class Standing(Message, frozen=True):
@@ -40,7 +56,46 @@ class Standing(Message, frozen=True):
 
 
 class FindUploads(Question[Standing], frozen=True):
-    """Return which of these uploads have a current version on this node. Body: [(key, upload id)], at most 1024."""
+    """Return which of these uploads have a current version on this node. Body: [(key, upload id)], at most 1024.
+
+    scans_manifests: the sender does so before it removes a chunk, as all nodes since wire version 5 do.
+    """
+
+    scans_manifests: bool = False
 
 
-ReferenceRequest = ConfirmReferences | ReleaseReferences | FindReferences | FindUploads
+class ManifestRow(NamedTuple):
+    """The manifest of one version of the file under `key`."""
+
+    key: bytes
+    upload_id: bytes
+    manifest: Manifest
+
+
+class ScannedManifests(Message, frozen=True):
+    """Body: [ManifestRow]. after: where to continue, None at the end. handoff_token: changes when the node restarts or
+    removes a record that it has handed off."""
+
+    after: bytes | None
+    handoff_token: bytes
+
+
+class ScanManifests(Question[ScannedManifests], frozen=True):
+    """Return the manifests in up to `limit` records after a key. ring_version: as in ReadRecord."""
+
+    since: ClassVar[int] = 5
+
+    after: bytes
+    limit: Count
+    ring_version: int
+
+
+def manifest_rows(body: bytes | bytearray) -> list[ManifestRow]:
+    """Return the body of ScannedManifests. Raises RemoteProtocolError if it is malformed."""
+    try:
+        return msgspec.msgpack.decode(body, type=list[ManifestRow])
+    except msgspec.DecodeError as error:
+        raise RemoteProtocolError(f"a reply is not rows of manifests: {error}") from None
+
+
+ReferenceRequest = ConfirmReferences | ReleaseReferences | FindReferences | FindUploads | ScanManifests

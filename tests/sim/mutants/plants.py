@@ -1,7 +1,7 @@
 """Bugs in storing, reading, deleting and collecting, and the table of all bugs."""
 
 import base64
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
 
@@ -18,7 +18,7 @@ from dynafs.errors import DynafsError
 from dynafs.files import Record, Version
 from dynafs.healing.garbage_collection import GarbageCollector
 from dynafs.healing.handoff import Handoff
-from dynafs.healing.last_reference import LastReferenceCheck
+from dynafs.healing.manifest_scan import ManifestScan
 from dynafs.healing.tombstones import TombstoneReaper
 from dynafs.healing.upload_lookup import Upload, UploadLookup
 from dynafs.jobs.tasks import note_failure
@@ -100,9 +100,9 @@ async def _commit_again(self: Committer, request: CommitVersion, body: bytes) ->
     return await self._serve(request, body)
 
 
-async def _drop_without_asking(self: LastReferenceCheck, dead: Sequence[Reference]) -> list[Reference]:
-    """Remove the last reference without asking other owners."""
-    return list(dead)
+async def _trust_references(self: ManifestScan, candidates: Collection[bytes]) -> set[bytes]:
+    """Remove a chunk with its last reference, without a look at the records."""
+    return set()
 
 
 _ask_finder = UploadLookup._ask
@@ -116,22 +116,9 @@ async def _count_silence_as_unused(self: UploadLookup, node: str, uploads: list[
         return []
 
 
-_ask_last_look = LastReferenceCheck._ask
-
-
-async def _count_silence_as_no_reference(
-    self: LastReferenceCheck, node: str, chunk_ids: Sequence[bytes]
-) -> list[Reference]:
-    """Treat an owner that does not answer as one without references."""
-    try:
-        return await _ask_last_look(self, node, chunk_ids)
-    except DynafsError:
-        return []
-
-
-def _ignore_other_references(self: ChunkBatch, chunk_id: bytes) -> Iterator[Reference]:
-    """Remove a chunk with the first of its references."""
-    return iter(())
+def _ignore_other_references(self: ChunkBatch, chunk_id: bytes, upload_id: bytes) -> bool:
+    """Take every reference for the last one of its chunk."""
+    return True
 
 
 _check_references = GarbageCollector._check
@@ -139,10 +126,10 @@ _check_references = GarbageCollector._check
 
 async def _collect_without_grace(
     self: GarbageCollector, due: list[Reference], still_dead: dict[Reference, float]
-) -> None:
+) -> list[Reference]:
     """Remove a reference after one check, without the grace."""
     self._grace_s = 0.0
-    await _check_references(self, due, still_dead)
+    return await _check_references(self, due, still_dead)
 
 
 async def _send_without_ack(self: Handoff, hint: Hint) -> bool:
@@ -261,11 +248,14 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     "commit-repeated": [(Committer, "serve", _commit_again)],
     "collected-on-silence": [
         (UploadLookup, "_ask", _count_silence_as_unused),
-        (LastReferenceCheck, "_ask", _count_silence_as_no_reference),
+        (ManifestScan, "in_use", _trust_references),
     ],
-    "last-reference-alone": [(LastReferenceCheck, "droppable", _drop_without_asking)],
+    "last-reference-alone": [(ManifestScan, "in_use", _trust_references)],
     "collected-without-grace": [(GarbageCollector, "_check", _collect_without_grace)],
-    "reference-counted-twice": [(ChunkBatch, "_references_to", _ignore_other_references)],
+    "reference-counted-twice": [
+        (ChunkBatch, "_is_last", _ignore_other_references),
+        (ManifestScan, "in_use", _trust_references),
+    ],
     "hint-removed-before-ack": [(Handoff, "_send", _send_without_ack)],
     "tombstone-reaped-on-silence": [
         (TombstoneReaper, "reap", _reap_without_grace),

@@ -1,0 +1,119 @@
+"""The manifest scan: proves that chunks are unused, from the records of all nodes.
+
+Problem: a copy of a chunk may lack references. Read repair and handoff bring only one, a transfer can be interrupted, a
+rebuilt index has one per chunk, a disk may be rolled back, and an owner may have been down while an upload reused the
+chunk. After a few such events no owner has the reference of a live file.
+
+Rule: the collector removes a chunk only after it has read the manifests of all records on all members, and none lists
+the chunk. A version that is committed behind the scan has just stored references at W owners, which keep their copies.
+A record that is handed off could slip past the scan, so a handoff or a restart invalidates it. The scan needs no writes
+and keeps nothing on disk that a crash, a rollback or a downgrade could make wrong.
+
+The scan restores the missing references of the chunks in question. The first one after a start does so for all chunks.
+"""
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import TypeVar
+
+from dynafs.coordinator.chunks import HedgedChunkRead, ReplicatedChunks
+from dynafs.errors import ChunkUnavailable, DynafsError, PeerError
+from dynafs.files.manifest import split_ids
+from dynafs.healing.transfer import add_references
+from dynafs.jobs.job import Job
+from dynafs.membership.cluster import Cluster
+from dynafs.ports import Answer, Reference, Store
+from dynafs.wire.messages.references import ManifestRow, ScanManifests, ScannedManifests, manifest_rows
+
+T = TypeVar("T")
+
+#: Records per request.
+PAGE_RECORDS = 256
+#: References restored with one sync.
+PAGE_REFERENCES = 512
+#: Attempts at each read, so that one lost message does not waste a long scan.
+ATTEMPTS_MAX = 3
+
+
+class ManifestScan:
+    """Finds out which of one node's chunks are in use, on behalf of a job."""
+
+    def __init__(self, cluster: Cluster, store: Store, chunks: ReplicatedChunks, job: Job) -> None:
+        self._cluster, self._store, self._chunks, self._job = cluster, store, chunks, job
+        self._is_first = True
+
+    async def in_use(self, candidates: Collection[bytes]) -> set[bytes]:
+        """Return the candidates that a version on any member lists. Raises DynafsError if the scan is incomplete."""
+        used, missing = set[bytes](), list[Reference]()
+        async for row in self._all_manifests():
+            async for chunk_id in self._chunk_ids(row):
+                if chunk_id in candidates:
+                    used.add(chunk_id)
+                elif not self._is_first or self._cluster.me not in self._cluster.owners(chunk_id):
+                    continue
+                is_here = self._store.chunk_state(chunk_id) == "present"
+                if is_here and self._store.reference(chunk_id, row.upload_id) is None:
+                    # Due at once, because the version may be deleted and its release sent before this is stored.
+                    missing.append(Reference(chunk_id, row.upload_id, row.key, since_ms=0))
+                if len(missing) >= PAGE_REFERENCES:
+                    await self._restore(missing)
+                    missing = []
+        await self._restore(missing)
+        self._is_first = False
+        return used
+
+    async def _restore(self, missing: Sequence[Reference]) -> None:
+        try:
+            await add_references(self._store, missing)
+        except DynafsError as error:
+            # A disk that is too full for them must still collect.
+            self._job.note(error)
+
+    async def _all_manifests(self) -> AsyncIterator[ManifestRow]:
+        view = self._cluster.view
+        probe = ScanManifests(b"", 0, view.version)
+        tokens = {node: (await self._ask(node, probe)).message.handoff_token for node in view.nodes}
+        for node, token in tokens.items():
+            after: bytes | None = b""
+            while after is not None:
+                await self._job.step()
+                answer = await self._ask(node, ScanManifests(after, PAGE_RECORDS, view.version))
+                if answer.message.handoff_token != token:
+                    raise PeerError(f"node {node} restarted or handed off a record; the scan will be repeated", node)
+                for row in manifest_rows(answer.body):
+                    yield row
+                    # A manifest can cost a thousand index look-ups; client requests run in between.
+                    await asyncio.sleep(0)
+                after = answer.message.after
+
+    async def _ask(self, node: str, request: ScanManifests) -> Answer[ScannedManifests]:
+        return await _retried(partial(self._cluster.call, node, request, is_bulk=True))
+
+    async def _chunk_ids(self, row: ManifestRow) -> AsyncIterator[bytes]:
+        """Yield the ids of a version's chunks and manifest pages."""
+        for listed in row.manifest.listed():
+            yield listed
+            if row.manifest.paged:
+                for chunk_id in await self._read_page(listed):
+                    yield chunk_id
+
+    async def _read_page(self, page_id: bytes) -> tuple[bytes, ...]:
+        """Return the ids in a manifest page. A page of which no copy is left has none: one lost file must not stop
+        collection for ever. Raises ChunkUnavailable if a node that may have it does not answer."""
+        await self._job.step()
+        try:
+            return split_ids(bytes(await _retried(partial(self._chunks.read_without_repair, page_id))))
+        except ChunkUnavailable as error:
+            holders = self._cluster.possible_holders(page_id)
+            if all(error.failures.get(node) in HedgedChunkRead.LACKING for node in holders):
+                return ()
+            raise
+
+
+async def _retried(read: Callable[[], Awaitable[T]]) -> T:
+    for _ in range(ATTEMPTS_MAX - 1):
+        with suppress(DynafsError):
+            return await read()
+    return await read()

@@ -1,0 +1,38 @@
+"""Manifests on one node: the handler for peers that must know which chunks are in use before they remove any."""
+
+from contextlib import suppress
+
+import msgspec
+
+from dynafs.errors import StoreCorrupt
+from dynafs.peers.dispatcher import Dispatcher
+from dynafs.ports import Answer, Store
+from dynafs.replica.fence import Fence
+from dynafs.replica.hints import HintBook
+from dynafs.storage.index.stored import stored_record
+from dynafs.wire.messages.bulk import ROWS_MAX
+from dynafs.wire.messages.references import ManifestRow, ScanManifests, ScannedManifests
+
+
+class ManifestService:
+    """Lists the manifests in one node's records, whether it owns them or not."""
+
+    def __init__(self, store: Store, fence: Fence, hints: HintBook) -> None:
+        self._store, self._fence, self._hints = store, fence, hints
+
+    def register(self, dispatcher: Dispatcher) -> None:
+        """Register the handler."""
+        dispatcher.register(ScanManifests, lambda _, request, _body: self.scan(request))
+
+    async def scan(self, request: ScanManifests) -> Answer[ScannedManifests]:
+        """Return the manifests in a page of records. Raises ReplicaIncomplete, RingOutdated, RingBehind."""
+        self._fence.check_all_held()
+        self._fence.check(request.ring_version)
+        page = await self._store.scan_records(request.after, min(request.limit, ROWS_MAX))
+        rows: list[ManifestRow] = []
+        for key, data in page.rows:
+            # No reader can reach a chunk through a damaged record, and the other owners list their copies of it.
+            with suppress(StoreCorrupt):
+                versions = stored_record(data).versions
+                rows += [ManifestRow(key, one.upload_id, one.manifest) for one in versions if one.manifest is not None]
+        return Answer(ScannedManifests(page.after, self._hints.handoff_token), msgspec.msgpack.encode(rows))
