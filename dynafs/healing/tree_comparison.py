@@ -11,6 +11,9 @@ from dynafs.ring import BRANCH_LEAVES, file_hash, leaf_of, leaves_per_partition
 from dynafs.wire.messages import CompareTrees, ReadLeaves
 from dynafs.wire.messages.bulk import ROWS_MAX, reply_rows
 
+#: Ranges of leaves per comparison.
+PAGE_RANGES = ROWS_MAX
+
 #: {item: digest}
 Rows = dict[bytes, bytes]
 
@@ -42,8 +45,8 @@ class TreeReader:
 
     async def _differing(self, kind: str, node: str, firsts: Sequence[int], span: int, ring_version: int) -> list[int]:
         found: list[int] = []
-        for start in range(0, len(firsts), ROWS_MAX):
-            some = firsts[start : start + ROWS_MAX]
+        for start in range(0, len(firsts), PAGE_RANGES):
+            some = firsts[start : start + PAGE_RANGES]
             await self._job.step()
             sums = await self._store.tree_sums(kind, some, span)
             rows = [(first.to_bytes(2, "big"), total) for first, total in zip(some, sums, strict=True)]

@@ -4,10 +4,12 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import count
 
 from dynafs.causality import Stamp
 from dynafs.errors import DynafsError
 from dynafs.files import BucketPolicy
+from dynafs.healing.garbage_collection import DEAD_MAX
 from dynafs.sim.aging import apply_rules, store_old_files
 from dynafs.sim.assembling import copy, put_in_parts
 from dynafs.sim.checks.checkers import (
@@ -21,13 +23,15 @@ from dynafs.sim.checks.checkers import (
     holds,
     newest_of,
 )
+from dynafs.sim.checks.chunks_in_use import ChunksInUseKept
 from dynafs.sim.checks.history import History
 from dynafs.sim.checks.leftovers import leftovers
 from dynafs.sim.client import SimClient, Target
+from dynafs.sim.environment.caps import capped
 from dynafs.sim.environment.loop import run_virtually
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.trace import Trace
-from dynafs.sim.environment.world import World
+from dynafs.sim.environment.world import HEALING, World
 from dynafs.sim.errors import PromiseBroken, SimulationError, SimulationStuck
 from dynafs.sim.faults import FaultInjector
 from dynafs.sim.guard import sealed
@@ -62,6 +66,8 @@ COLLECT_MAX_S = 300.0
 CENSUS_MAX_S = 120.0
 #: Virtual seconds in which tombstones must be reaped. Their grace is long, so only one run in four waits for this.
 REAP_MAX_S, TOMBSTONES_EVERY = 900.0, 4
+#: Checks of the limits for each comparison of the disks, which costs more.
+CHUNKS_EVERY = 10
 
 #: Log events of bugs that a node survives.
 BUG_EVENTS = ("job.failed", "task.failed", "commit.failed", "commit.stopped", "peer.request_failed")
@@ -93,7 +99,7 @@ def run_script(
     async def main() -> None:
         trace = Trace(asyncio.get_running_loop().time, show)
         trace.capture_logs()
-        world, history = World(options, trace), History()
+        world, history = World(options, trace), History(bodies=options.bodies)
         watch = asyncio.create_task(_watch_limits(world))
         try:
             world.start()
@@ -114,7 +120,7 @@ def run_script(
             outcome.digest, outcome.events = trace.digest, trace.count
             outcome.virtual_s, outcome.counts = world.loop.time(), history.counts
 
-    with sealed():
+    with sealed(), capped(options.caps):
         run_virtually(main())
     return outcome
 
@@ -208,7 +214,11 @@ async def settle(world: World, history: History) -> None:
 async def clear_up(world: World, history: History) -> None:
     """Take a census, then wait until all garbage is removed."""
     await _take_census(world)
-    await wait_for(NothingWasted(), COLLECT_MAX_S, world, history)
+    if "DEAD_MAX" in world.options.caps:
+        await asyncio.sleep(2 * HEALING.collection_grace_s)
+    # At a few references per grace, the rest would take hours.
+    with capped({"DEAD_MAX": DEAD_MAX}):
+        await wait_for(NothingWasted(), COLLECT_MAX_S, world, history)
     if world.options.seed % TOMBSTONES_EVERY == 0:
         await wait_for(TombstonesGone(), REAP_MAX_S, world, history)
     await _wait_quiet(world)
@@ -276,8 +286,10 @@ async def _wait_quiet(world: World) -> None:
 
 
 async def _watch_limits(world: World) -> None:
-    decisions = Decisions()
-    while True:
+    decisions, chunks = Decisions(), ChunksInUseKept(world)
+    for turn in count():
+        if turn % CHUNKS_EVERY == 0:
+            chunks.check()
         check_limits(world)
         for name in world.running:
             decisions.add(world.nodes[name].services.consensus.state)

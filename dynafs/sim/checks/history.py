@@ -56,17 +56,19 @@ class History:
 
     #: {value: sizes of the bodies that clients have sent with it}
     sizes: dict[str, set[int]] = field(default_factory=dict)
+    #: see `WorldOptions`
+    bodies: int = 0
 
     def new_body(self, value: str, size_bytes: int) -> bytes:
         """Return the body for a write."""
-        body = contents_of(value, size_bytes)
+        body = contents_of(value, size_bytes, self.bodies)
         self.sizes.setdefault(value, set()).add(len(body))
         return body
 
     def is_part(self, part: bytes, start: int, value: str, size_bytes: int) -> bool:
         """Return whether bytes from `start` on belong to a whole body of this value and size that a client has sent."""
         is_whole = size_bytes in self.sizes.get(value, ())
-        return is_whole and contents_of(value, size_bytes)[start : start + len(part)] == part
+        return is_whole and contents_of(value, size_bytes, self.bodies)[start : start + len(part)] == part
 
     @property
     def strong(self) -> dict[str, list[Operation]]:
@@ -96,11 +98,13 @@ class History:
                 self.read(name, None, called, returned)
 
 
-def contents_of(value: str, size_bytes: int) -> bytes:
+def contents_of(value: str, size_bytes: int, bodies: int = 0) -> bytes:
     """Return the contents for a write of this name and size. Different writes differ in their first bytes.
 
-    Some writes have the same contents after that header, so that they share chunks.
+    Some writes have the same contents after that header, so that they share chunks. bodies: if not 0, every write has
+    one of so many.
     """
     header = f"{value:<{HEADER_SIZE_BYTES}}".encode()[:HEADER_SIZE_BYTES]
-    seed = "shared" if crc32c(value.encode()) % 4 == 0 else value
+    number = crc32c(value.encode())
+    seed = f"shared {number % bodies}" if bodies else value if number % 4 else "shared"
     return header + random.Random(seed).randbytes(max(size_bytes - HEADER_SIZE_BYTES, 0))  # noqa: S311

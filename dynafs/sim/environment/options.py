@@ -3,6 +3,7 @@
 import random
 from dataclasses import dataclass, field
 
+from dynafs.sim.environment.caps import draw_caps
 from dynafs.sim.environment.disk import DiskConditions
 from dynafs.sim.environment.network import NetworkConditions
 
@@ -10,7 +11,8 @@ from dynafs.sim.environment.network import NetworkConditions
 @dataclass
 class WorldOptions:
     """seed: of all randomness in the world. founders: number of nodes in the first ring, 0 for all. clock_offsets_ms,
-    clock_drifts: {node: error of its clock}. one_round_writes: the nodes' setting."""
+    clock_drifts: {node: error of its clock}. one_round_writes: the nodes' setting. caps: {name: value}, see `caps`.
+    bodies: number of different contents that all writes share after their first chunk, 0 for little sharing."""
 
     seed: int = 0
     nodes: int = 3
@@ -24,6 +26,8 @@ class WorldOptions:
     clock_offsets_ms: dict[str, int] = field(default_factory=dict)
     clock_drifts: dict[str, float] = field(default_factory=dict)
     one_round_writes: bool = True
+    caps: dict[str, int] = field(default_factory=dict)
+    bodies: int = 0
 
 
 def draw_options(seed: int) -> WorldOptions:
@@ -47,4 +51,5 @@ def draw_options(seed: int) -> WorldOptions:
     offsets = {name: rng.choice([0, rng.randint(-50, 50), rng.randint(-20_000, 20_000)]) for name in names}
     drifts = {name: rng.choice([0.0, 0.0, rng.uniform(-0.01, 0.01)]) for name in names}
     partitions, in_one_round = rng.choice([8, 16, 64]), rng.random() < 0.8
-    return WorldOptions(seed, nodes, 0, 3, r, w, partitions, network, disk, offsets, drifts, in_one_round)
+    caps, bodies = draw_caps(rng), rng.choice([0, 0, 1, 4])
+    return WorldOptions(seed, nodes, 0, 3, r, w, partitions, network, disk, offsets, drifts, in_one_round, caps, bodies)

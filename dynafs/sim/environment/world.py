@@ -8,6 +8,8 @@ from dataclasses import replace
 from functools import lru_cache
 from typing import Any
 
+import msgspec
+
 from dynafs.config import (
     ClusterSettings,
     HealingSettings,
@@ -161,9 +163,10 @@ class World:
             id="sim", n=options.n, r=options.r, w=options.w,
             partitions=options.partitions, inline_limit_bytes=INLINE_LIMIT_BYTES, members=members,
         )  # fmt: skip
+        limits = msgspec.structs.replace(LIMITS, listing_rows_max=options.caps.get("ROWS_MAX", LIMITS.listing_rows_max))
         return Settings(
             node=NodeSettings(name=name, data_dir=name, one_round_writes=options.one_round_writes),
-            cluster=cluster, limits=LIMITS,
+            cluster=cluster, limits=limits,
             storage=StorageSettings(segment_size_bytes_max=SEGMENT_SIZE_BYTES), timeouts=TimeoutSettings(),
             healing=HEALING,
         )  # fmt: skip

@@ -1,0 +1,43 @@
+"""Caps: shrinks the page sizes and limits of repair, pull, listing and collection, so that the little data of a
+simulation exceeds them.
+
+They are constants of modules, because operators have no reason to set them. A cap is found by its name and gets the
+same value in every module, so that both ends of a request agree.
+"""
+
+import random
+import sys
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+
+#: Manifest pages are a stored format, so the packages that read and write them are not among these.
+PACKAGES = tuple(f"dynafs.{name}." for name in ("catalog", "expiry", "healing", "operations", "rebalance", "replica"))
+CAPS = (
+    "DEAD_MAX", "LEAVES_MAX", "PAGE_BUCKETS", "PAGE_CHUNKS", "PAGE_FILES", "PAGE_HINTS", "PAGE_KEYS", "PAGE_RECORDS",
+    "PAGE_REFERENCES", "PAGE_ROWS", "RECORDS_AT_ONCE", "REFERENCES_MAX", "ROWS_MAX", "UNSETTLED_MAX", "UPLOADS_MAX",
+    "VICTIMS_MAX",
+)  # fmt: skip
+
+
+def draw_caps(rng: random.Random) -> dict[str, int]:
+    """Draw {cap: 1 to 3} for none, half or all of the caps."""
+    share = rng.choice([0.0, 0.5, 1.0])
+    return {name: rng.randint(1, 3) for name in CAPS if rng.random() < share}
+
+
+def namespaces_with(cap: str) -> list[dict[str, object]]:
+    """Return the namespaces of the loaded modules that define or import a cap."""
+    return [vars(module) for name, module in sys.modules.items() if name.startswith(PACKAGES) and cap in vars(module)]
+
+
+@contextmanager
+def capped(caps: Mapping[str, int]) -> Iterator[None]:
+    """Give caps other values until the end of the context."""
+    originals = [(namespace, cap, namespace[cap]) for cap in caps for namespace in namespaces_with(cap)]
+    for namespace, cap, _ in originals:
+        namespace[cap] = caps[cap]
+    try:
+        yield
+    finally:
+        for namespace, cap, value in originals:
+            namespace[cap] = value

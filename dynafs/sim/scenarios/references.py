@@ -1,0 +1,141 @@
+"""Chunks that many files share, and copies that lack some of their references."""
+
+import asyncio
+
+from dynafs.files import FileName
+from dynafs.ring import file_hash
+from dynafs.ring.change import Change
+from dynafs.ring.transition import Step
+from dynafs.sim.assembling import copy
+from dynafs.sim.checks.checkers import Converged, newest_of
+from dynafs.sim.client import SimClient, Target
+from dynafs.sim.environment.options import WorldOptions
+from dynafs.sim.environment.world import CHUNK_SIZE_BYTES, HEALING
+from dynafs.sim.run import CONVERGE_MAX_S, wait_for
+from dynafs.sim.scenarios.ring import REPLACED, change, settled
+from dynafs.sim.scenarios.stage import LARGE, Stage, expect, resume_jobs, scenario, stop_jobs
+
+#: Virtual seconds in which a collector that trusts its references would have removed a chunk.
+COLLECTED_S = HEALING.reference_age_s + 2 * HEALING.collection_grace_s
+
+
+async def _share(stage: Stage, count: int) -> list[str]:
+    """Store one chunk under many names; return them in the order of their references."""
+    paths = [f"f{number}" for number in range(count)]
+    for path in paths:
+        expect(await stage.put("n1", path, "same", CHUNK_SIZE_BYTES), "a write fails")
+    return sorted(paths, key=lambda path: _reference_of(stage, path))
+
+
+def _reference_of(stage: Stage, path: str) -> tuple[bytes, bytes]:
+    """Return the chunk id and upload id of a file with one chunk."""
+    version = newest_of(stage.world, f"demo/{path}")
+    assert version is not None
+    assert version.manifest is not None
+    return version.manifest.ids, version.upload_id
+
+
+async def _outlive_the_others(stage: Stage, paths: list[str]) -> None:
+    """Delete all files but the last, which must survive their collection."""
+    for path in paths[:-1]:
+        expect(await stage.client.delete("n1", Target("demo", path)), "a delete fails")
+    await asyncio.sleep(COLLECTED_S)
+    expect(await stage.get("n1", paths[-1]), "a file was collected with others that had the same contents")
+    resume_jobs(stage)
+
+
+@scenario(faults=("lost_disk",))
+async def shared_chunk_comes_back_by_read_repair(stage: Stage) -> None:
+    """Each disk is replaced in turn, and gets a shared chunk back through a read of one of its files. Then no owner has
+    the references of the other files. They outlive the one that was read."""
+    world, paths = stage.world, await _share(stage, 3)
+    stop_jobs(stage, "walk", "anti-entropy")
+    for name in world.names:
+        world.kill(name)
+        world.nodes[name].replace_disk()
+        world.start(name)
+        stop_jobs(stage, "walk", "anti-entropy")
+        await world.wait_connected()
+        expect(await stage.get(name, paths[0]), "a read fails")
+        await wait_for(Converged(), CONVERGE_MAX_S, world, stage.history)
+    resume_jobs(stage)
+    stop_jobs(stage, "walk")
+    await _outlive_the_others(stage, paths)
+
+
+@scenario(WorldOptions(nodes=6, founders=3))
+async def shared_chunk_moves_to_new_owners(stage: Stage) -> None:
+    """All owners of a chunk with more than a page of references are replaced. The new ones get every reference."""
+    stop_jobs(stage, "walk", "handoff")
+    paths = await _share(stage, 20)
+    await change(stage, *REPLACED)
+    await settled(stage)
+    for name in stage.world.ring_state.nodes:
+        expect(stage.world.nodes[name].store.reference(*_reference_of(stage, paths[-1])), f"{name} lacks a reference")
+    await _outlive_the_others(stage, paths)
+
+
+async def _begin_change_without_pull(stage: Stage) -> None:
+    stop_jobs(stage, "ring", "walk", "anti-entropy")
+    await change(stage, *REPLACED)
+    await asyncio.sleep(1.0)
+
+
+@scenario(WorldOptions(nodes=7, founders=3))
+async def copy_while_the_ring_changes(stage: Stage) -> None:
+    """A file is copied before new owners have pulled it, also through a gateway that has missed the change. The copy is
+    acknowledged only when W owners in each ring have its reference."""
+    for node in ("n1", "n7"):
+        expect(await stage.put(node, node, node, CHUNK_SIZE_BYTES), "a write fails")
+    await _begin_change_without_pull(stage)
+    expect(await copy(stage.client, "n1", Target("demo", "copy"), "n1", "copy"), "a copy fails")
+    chunk_id, upload_id = _reference_of(stage, "copy")
+    for owners in stage.world.nodes["n1"].services.cluster.view.writers(chunk_id):
+        holders = [name for name in owners if stage.world.nodes[name].store.reference(chunk_id, upload_id)]
+        expect(len(holders) >= stage.world.options.w, f"of {owners}, only {holders} have the reference of a copy")
+    # A whole copy would learn the new ring when it reads its source.
+    chunk_id, key = _reference_of(stage, "n7")[0], FileName("demo", "late").key
+    lacking = await stage.client.ask(
+        "n7", lambda services: services.references.unconfirmed(key, upload_id, [chunk_id], services.own_quorum)
+    )
+    expect(lacking, "a reference was confirmed by an outdated ring")
+    resume_jobs(stage)
+
+
+@scenario(WorldOptions(nodes=6, founders=3))
+async def long_upload_while_the_ring_changes(stage: Stage) -> None:
+    """An upload renews its references while new owners have not pulled its first chunks. It succeeds."""
+    slow = SimClient(stage.world, stage.history, "slow client", patience_s=100.0)
+    upload = asyncio.create_task(slow.put("n1", Target("demo", "f"), "v", LARGE, piece_bytes=1024, pause_s=3.0))
+    await asyncio.sleep(10.0)
+    await _begin_change_without_pull(stage)
+    expect(await upload, "a long upload fails though nothing is broken")
+    resume_jobs(stage)
+
+
+@scenario(WorldOptions(nodes=8, founders=5, r=2, w=3))
+async def owner_misses_a_ring_change(stage: Stage) -> None:
+    """With W = 3, a new owner is down during its ring change and has nothing. It is not enough as the only source of
+    the next change, in which the newcomers cannot reach the two other owners."""
+    world = stage.world
+    # n1 drives both changes, and needs all owners of the bucket's policy for that.
+    needed = {"n1", *world.owners(file_hash(FileName("", "demo").key))}
+    first = next(name for name in world.ring_state.nodes if name not in needed)
+    path = next(one for one in map(str, range(100)) if first in stage.owners(one) and "n1" not in stage.owners(one))
+    second, third = (name for name in stage.owners(path) if name != first)
+    expect(await stage.put("n1", path, "v"), "a write fails")
+    world.kill("n6")
+    stop_jobs(stage, "walk", "anti-entropy", "handoff")
+    await change(stage, Change("replace", first, by="n6"))
+    await settled(stage)
+    world.start("n6")
+    stop_jobs(stage, "walk", "anti-entropy", "handoff")
+    await world.wait_connected()
+    await settled(stage)
+    world.network.cut([second, third], ["n7", "n8"])
+    world.network.cut(["n7", "n8"], [second, third])
+    await change(stage, Change("replace", second, by="n7"), Change("replace", third, by="n8"))
+    await asyncio.sleep(60.0)
+    if world.ring_state.step is not Step.MOVING:
+        expect(await stage.get("n7", path) and stage.last(path) == "v", "the ring switched to owners without the file")
+    resume_jobs(stage)
