@@ -116,7 +116,7 @@ class Node:
         await self._start_gossip()
         self._on_members(self.services.addresses)
         self.listener = PeerListener(
-            credentials, settings.timeouts, self.keys.guard(self.services.dispatcher.handle), self._on_peer_seen,
+            credentials, settings.timeouts, self.keys.guard(self.services.gate.handle), self._on_peer_seen,
             settings.limits.receive_bytes,
         )  # fmt: skip
         await self.listener.start(settings.peer_listen)

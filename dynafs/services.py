@@ -43,6 +43,7 @@ from dynafs.healing.refill import Refill
 from dynafs.healing.scrub import Scrubber
 from dynafs.healing.tombstones import TombstoneReaper
 from dynafs.healing.transfer import ChunkRestorer
+from dynafs.healing.zombies import ZombieSweep
 from dynafs.jobs.job import JobRegistry
 from dynafs.jobs.throttle import Throttle
 from dynafs.membership import Calls, DiskHistory, Gossip, Liveness, RingConsensus, RingRegister, SelfStatus
@@ -50,6 +51,7 @@ from dynafs.membership.cluster import Cluster
 from dynafs.membership.founding import Founding
 from dynafs.membership.peer_keys import PeerKeys
 from dynafs.membership.peer_watch import PeerWatch
+from dynafs.membership.rollback_watch import RollbackWatch
 from dynafs.membership.secret_change import SecretChange
 from dynafs.multipart.open_uploads import OpenUploads
 from dynafs.multipart.upload_sessions import UploadSessions
@@ -75,6 +77,7 @@ from dynafs.rebalance.policy_survey import PolicySurvey
 from dynafs.rebalance.promise_settlement import PromiseSettlement
 from dynafs.rebalance.rebalancer import Rebalancer
 from dynafs.replica.chunks import ChunkService
+from dynafs.replica.disk_gate import DiskGate
 from dynafs.replica.fence import Fence
 from dynafs.replica.hints import HintBook
 from dynafs.replica.manifests import ManifestService
@@ -123,8 +126,7 @@ class Services:
             self.register, self.record_service, self.chunk_service, self._rows, self._trees, self._hints,
             self._reference_service, self.committer, self.refill, self.reaper, self.rebalancer, self.surveyor,
             self.maintenance, self.activity, self.node_jobs, self.bucket_writes, self.audit, self.key_usage,
-            self.restart_checks,
-            self._manifests,
+            self.restart_checks, self._manifests, self.rollbacks.positions,
         ):  # fmt: skip
             service.register(self.dispatcher)
         self.register.observe(self.bucket_writes.on_ring_learned)
@@ -135,7 +137,12 @@ class Services:
         settings, ground = self.settings, self._ground
         name, store, clock = settings.node.name, ground.store, ground.clock
         self.dispatcher = Dispatcher()
-        calls = Calls(name, ground.peers, self.dispatcher.handle, settings.timeouts.request_s)
+        self.gate = DiskGate(
+            name, self.disk, ground.peers, ground.membership, self.dispatcher.handle,
+            lambda peer: self.rollbacks.wait_checked(peer),  # noqa: PLW0108  created below
+            settings.timeouts.request_s,
+        )  # fmt: skip
+        calls = Calls(name, self.gate, self.gate.handle, settings.timeouts.request_s)
         self.consensus = RingConsensus(name, self.register, calls.call, clock)
         self.cluster = Cluster(calls, self.register, self.consensus, ground.membership)
         self.throttle = Throttle(clock.monotonic_s)
@@ -143,6 +150,8 @@ class Services:
         self.fence = Fence(name, self.register, self.disk)
         hybrid = HybridClock(f"{name}-{self.disk.generation}", store.clock_ceiling())
         self.stamps = StampSource(hybrid, clock, store, settings.cluster.max_clock_skew_ms)
+        self.disk.observe(lambda: setattr(hybrid, "actor", f"{name}-{self.disk.generation}"))
+        self.rollbacks: RollbackWatch = RollbackWatch(self.cluster, store, self.disk, clock, self.stamps.highest_time)
         hints_size_bytes_max, status = settings.healing.hints_size_bytes_max, self.jobs.status("handoff")
         self._hints = HintBook(self.cluster, store, clock, hints_size_bytes_max, status)
         self.chunk_service = ChunkService(store, self.fence, self._hints)
@@ -217,7 +226,10 @@ class Services:
         #: merges a record that other owners already have into the local one
         self._merge = partial(self.record_service.merge_record, is_old=True)
         founding = Founding(self.cluster, self.register, self.settings)
-        self.refill = Refill(self.cluster, store, self.disk, self.consensus, self.stamps, self._merge, founding)
+        zombies = ZombieSweep(self.cluster, store, self.disk, clock, healing.tombstone_grace_s)
+        self.refill = Refill(
+            self.cluster, store, self.disk, self.consensus, self.rollbacks.note_loss, zombies, self._merge, founding
+        )
 
     def _compose_healing(self) -> None:
         """Create the background repair and cleaning jobs."""
@@ -228,7 +240,7 @@ class Services:
             self.cluster, store, self.lister, self.buckets, self.bucket_settings, self.files, self.uploads,
             self.committer, jobs, self.own_quorum,
         )  # fmt: skip
-        self.reaper = TombstoneReaper(self.cluster, store, self._promises, clock, healing.tombstone_grace_s)
+        self.reaper = TombstoneReaper(self.cluster, store, self.disk, self._promises, clock, healing.tombstone_grace_s)
         restorer = ChunkRestorer(self.cluster, self.files, self.chunks)
         self.anti_entropy = AntiEntropy(self.cluster, store, self.disk, self._merge, restorer, clock, jobs, healing)
         self.walker = RecordWalk(
@@ -281,6 +293,7 @@ class Services:
 
     def start(self) -> None:
         """Start background work; peers can be called now."""
+        self.rollbacks.start()
         self.refill.start()
         self.watch.start()
         self.jobs.start()
@@ -313,11 +326,11 @@ class Services:
     def has_quorum(self) -> bool:
         """Return whether this node can serve the cluster's default R and W: it may answer reads, has asked its peers
         for the current ring, and enough owners of every partition are up."""
-        if not self.disk.is_complete or not self.rebalancer.has_asked or self.register.refusal is not None:
+        if not self.disk.is_serving or not self.rebalancer.has_asked or self.register.refusal is not None:
             return False
         needed = max(self.settings.cluster.r, self.settings.cluster.w)
         view = self.cluster.view
-        up = {node for node in view.nodes if self.cluster.is_up(node)}
+        up = {node for node in (self.cluster.me, *self.disk.checked_by) if self.cluster.is_up(node)}
         return all(sum(node in up for node in owners) >= needed for owners in view.owner_sets)
 
     def has_room(self) -> bool:
@@ -358,3 +371,4 @@ class Services:
         await self.chunks.repairs.close()
         await self.references.work.close()
         await self.uploads.cleanups.close()
+        await self.rollbacks.close()

@@ -152,7 +152,7 @@ class Decider:
     async def decide(self, goal: Goal) -> Decision:
         """Decide by the current ring. Raises WriteQuorumLost, OutcomeUnknown, ClockSkewed, and NotSupported if an owner
         runs a version without promises."""
-        # The rounds of an attempt take two timeouts at most, so that all of them end within `refill.DECIDED_DEADLINES`.
+        # The rounds of an attempt take two timeouts at most, so that all of them end within `DECIDED_DEADLINES`.
         deadline_s = self._cluster.loop.time() + self._cluster.timeout_s
         try:
             return await with_current_ring(self._cluster, partial(self._decide_by, goal, deadline_s))

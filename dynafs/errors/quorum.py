@@ -158,14 +158,14 @@ class ClockSkewed(DynafsError):
 
 
 class ReplicaIncomplete(DynafsError):
-    """This node started with an empty disk and has not pulled all records yet. missing: peers it still has to pull
-    from."""
+    """This node's disk was empty or may have gone back in time, and has not caught up yet. missing: the peers that
+    it waits for."""
 
     code = "replica_incomplete"
     retryable = True
 
     def __init__(self, missing: Sequence[str]) -> None:
         super().__init__(
-            f"this node started with an empty disk and has yet to pull records from {', '.join(missing)}",
+            f"this node's disk may lack records, and has yet to catch up with {', '.join(missing)}",
             missing=list(missing),
         )

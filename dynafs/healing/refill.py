@@ -10,6 +10,9 @@ for this node, the disk was lost, and the node first waits until every operation
 earlier generation is over. If no peer has one, the cluster is new, and `membership.founding` decides whether the node
 waits for members that have not started yet.
 
+A disk that has gone back in time is refilled like a lost one. It keeps its records, which may be the last copies,
+except for those of files that were deleted since (`zombies`).
+
 Alternatives: refilling on demand cannot work, since the node does not know what is missing. Riak and Swift count the
 fresh disk as an owner at once and accept the risk. Two disks lost at the same time with W = 2 lose data in any design.
 
@@ -17,21 +20,22 @@ Tested by the scenario `lost-disk` and by random plans with lost disks in the si
 """
 
 import asyncio
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from contextlib import suppress
 
 import msgspec
 
-from dynafs.errors import DynafsError, failure_code
+from dynafs.errors import DynafsError, ReplicaIncomplete, failure_code
 from dynafs.healing.transfer import Merge, merge_pulled
+from dynafs.healing.zombies import ZombieSweep
 from dynafs.membership import DiskHistory, RingConsensus
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.disk_history import DECIDED_DEADLINES
 from dynafs.membership.founding import Founding
 from dynafs.observe.events import get_logger
 from dynafs.observe.supervision import supervised
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Store
-from dynafs.replica.stamps import StampSource
 from dynafs.ring import file_hash
 from dynafs.wire.messages import PulledRecords, PullRecords
 from dynafs.wire.messages.bulk import reply_rows
@@ -43,9 +47,6 @@ LOOK_S = 0.05
 RETRY_S_MAX = 2.0
 #: Records per request.
 PAGE_RECORDS = 256
-#: Request timeouts after which no operation can still count a reply from before the loss. A read takes up to three: the
-#: read itself, asking for whole records, and a repair.
-DECIDED_DEADLINES = 3
 
 
 class Refill:
@@ -57,18 +58,18 @@ class Refill:
         store: Store,
         disk: DiskHistory,
         consensus: RingConsensus,
-        stamps: StampSource,
+        note_loss: Callable[[str], None],
+        zombies: ZombieSweep,
         merge: Merge,
         founding: Founding,
     ) -> None:
-        """merge: merges a peer's record into the local one."""
+        """note_loss: called with the evidence of a lost disk. merge: merges a peer's record into the local one."""
         self._cluster, self._store, self._disk, self._consensus, self._merge = cluster, store, disk, consensus, merge
-        self._stamps, self._founding = stamps, founding
+        self._note_loss, self._zombies, self._founding = note_loss, zombies, founding
+        disk.observe(self._restart)
         if not cluster.others:
             disk.note_no_peers()
         self._task: asyncio.Task[None] | None = None
-        #: whether every operation that may have counted a reply from before the loss is over
-        self._is_decided = False
         #: peers that have answered since this node started
         self._answered: dict[str, None] = {}
 
@@ -81,10 +82,16 @@ class Refill:
         yet: those that were away, and those that join later."""
         self._task = supervised("refill", self._work)
 
+    def _restart(self) -> None:
+        """Begin again after a loss was found: what is being pulled may lack writes that are still in flight."""
+        if self._task is not None and self._task.cancel():
+            self.start()
+
     async def _work(self) -> None:
-        if not self._disk.is_complete:
+        if self._disk.must_refill:
             await self._run()
         while True:
+            await self._try(self._zombies.start_recording())
             await self._exchange_generations()
             await asyncio.sleep(RETRY_S_MAX)
 
@@ -93,7 +100,14 @@ class Refill:
         for node in [one for one in self._cluster.others if not self._disk.has_generation(one)]:
             with suppress(DynafsError):
                 answer = await self._cluster.call(node, PullRecords(b"", 0, self._disk.generation))
-                await self._disk.note_generation(node, answer.message.generation)
+                await self._note_generations(node, answer.message)
+
+    async def _note_generations(self, node: str, reply: PulledRecords) -> None:
+        if reply.knows_other and not self._disk.is_lost:
+            # This cancels the calling task, by `_restart`.
+            self._note_loss(f"{node} remembers another disk of this node")
+            await asyncio.sleep(0)
+        await self._disk.note_generation(node, reply.generation)
 
     async def close(self) -> None:
         """Stop. The next start continues with the peers that are missing."""
@@ -102,12 +116,13 @@ class Refill:
             await asyncio.gather(self._task, return_exceptions=True)
 
     async def _run(self) -> None:
+        if self._disk.is_lost:
+            # Every operation that may have counted a reply from before the loss ends in this time.
+            await asyncio.sleep(DECIDED_DEADLINES * self._cluster.timeout_s)
+        while not await self._try(self._prepare()):  # noqa: ASYNC110  retries
+            await asyncio.sleep(RETRY_S_MAX / 2)
         pause_s = LOOK_S
         while True:
-            if self._disk.is_lost and not self._is_decided:
-                # Every operation that may have counted a reply from before the loss ends in this time.
-                await asyncio.sleep(DECIDED_DEADLINES * self._cluster.timeout_s)
-                self._is_decided = True
             done = [await self._try(self._pull(node)) for node in self._cluster.others if self._can_pull(node)]
             if self._is_enough() and await self._try(self._finish()):
                 log.info("node.refilled", pulled=self._disk.pulled, is_lost=self._disk.is_lost)
@@ -115,9 +130,15 @@ class Refill:
             pause_s = LOOK_S if all(done) else min(2 * pause_s, RETRY_S_MAX)
             await asyncio.sleep(pause_s)
 
+    async def _prepare(self) -> None:
+        await self._disk.keep_loss()
+        if self._disk.is_unchecked_copy:
+            raise ReplicaIncomplete(self._cluster.others)
+        if self._disk.must_sweep:
+            await self._zombies.run()
+
     def _can_pull(self, node: str) -> bool:
-        must_wait = self._disk.is_lost and not self._is_decided
-        return not must_wait and node not in self._disk.pulled and self._cluster.is_up(node)
+        return node not in self._disk.pulled and self._cluster.is_up(node)
 
     def _is_enough(self) -> bool:
         if all(node in self._disk.pulled for node in self._cluster.others):
@@ -144,12 +165,8 @@ class Refill:
             request = PullRecords(after, PAGE_RECORDS, self._disk.generation)
             answer = await self._cluster.call(node, request, is_bulk=True)
             reply = answer.message
-            await self._disk.note_generation(node, reply.generation)
+            await self._note_generations(node, reply)
             self._answered[node] = None
-            if reply.knows_other and not self._disk.is_lost:
-                log.warning("node.disk_lost", generation=self._disk.generation)
-                await self._disk.note_loss(self._stamps.highest_time())
-                return
             rows = reply_rows(answer.body, "key and record")
             await asyncio.gather(*(merge_pulled(self._merge, node, key, data) for key, data in rows))
             after = reply.after

@@ -19,6 +19,7 @@ from collections.abc import Sequence
 import msgspec
 
 from dynafs.errors import DynafsError, StoreCorrupt
+from dynafs.membership import DiskHistory
 from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
@@ -38,8 +39,10 @@ log = get_logger()
 class TombstoneReaper:
     """Proposes tombstones for removal, and removes those that its peers propose."""
 
-    def __init__(self, cluster: Cluster, store: Store, promises: PromiseBook, clock: Clock, grace_s: float) -> None:
-        self._cluster, self._store, self._promises = cluster, store, promises
+    def __init__(
+        self, cluster: Cluster, store: Store, disk: DiskHistory, promises: PromiseBook, clock: Clock, grace_s: float
+    ) -> None:
+        self._cluster, self._store, self._disk, self._promises = cluster, store, disk, promises
         self._clock, self._grace_ms = clock, 1000 * grace_s
 
     def register(self, dispatcher: Dispatcher) -> None:
@@ -98,14 +101,23 @@ class TombstoneReaper:
     async def serve(self, body: bytes) -> Answer[Stored]:
         """Remove tombstones that every owner holds, unless they are too young by this node's clock."""
         rows = checked_rows(body, "key and digest")
-        due = [
-            key for key, digest in rows
-            if self._cluster.view.state.step is Step.STABLE
-            and record_digest(data := self._settled(key)) == digest
-            and self._is_due(key, data)
-        ]  # fmt: skip
+        due = self._due(rows)
+        times_ms = [one.stamp.wall_ms for key in due for one in stored_record(self._settled(key)).versions]
+        if times_ms and max(times_ms) > (self._disk.reaped_ms or 0):
+            # First, because `zombies` relies on it. Records and promises may change meanwhile.
+            await self._disk.note_reaped(max(times_ms))
+            due = {key: promise for key, promise in self._due(rows).items() if due.get(key) == promise}
         # All at once: a promise that is made while the disk syncs must stay.
         removals = [self._store.put_record(key, b"") for key in due]
         removals += [self._store.put_promise(key, b"") for key in due if self._store.promise(key)]
         await asyncio.gather(*removals)
         return Answer(Stored())
+
+    def _due(self, rows: Sequence[tuple[bytes, bytes]]) -> dict[bytes, bytes]:
+        """Return {key: its promise} for the proposed tombstones that may go now."""
+        return {
+            key: self._store.promise(key) for key, digest in rows
+            if self._cluster.view.state.step is Step.STABLE
+            and record_digest(data := self._settled(key)) == digest
+            and self._is_due(key, data)
+        }  # fmt: skip

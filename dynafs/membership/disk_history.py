@@ -1,27 +1,37 @@
 """The history of a node's disk: whether an earlier disk was lost, and which peers the refill has copied records from.
 
 An empty data directory starts a new generation of its node. Each node stores the first generation it saw of every peer.
-A peer that has another generation of this node on record proves that this node lost its disk.
+A peer that has another generation of this node on record proves that this node lost its disk. A disk that has
+gone back in time (`rollback_watch`) counts as lost too, and becomes a new generation while its node runs.
 """
 
-from collections.abc import Sequence
+import asyncio
+from collections.abc import Callable, Sequence
 
 import msgspec
 
 from dynafs.ports import Store
+from dynafs.ports.progress import Doubt
 from dynafs.storage.index.stored import decode_stored
 
 STATE_FACT, GENERATION_FACT = "refill", "met:"
+REAPED_FACT = "reaped_ms"
+#: Request timeouts after which no operation can still count a reply from before the loss. A read takes up to three: the
+#: read itself, asking for whole records, and a repair.
+DECIDED_DEADLINES = 3
+_COPIES = (Doubt.COLD_COPY, Doubt.LIVE_COPY)
 
 
 class RefillState(msgspec.Struct):
     """The durable state of a refill. pulled: peers whose records are all copied. is_lost: an earlier disk was lost.
-    lost_before: see `DiskHistory`."""
+    lost_before: see `DiskHistory`. is_rolled_back: the disk still has its old data. is_swept: without zombies."""
 
     is_complete: bool = False
     is_lost: bool = False
     pulled: list[str] = []
     lost_before: int = 0
+    is_rolled_back: bool = False
+    is_swept: bool = False
 
 
 def first_state(*, is_new: bool) -> bytes:
@@ -37,6 +47,60 @@ class DiskHistory:
         self._store, self.generation = store, generation
         stored = store.fact(STATE_FACT)
         self._state = RefillState() if stored is None else decode_stored("refill", _decode_state, stored)
+        self.progress = store.progress
+        #: peers whose memory of this disk was compared with it since the start
+        self.checked_by: set[str] = set()
+        #: the evidence of a loss that was found since the start, else empty
+        self.loss_reason = ""
+        self._is_loss_kept = True
+        #: held while a loss or a reaping is being stored
+        self._lock = asyncio.Lock()
+        self._observers: list[Callable[[], None]] = []
+
+    def observe(self, on_loss: Callable[[], None]) -> None:
+        """Call back when a loss is found, once all attributes show it."""
+        self._observers.append(on_loss)
+
+    @property
+    def is_blank(self) -> bool:
+        """Whether the disk started empty and does not know yet if it replaces another one."""
+        return not self._state.is_complete and not self._state.is_lost
+
+    @property
+    def is_rolled_back(self) -> bool:
+        """Whether the disk has gone back in time and is not refilled yet."""
+        return self._state.is_rolled_back and not self._state.is_complete
+
+    @property
+    def is_unchecked_copy(self) -> bool:
+        """Whether the directory is a copy, and a peer that has not been asked yet may remember a later state."""
+        return self.progress.doubt in _COPIES and not self.loss_reason
+
+    @property
+    def must_refill(self) -> bool:
+        """Whether records have to be pulled from peers."""
+        return not self._state.is_complete
+
+    @property
+    def must_sweep(self) -> bool:
+        """Whether `healing.zombies` has yet to go through the records."""
+        return self.is_rolled_back and not self._state.is_swept
+
+    @property
+    def may_hold_deleted(self) -> bool:
+        """Whether records on this disk may be of files that were deleted since."""
+        return self.must_sweep or self.is_unchecked_copy
+
+    @property
+    def is_suspect(self) -> bool:
+        """Whether the disk may hold deleted files, or is gone. Read for every request."""
+        progress = self.progress
+        return bool(progress.failure) or (not self.is_complete and self.may_hold_deleted)
+
+    @property
+    def is_serving(self) -> bool:
+        """Whether the disk counts for both reads and writes."""
+        return self.is_complete and not self.progress.failure
 
     @property
     def is_first(self) -> bool:
@@ -56,21 +120,51 @@ class DiskHistory:
     @property
     def is_complete(self) -> bool:
         """Whether this node may answer all reads."""
-        return self._state.is_complete
+        return self._state.is_complete and (self.progress.doubt is None or not self.is_unchecked_copy)
 
     @property
     def pulled(self) -> Sequence[str]:
         """Peers whose records are all copied; only meaningful until the disk is complete."""
-        return self._state.pulled
+        return () if self.is_unchecked_copy else self._state.pulled
 
     def note_no_peers(self) -> None:
-        """Mark the disk complete: without peers, no record can be missing."""
-        self._state.is_complete = True
+        """Mark a new disk complete: without peers, no record can be missing."""
+        self._state.is_complete |= self.is_blank
 
-    async def note_loss(self, lost_before: int) -> None:
-        """Record that an earlier disk was lost, and restart the refill: records copied so far may be stale."""
-        self._state.is_lost, self._state.pulled, self._state.lost_before = True, [], lost_before
+    def note_loss(self, reason: str, generation: str, lost_before: int | None) -> None:
+        """Treat the disk as lost from now on, and restart the refill: records copied so far may be stale. `keep_loss`
+        makes it durable. lost_before: None if there is no peer to refill from."""
+        self.loss_reason, self.generation, self._is_loss_kept = reason, generation, False
+        if lost_before is not None:
+            lost_before = max(lost_before, self.lost_before)
+            self._state = RefillState(is_lost=True, lost_before=lost_before, is_rolled_back=not self.is_blank)
+        for on_loss in self._observers:
+            on_loss()
+
+    async def keep_loss(self) -> None:
+        """Return when a noted loss is durable, so that its evidence may be forgotten. Raises StoreError."""
+        async with self._lock:
+            if not self._is_loss_kept:
+                await self.progress.renew(self.generation)
+                await self._keep()
+                self._is_loss_kept = True
+                self.progress.clear_doubt()
+
+    async def note_swept(self) -> None:
+        """Record that the disk holds no deleted files any more."""
+        self._state.is_swept = True
         await self._keep()
+
+    @property
+    def reaped_ms(self) -> int | None:
+        """The time of the newest tombstone that this node has reaped, None if unknown."""
+        stored = self._store.fact(REAPED_FACT)
+        return None if stored is None else decode_stored("newest reaped tombstone", int, stored)
+
+    async def note_reaped(self, wall_ms: int) -> None:
+        """Record that tombstones up to this time may be reaped. Raises StoreError."""
+        async with self._lock:
+            await self._store.put_fact(REAPED_FACT, b"%d" % max(wall_ms, self.reaped_ms or 0))
 
     async def note_pulled(self, node: str) -> None:
         """Record that all records of a peer are copied."""

@@ -58,7 +58,7 @@ class RingRegister:
         past = store.fact(HISTORY_FACT)
         #: earlier rings, oldest first
         self.history = () if past is None else decode_stored("history of the ring", _decode_history, past)
-        silence = store.fact(SILENCE_FACT)
+        silence = None if disk.is_rolled_back else store.fact(SILENCE_FACT)
         #: last version without a vote from this node; None unless it recovered from a lost disk
         self._abstains_to = None if silence is None else decode_stored("silence", int, silence)
         refusal = store.fact(REFUSAL_FACT)
@@ -68,6 +68,12 @@ class RingRegister:
         #: held while durable state changes
         self._lock = asyncio.Lock()
         self._observers: list[OnLearned] = []
+        disk.observe(self._on_disk_lost)
+
+    def _on_disk_lost(self) -> None:
+        if self._disk.is_rolled_back:
+            # The recovery from an earlier loss says nothing about the votes that were lost now.
+            self._abstains_to = None
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Register the handlers for ring requests from peers."""
@@ -101,7 +107,7 @@ class RingRegister:
     @property
     def is_reliable(self) -> bool:
         """Whether the stored state is at least as new as any that this node ever had."""
-        return self._abstains_to is not None or self._disk.is_first
+        return (self._abstains_to is not None or self._disk.is_first) and not self._disk.is_unchecked_copy
 
     @property
     def must_recover(self) -> bool:

@@ -9,6 +9,7 @@ from dynafs.errors import DynafsError, NewcomerHoldsRecords, failure_code
 from dynafs.membership import DiskHistory, RingRegister, SelfStatus
 from dynafs.membership.cluster import Cluster
 from dynafs.operations.disk_status import disk_status
+from dynafs.operations.rollback_report import disk_problem
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock, Store
 from dynafs.wire.messages import AskStatus, LearnRing, NodeStatus
@@ -40,6 +41,7 @@ class NodeReport(NamedTuple):
     has_old_records: bool = False
     is_voting: bool = True
     disk: DiskStatus = DiskStatus()
+    disk_problem: str = ""
 
     @property
     def is_serving(self) -> bool:
@@ -73,10 +75,12 @@ class StatusSurvey:
         unreached = tuple(node for node in request.nodes[:NODES_MAX] if not self._cluster.is_up(node))
         return Answer(NodeStatus(
             state.version, state.ring.epoch, self.stored_bytes(), self._clock.wall_ms(), unreached,
-            status.is_draining, self._disk.is_complete, status.started_ms, status.http,
+            status.is_draining, self._disk.is_serving, status.started_ms, status.http,
             not self._cluster.is_member and bool((await self._store.scan_records(b"", 1)).rows),
             is_voting=self._register.is_voting,
             disk=disk_status(self._store, self._dead_bytes()),
+            disk_problem=disk_problem(self._cluster, self._disk), reaped_ms=self._disk.reaped_ms,
+            is_checked=self._disk.checked_by.issuperset(self._cluster.others),
         ))  # fmt: skip
 
     def stored_bytes(self) -> int:
@@ -139,4 +143,5 @@ class StatusSurvey:
             status.version, status.epoch, status.stored_bytes, offset_ms, unreached=status.unreached,
             is_draining=status.is_draining, is_whole=status.is_whole, started_ms=status.started_ms,
             http=status.http, has_old_records=status.has_old_records, is_voting=status.is_voting, disk=status.disk,
+            disk_problem=status.disk_problem,
         )  # fmt: skip

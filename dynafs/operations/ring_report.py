@@ -149,7 +149,9 @@ def _node_problems(node: str, report: NodeReport, view: RingView, clock_skew_ms_
     found = disk_problems(node, report.disk)
     if report.is_draining:
         found.append(f"{node} is being drained; `dynafs node resume {node}` puts it back into service")
-    if not report.is_whole:
+    if report.disk_problem:
+        found.append(report.disk_problem)
+    elif not report.is_whole:
         found.append(f"{node} lost its disk and is being refilled: `dynafs jobs` there shows how far")
     if report.version != view.version:
         found.append(f"{node} has version {report.version} of the ring, this node {view.version}")

@@ -4,6 +4,7 @@ from asyncio import Future
 from collections.abc import Sequence
 from typing import Protocol
 
+from dynafs.ports.progress import Progress
 from dynafs.ports.rows import Body, Hint, RecordPage, RecordScan, Reference, StoredChunk, Usage
 
 
@@ -228,6 +229,11 @@ class Trees(Protocol):
 
 class Store(Records, Hints, Facts, Chunks, References, Segments, Trees, Protocol):
     """One node's disk. Futures resolve when the data is durable, and fail with StoreError."""
+
+    @property
+    def progress(self) -> Progress:
+        """How far this disk has got."""
+        ...
 
     def reached_mark(self) -> str:
         """Return the highest watermark that the disk has reached: "soft", "hard" or "reserve"; empty if none."""

@@ -3,8 +3,13 @@
 import asyncio
 import random
 
+import msgspec
+
+from dynafs.ports.progress import PEER_POSITION_FACT, Doubt, Position
+from dynafs.sim.environment.medium import Platter
 from dynafs.sim.environment.world import World
 from dynafs.sim.plan import Fault
+from dynafs.storage.progress import has_reached
 
 
 class FaultInjector:
@@ -24,6 +29,8 @@ class FaultInjector:
         match fault.kind:
             case "kill" | "absence" | "power_cut" | "lost_disk":
                 await self._stop(fault)
+            case "restored_disk" | "lost_log":
+                await self._roll_back(fault)
             case "pause":
                 self._world.pause(fault.nodes[0], fault.duration_s)
             case "partition" | "one_way":
@@ -49,6 +56,28 @@ class FaultInjector:
                 world.nodes[name].replace_disk()
         await asyncio.sleep(fault.duration_s)
         world.start(*[name for name in stopped if not world.nodes[name].is_running])
+
+    async def _roll_back(self, fault: Fault) -> None:
+        world, name = self._world, fault.nodes[0]
+        node = world.nodes[name]
+        platter, snapshot = node.platter, node.platter.snapshot()
+        await asyncio.sleep(fault.duration_s)
+        was_running = node.is_running
+        world.kill(name)
+        if fault.kind == "lost_log" and node.platter is platter:
+            snapshot.noted = snapshot.noted_durably = platter.noted
+            snapshot.generation = platter.generation
+        elif not all(self._remembers_more(peer, name, snapshot) for peer in world.names if peer != name):
+            # Nothing is promised for a block-level snapshot that a peer cannot tell from the latest state.
+            snapshot.doubt = Doubt.LIVE_COPY
+        node.platter = snapshot
+        if was_running:
+            world.start(name)
+
+    def _remembers_more(self, peer: str, name: str, snapshot: Platter) -> bool:
+        """Return whether a peer durably remembers a position of a node that its snapshot lacks."""
+        stored = self._world.nodes[peer].platter.index.get_synced("node", (PEER_POSITION_FACT + name).encode())
+        return stored is not None and not has_reached(snapshot.index, msgspec.json.decode(stored, type=Position))
 
     async def _cut(self, fault: Fault) -> None:
         world = self._world

@@ -15,7 +15,7 @@ from dynafs.sim.environment.options import WorldOptions, draw_options
 StepKind = Literal["put", "get", "part", "delete", "list", "upload", "copy", "drop", "expire"]
 FaultKind = Literal[
     "kill", "absence", "power_cut", "pause", "partition", "one_way", "clog", "slow_link", "slow_disk", "full_disk",
-    "filling_disk", "sync_failure", "clock_jump", "storm", "rot", "lost_disk",
+    "filling_disk", "sync_failure", "clock_jump", "storm", "rot", "lost_disk", "restored_disk", "lost_log",
 ]  # fmt: skip
 ChangeKind = Literal["join", "leave", "replace", "weight", "zone", "cancel"]
 #: Faults that destroy durable data. Only one node in a run has them: quorums promise no more.
@@ -105,7 +105,7 @@ def draw_plan(seed: int) -> Plan:
     drawn = [_draw_client(rng, options, names, buckets, duration_s) for _ in range(rng.randint(2, 6))]
     clients = _draw_assemblies(seed, _draw_conditions(seed, drawn, available), available)
     w_min = min(w for _, w in buckets.values())
-    faults = _draw_faults(rng, names, duration_s, w_min)
+    faults = _draw_rollbacks(seed, _draw_faults(rng, names, duration_s, w_min), names, duration_s, w_min)
     options, changes = _draw_changes(options, names, duration_s)
     guests, aging = _draw_guests(seed, names, duration_s)
     buckets |= dict.fromkeys(guests, (options.r, options.w))
@@ -235,6 +235,22 @@ def _draw_faults(rng: random.Random, names: list[str], duration_s: float, w_min:
         at_s = rng.uniform(0, duration_s)
         faults.append(Fault(round(at_s, 3), kind, nodes, round(lasts_s, 3), round(_draw_amount(rng, kind), 3)))
     return tuple(sorted(faults, key=lambda fault: fault.at_s))
+
+
+def _draw_rollbacks(
+    seed: int, faults: tuple[Fault, ...], names: list[str], duration_s: float, w_min: int
+) -> tuple[Fault, ...]:
+    """Take the disk of one node back in time, in one of three plans: at the end of the fault, to its beginning."""
+    rng = random.Random(f"{seed} rollbacks")  # noqa: S311
+    if w_min < 2 or rng.random() >= 1 / 3:
+        return faults
+    victim = next((fault.nodes for fault in faults if fault.kind in DAMAGE), (rng.choice(names),))
+    kinds: tuple[FaultKind, ...] = ("restored_disk", "restored_disk", "lost_log")
+    added = [
+        Fault(round(rng.uniform(0, duration_s), 3), rng.choice(kinds), victim, round(rng.expovariate(1 / 6.0), 3))
+        for _ in range(rng.choice([1, 1, 2]))
+    ]
+    return tuple(sorted((*faults, *added), key=lambda fault: fault.at_s))
 
 
 def _draw_nodes(rng: random.Random, kind: FaultKind, names: list[str], victim: str) -> tuple[str, ...]:

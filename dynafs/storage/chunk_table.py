@@ -30,6 +30,7 @@ from dynafs.storage.index.cached_rows import CachedRows
 from dynafs.storage.index.merkle import SUMS_MAX
 from dynafs.storage.index.row_codecs import decode_reference, encode_reference
 from dynafs.storage.index.scans import references_to, scan_chunks, scan_references
+from dynafs.storage.progress import DiskProgress
 from dynafs.storage.recovery import indexed_key
 from dynafs.storage.segments import SegmentFiles
 from dynafs.storage.watermarks import Watermarks
@@ -48,6 +49,7 @@ class ChunkTable:
         self,
         disk: Disk,
         marks: Watermarks,
+        progress: DiskProgress,
         segment_size_bytes_max: int,
         wall_ms: Callable[[], int],
         *,
@@ -55,6 +57,7 @@ class ChunkTable:
     ) -> None:
         self._disk, self._index, self._marks = disk, disk.index, marks
         self._wall_ms, self._is_synced = wall_ms, is_synced
+        self._progress = progress
         self._loop = asyncio.get_running_loop()
         self._segments = SegmentFiles(disk.segments, segment_size_bytes_max)
         self._sums = CachedRows[int](disk.index, SUMS_MAX)
@@ -124,6 +127,8 @@ class ChunkTable:
         if (self._is_synced and batch.must_sync) or batch.removed or batch.truncated:
             self._index.sync()
         self._sums.put_back(batch.trees.applied())
+        self._progress.check_in_place()
+        self._progress.has_changed = True
         for cut in batch.truncated:
             self._truncate(cut)
         for number in batch.removed:

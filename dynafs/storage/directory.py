@@ -3,11 +3,13 @@
     LOCK           locked by the running node
     dynafs.json    format, cluster, node, generation
     node.key       private key by which the node proves its name to its peers
+    position       how far the index has got
     attach.sock    prompt for operators, while the node runs
     ballast        disk space that the node releases when the disk is full
     ring           copy of the ring for offline commands
     index/         RocksDB
     segments/      chunk bytes
+    aside-*/       what a rollback has removed, kept for the operator
 
 Only the owner has access: directories have mode 0700, files 0600. Wider permissions, set by an earlier version or an
 operator, are tightened at start.
@@ -16,6 +18,7 @@ operator, are tightened at start.
 import fcntl
 import os
 import stat
+from contextlib import ExitStack
 from pathlib import Path
 from types import TracebackType
 from typing import Self
@@ -24,11 +27,13 @@ import msgspec
 
 from dynafs.errors import StoreRefused
 from dynafs.observe.events import get_logger
+from dynafs.storage.position_file import PositionFile
 
 log = get_logger()
 
 IDENTITY_FILE, LOCK_FILE, KEY_FILE = "dynafs.json", "LOCK", "node.key"
 BALLAST_FILE, RING_FILE = "ballast", "ring"
+POSITION_FILE, ASIDE_PREFIX = "position", "aside-"
 KEY_SIZE_BYTES = 32
 DIRECTORY_FORMAT = 1
 GENERATION_SIZE_BYTES = 4
@@ -113,9 +118,10 @@ class DataDirectory:
     def __init__(self, path: Path, cluster: str, node: str, new_generation: str) -> None:
         """Open or create the directory. Raises StoreRefused if it cannot be used."""
         self.path = path
+        self._opened = ExitStack()
         try:
-            path.mkdir(mode=PRIVATE_DIRECTORY, parents=True, exist_ok=True)
-            self.segments_path.mkdir(mode=PRIVATE_DIRECTORY, exist_ok=True)
+            _make_durably(path)
+            _make_durably(self.segments_path)
             self._tighten_permissions()
             self._lock_fd = os.open(path / LOCK_FILE, os.O_CREAT | os.O_RDWR | os.O_CLOEXEC, 0o600)
         except OSError as error:
@@ -135,14 +141,7 @@ class DataDirectory:
         path = self.path / KEY_FILE
         try:
             if not path.exists():
-                new_path = path.with_suffix(".new")
-                new_path.unlink(missing_ok=True)
-                key_fd = os.open(new_path, os.O_CREAT | os.O_EXCL | os.O_WRONLY | os.O_CLOEXEC, 0o600)
-                with os.fdopen(key_fd, "wb") as file:
-                    file.write(new_key)
-                    file.flush()
-                    os.fsync(file.fileno())
-                new_path.replace(path)
+                write_durably(path, new_key)
             return read_node_key(path)
         except OSError as error:
             raise StoreRefused(f"{path} cannot be used: {error.strerror}") from None
@@ -156,6 +155,20 @@ class DataDirectory:
     def segments_path(self) -> Path:
         """Directory of the segment files."""
         return self.path / "segments"
+
+    def open_position(self) -> PositionFile:
+        """Open the position file until the directory is closed."""
+        file = PositionFile(self.path / POSITION_FILE)
+        self._opened.callback(file.close)
+        return file
+
+    def pin(self) -> Path:
+        """Return a path that leads to this directory even after another one has taken its place, where the system has
+        such paths. RocksDB would otherwise create and delete files in the other one. Raises OSError."""
+        fd = os.open(self.path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        self._opened.callback(os.close, fd)
+        pinned = Path(f"/proc/self/fd/{fd}")
+        return pinned if pinned.is_dir() else self.path
 
     def _tighten_permissions(self) -> None:
         """Remove the permissions of group and others, except from a data directory that also contains foreign files;
@@ -202,6 +215,7 @@ class DataDirectory:
 
     def close(self) -> None:
         """Release the lock."""
+        self._opened.close()
         os.close(self._lock_fd)
 
     def __enter__(self) -> Self:
@@ -216,7 +230,15 @@ class DataDirectory:
 
 
 def _is_ours(name: str) -> bool:
-    return name in OUR_ENTRIES or name.startswith(("index.aside-", "audit.log."))
+    return name in (*OUR_ENTRIES, POSITION_FILE) or name.startswith((ASIDE_PREFIX, "index.aside-", "audit.log."))
+
+
+def _make_durably(path: Path) -> None:
+    """Create a private directory and its missing parents, and sync the new entries."""
+    missing = [one for one in (path, *path.parents) if not one.exists()]
+    path.mkdir(mode=PRIVATE_DIRECTORY, parents=True, exist_ok=True)
+    for one in missing:
+        sync_directory(one.parent)
 
 
 def write_durably(path: Path, data: bytes) -> None:

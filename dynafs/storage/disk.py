@@ -10,6 +10,7 @@ from typing import NamedTuple, Protocol, TypeVar
 
 import msgspec
 
+from dynafs.ports.progress import Doubt, Position
 from dynafs.storage.index.stored import decode_stored
 
 T = TypeVar("T")
@@ -232,6 +233,41 @@ class Worker(Protocol):
         ...
 
 
+class DiskRoot(Protocol):
+    """The directory around index and segments."""
+
+    #: a new name for this opening of the disk
+    run: str
+    #: the last position that `note` stored before this opening
+    noted: Position | None
+    #: set if the directory is a copy
+    doubt: Doubt | None
+
+    def note(self, position: Position) -> None:
+        """Store a position outside the index, without a sync."""
+        ...
+
+    def sync(self) -> None:
+        """Make the noted position durable."""
+        ...
+
+    def is_in_place(self) -> bool:
+        """Return whether the next start would find the files that are being written."""
+        ...
+
+    def renew(self, generation: str) -> None:
+        """Store a new generation. Raises StoreError."""
+        ...
+
+    def release_logs(self, *, is_damaged: bool) -> None:
+        """Delete the logs that the index was opened from, or set them aside if they are damaged."""
+        ...
+
+    def set_aside(self) -> None:
+        """Preserve the current index and segments. Raises StoreError."""
+        ...
+
+
 class Disk(Protocol):
     """All resources of one node's store."""
 
@@ -243,6 +279,11 @@ class Disk(Protocol):
     @property
     def index(self) -> Index:
         """The index."""
+        ...
+
+    @property
+    def root(self) -> DiskRoot:
+        """The directory around them."""
         ...
 
     def room_bytes(self) -> tuple[int, int]:

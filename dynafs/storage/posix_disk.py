@@ -11,8 +11,10 @@ from pathlib import Path
 from typing import TypeVar
 
 from dynafs.config import StorageSettings
+from dynafs.errors import StoreFailed
 from dynafs.storage.directory import DataDirectory, sync_directory
 from dynafs.storage.index.rocks_index import RocksIndex
+from dynafs.storage.posix_root import PosixRoot, hold_logs
 
 T = TypeVar("T")
 
@@ -214,8 +216,15 @@ class PosixDisk:
 
     def __init__(self, directory: DataDirectory, settings: StorageSettings) -> None:
         self._directory = directory
-        self.index = RocksIndex(directory.index_path, settings.cache_size_bytes, settings.write_buffer_size_bytes)
-        self.segments = PosixSegments(directory.segments_path)
+        self._path = directory.pin()
+        hold_logs(directory)
+        try:
+            index_path = self._path / directory.index_path.name
+            self.index = RocksIndex(index_path, settings.cache_size_bytes, settings.write_buffer_size_bytes)
+        except StoreFailed as error:
+            raise StoreFailed(error.message.replace(str(self._path), str(directory.path))) from error
+        self.segments = PosixSegments(self._path / directory.segments_path.name)
+        self.root = PosixRoot(directory, self.index.checkpoint)
         self._loop = asyncio.get_running_loop()
         self._readers = ThreadPoolExecutor(READER_THREADS, thread_name_prefix="store-read")
 
@@ -224,7 +233,7 @@ class PosixDisk:
         if self.is_exhausted:
             # No write may come that would let the ballast grow back.
             self.make_room(0)
-        status = os.statvfs(self._directory.path)
+        status = os.statvfs(self._path)
         return status.f_blocks * status.f_frsize, status.f_bavail * status.f_frsize
 
     @property

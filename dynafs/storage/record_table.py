@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from dynafs.errors import DynafsError, StoreFull
 from dynafs.ports import Hint, RecordPage, RecordScan, Usage
+from dynafs.ports.progress import PEER_POSITION_FACT
 from dynafs.ring import file_hash
 from dynafs.storage.commit_lane import CommitLane
 from dynafs.storage.disk import Disk, ScanTooLong
@@ -26,11 +27,13 @@ from dynafs.storage.index.scans import (
     scan_records,
 )
 from dynafs.storage.index.stored import decode_stored
+from dynafs.storage.progress import DiskProgress
 from dynafs.storage.recent_rows import RecentRows
 from dynafs.storage.watermarks import Watermarks
 from dynafs.wire.records import listing_row
 
 _CEILING_KEY = b"clock_ceiling"
+_PEER_POSITION = PEER_POSITION_FACT.encode()
 #: Minimum time between two syncs of records. Under load, each sync then serves twice as many writers: on a cluster with
 #: two cores this gave 18% more small PUTs at lower latency. An idle store commits immediately.
 RECORD_INTERVAL_S = 0.002
@@ -65,8 +68,9 @@ class _PutValue:
 class RecordTable:
     """Stores records, hints and facts. A commit lane with its own cached tree sums writes them."""
 
-    def __init__(self, disk: Disk, marks: Watermarks, *, is_synced: bool) -> None:
+    def __init__(self, disk: Disk, marks: Watermarks, progress: DiskProgress, *, is_synced: bool) -> None:
         self._disk, self._index, self._marks, self._is_synced = disk, disk.index, marks, is_synced
+        self._progress = progress
         self._loop = asyncio.get_running_loop()
         #: {key: write}: records that are not durable yet, only the latest for each key
         self._unwritten: dict[bytes, _PutValue] = {}
@@ -211,7 +215,7 @@ class RecordTable:
     def _sync_again(self) -> None:
         """Write a small row. Its sync makes all earlier writes durable, or fails again."""
         self._resync = None
-        if self._unsynced:
+        if self._unsynced and not self._progress.failure:
             self._put_value("node", b"resynced", b"").add_done_callback(self._on_resynced)
 
     def _on_resynced(self, future: "asyncio.Future[None]") -> None:
@@ -276,6 +280,7 @@ class RecordTable:
                 batch.put("hints", hint_row(write.hint), encode_hint(write.hint))
         trees.write_to(batch)
         counts.write_to(batch)
+        position = self._progress.count(batch)
         self._index.apply(batch)
         for write in writes:
             write.is_applied = True
@@ -283,6 +288,9 @@ class RecordTable:
             self._sync_index()
         self._sums.put_back(trees.applied())
         self._counts.put_back(counts.applied())
+        self._progress.confirm(position)
+        if not all(write.key.startswith(_PEER_POSITION) for write in writes):
+            self._progress.has_changed = True
 
     def _sync_index(self) -> None:
         self._must_sync = True

@@ -5,11 +5,12 @@ next valid header, so damage only affects the entries that it covers.
 """
 
 from collections.abc import Iterator
+from itertools import takewhile
 from typing import NamedTuple
 
 from dynafs.errors import RemoteProtocolError
 from dynafs.observe.events import get_logger
-from dynafs.storage.disk import ChunkPlace, Index, SegmentFile, SegmentMedium
+from dynafs.storage.disk import ChunkPlace, Index, SegmentFile, SegmentMedium, decode_place
 from dynafs.storage.index.merkle import TreeWrites
 from dynafs.storage.index.row_codecs import encode_reference
 from dynafs.storage.index.stored import decode_stored
@@ -26,6 +27,7 @@ from dynafs.wire.segments import (
 
 log = get_logger()
 
+_INDEXED = b"indexed:"
 _SEARCH_SIZE_BYTES = 1 << 20
 #: The smallest part of a file that the kernel reads.
 PAGE_SIZE_BYTES = 4096
@@ -43,7 +45,7 @@ class FoundEntry(NamedTuple):
 
 def indexed_key(segment: int) -> bytes:
     """Return the key in `node` for the offset up to which a segment is indexed."""
-    return b"indexed:%08d" % segment
+    return _INDEXED + b"%08d" % segment
 
 
 def recover(index: Index, segments: SegmentMedium) -> int:
@@ -58,6 +60,29 @@ def recover(index: Index, segments: SegmentMedium) -> int:
                 log.info("store.recovered", segment=number, entries=found, from_bytes=start, to_bytes=end)
             added += found
     return added
+
+
+def drop_lost_entries(index: Index, segments: SegmentMedium) -> None:
+    """Remove chunks from the index whose segment is missing or too short, as after a restore of only one of the two.
+    The next upload of such a chunk would be confirmed as a duplicate. If a segment returns, `recover` indexes it."""
+    sizes = {number: segments.size_bytes(number) for number in segments.numbers()}
+    rows = takewhile(lambda row: row[0].startswith(_INDEXED), index.scan("node", _INDEXED))
+    ends = {int(key[len(_INDEXED) :]): decode_stored("end of a segment", int, end) for key, end in rows}
+    short = {number: sizes.get(number, 0) for number, end in ends.items() if end > sizes.get(number, 0)}
+    if not short:
+        return
+    batch, trees = index.batch(), TreeWrites(index)
+    for chunk_id, packed in index.scan("chunks", b""):
+        place = decode_place(packed)
+        if place.segment in short and place.offset + place.size_bytes > short[place.segment]:
+            batch.delete("chunks", chunk_id)
+            trees.set_chunk(chunk_id, is_here=False)
+    for number, size_bytes in short.items():
+        batch.put("node", indexed_key(number), b"%d" % size_bytes)
+    trees.write_to(batch)
+    index.apply(batch)
+    index.sync()
+    log.warning("store.segments_lost", segments=sorted(short))
 
 
 def _synced(segments: SegmentMedium, number: int) -> SegmentFile:

@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Callable, Sequence
-from functools import partial
 
 from dynafs.config import StorageSettings
 from dynafs.observe.events import get_logger
@@ -11,8 +10,9 @@ from dynafs.storage.disk import Disk
 from dynafs.storage.index.bucket_counts import build_counts
 from dynafs.storage.index.listing_rows import build_listing_rows
 from dynafs.storage.index.merkle import RECORDS, build_trees, leaves_page, listed_digest, tree_sums
+from dynafs.storage.progress import DiskProgress
 from dynafs.storage.record_table import RecordTable
-from dynafs.storage.recovery import recover
+from dynafs.storage.recovery import drop_lost_entries, recover
 from dynafs.storage.watermarks import Watermarks
 
 log = get_logger()
@@ -29,17 +29,25 @@ class LocalStore:
         is_synced = settings.durability == "fsync"
         self._disk, self._index = disk, disk.index
         self.marks = Watermarks(disk, settings)
+        self.progress = DiskProgress(disk)
+        drop_lost_entries(disk.index, disk.segments)
         recovered = recover(disk.index, disk.segments)
         build_trees(disk.index)
         build_listing_rows(disk.index)
         build_counts(disk.index)
-        # Unsynced index entries may be lost with a failure; the segments still contain them.
-        disk.index.on_reopened = partial(recover, disk.index, disk.segments)
-        self.records = RecordTable(disk, self.marks, is_synced=is_synced)
-        self.chunks = ChunkTable(disk, self.marks, settings.segment_size_bytes_max, wall_ms, is_synced=is_synced)
+        disk.index.on_reopened = self._on_reopened
+        self.records = RecordTable(disk, self.marks, self.progress, is_synced=is_synced)
+        self.chunks = ChunkTable(
+            disk, self.marks, self.progress, settings.segment_size_bytes_max, wall_ms, is_synced=is_synced
+        )
         self._bind_records(self.records)
         self._bind_chunks(self.chunks)
         log.info("store.opened", recovered=recovered)
+
+    def _on_reopened(self) -> None:
+        self.progress.check_reopened()
+        # Unsynced index entries may be lost with a failure; the segments still contain them.
+        recover(self._index, self._disk.segments)
 
     def _bind_records(self, records: RecordTable) -> None:
         """Bind the table's methods for the ports Records, Hints and Facts, which avoids a call per request."""

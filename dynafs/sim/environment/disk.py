@@ -14,6 +14,7 @@ from typing import Any, TypeVar
 
 from greenlet import GreenletExit, getcurrent, greenlet
 
+from dynafs.ports.progress import Position
 from dynafs.sim.environment.loop import Life
 from dynafs.sim.environment.medium import Platter, PlatterFile
 from dynafs.storage.disk import Batch, Index
@@ -43,6 +44,7 @@ class SimDisk:
         self.loop = asyncio.get_running_loop()
         self.index: Index = _TimedIndex(self)
         self.segments = _TimedSegments(self)
+        self.root = _Root(platter, f"life {life.number}")
         #: virtual time before which no operation returns, set by a pause
         self.resume_at_s = 0.0
         #: number of operations by workers, and a callback before each of them
@@ -148,6 +150,31 @@ class SimWorker:
     async def join(self) -> None:
         """Wait until the function has returned."""
         await asyncio.shield(self._ended)
+
+
+class _Root:
+    """What a platter stores besides index and segments."""
+
+    def __init__(self, platter: Platter, run: str) -> None:
+        self._platter, self.run, self.noted, self.doubt = platter, run, platter.noted, platter.doubt
+
+    def note(self, position: Position) -> None:
+        self._platter.noted, self._platter.doubt = position, None
+
+    def sync(self) -> None:
+        self._platter.noted_durably = self._platter.noted
+
+    def is_in_place(self) -> bool:
+        return True
+
+    def renew(self, generation: str) -> None:
+        self._platter.generation = generation
+
+    def release_logs(self, *, is_damaged: bool) -> None:
+        """Do nothing: the log of a platter is no file."""
+
+    def set_aside(self) -> None:
+        self._platter.aside.append(dict(self._platter.index.tables["records"]))
 
 
 class _TimedSegments:

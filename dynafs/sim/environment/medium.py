@@ -1,11 +1,13 @@
 """The simulated medium: files and an index that lose unsynced writes in a power cut. No time passes here."""
 
+import copy
 import errno
 import random
 from collections.abc import Generator, Sequence
 from typing import cast
 
 from dynafs.errors import StoreFailed, StoreFull
+from dynafs.ports.progress import Doubt, Position
 from dynafs.storage.disk import FAMILIES, Batch, Index
 
 SECTOR_SIZE_BYTES = 512
@@ -24,12 +26,29 @@ class Platter:
         self.used_share = 0.0
         #: number of syncs, from the next one on, that will fail
         self.sync_failures = 0
+        #: set when the generation of the disk is renewed
+        self.generation = ""
+        #: the position outside the index, and the last one that was synced
+        self.noted: Position | None = None
+        self.noted_durably: Position | None = None
+        #: set if the medium can tell that it is a copy
+        self.doubt: Doubt | None = None
+        #: the records of each time that the store was set aside
+        self.aside: list[dict[bytes, bytes]] = []
+
+    def snapshot(self) -> "Platter":
+        """Return a copy as a power cut at this moment would leave it."""
+        snapshot = copy.deepcopy(self)
+        snapshot.is_full, snapshot.sync_failures, snapshot.used_share = False, 0, 0.0
+        snapshot.cut_power()
+        return snapshot
 
     def cut_power(self) -> None:
         """Keep synced data and a random part of the rest."""
         for file in self.files.values():
             file.cut_power(self._rng)
         self.index.cut_power(self._rng)
+        self.noted = self.noted_durably
 
     def fails_sync(self) -> bool:
         """Return whether this sync fails."""
@@ -121,6 +140,10 @@ class PlatterIndex(Index):
     def get(self, family: str, key: bytes) -> bytes | None:
         """Return a raw value."""
         return self.tables[family].get(key)
+
+    def get_synced(self, family: str, key: bytes) -> bytes | None:
+        """Return a raw value as of the last sync."""
+        return self._synced[family].get(key)
 
     def scan(self, family: str, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
         """Yield (key, value) in key order from `start`, from a snapshot taken now."""

@@ -106,7 +106,7 @@ class SimNode:
         self.store = LocalStore(self.disk, settings.storage, self.clock.wall_ms)
         others = [name for name in world.names if name != self.name]
         self.peers = SimPeers(life, world.network, others, settings.timeouts, settings.limits.peer_calls_max)
-        disk = DiskHistory(self.store, f"g{self.generation}")
+        disk = DiskHistory(self.store, self.platter.generation or f"g{self.generation}")
         register = RingRegister(RingState.first(world.founded), self.store, self.clock, disk)
         self.membership = Liveness(self.name, register, self.peers.is_up, lambda: self.peers.wire_versions)
         status = SelfStatus(self.clock.wall_ms())
@@ -114,7 +114,7 @@ class SimNode:
             self.clock, self.store, self.peers, disk, register, self.membership, status, PeerKeys(register.state)
         )
         self.services = Services(settings, ground)
-        self.peers.start(self.services.dispatcher.handle)
+        self.peers.start(self.services.gate.handle)
         self.services.start()
 
     def stop(self, *, is_dark: bool) -> None:
@@ -244,7 +244,9 @@ class World:
 
     def _is_ready(self, name: str, names: Sequence[str]) -> bool:
         node = self.nodes[name]
-        return node.services.disk.is_complete and all(node.peers.is_up(one) for one in names if one != name)
+        disk, others = node.services.disk, [one for one in names if one != name]
+        is_checked = all(one in disk.checked_by for one in node.services.cluster.others if one in names)
+        return disk.is_complete and is_checked and all(map(node.peers.is_up, others))
 
     def owners(self, key_hash: bytes) -> tuple[str, ...]:
         """Return the owners of a file's hash or a chunk's id."""

@@ -20,6 +20,7 @@ from dynafs.sim.scenarios import (
     references,
     repeats,
     ring,
+    rollback,
     trees,
 )
 from dynafs.sim.scenarios.stage import SCENARIOS, run_scenario
@@ -41,6 +42,7 @@ __all__ = [
     "references",
     "repeats",
     "ring",
+    "rollback",
     "run_scenario",
     "trees",
 ]

@@ -13,7 +13,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, cast
 
-from rocksdict import BlockBasedOptions, Cache, DBCompressionType, Options, Rdict, ReadOptions, WriteBatch
+from rocksdict import BlockBasedOptions, Cache, Checkpoint, DBCompressionType, Options, Rdict, ReadOptions, WriteBatch
 
 from dynafs.errors import StoreError, StoreFailed
 from dynafs.observe.events import get_logger
@@ -180,6 +180,11 @@ class RocksIndex(Index):
             end = min((one["end_key"] for one in self._db.live_files() if one["end_key"] > start), default=None)
             self._tables[family].compact_range(start, end)
         return end
+
+    def checkpoint(self, path: Path) -> None:
+        """Write a consistent copy to a new directory; tables are hard links. Raises StoreError."""
+        with self._writing("copy the index"):
+            Checkpoint(self._db).create_checkpoint(str(path))
 
     @contextmanager
     def _writing(self, doing: str) -> Iterator[None]:

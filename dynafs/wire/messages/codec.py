@@ -9,6 +9,7 @@ from dynafs.wire.messages.chunks import ChunkReply, ChunkStates, ReadChunk, Stat
 from dynafs.wire.messages.listings import CountFiles, FileCounts, ListRecords, ListReply, ReadRows, RowsReply
 from dynafs.wire.messages.message import Message, Stored
 from dynafs.wire.messages.operations import CloseBucket, OperatorRequest, Report, ReportRequest
+from dynafs.wire.messages.positions import KnownPosition, ReportPosition
 from dynafs.wire.messages.records import (
     CommitIf,
     CommitReply,
@@ -57,6 +58,7 @@ Request = (
     | HealingRequest
     | RingRequest
     | ReadPulled
+    | ReportPosition
     | AskStatus
     | AskIntroduction
     | OperatorRequest
@@ -78,6 +80,7 @@ Reply = (
     | RingVote
     | RingReply
     | Pulled
+    | KnownPosition
     | NodeStatus
     | Introduction
     | Standing

@@ -84,6 +84,9 @@ class NodeStatus(Message, frozen=True):
     is_whole: whether it answers for all it owns, False while it refills a lost disk. started_ms: when it started. http:
     HOST:PORT where it serves clients. has_old_records: whether it is outside the ring and holds records from when it
     was a member. is_voting: whether its vote on the ring counts towards a majority.
+
+    disk_problem: for the operator, if its disk has gone back in time or away. is_checked: whether it has asked all its
+    peers if its disk went back in time. reaped_ms: time of the newest tombstone that it has reaped, None if unknown.
     """
 
     version: int
@@ -98,6 +101,9 @@ class NodeStatus(Message, frozen=True):
     has_old_records: bool = False
     is_voting: bool = True
     disk: DiskStatus = DiskStatus()
+    disk_problem: str = ""
+    is_checked: bool = True
+    reaped_ms: int | None = None
 
 
 class AskStatus(Question[NodeStatus], frozen=True):

@@ -45,6 +45,7 @@ from tests.sim.mutants.blind_plants import BLIND_PLANTS
 from tests.sim.mutants.bucket_plants import BUCKET_PLANTS
 from tests.sim.mutants.condition_plants import CONDITION_PLANTS
 from tests.sim.mutants.ring_plants import RING_PLANTS
+from tests.sim.mutants.rollback_plants import ROLLBACK_PLANTS
 
 
 def _skip_sync(self: object) -> None:
@@ -282,6 +283,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     **BLIND_PLANTS,
     **CONDITION_PLANTS,
     **RING_PLANTS,
+    **ROLLBACK_PLANTS,
 }
 
 

@@ -32,6 +32,8 @@ class NodeRoutes:
         services = self._services
         if services.register.refusal is not None:
             status = "shut out"
+        elif services.disk.progress.failure:
+            status = "no disk"
         elif not services.disk.is_complete:
             status = "refilling"
         elif services.maintenance.is_draining:

@@ -1,0 +1,118 @@
+"""Zombies: files on a rolled-back disk that were deleted since, and whose tombstones have been reaped.
+
+Problem: repair would spread such a file again. But a file that the other owners lack may also be the last copy of a
+confirmed write, so the disk cannot simply be emptied.
+
+Rule: every node stores the stamp of the newest tombstone that it has reaped. A newer version is no zombie, since its
+tombstone would still exist. An older one is if an owner with an intact disk knows neither it nor an earlier version.
+Without such an owner, everything stays. The whole store is set aside before the first removal, and the refill that
+follows brings back any version that another owner does have.
+
+Tested by the scenarios in `sim.scenarios.rollback`, and with real nodes in `tests/recovery`.
+"""
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import suppress
+
+import msgspec
+
+from dynafs.causality.version_set import covers
+from dynafs.errors import ReplicaIncomplete, StoreCorrupt
+from dynafs.files.version import Record, Version
+from dynafs.membership import DiskHistory
+from dynafs.membership.cluster import Cluster
+from dynafs.observe.events import get_logger
+from dynafs.ports import Clock, Store
+from dynafs.ring import file_hash
+from dynafs.storage.index.stored import stored_record
+from dynafs.wire.messages import AskStatus, CompareRecords, ReadRecord
+from dynafs.wire.records import decode_record, encode_record, record_digest
+
+log = get_logger()
+
+#: Records per page.
+PAGE_RECORDS = 256
+
+
+class ZombieSweep:
+    """Removes the zombies from one node's disk."""
+
+    def __init__(self, cluster: Cluster, store: Store, disk: DiskHistory, clock: Clock, grace_s: float) -> None:
+        """grace_s: minimum age of a reaped tombstone."""
+        self._cluster, self._store, self._disk, self._clock, self._grace_s = cluster, store, disk, clock, grace_s
+        self._after, self._removed = b"", 0
+
+    @property
+    def _reapable_ms(self) -> int:
+        """The newest tombstone that a node may have reaped while it kept no record of that."""
+        return self._clock.wall_ms() - int(1000 * self._grace_s)
+
+    async def start_recording(self) -> None:
+        """Give a new or upgraded disk its first `reaped_ms`. Raises StoreError."""
+        if self._disk.reaped_ms is None:
+            await self._disk.note_reaped(self._reapable_ms)
+
+    async def run(self) -> None:
+        """Go through all records. Needs every peer. Raises DynafsError; the next call resumes."""
+        intact, reaped_ms = await self._survey()
+        while intact:
+            page = await self._store.scan_records(self._after, PAGE_RECORDS)
+            old = [(key, data) for key, data in page.rows if _old_files(data, reaped_ms)]
+            for node in intact:
+                await self._sweep(node, old, reaped_ms)
+            if page.after is None:
+                break
+            self._after = page.after
+        await self._disk.note_swept()
+        log.info("node.swept", removed=self._removed, intact=intact)
+
+    async def _survey(self) -> tuple[list[str], int]:
+        """Return the peers with intact disks, and the time of the newest tombstone that one of them has reaped."""
+        intact, reaped_ms = [], 0
+        for node in self._cluster.others:
+            status = (await self._cluster.call(node, AskStatus())).message
+            if not status.is_checked:
+                # It may have been rolled back too, without knowing yet.
+                raise ReplicaIncomplete([node])
+            if status.is_whole:
+                intact.append(node)
+                reaped_ms = max(reaped_ms, self._reapable_ms if status.reaped_ms is None else status.reaped_ms)
+        return intact, reaped_ms
+
+    async def _sweep(self, node: str, rows: Sequence[tuple[bytes, bytes]], reaped_ms: int) -> None:
+        """Remove the versions that an intact peer shows to be zombies."""
+        view = self._cluster.view
+        digests = [(key, record_digest(data)) for key, data in rows if node in view.readers(file_hash(key))]
+        if not digests:
+            return
+        answer = await self._cluster.call(node, CompareRecords(), msgspec.msgpack.encode(digests))
+        zombies: dict[bytes, list[Version]] = {}
+        for key in [digests[row][0] for row in answer.message.rows if 0 <= row < len(digests)]:
+            if old := _old_files(self._store.latest_record(key), reaped_ms):
+                # The ring version keeps a former owner, which has handed the record over, from answering.
+                reply = await self._cluster.call(node, ReadRecord(key, whole=True, ring_version=view.version))
+                theirs = decode_record(bytes(reply.body))
+                if found := [version for version in old if _is_forgotten(version, theirs)]:
+                    zombies[key] = found
+        if zombies and not self._removed:
+            await self._store.progress.set_aside()
+        self._removed += len(zombies)
+        await asyncio.gather(*(self._remove(key, versions) for key, versions in zombies.items()))
+
+    async def _remove(self, key: bytes, zombies: Sequence[Version]) -> None:
+        held = stored_record(self._store.latest_record(key))
+        rest = tuple(version for version in held.versions if version not in zombies)
+        await self._store.put_record(key, encode_record(Record(held.context, rest)) if rest else b"")
+
+
+def _old_files(data: bytes, reaped_ms: int) -> list[Version]:
+    # A damaged record cannot spread, and the store has logged it.
+    with suppress(StoreCorrupt):
+        return [version for version in stored_record(data).files if version.stamp.wall_ms <= reaped_ms]
+    return []
+
+
+def _is_forgotten(version: Version, theirs: Record) -> bool:
+    """Return whether another owner's record is missing or was created anew after this version."""
+    return not covers(theirs.context, version.stamp) and all(one.stamp > version.stamp for one in theirs.versions)

@@ -1,0 +1,56 @@
+"""What a node remembers of how far the disks of its peers have got; see `rollback_watch`."""
+
+import asyncio
+
+import msgspec
+
+from dynafs.peers.dispatcher import Dispatcher
+from dynafs.ports import Answer, Store
+from dynafs.ports.progress import PEER_POSITION_FACT, Position
+from dynafs.storage.index.stored import decode_stored
+from dynafs.wire.messages.positions import KnownPosition, ReportPosition
+
+_decoder = msgspec.json.Decoder(Position)
+
+
+class PeerPositions:
+    """The last known position of each peer, durable in this node's store."""
+
+    def __init__(self, store: Store) -> None:
+        self._store = store
+        #: positions received since the start, durable or not
+        self._received: dict[str, Position] = {}
+
+    def register(self, dispatcher: Dispatcher) -> None:
+        """Answer peers that report their position."""
+        dispatcher.register(ReportPosition, lambda peer, request, _body: self._serve(peer, request))
+
+    def of(self, peer: str) -> Position | None:
+        """Return the last known position of a peer's disk. Raises StoreError."""
+        if peer in self._received:
+            return self._received[peer]
+        stored = self._store.fact(PEER_POSITION_FACT + peer)
+        return None if stored is None else decode_stored("position of a peer", _decoder.decode, stored)
+
+    def note(
+        self, peer: str, position: Position, replaces: tuple[str, int] | None = None
+    ) -> "asyncio.Future[None] | None":
+        """Remember a position; return its write, if it is new. A position from another run stays until the peer names
+        it in `replaces`, because it may be the only evidence of a rollback."""
+        known = self.of(peer)
+        if known is not None and not (known < position if known.run == position.run else known == replaces):
+            return None
+        self._received[peer] = position
+        if self._store.progress.failure:
+            return None
+        stored = self._store.put_fact(PEER_POSITION_FACT + peer, msgspec.json.encode(position))
+        # The store logs its own failures, and a full disk must still be able to answer.
+        stored.add_done_callback(lambda done: done.exception())
+        return stored
+
+    async def _serve(self, peer: str, request: ReportPosition) -> Answer[KnownPosition]:
+        if request.position is not None:
+            stored = self.note(peer, Position(*request.position), request.replaces)
+            if stored is not None and request.is_stopping:
+                await asyncio.wait([stored])
+        return Answer(KnownPosition(self.of(peer), self._store.progress.position))

@@ -1,0 +1,172 @@
+"""Finds out whether this node's disk has gone back in time, and gives its peers the means to tell.
+
+Problem: a directory restored from a snapshot looks intact, but lacks confirmed writes, promises and votes, and holds
+files that were deleted since.
+
+Rule: a node reports the position of its disk to its peers after it has stored changes, at an interval while it is idle,
+and when it stops. Each peer replies with the position that it remembers. If that is not part of the disk's history, the
+disk counts as lost (`healing.refill`). The same holds if the store itself finds writes missing (`storage.progress`). A
+cold copy may or may not be the latest state, so it answers no reads until every peer has been asked.
+
+Alternatives: a position in every acknowledgement would leave no gap, but costs the coordinator a sync per write.
+Waiting for all peers at every start would keep a cluster down after a power cut that one machine did not survive.
+
+Tested by the scenarios in `sim.scenarios.rollback`, by random plans, and with real nodes in `tests/recovery`.
+"""
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+
+from dynafs.errors import DynafsError, StoreError
+from dynafs.membership.cluster import Cluster
+from dynafs.membership.disk_history import DiskHistory
+from dynafs.membership.peer_positions import PeerPositions
+from dynafs.observe.events import get_logger
+from dynafs.observe.supervision import reporting, supervised
+from dynafs.ports import Clock, Store
+from dynafs.ports.progress import PEER_POSITION_FACT, Doubt, Position
+from dynafs.storage.directory import GENERATION_SIZE_BYTES
+from dynafs.wire.messages.positions import ReportPosition
+
+log = get_logger()
+
+#: Time between reports while data changes, and while it does not.
+BUSY_S, IDLE_S = 0.5, 60.0
+#: Peers that get a report in one round. In a larger cluster they take turns, so that the cost per node stays constant.
+REPORTS_MAX = 4
+#: Longest delay of a shutdown by the last reports.
+STOP_S_MAX = 1.0
+#: Pause between attempts to reach a peer that has already connected to this node.
+RETRY_S = 0.02
+
+
+class RollbackWatch:
+    """Checks one node's disk against what its store and its peers remember."""
+
+    def __init__(
+        self, cluster: Cluster, store: Store, disk: DiskHistory, clock: Clock, highest_time: Callable[[], int]
+    ) -> None:
+        """highest_time: returns a hybrid time above all stamps that this node can have accepted."""
+        self._cluster, self._store, self._progress, self._disk = cluster, store, store.progress, disk
+        self._clock, self._highest_time = clock, highest_time
+        self.positions = PeerPositions(store)
+        self._task: asyncio.Task[None] | None = None
+        #: {peer: report in flight}
+        self._reports: dict[str, asyncio.Task[None]] = {}
+        #: peers that lack the current position, longest waiting first
+        self._due: dict[str, None] = {}
+        self._advanced_s = clock.monotonic_s()
+        doubt = self._progress.doubt
+        if doubt is Doubt.BEHIND or (doubt is Doubt.LIVE_COPY and cluster.others):
+            self.note_loss(doubt.value)
+        elif doubt is not None:
+            log.info("node.disk_copied", waits_for=cluster.others)
+            self._clear_doubt()
+
+    def start(self) -> None:
+        """Start reporting."""
+        self._task = supervised("watch for rollbacks", self._watch)
+
+    def note_loss(self, reason: str) -> None:
+        """Treat the disk as lost. Further evidence in the same run is about the same loss."""
+        disk = self._disk
+        if disk.loss_reason:
+            return
+        if disk.is_blank:
+            generation = disk.generation
+            log.warning("node.disk_lost", generation=generation)
+        else:
+            generation = self._clock.random_bytes(GENERATION_SIZE_BYTES).hex()
+            log.warning("node.rolled_back", reason=reason, generation=generation)
+        disk.note_loss(reason, generation, self._highest_time() if self._cluster.others else None)
+
+    async def wait_checked(self, peer: str) -> None:
+        """Return when the disk has been checked against a peer's memory; for a node outside the ring, against any
+        member's. The caller sets the time limit."""
+        checked = self._disk.checked_by
+        while peer not in checked:
+            others = self._cluster.others
+            if peer not in others and (checked or not others):
+                return
+            if peer in others and self._cluster.is_up(peer):
+                await asyncio.wait([self._start_report(peer)])
+            if peer not in checked:
+                await asyncio.sleep(RETRY_S)
+
+    async def _watch(self) -> None:
+        while True:
+            for node in self._cluster.others:
+                if node not in self._disk.checked_by and self._cluster.is_up(node):
+                    self._start_report(node)
+            with suppress(StoreError):
+                await self._report_changes()
+            await asyncio.sleep(BUSY_S)
+
+    async def _report_changes(self) -> None:
+        self._progress.check_in_place()
+        await self._disk.keep_loss()
+        self._clear_doubt()
+        if self._progress.has_changed or self._clock.monotonic_s() - self._advanced_s > IDLE_S:
+            await self._advance()
+            await self._progress.sync()
+        for node in [one for one in self._due if self._cluster.is_up(one) and one not in self._reports][:REPORTS_MAX]:
+            self._start_report(node)
+
+    def _clear_doubt(self) -> None:
+        if self._disk.is_unchecked_copy and self._disk.checked_by.issuperset(self._cluster.others):
+            self._progress.clear_doubt()
+
+    async def _advance(self) -> None:
+        """Commit an empty write. Its position also covers the chunks and references before it, and no earlier snapshot
+        contains it."""
+        self._progress.has_changed, self._advanced_s = False, self._clock.monotonic_s()
+        await self._store.put_fact(PEER_POSITION_FACT, b"")
+        self._due |= dict.fromkeys(self._cluster.others)
+
+    def _start_report(self, peer: str) -> "asyncio.Task[None]":
+        if peer not in self._reports:
+            self._due.pop(peer, None)
+            self._reports[peer] = asyncio.create_task(self._try_report(peer))
+            self._reports[peer].add_done_callback(lambda _: self._reports.pop(peer))
+        return self._reports[peer]
+
+    async def _try_report(self, peer: str, *, is_stopping: bool = False) -> None:
+        with reporting("watch for rollbacks"):
+            try:
+                await self._report(peer, is_stopping=is_stopping)
+            except DynafsError:
+                self._due[peer] = None
+
+    async def _report(self, peer: str, *, is_stopping: bool) -> None:
+        if 0 < self._cluster.membership.wire_version(peer) < ReportPosition.since:
+            # It remembers nothing until it is upgraded.
+            self._disk.checked_by.add(peer)
+            self._due[peer] = None
+            return
+        position = self._progress.position
+        reply = (await self._cluster.call(peer, ReportPosition(position, is_stopping=is_stopping))).message
+        if reply.yours is not None and not self._progress.has_reached(Position(*reply.yours)):
+            self.note_loss(f"{peer} remembers a later state of the disk")
+        self._disk.checked_by.add(peer)
+        self._clear_doubt()
+        if is_stopping and reply.mine is not None:
+            self.positions.note(peer, Position(*reply.mine))
+        if position is not None and reply.yours != position:
+            # The peer may forget its evidence only when the loss is on record here.
+            await self._disk.keep_loss()
+            await self._cluster.call(peer, ReportPosition(position, reply.yours))
+
+    async def close(self) -> None:
+        """Exchange last positions. A peer that is later restored to any earlier moment is then recognized, although
+        this node has missed the writes in between."""
+        if self._task is None:
+            return
+        tasks = [self._task, *self._reports.values()]
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+        with suppress(StoreError, TimeoutError):
+            async with asyncio.timeout(STOP_S_MAX):
+                await self._advance()
+                await asyncio.gather(*(self._try_report(node, is_stopping=True) for node in self._cluster.others))

@@ -1,0 +1,23 @@
+"""What `ring check` says about a disk that has gone back in time or away."""
+
+from dynafs.membership import DiskHistory
+from dynafs.membership.cluster import Cluster
+
+
+def disk_problem(cluster: Cluster, disk: DiskHistory) -> str:
+    """Return the problem of this node's disk with its remedy, empty if there is none."""
+    me, reason = cluster.me, f" ({disk.loss_reason})" if disk.loss_reason else ""
+    if failure := disk.progress.failure:
+        return f"{me} confirms no writes: {failure}; put the directory back or provide an empty one, then restart {me}"
+    if disk.is_unchecked_copy:
+        missing = ", ".join(node for node in cluster.others if node not in disk.checked_by)
+        return f"{me} runs on a copy of its data directory, which may be outdated; it waits for {missing} to check it"
+    if disk.is_rolled_back:
+        down = ", ".join(node for node in cluster.others if not cluster.is_up(node))
+        return f"the disk of {me} went back in time{reason} and is being refilled" + (down and f"; start {down}")
+    if disk.loss_reason and cluster.view.n == 1:
+        return (
+            f"the disk of {me} went back in time{reason}, and no other node has copies: "
+            f"check the files written last, then restart {me} to clear this message"
+        )
+    return ""

@@ -1,0 +1,60 @@
+"""How far a disk has got, and what it knows about having gone back in time."""
+
+from enum import StrEnum
+from typing import NamedTuple, Protocol
+
+#: Prefix of the facts that hold the positions of peers. Writing one is not a change: otherwise, two nodes would report
+#: to each other for ever.
+PEER_POSITION_FACT = "position_of:"
+
+
+class Position(NamedTuple):
+    """A point in the history of a disk. run: random, new each time the store is opened. commits: in that run."""
+
+    run: str
+    commits: int
+
+
+class Doubt(StrEnum):
+    """Why a disk that has just been opened may lack writes that it confirmed."""
+
+    BEHIND = "the index has lost confirmed writes"
+    LIVE_COPY = "the data directory was copied from a node that had not shut down"
+    COLD_COPY = "the data directory is a copy"
+
+
+class Progress(Protocol):
+    """The progress of one node's disk."""
+
+    #: of the last confirmed commit, None before the first one of this run
+    position: Position | None
+    #: set by each commit that changes data; the reader resets it
+    has_changed: bool
+    #: stays across restarts, until `clear_doubt`
+    doubt: Doubt | None
+    #: why the store confirms no write until it is restarted, empty while it does
+    failure: str
+
+    def has_reached(self, position: Position) -> bool:
+        """Return whether the disk contains all commits up to a position. Raises StoreError."""
+        ...
+
+    def clear_doubt(self) -> None:
+        """Accept the disk as it is, after the doubt was refuted or the loss was durably recorded."""
+        ...
+
+    def check_in_place(self) -> None:
+        """Raise StoreFailed, now and from now on, if the data directory was removed, replaced or unmounted."""
+        ...
+
+    async def sync(self) -> None:
+        """Make the position that is kept outside the index durable."""
+        ...
+
+    async def renew(self, generation: str) -> None:
+        """Store a new generation of the data directory. Raises StoreError."""
+        ...
+
+    async def set_aside(self) -> None:
+        """Preserve the current records and chunks for the operator. Raises StoreError."""
+        ...

@@ -1,0 +1,131 @@
+"""Keeps a disk that cannot be trusted from misleading other nodes.
+
+After a start, requests to and from a peer wait for one round trip, in which the disk is checked against that peer's
+memory (`membership.rollback_watch`). While the disk may hold deleted files, no copies of records leave it. A node whose
+data directory is gone confirms nothing, but still serves reads: its open files may be the last copy.
+"""
+
+import asyncio
+import math
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+from dynafs.errors import PeerUnreachable, ReplicaIncomplete, RingBehind, StoreFailed
+from dynafs.membership import DiskHistory
+from dynafs.membership.disk_history import DECIDED_DEADLINES
+from dynafs.ports import Answer, Body, Membership, Peers, RequestHandler, Storing
+from dynafs.ports.peers import R
+from dynafs.wire import messages
+from dynafs.wire.messages import Question, Request
+from dynafs.wire.messages.operations import ReportRequest
+from dynafs.wire.messages.positions import ReportPosition
+
+#: Requests that a rollback cannot make wrong: chunks are verified, and ring states have versions.
+UNAFFECTED = (
+    ReportPosition | ReportRequest | messages.OperatorRequest | messages.AskStatus | messages.AskIntroduction
+    | messages.ReadRing | messages.LearnRing | messages.ReadChunk | messages.StoreChunk | messages.CountHints
+)  # fmt: skip
+#: Requests whose reply says that this node holds a durable copy.
+CONFIRMING = (
+    messages.StoreRecord | messages.StoreChunk | messages.StatChunks | messages.ScanRecords | messages.CompareRecords
+)
+COMMITS = messages.CommitVersion | messages.CommitIf
+#: Requests that are combined with an earlier reply of this node into a quorum.
+QUORUM = messages.ReadRecord | messages.StoreRecord | messages.PrepareRecord | messages.ListRecords | messages.ReadRows
+
+
+class DiskGate:
+    """All requests of one node pass through here, in both directions."""
+
+    def __init__(
+        self,
+        me: str,
+        disk: DiskHistory,
+        peers: Peers,
+        membership: Membership,
+        handler: RequestHandler,
+        wait_checked: Callable[[str], Awaitable[None]],
+        timeout_s: float,
+    ) -> None:
+        """wait_checked: see `RollbackWatch`. timeout_s: of a request."""
+        self._me, self._disk, self._peers, self._membership, self._handler = me, disk, peers, membership, handler
+        self._wait_checked, self._timeout_s = wait_checked, timeout_s
+        self._loop = asyncio.get_running_loop()
+        #: until then, operations in flight may still hold a reply that the disk gave before its rollback was found
+        self._tainted_until_s = -math.inf
+        disk.observe(self._on_loss)
+
+    def _on_loss(self) -> None:
+        if self._disk.is_rolled_back and self._disk.progress.doubt is None:
+            self._tainted_until_s = self._loop.time() + DECIDED_DEADLINES * self._timeout_s
+
+    def handle(
+        self, peer: str, request: Request, body: bytes | bytearray
+    ) -> Answer[Any] | Storing | Awaitable[Answer[Any]]:
+        """Answer a request of a peer or of this node. Raises DynafsError."""
+        if peer not in self._disk.checked_by and peer != self._me and not isinstance(request, UNAFFECTED):
+            return self._handle_later(peer, request, body)
+        if self._disk.is_suspect:
+            self._check_incoming(request)
+        return self._handler(peer, request, body)
+
+    async def _handle_later(self, peer: str, request: Request, body: bytes | bytearray) -> Answer[Any]:
+        if not await self._is_checked_within(peer, self._timeout_s / 2):
+            raise RingBehind(f"this node has not checked its disk with {peer} yet")
+        if self._disk.is_suspect:
+            self._check_incoming(request)
+        answer = self._handler(peer, request, body)
+        if isinstance(answer, Storing):
+            await answer.future
+            return Answer(messages.Stored())
+        return answer if isinstance(answer, Answer) else await answer
+
+    def _check_incoming(self, request: Request) -> None:
+        progress = self._disk.progress
+        if isinstance(request, COMMITS):
+            # With this error, gateways of all versions try the next owner.
+            raise RingBehind("this node cannot rely on its disk")
+        is_outdated = progress.doubt is not None and not isinstance(request, UNAFFECTED)
+        if progress.failure and (is_outdated or isinstance(request, CONFIRMING)):
+            raise StoreFailed(progress.failure)
+        if isinstance(request, messages.PullRecords) and request.limit and self._disk.may_hold_deleted:
+            raise ReplicaIncomplete(["its peers"])
+
+    def call(
+        self, node: str, message: Question[R], body: Body = b"", *, timeout_s: float, is_bulk: bool = False
+    ) -> "asyncio.Future[Answer[R]]":
+        """Send a request, as the Peers port does."""
+        if node not in self._disk.checked_by and not isinstance(message, UNAFFECTED):
+            if not self._membership.is_up(node):
+                return self._refused(node, "not connected yet")
+            return asyncio.ensure_future(self._call_later(node, message, bytes(body), timeout_s, is_bulk=is_bulk))
+        if self._disk.is_suspect and self._is_tainted(message):
+            return self._refused(node, "the disk of this node may have gone back in time")
+        return self._peers.call(node, message, body, timeout_s=timeout_s, is_bulk=is_bulk)
+
+    async def _call_later(
+        self, node: str, message: Question[R], body: bytes, timeout_s: float, *, is_bulk: bool
+    ) -> Answer[R]:
+        deadline_s = self._loop.time() + timeout_s
+        if not await self._is_checked_within(node, timeout_s / 2) or self._is_tainted(message):
+            raise PeerUnreachable(node, "the disk of this node may have gone back in time")
+        return await self._peers.call(node, message, body, timeout_s=deadline_s - self._loop.time(), is_bulk=is_bulk)
+
+    def _is_tainted(self, message: Question[Any]) -> bool:
+        """Return whether a request could spread what a rolled-back disk holds or has answered."""
+        if isinstance(message, messages.StoreRecord) and not message.ring_version:
+            return self._disk.may_hold_deleted
+        return isinstance(message, QUORUM) and self._loop.time() < self._tainted_until_s
+
+    async def _is_checked_within(self, peer: str, timeout_s: float) -> bool:
+        try:
+            async with asyncio.timeout(timeout_s):
+                await self._wait_checked(peer)
+        except TimeoutError:
+            return False
+        return True
+
+    def _refused(self, node: str, reason: str) -> "asyncio.Future[Answer[Any]]":
+        future: asyncio.Future[Answer[Any]] = self._loop.create_future()
+        future.set_exception(PeerUnreachable(node, reason))
+        return future

@@ -1,0 +1,78 @@
+"""The position file: the last confirmed position of the index, stored outside of it.
+
+The file is overwritten in place after each commit and synced only at intervals. So it is exact after a killed process,
+and a lower bound after a power cut: a torn log tail, which was never confirmed, raises no alarm. It also contains its
+own inode number and birth time, which a copy made with cp, rsync or tar does not preserve.
+
+Errors are ignored: a missing or outdated file only weakens the check, and must not stop a full disk from deleting.
+"""
+
+import ctypes
+import os
+import struct
+import zlib
+from contextlib import suppress
+from pathlib import Path
+
+from dynafs.ports.progress import Doubt, Position
+
+RUN_SIZE_BYTES = 8
+#: Run, commits, inode and birth time of the file, whether the store was closed. A CRC-32 follows.
+_LAYOUT = struct.Struct(f"<{RUN_SIZE_BYTES}sQ20s?")
+_CRC_SIZE_BYTES = 4
+#: From statx(2).
+_AT_EMPTY_PATH, _STATX_BTIME, _STATX_SIZE_BYTES, _STX_BTIME = 0x1000, 0x800, 256, slice(80, 92)
+
+
+class PositionFile:
+    """An open position file. noted: its position at the start. doubt: set if it is a copy."""
+
+    def __init__(self, path: Path) -> None:
+        self.noted: Position | None = None
+        self.doubt: Doubt | None = None
+        self._written: Position | None = None
+        self._fd, self._file_id = -1, b""
+        with suppress(OSError):
+            self._fd = os.open(path, os.O_CREAT | os.O_RDWR | os.O_CLOEXEC, 0o600)
+            self._file_id = _file_id(self._fd)
+            self._load(os.pread(self._fd, _LAYOUT.size + _CRC_SIZE_BYTES, 0))
+
+    def _load(self, data: bytes) -> None:
+        if data[_LAYOUT.size :] != _crc(data[: _LAYOUT.size]):
+            return
+        run, commits, file_id, was_closed = _LAYOUT.unpack_from(data)
+        self.noted = Position(run.hex(), commits)
+        if file_id != self._file_id:
+            self.doubt = Doubt.COLD_COPY if was_closed else Doubt.LIVE_COPY
+
+    def note(self, position: Position, *, is_closed: bool = False) -> None:
+        """Overwrite the position, without a sync."""
+        self._written = position
+        data = _LAYOUT.pack(bytes.fromhex(position.run), position.commits, self._file_id, is_closed)
+        with suppress(OSError):
+            os.pwrite(self._fd, data + _crc(data), 0)
+
+    def sync(self) -> None:
+        """Make the position durable."""
+        with suppress(OSError):
+            os.fdatasync(self._fd)
+
+    def close(self) -> None:
+        """Record that no commit follows the last position, and close the file."""
+        if self._written is not None:
+            self.note(self._written, is_closed=True)
+        fd, self._fd = self._fd, -1
+        with suppress(OSError):
+            os.close(fd)
+
+
+def _crc(data: bytes) -> bytes:
+    return zlib.crc32(data).to_bytes(_CRC_SIZE_BYTES, "little")
+
+
+def _file_id(fd: int) -> bytes:
+    """Return a file's inode number and, because ext4 reuses those, its birth time; zeros where that is unavailable."""
+    status = ctypes.create_string_buffer(_STATX_SIZE_BYTES)
+    with suppress(AttributeError):
+        ctypes.CDLL(None).statx(fd, b"", _AT_EMPTY_PATH, _STATX_BTIME, status)
+    return os.fstat(fd).st_ino.to_bytes(8, "little") + status.raw[_STX_BTIME]

@@ -1,0 +1,108 @@
+"""The real data directory under an open store: whether it is still in place, and what is set aside in it."""
+
+import errno
+import os
+import shutil
+import tempfile
+import time
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from pathlib import Path
+
+from dynafs.observe.events import get_logger
+from dynafs.ports.progress import Position
+from dynafs.storage.directory import ASIDE_PREFIX, IDENTITY_FILE, DataDirectory, sync_directory
+from dynafs.storage.os_errors import translate
+from dynafs.storage.position_file import RUN_SIZE_BYTES
+
+log = get_logger()
+
+HELD_LOGS = ASIDE_PREFIX + "logs"
+
+
+def hold_logs(directory: DataDirectory) -> None:
+    """Link RocksDB's logs before the index is opened. RocksDB deletes a damaged log, although the writes after the
+    damage may exist nowhere else."""
+    with suppress(OSError):
+        for file in directory.index_path.glob("*.log"):
+            if file.stat().st_size:
+                (directory.path / HELD_LOGS).mkdir(mode=0o700, exist_ok=True)
+                with suppress(FileExistsError):
+                    os.link(file, directory.path / HELD_LOGS / file.name)
+
+
+class PosixRoot:
+    """The DiskRoot of a data directory whose index is open."""
+
+    def __init__(self, directory: DataDirectory, checkpoint: Callable[[Path], None]) -> None:
+        """checkpoint: writes a copy of the index to a new directory. Raises StoreError."""
+        self._directory, self._checkpoint, self._file = directory, checkpoint, directory.open_position()
+        self.run = os.urandom(RUN_SIZE_BYTES).hex()
+        self.noted, self.doubt = self._file.noted, self._file.doubt
+        try:
+            # For the entries of a new index and position file.
+            sync_directory(directory.path)
+            # RocksDB keeps its lock file open, so no other file can get that inode.
+            self._watched = {str(one): one.stat() for one in (directory.index_path / "LOCK", directory.segments_path)}
+        except OSError as error:
+            raise translate(error, "open the data directory") from error
+
+    def note(self, position: Position) -> None:
+        """Store a position outside the index, without a sync."""
+        self._file.note(position)
+
+    def sync(self) -> None:
+        """Make the noted position durable."""
+        self._file.sync()
+
+    def is_in_place(self) -> bool:
+        """Return whether the next start would find the files that are being written."""
+        try:
+            return all(os.path.samestat(os.stat(path), known) for path, known in self._watched.items())  # noqa: PTH116
+        except OSError as error:
+            # Other errors may be transient, and they fail the writes themselves.
+            return error.errno not in (errno.ENOENT, errno.ENOTDIR, errno.EACCES, errno.ESTALE)
+
+    def renew(self, generation: str) -> None:
+        """Store a new generation. Raises StoreError."""
+        try:
+            self._directory.renew(generation)
+        except OSError as error:
+            raise translate(error, "store a new generation") from error
+
+    def release_logs(self, *, is_damaged: bool) -> None:
+        """Delete the logs that `hold_logs` has linked, or set them aside if they are damaged."""
+        held = self._directory.path / HELD_LOGS
+        with suppress(OSError):
+            if is_damaged and held.exists():
+                log.warning("store.set_aside", path=str(held.rename(self._new_aside())))
+            else:
+                shutil.rmtree(held)
+
+    def set_aside(self) -> None:
+        """Create a second data directory inside this one, from hard links where possible. Raises StoreError."""
+        directory, aside = self._directory, None
+        try:
+            aside = self._new_aside()
+            self._checkpoint(aside / directory.index_path.name)
+            _link_all(directory.segments_path.iterdir(), aside / directory.segments_path.name)
+            _link_all([directory.path / IDENTITY_FILE], aside)
+            sync_directory(directory.path)
+        except Exception as error:
+            if aside is not None:
+                shutil.rmtree(aside, ignore_errors=True)
+            raise translate(error, "set the old data aside") from error
+        log.warning("store.set_aside", path=str(aside))
+
+    def _new_aside(self) -> Path:
+        return Path(tempfile.mkdtemp(prefix=f"{ASIDE_PREFIX}{int(time.time())}-", dir=self._directory.path))
+
+
+def _link_all(files: Iterable[Path], target: Path) -> None:
+    target.mkdir(mode=0o700, exist_ok=True)
+    for file in files:
+        try:
+            os.link(file, target / file.name)
+        except OSError:
+            shutil.copy(file, target)
+    sync_directory(target)

@@ -1,0 +1,92 @@
+"""Counts the commits of a store, so that a disk that has gone back in time can be recognized.
+
+Each batch of records also writes the number of commits of the current run. The rows of earlier runs stay, so the index
+can tell whether any position is part of its history, however far it has moved on since a restore. Before a batch is
+confirmed, its position is also noted outside the index: RocksDB opens a damaged, truncated or missing log without an
+error, and silently drops the writes after the damage.
+"""
+
+from dynafs.errors import StoreFailed
+from dynafs.observe.events import get_logger
+from dynafs.ports.progress import Doubt, Position
+from dynafs.storage.disk import Batch, Disk, Index
+from dynafs.storage.index.stored import decode_stored
+
+log = get_logger()
+
+
+class DiskProgress:
+    """The Progress port of a store."""
+
+    def __init__(self, disk: Disk) -> None:
+        self._disk, self._root = disk, disk.root
+        self._commits = 0
+        self.position: Position | None = None
+        self.has_changed, self.failure = True, ""
+        noted = self._root.noted
+        self.doubt = Doubt.BEHIND if noted is not None and not self.has_reached(noted) else self._root.doubt
+        self._root.release_logs(is_damaged=self.doubt is Doubt.BEHIND)
+
+    def has_reached(self, position: Position) -> bool:
+        """Return whether the disk contains all commits up to a position. Raises StoreError."""
+        return has_reached(self._disk.index, position)
+
+    def count(self, batch: Batch) -> Position:
+        """Add the next position to a batch of records and return it. Raises StoreFailed."""
+        if self.failure:
+            raise StoreFailed(self.failure)
+        self._commits += 1
+        batch.put("node", _run_key(self._root.run), b"%d" % self._commits)
+        return Position(self._root.run, self._commits)
+
+    def confirm(self, position: Position) -> None:
+        """Note the position of a durable batch, before its writers are answered. Raises StoreFailed."""
+        self.check_in_place()
+        if self.doubt is None:
+            self._root.note(position)
+        self.position = position
+
+    def clear_doubt(self) -> None:
+        """Let the next commit overwrite the evidence."""
+        self.doubt, self.has_changed = None, True
+
+    def check_in_place(self) -> None:
+        """Raise StoreFailed, now and from now on, if the data directory was removed, replaced or unmounted."""
+        if not self._root.is_in_place():
+            self._fail("the data directory was removed, replaced or unmounted")
+        if self.failure:
+            raise StoreFailed(self.failure)
+
+    def check_reopened(self) -> None:
+        """Stop confirming writes if the index came back from a failure with less than it had confirmed."""
+        if self.position is not None and not self.has_reached(self.position):
+            self.doubt = Doubt.BEHIND
+            self._fail(self.doubt.value)
+
+    def _fail(self, reason: str) -> None:
+        if not self.failure:
+            self.failure = reason
+            log.error("store.detached", reason=reason)
+
+    async def sync(self) -> None:
+        """Make the position that is kept outside the index durable."""
+        await self._disk.read(self._root.sync)
+
+    async def renew(self, generation: str) -> None:
+        """Store a new generation of the data directory. Raises StoreError."""
+        self.check_in_place()
+        await self._disk.read(self._root.renew, generation)
+
+    async def set_aside(self) -> None:
+        """Preserve the current records and chunks for the operator. Raises StoreError."""
+        self.check_in_place()
+        await self._disk.read(self._root.set_aside)
+
+
+def has_reached(index: Index, position: Position) -> bool:
+    """Return whether an index contains all commits up to a position. Raises StoreError."""
+    return decode_stored("position", int, index.get("node", _run_key(position.run)) or b"0") >= position.commits
+
+
+def _run_key(run: str) -> bytes:
+    return b"run:" + run.encode()
