@@ -25,6 +25,7 @@ from dynafs.wire.frames import Frame, FrameDecoder, FrameKind, FrameTooLarge, en
 from dynafs.wire.handshake import WIRE_VERSION
 from dynafs.wire.messages import Message, Question, Stored, decode_request, encode_message
 from dynafs.wire.messages.error_reply import decode_error, encode_error
+from dynafs.wire.messages.positions import KnownPosition
 from dynafs.wire.messages.replies import decode_reply_to, reply_type
 
 log = get_logger()
@@ -118,8 +119,9 @@ class SimPeers:
 
     @property
     def open_count(self) -> int:
-        """The number of running calls and of requests being served."""
-        return sum(len(link.calls) for link in self._links.values()) + len(self._serving)
+        """The number of running calls and of requests being served, without position reports, which never end."""
+        calls = [call for link in self._links.values() for call in link.calls.values()]
+        return sum(call.expected is not KnownPosition for call in calls) + len(self._serving)
 
     def is_up(self, node: str) -> bool:
         """Return whether calls to the peer can be sent."""
