@@ -82,7 +82,7 @@ async def test_range_is_for_get_and_after_the_conditions(cluster) -> None:
         ([outside, ("If-Range", '"nope"')], 200, b"0123456789"),
         ([part, ("If-Range", "*")], 200, b"0123456789"),
         ([("If-Range", '"nope"')], 200, b"0123456789"),
-        ([("Range", "bytes=" + ",".join(f"{i}-{i}" for i in range(0, 34, 2)))], 200, b"0123456789"),
+        ([("Range", "bytes=" + ",".join(f"{i}-{i}" for i in range(0, 130, 2)))], 200, b"0123456789"),
         ([part, part], 400, b""),
         ([part, ("If-Range", etag), ("If-Range", etag)], 400, b""),
     ]

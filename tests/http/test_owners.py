@@ -101,10 +101,10 @@ async def test_description_says_who_is_down_and_who_is_drained(five, session) ->
     }
 
 
-async def test_route_takes_no_query_and_only_looks(cluster, session) -> None:
+async def test_route_ignores_the_query_and_only_looks(cluster, session) -> None:
     """As the other routes that only look."""
     async with session.get(f"{cluster.url()}/v1/ring/owners?x=1") as response:
-        assert response.status == 400
+        assert response.status == 200
     async with session.post(f"{cluster.url()}/v1/ring/owners") as response:
         assert (response.status, response.headers["Allow"]) == (405, "GET, HEAD, OPTIONS")
 

@@ -176,8 +176,7 @@ async def test_fields_of_one_value_come_once(cluster) -> None:
         value = {"Content-MD5": MD5, "Origin": "http://127.0.0.1"}.get(name, "a")
         for method, path in (("PUT", PATH), ("GET", PATH), ("GET", "/v1/ring"), ("POST", "/v1/ring/clear")):
             answer = await ask(cluster.http_ports["n1"], method, path, (name, value), (name.lower(), value))
-            # The first of two keys is judged before the fields are: this one is unknown.
-            assert answer.status == (401 if name == "Authorization" else 400), (name, method)
+            assert answer.status == 400, (name, method)
     assert not await is_stored(cluster)
 
 
