@@ -12,13 +12,19 @@ from dynafs.client import DynafsClient, Prefix
 from dynafs.errors import ServerRefused, ServerUnreachable
 
 
-async def dynafs(*arguments: object, url: str = "", data: bytes | None = None) -> tuple[int, str, str]:
+async def dynafs(
+    *arguments: object, url: str = "", data: bytes | None = None, timeout_s: float = 30
+) -> tuple[int, str, str]:
     """Run the command; return exit code, standard output, standard error."""
     process = await asyncio.create_subprocess_exec(
         sys.executable, "-m", "dynafs", *map(str, arguments), env={**os.environ, "DYNAFS_URL": url, "COLUMNS": "200"},
         stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.PIPE,
     )  # fmt: skip
-    out, err = await asyncio.wait_for(process.communicate(data), 30)
+    try:
+        out, err = await asyncio.wait_for(process.communicate(data), timeout_s)
+    except TimeoutError:
+        process.kill()
+        raise
     return process.returncode, out.decode(errors="replace"), err.decode(errors="replace")
 
 

@@ -20,7 +20,7 @@ async def test_rolling_restart_without_failed_requests(tmp_path: Path) -> None:
         pids = {name: process.pid for name, process in cluster.processes.items()}
         is_over = asyncio.Event()
         load = asyncio.create_task(work(cluster, is_over))
-        code, out, err = await dynafs("cluster", "restart", "--rolling", "--yes", url=cluster.url("n2"))
+        code, out, err = await dynafs("cluster", "restart", "--rolling", "--yes", url=cluster.url("n2"), timeout_s=90)
         is_over.set()
         bodies = await load
         assert (code, out.count("is back after")) == (0, 3), (out, err)

@@ -6,11 +6,14 @@ from dynafs.api.operating.ring import MemberStatus
 from dynafs.cli.terminal import err
 from dynafs.client import DynafsClient
 from dynafs.client.requests.releases import FIRST_RELEASE, SECOND_RELEASE
+from dynafs.client.requests.retries import for_each
 from dynafs.errors import RestartRefused, ServerRefused
 from dynafs.wire.handshake import VERSIONS_APART_MAX, WIRE_VERSION
 
 #: Of release 0b0fedb, whose nodes cannot run the check.
 _UNCHECKED_WIRE_VERSION = 4
+#: Few, because each check starts an interpreter and several nodes may share a machine.
+_CHECKS_AT_ONCE = 4
 
 
 async def preflight(client: DynafsClient) -> list[RestartCheck]:
@@ -21,7 +24,13 @@ async def preflight(client: DynafsClient) -> list[RestartCheck]:
             f"the nodes run dynafs {release}, whose wire version 2 no later release speaks",
             "stop all nodes, then start them with the new version: see dynafs/docs/operating/upgrade-notes.md",
         ])  # fmt: skip
-    checks = [await _check(client, member, release) for member in (await client.ring_status()).nodes]
+    checks: list[RestartCheck] = []
+
+    async def check(member: MemberStatus) -> None:
+        checks.append(await _check(client, member, release))
+
+    await for_each((await client.ring_status()).nodes, check, _CHECKS_AT_ONCE)
+    checks.sort(key=lambda one: one.node)
     problems = [f"{one.node}: {problem}" for one in checks for problem in one.problems]
     if problems := problems or _version_conflicts(checks):
         raise RestartRefused(problems)
