@@ -17,7 +17,10 @@ from tests.support.ports import free_port
 
 __all__ = ["SECRET", "LocalCluster", "box", "free_port", "posix_box"]
 
-hypothesis_settings.register_profile("dynafs", deadline=None, print_blob=True)
+# No test may fail because the machine is busy.
+hypothesis_settings.register_profile(
+    "dynafs", deadline=None, print_blob=True, suppress_health_check=[hypothesis.HealthCheck.too_slow]
+)
 hypothesis_settings.load_profile("dynafs")
 
 # A shell starts background jobs with this signal ignored, and the commands that tests interrupt would inherit that.
