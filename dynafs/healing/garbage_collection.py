@@ -104,6 +104,11 @@ class GarbageCollector:
 
     async def _check(self, due: list[Reference], still_dead: dict[Reference, float]) -> list[Reference]:
         """Check references that are due: confirm those in use, return those found unused twice."""
+        # Nothing could follow from a check during the grace, nor from a first one whose result there is no room for.
+        grace_start_s = self._clock.monotonic_s() - self._grace_s
+        still_dead |= {one: self._dead[one] for one in due if self._dead.get(one, grace_start_s) > grace_start_s}
+        has_room = max(len(still_dead), len(self._dead)) < DEAD_MAX
+        due = [one for one in due if one not in still_dead and (has_room or one in self._dead or not one.is_released)]
         known = await self._uploads.find(((one.key, one.upload_id) for one in due), self._cluster.possible_holders)
         now_s, expired, confirmations = self._clock.monotonic_s(), list[Reference](), list[Awaitable[None]]()
         for one in due:
@@ -116,7 +121,7 @@ class GarbageCollector:
                 confirmations.append(self._keep(one, found))
             elif now_s - first_s >= self._grace_s:
                 expired.append(one)
-            elif len(still_dead) < DEAD_MAX:
+            elif has_room and len(still_dead) < DEAD_MAX:
                 still_dead[one] = first_s
         await self._gather(confirmations)
         return expired
