@@ -226,7 +226,7 @@ async def clear_up(world: World, history: History) -> None:
 
 async def wait_for(checker: Checker, within_s: float, world: World, history: History) -> None:
     """Wait until a checker passes, without reading anything. Raises PromiseBroken if that takes too long."""
-    deadline_s = world.loop.time() + within_s
+    deadline_s = world.loop.time() + within_s * world.options.patience
     while not holds(checker, world, history):
         if world.loop.time() > deadline_s:
             checker.check(world, history)
@@ -237,10 +237,11 @@ async def _take_census(world: World) -> None:
     """Take a census through a node. It must find every copy, as the checkers did."""
     node = world.nodes[world.names[world.options.seed % len(world.names)]]
     node.services.census.start(is_deep=True)
-    deadline_s = world.loop.time() + CENSUS_MAX_S
+    within_s = CENSUS_MAX_S * world.options.patience
+    deadline_s = world.loop.time() + within_s
     while (report := node.services.census.report) is None:
         if world.loop.time() > deadline_s:
-            raise SimulationStuck(f"no census within {CENSUS_MAX_S} s: {node.services.census.job.status}")
+            raise SimulationStuck(f"no census within {within_s} s: {node.services.census.job.status}")
         await asyncio.sleep(0.2)
     if not report.is_whole:
         raise PromiseBroken("census", f"{node.name} counts {report}")
@@ -278,11 +279,17 @@ async def _wait_for_clocks(world: World, history: History) -> None:
 
 
 async def _wait_quiet(world: World) -> None:
+    # With tiny pages, some job is always in the middle of a run. A paused one must hold nothing either.
+    jobs = [job for node in world.nodes.values() for job in node.services.jobs.by_name.values() if world.options.caps]
+    for job in jobs:
+        job.pause()
     deadline_s = world.loop.time() + QUIET_MAX_S
     while left := [f"{name} {rest}" for name in world.names if (rest := leftovers(world, name))]:
         if world.loop.time() > deadline_s:
             raise SimulationStuck(f"work left after {QUIET_MAX_S} s: {left}")
         await asyncio.sleep(0.2)
+    for job in jobs:
+        job.resume()
 
 
 async def _watch_limits(world: World) -> None:

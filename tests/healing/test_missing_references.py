@@ -10,6 +10,7 @@ from dynafs.contents.assembly import Assembly, Source, Target
 from dynafs.contents.chunker import UploadPlan
 from dynafs.errors import WriteQuorumLost
 from dynafs.files import FileName
+from dynafs.ring import file_hash
 from dynafs.sim.client import pieces_of
 from dynafs.storage.index.row_codecs import encode_reference
 from dynafs.wire.messages import FindUploads
@@ -112,6 +113,32 @@ async def test_file_survives_pages_of_dead_references(make_cluster, session) -> 
     cluster.rows("n1").put("references", {CHUNK_ID + os.urandom(16): dead for _ in range(2000)})
     await delete_and_collect(cluster, session, "gone")
     assert await get(session, cluster.file_url("demo/kept")) == (200, BODY)
+
+
+async def test_record_that_is_handed_off_does_not_slip_past_the_scan(make_cluster, session, monkeypatch) -> None:
+    """The only record is on the node that is scanned last, and moves to its owner just before."""
+    cluster = make_cluster(healing=QUICK, count=2, n=1, r=1, w=1)
+    await cluster.start()
+    owner, fallback = cluster.nodes.values()
+    ring = owner.services.cluster
+    path = next(one for one in map(str, range(100)) if ring.owners(file_hash(FileName("demo", one).key)) == ("n1",))
+    key = FileName("demo", path).key
+    for one in (path, "gone"):
+        assert await put(session, cluster.file_url(f"demo/{one}"), BODY) == 201
+    lose_references(cluster, path)
+    await fallback.store.put_record(key, owner.store.read_record(key))
+    await owner.store.put_record(key, b"")
+    scan_records = fallback.store.scan_records
+
+    async def scan_after_handoff(after, limit):
+        if limit and fallback.store.read_record(key):
+            await fallback.services.handoff.hint_record(key)
+            await until(lambda: not fallback.store.read_record(key))
+        return await scan_records(after, limit)
+
+    monkeypatch.setattr(fallback.store, "scan_records", scan_after_handoff)
+    await delete_and_collect(cluster, session, "gone")
+    assert await get(session, cluster.file_url(f"demo/{path}")) == (200, BODY)
 
 
 async def test_older_collector_is_told_that_every_upload_is_in_use(cluster) -> None:

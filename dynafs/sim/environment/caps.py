@@ -20,8 +20,8 @@ CAPS = (
 
 
 def draw_caps(rng: random.Random) -> dict[str, int]:
-    """Draw {cap: 1 to 3} for none, half or all of the caps."""
-    share = rng.choice([0.0, 0.5, 1.0])
+    """Draw {cap: 1 to 3} for none, half or all of the caps. Mostly none: such runs take longer."""
+    share = rng.choice([0.0, 0.0, 0.0, 0.0, 0.5, 1.0])
     return {name: rng.randint(1, 3) for name in CAPS if rng.random() < share}
 
 

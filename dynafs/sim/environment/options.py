@@ -29,6 +29,11 @@ class WorldOptions:
     caps: dict[str, int] = field(default_factory=dict)
     bodies: int = 0
 
+    @property
+    def patience(self) -> int:
+        """Factor on the time that repair may take: tiny pages need many more round trips."""
+        return 5 if self.caps else 1
+
 
 def draw_options(seed: int) -> WorldOptions:
     """Draw a world: some are calm, in others messages, disks and clocks have small errors all the time."""

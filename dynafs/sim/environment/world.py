@@ -236,10 +236,11 @@ class World:
     async def wait_connected(self, *names: str) -> None:
         """Wait until the running nodes, or those named, are connected and answer reads. Raises SimulationStuck."""
         names = names or tuple(self.running)
-        deadline_s = self.loop.time() + CONNECT_MAX_S
+        within_s = CONNECT_MAX_S * self.options.patience
+        deadline_s = self.loop.time() + within_s
         while not all(self._is_ready(name, names) for name in names):
             if self.loop.time() > deadline_s:
-                raise SimulationStuck(f"{names} did not connect within {CONNECT_MAX_S} s")
+                raise SimulationStuck(f"{names} did not connect within {within_s} s")
             await asyncio.sleep(0.1)
 
     def _is_ready(self, name: str, names: Sequence[str]) -> bool:
