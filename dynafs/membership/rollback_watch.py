@@ -73,7 +73,7 @@ class RollbackWatch:
         disk = self._disk
         if disk.loss_reason:
             return
-        if disk.is_blank:
+        if disk.is_blank and self._cluster.others:
             generation = disk.generation
             log.warning("node.disk_lost", generation=generation)
         else:

@@ -2,6 +2,7 @@
 
 from dynafs.membership import DiskHistory
 from dynafs.membership.cluster import Cluster
+from dynafs.storage.directory import POSITION_FILE
 
 
 def disk_problem(cluster: Cluster, disk: DiskHistory) -> str:
@@ -11,7 +12,10 @@ def disk_problem(cluster: Cluster, disk: DiskHistory) -> str:
         return f"{me} confirms no writes: {failure}; put the directory back or provide an empty one, then restart {me}"
     if disk.is_unchecked_copy:
         missing = ", ".join(node for node in cluster.others if node not in disk.checked_by)
-        return f"{me} runs on a copy of its data directory, which may be outdated; it waits for {missing} to check it"
+        return (
+            f"{me} runs on a copy of its data directory, which may be outdated; it waits for {missing} to check it. "
+            f"To accept the copy unchecked, stop {me} and delete the file `{POSITION_FILE}` in it"
+        )
     if disk.is_rolled_back:
         down = ", ".join(node for node in cluster.others if not cluster.is_up(node))
         return f"the disk of {me} went back in time{reason} and is being refilled" + (down and f"; start {down}")

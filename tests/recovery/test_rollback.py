@@ -11,6 +11,8 @@ import pytest
 
 from tests.cli.in_process import dynafs
 from tests.support.file_requests import get, put
+from tests.support.lost_nodes import add_nodes
+from tests.support.releases import release
 from tests.support.stored_files import WAIT_S_MAX, flip, read_back, ring_check, running, store
 
 #: A refill begins after three request timeouts.
@@ -122,7 +124,8 @@ async def test_two_snapshots_bring_back_neither_deleted_files_nor_a_revoked_key(
         code, out, error = await dynafs("key", "create", "old", "--allow", "demo=read", url=n1)
         assert code == 0, error
         key_id = out.partition("=")[2].strip("'").partition(".")[0]
-        await store(cluster, FILES | {"deleted": os.urandom(200_000)})
+        deleted = os.urandom(200_000)
+        await store(cluster, FILES | {"deleted": deleted})
         for node in ("n2", "n3"):
             snapshot(cluster, node)
         assert (await dynafs("key", "revoke", key_id, "--yes", url=n1))[0] == 0
@@ -141,7 +144,8 @@ async def test_two_snapshots_bring_back_neither_deleted_files_nor_a_revoked_key(
             assert (code, key_id in out) == (0, False)
             await read_back(cluster, FILES, node)
         (aside,) = cluster.data("n3").glob("aside-*")
-        assert (aside / "index" / "CURRENT").exists()
+        await dynafs("storage", "export", aside, "--to", tmp_path / "out")
+        assert (tmp_path / "out/demo/deleted").read_bytes() == deleted
 
 
 async def test_cluster_is_restored_from_a_cold_copy(tmp_path, session):
@@ -162,6 +166,40 @@ async def test_cluster_is_restored_from_a_cold_copy(tmp_path, session):
         await change_ring(cluster)
         await read_back(cluster, files, "n3")
         assert not any("node.rolled_back" in cluster.log(node).read_text() for node in cluster.names)
+
+
+@pytest.mark.parametrize("is_cold", [False, True])
+async def test_copy_of_one_node_is_enough_to_recover_the_ring(tmp_path, is_cold):
+    async with running(tmp_path, 3, room=5, timeouts=QUICK) as cluster:
+        await store(cluster, FILES)
+        await (cluster.stop if is_cold else cluster.kill)(*cluster.names)
+        snapshot(cluster, "n1")
+        restore(cluster, "n1")
+        if is_cold:
+            (cluster.data("n1") / "position").unlink()
+        await cluster.launch("n1")
+        await add_nodes(cluster, "n4", "n5")
+        code, _, error = await dynafs("ring", "recover", "n4", "n5", "--yes", url=cluster.url("n1"))
+        assert code == 0, error
+        await cluster.wait_ready("n1", "n4", "n5")
+        await read_back(cluster, FILES, "n4")
+
+
+async def test_downgrade_and_upgrade_raise_no_alarm(tmp_path, session):
+    old = release("0b0fedb", tmp_path)
+    async with running(tmp_path, 3) as cluster:
+        files = await store(cluster, dict(FILES))
+        await cluster.kill("n2", "n3")
+        await cluster.start("n2", "n3", source=old)
+        for node in ("n2", "n3"):
+            await until_connected(cluster, session, *cluster.names)
+            files |= await store(cluster, {node: b"before its upgrade"})
+            await cluster.stop(node)
+            await cluster.start(node)
+        await ring_check(cluster, 0)
+        await read_back(cluster, files, "n3")
+        logs = "".join(cluster.log(node).read_text() for node in cluster.names)
+        assert [event for event in ("node.rolled_back", "node.disk_lost", "node.disk_copied") if event in logs] == []
 
 
 @pytest.mark.parametrize("count", [1, 3])
