@@ -66,7 +66,12 @@ class RingConsensus:
 
     async def catch_up(self, nodes: Sequence[str]) -> int:
         """Fetch the ring states of nodes and adopt the newest; return how many nodes replied."""
-        return len(await self._fetch_states(nodes))
+        replies = await self._fetch_states(nodes)
+        # A node with an empty disk can only ask the members in its settings, and those may all be gone.
+        behind = [node for node, one in replies.items() if not one.is_reliable and one.version < self.state.version]
+        if behind:
+            await self._call_all(behind, LearnRing(), encode_ring_state(self.state))
+        return len(replies)
 
     async def _fetch_states(self, nodes: Sequence[str]) -> dict[str, RingReply]:
         """Fetch the ring states of nodes and adopt the newest; return their replies."""

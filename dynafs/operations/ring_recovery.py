@@ -87,7 +87,7 @@ class RingRecovery:
     async def _sources_needed(self) -> int:
         """Return how many owners of a partition are sure to include its latest write."""
         try:
-            return max(one.n - one.w + 1 for one in await self._policies.in_use())
+            return (await self._policies.for_pulls())[1]
         except ReadQuorumLost:
             return await self._policies.needed()
 

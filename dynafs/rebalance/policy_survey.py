@@ -29,6 +29,13 @@ class PolicySurvey:
                 return [one for one in found if not one.is_available] or [own]
             after = page.after
 
+    async def for_pulls(self) -> tuple[int, int]:
+        """Return the smallest read quorum in use, and how many sources a pull needs. Raises ReadQuorumLost."""
+        policies = await self.in_use()
+        r_min = min(one.r for one in policies)
+        # The sources must meet every write quorum, and outnumber the r - 1 owners that may have missed the last pull.
+        return r_min, max(r_min, *(one.n - one.w + 1 for one in policies))
+
     async def needed(self) -> int:
         """Return the most owners that any strong bucket needs for a read or a write.
 

@@ -126,10 +126,7 @@ class Rebalancer:
         if state.is_recovery:
             # The policies may be unreadable, so assume the most demanding ones.
             return 1, len(state.voters)
-        policies = await self._policies.in_use()
-        r_min = min(one.r for one in policies)
-        # The sources must meet every write quorum, and outnumber the r - 1 owners that may have missed the last pull.
-        return r_min, max(r_min, *(one.n - one.w + 1 for one in policies))
+        return await self._policies.for_pulls()
 
     async def _pulled(self, view: RingView, needed: int) -> dict[str, list[int]]:
         """Return {new owner: partitions that it has pulled completely}, without nodes that do not answer."""

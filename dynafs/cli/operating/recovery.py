@@ -42,8 +42,8 @@ def _consequences(plan: RecoveryPlan) -> list[str]:
     lines += [f"new:       {node} with key {key}" for node, key in plan.keys.items()]
     if plan.partitions_lost:
         lines.append(
-            f"{plan.partitions_lost} of {plan.partitions} partitions have no complete copy left. Expect to lose the "
-            "files, bucket settings and access keys in them, and every file with a chunk in them."
+            f"{plan.partitions_lost} of {plan.partitions} partitions have no complete, current copy left. Their "
+            "files, bucket settings and access keys may be lost, and so may every file with a chunk in them."
         )
     if plan.partitions_at_risk:
         lines.append(
