@@ -1,0 +1,75 @@
+"""A recovery of the ring that cannot save everything."""
+
+import json
+import random
+import shutil
+
+from dynafs.files import FileName
+from dynafs.ring import file_hash
+from tests.support.lost_nodes import request, run, trust_as_advised, wait_for
+from tests.support.ports import free_port
+from tests.support.stored_files import flip, read_back, store
+
+
+async def add_node(cluster, name):
+    cluster.peer_ports[name], cluster.http_ports[name] = free_port(), free_port()
+    await cluster.launch(name)
+    return f"{name}=127.0.0.1:{cluster.peer_ports[name]}"
+
+
+async def test_three_of_five_are_gone_with_the_settings_of_a_bucket(make_cluster):
+    cluster = make_cluster(count=5)
+    await cluster.start()
+    files = await store(cluster, {f"f{number}": b"%d" % number for number in range(40)})
+    view = cluster.nodes["n1"].services.cluster.view
+    lost = set(view.owners(file_hash(FileName.of_bucket("demo").key)))
+    gone = {path for path in files if set(view.owners(file_hash(FileName("demo", path).key))) == lost}
+    await cluster.stop(*lost)
+    survivor = next(iter(cluster.nodes))
+    new = await add_node(cluster, "n6")
+
+    output = await run(cluster, f"ring recover {new} --yes", survivor)
+    assert f"{sum(set(owners) == lost for owners in view.ring.owners)} of 64 partitions have no complete" in output
+    await run(cluster, "ring transfers --wait", survivor)
+    await wait_for(cluster, "ring check", "all 3 nodes are up and agree", survivor)
+    assert (await request(cluster, "n6", "/v1/buckets/demo", "PUT", json={}))[0] == 201
+    await read_back(cluster, {path: files[path] for path in files.keys() - gone}, "n6")
+    _, listing = await request(cluster, "n6", "/v1/files/demo")
+    assert {one["path"] for one in json.loads(listing)["files"]} == files.keys() - gone
+
+
+async def test_damaged_last_copy_does_not_hold_up_the_rest(cluster):
+    files = await store(cluster, {path: random.Random(path).randbytes(100_000) for path in ("good", "damaged")})
+    await cluster.stop()
+    flip(cluster.path / "n1", "segments/*", files.pop("damaged"))
+    await cluster.launch("n1")
+    await run(cluster, f"ring recover {await add_node(cluster, 'n4')} {await add_node(cluster, 'n5')} --yes")
+    await run(cluster, "ring transfers --wait")
+    await wait_for(cluster, "ring check", "^n1 has damaged chunks")
+    await read_back(cluster, files, "n5")
+    await wait_for(cluster, "census", "demo/damaged")
+
+
+async def test_survivor_can_get_a_new_disk_though_its_settings_name_only_lost_members(make_cluster):
+    cluster = make_cluster(timeouts={"request_s": 1.0})
+    await cluster.start()
+    files = await store(cluster, {"f": b"contents"})
+    await cluster.stop("n2", "n3")
+    await run(cluster, f"ring recover {await add_node(cluster, 'n4')} {await add_node(cluster, 'n5')} --yes")
+    await wait_for(cluster, "ring check", "up and agree")
+    await cluster.stop("n1")
+    shutil.rmtree(cluster.path / "n1")
+    await cluster.launch("n1")
+    await trust_as_advised(cluster, "n1", at="n4")
+    await wait_for(cluster, "ring check", "up and agree")
+    await read_back(cluster, files)
+
+
+async def test_backup_of_one_node_is_enough(cluster):
+    files = await store(cluster, {"f": bytes(100_000)})
+    await cluster.stop()
+    shutil.copytree((cluster.path / "n1").rename(cluster.path / "backup"), cluster.path / "n1")
+    await cluster.launch("n1")
+    await run(cluster, f"ring recover {await add_node(cluster, 'n4')} {await add_node(cluster, 'n5')} --yes")
+    await wait_for(cluster, "ring check", "up and agree")
+    await read_back(cluster, files, "n5")
