@@ -14,10 +14,12 @@ from dynafs.errors import DynafsError, StoreError, StoreRefused
 from dynafs.files import Record
 from dynafs.membership.disk_history import GENERATION_FACT, STATE_FACT, RefillState
 from dynafs.membership.stored_ring import stored_ring
-from dynafs.storage.directory import DIRECTORY_FORMAT, IDENTITY_FILE, LOCK_FILE, Identity
+from dynafs.storage.directory import DIRECTORY_FORMAT, IDENTITY_FILE, LOCK_FILE, POSITION_FILE, Identity
 from dynafs.storage.disk import ChunkPlace
 from dynafs.storage.index.read_only_index import ReadOnlyIndex
+from dynafs.storage.position_file import PositionFile
 from dynafs.storage.posix_disk import PosixSegments
+from dynafs.storage.progress import has_reached
 from dynafs.storage.recovery import indexed_key, read_chunk_at, scan_segment
 from dynafs.wire.records import decode_record
 
@@ -41,6 +43,7 @@ class Source:
         self.ring_digest: bytes | None = None
         try:
             self._read_facts()
+            self._check_position()
         except (StoreError, msgspec.DecodeError) as error:
             self.damage = self.damage or str(error)
 
@@ -65,6 +68,12 @@ class Source:
         state = msgspec.json.decode(refill, type=RefillState)
         if not state.is_complete and (state.is_lost or not is_alone):
             self.damage = self.damage or "its node had not finished refilling"
+
+    def _check_position(self) -> None:
+        """Detect a truncated or missing log, which RocksDB opens without an error."""
+        with closing(PositionFile(self.path / POSITION_FILE, is_read_only=True)) as file:
+            if file.noted is not None and not has_reached(self._index, file.noted):
+                self.damage = self.damage or "its index lacks writes that the node has confirmed"
 
     def _rows(self, family: str, prefix: bytes, start: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
         return takewhile(lambda row: row[0].startswith(prefix), self._index.scan(family, max(prefix, start)))

@@ -27,13 +27,13 @@ _AT_EMPTY_PATH, _STATX_BTIME, _STATX_SIZE_BYTES, _STX_BTIME = 0x1000, 0x800, 256
 class PositionFile:
     """An open position file. noted: its position at the start. doubt: set if it is a copy."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, *, is_read_only: bool = False) -> None:
         self.noted: Position | None = None
         self.doubt: Doubt | None = None
         self._written: Position | None = None
         self._fd, self._file_id = -1, b""
         with suppress(OSError):
-            self._fd = os.open(path, os.O_CREAT | os.O_RDWR | os.O_CLOEXEC, 0o600)
+            self._fd = os.open(path, (os.O_RDONLY if is_read_only else os.O_CREAT | os.O_RDWR) | os.O_CLOEXEC, 0o600)
             self._file_id = _file_id(self._fd)
             self._load(os.pread(self._fd, _LAYOUT.size + _CRC_SIZE_BYTES, 0))
 

@@ -18,8 +18,8 @@ from dynafs.wire.segments import chunk_id_of
 from tests.cli.in_process import dynafs
 from tests.support.file_requests import put
 from tests.support.processes import ProcessCluster
+from tests.support.releases import release
 from tests.support.stored_files import command, flip, running, store
-from tools.checkout import UnknownRevision, checked_out
 
 FILES = {"empty": b"", "small": os.urandom(5000), "folder/large": os.urandom(2_500_000)}
 
@@ -81,6 +81,10 @@ async def test_killed_nodes_are_merged_and_damage_falls_back(tmp_path, out) -> N
     assert (out / "demo/folder/large").read_bytes() == FILES["folder/large"]
     flip(fresh, "index/*.log", FILES["small"])
     assert (await export(out, fresh))[0] == 1
+    for log in fresh.glob("index/*.log"):
+        os.truncate(log, log.read_bytes().find(FILES["small"][:16]))
+    code, report = await export(out, fresh)
+    assert (code, "lacks writes" in report[-2]["reason"]) == (1, True)
 
 
 async def test_every_name_gets_a_file_of_its_own_inside_the_target(single, tmp_path, out) -> None:
@@ -186,12 +190,9 @@ async def test_bad_arguments_change_nothing(single, tmp_path, out) -> None:
     assert state_of(tmp_path) == before
 
 
-@pytest.mark.parametrize("release", ["fdb88d9", "0b0fedb"])
-async def test_directories_of_earlier_releases(tmp_path, session, out, release) -> None:
-    try:
-        source = checked_out(release, tmp_path / "source")
-    except UnknownRevision:
-        pytest.skip("needs a clone with the history")
+@pytest.mark.parametrize("commit", ["fdb88d9", "0b0fedb"])
+async def test_directories_of_earlier_releases(tmp_path, session, out, commit) -> None:
+    source = release(commit, tmp_path)
     cluster = ProcessCluster(tmp_path / "cluster", 2)
     try:
         await cluster.start(source=source)

@@ -111,6 +111,22 @@ async def test_reads_and_restarts_outlast_a_program_that_takes_all_released_spac
         await read_back(cluster, files)
 
 
+async def test_export_stops_at_a_full_target_and_reads_a_full_read_only_disk(disk, tmp_path_factory) -> None:
+    async with running(disk) as cluster:
+        files = await store(cluster, {"a": os.urandom(1000), "b": os.urandom(2_000_000)})
+        await cluster.kill("n1")
+    fill(disk)
+    os.truncate(disk / "other", (disk / "other").stat().st_size - 1_000_000)
+    code, _, err = await dynafs("storage", "export", cluster.data("n1"), "--to", disk / "out")
+    assert (code, "no space left" in err, "did not finish" in err) == (2, True, True)
+    assert {one.name for one in (disk / "out").rglob("*")} == {"_report.jsonl", "demo", "a"}
+    fill(disk)
+    await asyncio.to_thread(subprocess.run, ["mount", "-o", "remount,ro", disk], check=True)
+    out = tmp_path_factory.mktemp("out")
+    assert (await dynafs("storage", "export", cluster.data("n1"), "--to", out))[0] == 0
+    assert {one.name: one.read_bytes() for one in (out / "demo").iterdir()} == files
+
+
 async def test_dead_bytes_are_shown(disk, session) -> None:
     async with running(disk, healing=HEALING) as cluster:
         files = await store(cluster, {name: os.urandom(2 << 20) for name in "abc"})
