@@ -13,7 +13,7 @@ import os
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from pathlib import Path
 
 from dynafs.storage.os_errors import FULL_ERRNOS
@@ -83,6 +83,11 @@ class Ballast:
             with self._lock:
                 self._loans, self._grow_at_s = self._loans - 1, 0.0
                 self.make_room()
+
+    def lent_if_needed(self) -> AbstractContextManager[None]:
+        """Like `lent`, unless the disk has more free space than the file could add: a loan stops uploads."""
+        with self._lock:
+            return self.lent() if self.is_short or self._free_bytes() < self._size_bytes() else nullcontext()
 
     def note_flushed(self) -> None:
         """Note that RocksDB's log is empty."""

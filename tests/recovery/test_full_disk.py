@@ -49,6 +49,17 @@ async def until_free(disk, size_bytes) -> None:
             await asyncio.sleep(0.1)
 
 
+async def until_writable(cluster, session, files) -> None:
+    """Wait for an upload to succeed, and read all files. Usage can cross the mark again while compaction copies."""
+    body = os.urandom(100_000)
+    async with asyncio.timeout(WAIT_S_MAX):
+        while (status := await put(session, f"{cluster.url('n1')}/v1/files/demo/new", body)) == 507:
+            await asyncio.sleep(0.1)
+    assert status == 201
+    await ring_check(cluster, 0)
+    await read_back(cluster, files | {"new": body})
+
+
 async def test_deleting_a_third_of_the_files_frees_their_space(disk, session) -> None:
     """All chunks are in one segment, whose live part is far larger than the free space."""
     async with running(disk, healing=HEALING) as cluster:
@@ -60,8 +71,7 @@ async def test_deleting_a_third_of_the_files_frees_their_space(disk, session) ->
         doomed = list(files)[::3]
         await delete(cluster, session, files, doomed)
         await until_free(disk, len(doomed) * 500_000)
-        await ring_check(cluster, 0)
-        await read_back(cluster, files | await store(cluster, {"new": body}))
+        await until_writable(cluster, session, files)
 
 
 async def test_disk_filled_by_another_program_stops_starts_reads_and_deletes(disk, session) -> None:
@@ -80,8 +90,7 @@ async def test_disk_filled_by_another_program_stops_starts_reads_and_deletes(dis
         assert await put(session, f"{cluster.url('n1')}/v1/files/demo/new", b"new") == 507
         fill(disk)
         await delete(cluster, session, files, ["empty", *list(large)[::2]])
-        await ring_check(cluster, 0)
-        await read_back(cluster, files | await store(cluster, {"new": b"new"}))
+        await until_writable(cluster, session, files)
 
 
 async def test_space_of_small_files_is_freed(disk, session) -> None:
@@ -90,8 +99,7 @@ async def test_space_of_small_files_is_freed(disk, session) -> None:
         files = await store(cluster, {f"{i:03}": os.urandom(60_000) for i in range(400)})
         fill(disk)
         await delete(cluster, session, files, list(files)[::2])
-        await ring_check(cluster, 0)
-        await read_back(cluster, files | await store(cluster, {"new": b"new"}))
+        await until_writable(cluster, session, files)
 
 
 async def test_reads_and_restarts_outlast_a_program_that_takes_all_released_space(disk, session) -> None:

@@ -172,7 +172,7 @@ class RocksIndex(Index):
     def compact(self, family: str, start: bytes) -> bytes | None:
         """See `Index.compact`. One table at a time, which limits the space that it takes."""
         self._reopen_if_broken()
-        with self._writing("compact the index"), self.ballast.lent():
+        with self._writing("compact the index"), self.ballast.lent_if_needed():
             if not start:
                 # The log contains the old rows too, and is only removed when all families are flushed.
                 for table in self._tables.values():
