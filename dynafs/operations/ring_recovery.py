@@ -13,7 +13,6 @@ from dynafs.operations.newcomers import Newcomers
 from dynafs.operations.node_status import CONNECT_PAUSE_S, NodeReport, StatusSurvey
 from dynafs.operations.node_trust import NodeTrust
 from dynafs.operations.ring_report import has_voting_majority
-from dynafs.operations.rollback_report import disk_problem
 from dynafs.rebalance.policy_survey import PolicySurvey
 from dynafs.ring import Ring
 from dynafs.ring.change import Change
@@ -98,9 +97,8 @@ class RingRecovery:
             raise _refused(f"{refusal.by} has a newer ring that refuses {me}; send this to a node that has the data")
         if me not in survivors:
             raise _refused(f"{me} is not a working member; send this to a node that has the data")
-        if self._disk.is_unchecked_copy:
-            raise _refused(disk_problem(self._cluster, self._disk))
-        if not self._disk.is_lost and not any(one.is_whole for one in survivors.values()):
+        is_empty = self._disk.must_refill and not self._disk.is_lost
+        if is_empty and not any(one.is_whole for one in survivors.values()):
             raise _refused(f"{me} reaches no member with data; send this to a node that has the data")
 
     def _check_gone(self, reports: Mapping[str, NodeReport], survivors: Mapping[str, NodeReport]) -> None:
