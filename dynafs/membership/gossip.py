@@ -138,10 +138,15 @@ class Gossip:
         self._listening = supervised("gossip", partial(self._listen, events))
 
     @property
+    def address(self) -> str:
+        """HOST:PORT that it advertises."""
+        assert self._gossip is not None
+        return self._gossip.local.addr
+
+    @property
     def port(self) -> int:
         """The port it listens on."""
-        assert self._gossip is not None
-        return split_address(self._gossip.local.addr)[1]
+        return split_address(self.address)[1]
 
     async def join(self, host: str, port: int) -> bool:
         """Contact a node and learn of all members it has; return whether it replied."""

@@ -80,7 +80,7 @@ async def test_node_on_all_interfaces_gossips_its_member_address(make_cluster) -
     await cluster.launch("n1", node={"listen": f"0.0.0.0:{port}"})
     gossip = cluster.nodes["n1"].gossip
     # Checked first, so that the peer below never contacts another interface.
-    assert gossip._gossip.local.addr.startswith("127.0.0.7:")
+    assert gossip.address.startswith("127.0.0.7:")
     peer = Gossip("n2", "test", [SECRET.encode()], b"", NodeInfo(), GossipObserver())
     await peer.start("127.0.0.1", 0)
     try:

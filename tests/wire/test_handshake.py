@@ -1,6 +1,7 @@
 """The handshake: members succeed; those that relay, repeat, alter or reflect messages do not."""
 
 import itertools
+from functools import partial
 
 import msgspec
 import pytest
@@ -8,6 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dynafs.errors import RemoteProtocolError
+from dynafs.wire import noise
 from dynafs.wire.handshake import SEALED_SINCE, WIRE_VERSION, CallerHandshake, Hello, ListenerHandshake, is_sealed
 from dynafs.wire.handshake_messages import (
     Exchange,
@@ -89,11 +91,11 @@ def test_strangers_fail(secret: bytes, changes: dict[str, object]) -> None:
 
 
 @pytest.mark.parametrize("versions", [(5, 5), (4, 5), (5, 4)])
-def test_only_a_peer_of_version_4_gets_its_late_key_change(versions: tuple[int, int]) -> None:
+def test_only_a_peer_of_version_4_gets_its_late_key_change(versions: tuple[int, int], monkeypatch) -> None:
+    monkeypatch.setattr(noise, "Cipher", partial(noise.Cipher, messages_per_key=2))
     calling, answering = caller(wire_version=versions[0]), listener(wire_version=versions[1])
     shake(calling, answering)
     sending, receiving = answering.session.sending, calling.session.receiving
-    sending._messages_per_key = receiving._messages_per_key = 2
     records = [sending.encrypt(b"same") for _ in range(5)]
     assert [receiving.decrypt(record) for record in records] == [b"same"] * 5
     assert (records[0] == records[2]) == (4 in versions)

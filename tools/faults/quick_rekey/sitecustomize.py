@@ -33,4 +33,6 @@ def open_and_report(decoder: SealedDecoder, *arguments: Any) -> Any:
     return frames
 
 
-Credentials.check, SealedDecoder._open = check_and_lower_limit, open_and_report  # type: ignore[method-assign, assignment]
+if __name__ == "sitecustomize":
+    Credentials.check = check_and_lower_limit  # type: ignore[method-assign, assignment]
+    SealedDecoder._open = open_and_report  # type: ignore[method-assign, assignment]
