@@ -53,7 +53,13 @@ class DiskGate:
         self._loop = asyncio.get_running_loop()
         #: until then, operations in flight may still hold a reply that the disk gave before its rollback was found
         self._tainted_until_s = -math.inf
+        self._own_reads_from_s = -math.inf
         disk.observe(self._on_loss)
+
+    def hold_own_reads(self) -> None:
+        """Refuse this node's own reads until a peer has checked the disk, for one request timeout at most. With R = 1
+        they would involve no peer."""
+        self._own_reads_from_s = self._loop.time() + self._timeout_s
 
     def _on_loss(self) -> None:
         if self._disk.is_rolled_back and self._disk.progress.doubt is None:
@@ -65,6 +71,8 @@ class DiskGate:
         """Answer a request of a peer or of this node. Raises DynafsError."""
         if peer not in self._disk.checked_by and peer != self._me and not isinstance(request, UNAFFECTED):
             return self._handle_later(peer, request, body)
+        if not self._disk.checked_by and isinstance(request, QUORUM) and self._loop.time() < self._own_reads_from_s:
+            raise RingBehind("this node has not checked its disk with a peer yet")
         if self._disk.is_suspect:
             self._check_incoming(request)
         return self._handler(peer, request, body)

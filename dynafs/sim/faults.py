@@ -67,8 +67,11 @@ class FaultInjector:
         if fault.kind == "lost_log" and node.platter is platter:
             snapshot.noted = snapshot.noted_durably = platter.noted
             snapshot.generation = platter.generation
-        elif not all(self._remembers_more(peer, name, snapshot) for peer in world.names if peer != name):
-            # Nothing is promised for a block-level snapshot that a peer cannot tell from the latest state.
+        elif world.options.r == 1 or not all(
+            self._remembers_more(peer, name, snapshot) for peer in world.names if peer != name
+        ):
+            # Nothing is promised for a block-level snapshot that a peer cannot tell from the latest state, or
+            # that is read while its node is cut off from all peers.
             snapshot.doubt = Doubt.LIVE_COPY
         node.platter = snapshot
         if was_running:

@@ -6,6 +6,7 @@ from dynafs.ring.change import Change
 from dynafs.sim.checks.checkers import TombstonesGone
 from dynafs.sim.client import Target
 from dynafs.sim.environment.medium import Platter
+from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.run import REAP_MAX_S, wait_for
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import LARGE, Stage, expect, scenario
@@ -55,6 +56,17 @@ async def snapshot_is_restored(stage: Stage) -> None:
     await asyncio.sleep(200.0)
     stage.world.start("n2")
     await _expect_no_stale_read(stage)
+
+
+@scenario(WorldOptions(r=1, w=3))
+async def snapshot_is_read_alone(stage: Stage) -> None:
+    """With R = 1, a restored node gets a read before it has connected to its peers."""
+    await stage.put("n1", "other", "other")
+    snapshots = await _snapshots(stage, "n3")
+    expect(await stage.put("n1", "f", "new"), "three owners cannot write")
+    await asyncio.sleep(2.0)
+    _restore(stage, snapshots)
+    expect(not await stage.get("n3", "f") or stage.last("f") == "new", "an unchecked disk answered a read alone")
 
 
 @scenario()
