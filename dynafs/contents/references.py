@@ -48,6 +48,8 @@ class ReferenceNotifier:
         self._cluster, self._files, self._chunks = cluster, files, chunks
         self._waiting: deque[_Release] = deque()
         self._waiting_ids = 0
+        #: `work` counts a task until a turn of the loop after its end, which would strand a release in the queue
+        self._is_draining = False
         self.work = BoundedTasks("release of references", 1)
 
     def on_replaced(self, key: bytes, versions: Iterable[Version]) -> None:
@@ -71,7 +73,8 @@ class ReferenceNotifier:
             return
         self._waiting.append(release)
         self._waiting_ids += count
-        if not self.work.is_full:
+        if not self._is_draining:
+            self._is_draining = True
             self.work.begin(self._drain())
 
     async def _drain(self) -> None:
@@ -80,6 +83,7 @@ class ReferenceNotifier:
             self._waiting_ids -= len(release.chunk_ids or ())
             with reporting("release of references"):
                 await self._try(release)
+        self._is_draining = False
 
     async def _try(self, release: _Release) -> None:
         try:

@@ -160,12 +160,10 @@ class RecordService:
         if incoming.newest is not None and incoming.newest.is_file:
             self._store.check_room(is_for_others=hint is not None)
         if incoming.absorbs(held):
-            self._note_replaced(key, held, incoming)
-            return self._store.put_record(key, data, hint)
+            return self._releasing(self._store.put_record(key, data, hint), key, held.versions, incoming)
         merged = held.merge(incoming).resolved()
-        self._note_replaced(key, held, merged)
-        self._note_replaced(key, incoming, merged)
-        return self._store.put_record(key, encode_record(merged), hint)
+        stored = self._store.put_record(key, encode_record(merged), hint)
+        return self._releasing(stored, key, (*held.versions, *incoming.versions), merged)
 
     def _refuse(self, key: bytes, held_data: bytes, refusal: NewerStored) -> "asyncio.Future[None]":
         """Refuse a version because of the local record, once that is durable: a power cut must not revive the version
@@ -184,10 +182,15 @@ class RecordService:
             self._on_blocked(key)
             raise
 
-    def _note_replaced(self, key: bytes, before: Record, after: Record) -> None:
-        gone = [version for version in before.versions if version not in after.versions]
+    def _releasing(
+        self, stored: "asyncio.Future[None]", key: bytes, before: tuple[Version, ...], after: Record
+    ) -> "asyncio.Future[None]":
+        """Release the chunks of replaced versions when the write has ended; return its future. Any earlier, a collector
+        could still find the version at every owner, and renew its references."""
+        gone = [version for version in before if version.manifest is not None and version not in after.versions]
         if gone:
-            self._on_replaced(key, gone)
+            stored.add_done_callback(lambda _: self._on_replaced(key, gone))
+        return stored
 
     def _compare(self, body: bytes) -> Answer[Differing]:
         rows = checked_rows(body, "key and digest")

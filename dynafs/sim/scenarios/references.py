@@ -13,7 +13,7 @@ from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.world import CHUNK_SIZE_BYTES, HEALING
 from dynafs.sim.run import CONVERGE_MAX_S, wait_for
 from dynafs.sim.scenarios.ring import REPLACED, change, settled
-from dynafs.sim.scenarios.stage import LARGE, Stage, expect, resume_jobs, scenario, stop_jobs
+from dynafs.sim.scenarios.stage import LARGE, Stage, chunk_count, expect, resume_jobs, scenario, stop_jobs
 
 #: Virtual seconds in which a collector that trusts its references would have removed a chunk.
 COLLECTED_S = HEALING.reference_age_s + 2 * HEALING.collection_grace_s
@@ -139,3 +139,19 @@ async def owner_misses_a_ring_change(stage: Stage) -> None:
     if world.ring_state.step is not Step.MOVING:
         expect(await stage.get("n7", path) and stage.last(path) == "v", "the ring switched to owners without the file")
     resume_jobs(stage)
+
+
+@scenario()
+async def collection_overtakes_a_delete(stage: Stage) -> None:
+    """Collectors run all the time while files are deleted. None takes a delete that is not durable yet for a live file,
+    which would keep its chunk until the reference is old."""
+    for path in await _share(stage, 5):
+        for node in stage.world.nodes.values():
+            node.disk_conditions.sync_s = 0.5
+        delete = asyncio.create_task(stage.client.delete("n1", Target("demo", path)))
+        while not delete.done():
+            for node in stage.world.nodes.values():
+                node.services.collector.job.run_soon()
+            await asyncio.sleep(0.02)
+    await asyncio.sleep(2 * HEALING.collection_grace_s)
+    expect(not chunk_count(stage), "the chunk of deleted files is still stored")
