@@ -13,6 +13,15 @@ from dynafs.http.s3.call import S3Call
 from dynafs.http.s3.checksums import new_checksum
 from dynafs.services import Services
 
+#: Older nodes refuse to complete an upload if a part has a checksum that the client does not list.
+PART_CHECKSUMS_SINCE = 5
+
+
+def may_checksum_parts(services: Services) -> bool:
+    """Return whether copied parts may have checksums: no member is known to be too old for them."""
+    cluster = services.cluster
+    return not any(0 < cluster.membership.wire_version(node) < PART_CHECKSUMS_SINCE for node in cluster.view.nodes)
+
 
 async def copied_checksum(
     call: S3Call, services: Services, source: FileName, version: Version, span: ByteRange, algorithm: str

@@ -31,7 +31,7 @@ from dynafs.http.s3.call import (
 from dynafs.http.s3.checksums import SIZES_BYTES, check_type, default_type, new_checksum
 from dynafs.http.s3.documents import Element
 from dynafs.http.s3.errors import S3Error
-from dynafs.http.s3.files.copy_checksums import copied_checksum
+from dynafs.http.s3.files.copy_checksums import copied_checksum, may_checksum_parts
 from dynafs.http.s3.files.parts import described
 from dynafs.http.s3.listing import ListingQuery
 from dynafs.http.s3.subresources.acl import check_file_acl
@@ -103,7 +103,7 @@ class MultipartOperations:
         version = await services.files.newest(source, services.buckets.quorum(policy))
         check_source(call, version)
         chosen = _copied_range(call.headers.get("X-Amz-Copy-Source-Range"), version.size_bytes)
-        algorithm = session.checksum_algorithm
+        algorithm = session.checksum_algorithm if may_checksum_parts(services) else ""
         checksum = await copied_checksum(call, services, source, version, chosen, algorithm) if algorithm else {}
         part = await self._uploads.copy_part(
             upload_id, number, session, source, version, chosen.start, chosen.stop, checksum
