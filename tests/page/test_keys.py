@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from tests.support.processes import ProcessCluster
+from tests.support.stored_files import running
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
@@ -114,3 +115,15 @@ async def test_a_letterbox_takes_files_unseen(open_page: OpenPage, expect: Any, 
         await expect(dialog).to_have_count(0)
         await expect(writer.get_by_text("Uploading")).to_have_count(0)
         assert await (await page.request.get("/v1/files/post/old.txt")).text() == found
+
+
+async def test_an_unreadable_key_is_marked(browser, expect, tmp_path):
+    async with running(tmp_path) as cluster, await browser.new_page(base_url=cluster.url("n1")) as page:
+        assert (await page.request.post("/v1/keys", data={"id": "before"})).ok
+        await cluster.stop()
+        config = cluster.configs["n1"]
+        config.write_text(config.read_text().replace('\nsecret = "', '\nsecret = "another '))
+        await cluster.start()
+        assert (await page.request.post("/v1/keys", data={"id": "after"})).ok
+        await page.goto("/ui/keys")
+        await expect(page.get_by_text("dynafs key reissue")).to_contain_text("reissue before")

@@ -23,7 +23,7 @@ const LIFETIMES = [
 /**
  * @typedef {object} Key
  * @property {string} id @property {string} name @property {number} created_unix_ms @property {number} expires_unix_ms
- * @property {Record<string, string[]>} grants @property {string[]} rights
+ * @property {Record<string, string[]>} grants @property {string[]} rights @property {boolean} [is_unreadable]
  */
 
 /** @param {import("../main.js").Context} context */
@@ -71,10 +71,11 @@ function row(key, uses, draw) {
   const end = key.expires_unix_ms ? `${isOver ? "Expired" : "Expires"} ${moment(key.expires_unix_ms)}` : "Never expires";
   const grants = Object.entries(key.grants).map(([bucket, rights]) => grant(key, bucket, rights, draw));
   const cluster = key.rights.length > 0 && grant(key, "", key.rights, draw);
+  const unreadable = key.is_unreadable && h("span", { class: "bad" }, "Rejected: sealed with another cluster secret. Repair it with ", h("code", {}, `dynafs key reissue ${key.id}`));
   return h(
     "li",
     { class: "key" },
-    h("div", { class: "what" }, h("strong", {}, key.name || key.id), h("code", { class: "soft" }, key.id), h("span", { class: "facts soft" }, h("span", { title: moment(key.created_unix_ms) }, `Made ${ago(key.created_unix_ms)}`), h("span", { class: isOver ? "bad" : "" }, end), lastUse(key, uses))),
+    h("div", { class: "what" }, h("strong", {}, key.name || key.id), h("code", { class: "soft" }, key.id), h("span", { class: "facts soft" }, h("span", { title: moment(key.created_unix_ms) }, `Made ${ago(key.created_unix_ms)}`), h("span", { class: isOver ? "bad" : "" }, end), lastUse(key, uses)), unreadable),
     h("ul", { class: "grants" }, cluster, grants, h("li", {}, h("button", { class: "plain", onclick: () => allow(key, draw) }, icon("add"), "Allow"))),
     h("button", { class: "plain square", onclick: () => revoke(key, draw), title: "Revoke", "aria-label": `Revoke ${key.name || key.id}` }, icon("remove")),
   );
