@@ -143,3 +143,20 @@ def test_refusals_are_counted_for_a_minute_in_a_bounded_table() -> None:
     for number in range(ADDRESSES_MAX):
         count.add(f"11.{number >> 16}.{number >> 8 & 255}.{number & 255}", 62)
     assert count.add("2001:db8::1", 62) == 1, "the oldest were dropped"
+
+
+async def test_partly_stored_form_always_has_a_line_with_the_failed_file(guarded, session, monkeypatch) -> None:
+    monkeypatch.setattr(audit, "REFUSAL_LINES_MAX", 0)
+    url = guarded.url()
+    for path, body in (("photos", {}), ("photos/quota", {"size_bytes_max": 1000})):
+        async with session.put(f"{url}/v1/buckets/{path}", json=body, headers=RIGHT) as response:
+            assert response.ok
+    for _ in range(20):
+        form = FormData()
+        form.add_field("file", b"x", filename="small")
+        form.add_field("file", bytes(2000), filename="large")
+        async with session.post(f"{url}/v1/files/photos/", data=form, headers=RIGHT) as response:
+            assert response.status == 403
+    forms = [one for one in await lines_of(guarded) if one["method"] == "POST"]
+    assert [[file["path"] for file in one["details"]] for one in forms] == [["small"]] * 20
+    assert {(one.get("bucket"), one.get("file")) for one in forms} == {("photos", "large")}
