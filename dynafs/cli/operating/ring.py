@@ -35,12 +35,12 @@ def status(
 def _print_status(found: RingStatus) -> None:
     out.say(f"epoch {found.epoch}, {found.partitions} partitions x {found.n} copies, seen by {found.seen_by}")
     table = Table(
-        "node", "state", "zone", "weight", "copies", "share", "stored", "dead", "epoch", "clock",
+        "node", "state", "zone", "weight", "copies", "share", "stored", "epoch", "clock", "dead",
         box=None, pad_edge=False,
     )  # fmt: skip
     for node in found.nodes:
         dead = "?" if node.dead_bytes is None else human_size(node.dead_bytes)
-        reported = (human_size(node.bytes), dead, str(node.epoch), f"{node.clock_offset_ms:+d} ms")
+        reported = (human_size(node.bytes), str(node.epoch), f"{node.clock_offset_ms:+d} ms", dead)
         table.add_row(
             node.node, _state_in_words(node.state), node.zone, f"{node.weight:g}", str(node.partitions),
             f"{node.share:.1%}", *(("?",) * len(reported) if node.problem else reported),
