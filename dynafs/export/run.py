@@ -26,7 +26,8 @@ def export_files(directories: Sequence[Path], to: Path, copies: int = 1) -> Iter
     """
     with ExitStack() as stack:
         sources = [Source(path, stack) for path in directories]
-        export = _Export(MergedSources(sources), Target(to, directories))
+        salvaged = [Source(one.path, stack, is_salvage=True) for one in sources if one.needs_salvage()]
+        export = _Export(MergedSources([*sources, *salvaged]), Target(to, directories))
         report = stack.enter_context((to / REPORT_FILE).open("xb"))
         for entry in chain(export.run(), check_coverage(sources, copies), [Entry("finished")]):
             report.write(msgspec.json.encode(entry) + b"\n")

@@ -14,12 +14,11 @@ from dynafs.errors import DynafsError, StoreError, StoreRefused
 from dynafs.files import Record
 from dynafs.membership.disk_history import GENERATION_FACT, STATE_FACT, RefillState
 from dynafs.membership.stored_ring import stored_ring
-from dynafs.storage.directory import DIRECTORY_FORMAT, IDENTITY_FILE, LOCK_FILE, POSITION_FILE, Identity
+from dynafs.storage.directory import DIRECTORY_FORMAT, IDENTITY_FILE, LOCK_FILE, Identity
 from dynafs.storage.disk import ChunkPlace
 from dynafs.storage.index.read_only_index import ReadOnlyIndex
-from dynafs.storage.position_file import PositionFile
+from dynafs.storage.offline_repair import is_index_behind
 from dynafs.storage.posix_disk import PosixSegments
-from dynafs.storage.progress import has_reached
 from dynafs.storage.recovery import indexed_key, read_chunk_at, scan_segment
 from dynafs.wire.records import decode_record
 
@@ -27,14 +26,14 @@ from dynafs.wire.records import decode_record
 class Source:
     """A stopped node's data. damage: why it may lack records that it has confirmed, else empty."""
 
-    def __init__(self, path: Path, stack: ExitStack) -> None:
-        """stack: closes it. Raises StoreRefused, OSError."""
+    def __init__(self, path: Path, stack: ExitStack, *, is_salvage: bool = False) -> None:
+        """stack: closes it. is_salvage: see `ReadOnlyIndex`. Raises StoreRefused, OSError."""
         self.path, self._stack = path, stack
         if not {"index", "segments"} & {one.name for one in path.iterdir()}:
             raise StoreRefused(f"{path} is not a data directory: it contains neither index nor segments")
         self._lock()
         self.identity = _identity_in(path)
-        self._index = stack.enter_context(closing(ReadOnlyIndex(path / "index", may_salvage=True)))
+        self._index = stack.enter_context(closing(ReadOnlyIndex(path / "index", is_salvage=is_salvage)))
         self._segments = PosixSegments(path / "segments")
         self.damage = self._index.damage or ("" if self.identity else f"{IDENTITY_FILE} is missing or damaged")
         self.ring = stored_ring(path, self._index)
@@ -43,9 +42,14 @@ class Source:
         self.ring_digest: bytes | None = None
         try:
             self._read_facts()
-            self._check_position()
+            if is_index_behind(path, self._index):
+                self.damage = self.damage or "its index lacks writes that the node has confirmed"
         except (StoreError, msgspec.DecodeError) as error:
             self.damage = self.damage or str(error)
+
+    def needs_salvage(self) -> bool:
+        """Return whether damage may hide intact tables, as a truncated manifest does although it opens."""
+        return bool(self.damage) and self._index.has_unread_files()
 
     def _lock(self) -> None:
         """Refuse a running node, and keep a stopped one from starting."""
@@ -68,12 +72,6 @@ class Source:
         state = msgspec.json.decode(refill, type=RefillState)
         if not state.is_complete and (state.is_lost or not is_alone):
             self.damage = self.damage or "its node had not finished refilling"
-
-    def _check_position(self) -> None:
-        """Detect a truncated or missing log, which RocksDB opens without an error."""
-        with closing(PositionFile(self.path / POSITION_FILE, is_read_only=True)) as file:
-            if file.noted is not None and not has_reached(self._index, file.noted):
-                self.damage = self.damage or "its index lacks writes that the node has confirmed"
 
     def _rows(self, family: str, prefix: bytes, start: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
         return takewhile(lambda row: row[0].startswith(prefix), self._index.scan(family, max(prefix, start)))

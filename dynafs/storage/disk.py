@@ -259,8 +259,8 @@ class DiskRoot(Protocol):
         """Store a new generation. Raises StoreError."""
         ...
 
-    def release_logs(self, *, is_damaged: bool) -> None:
-        """Delete the logs that the index was opened from, or set them aside if they are damaged."""
+    def release_index(self, *, is_damaged: bool) -> None:
+        """Release the files that the index was opened from, or set them aside if they are damaged."""
         ...
 
     def set_aside(self) -> None:

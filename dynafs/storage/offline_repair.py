@@ -9,13 +9,15 @@ from pathlib import Path
 
 from dynafs.config import StorageSettings
 from dynafs.errors import StoreCorrupt, StoreError
-from dynafs.storage.directory import GENERATION_SIZE_BYTES, IDENTITY_FILE, DataDirectory, write_durably
-from dynafs.storage.disk import FAMILIES
+from dynafs.storage.directory import GENERATION_SIZE_BYTES, IDENTITY_FILE, POSITION_FILE, DataDirectory, write_durably
+from dynafs.storage.disk import FAMILIES, Index
 from dynafs.storage.index.index_files import CURRENT_FILE, current_manifest, current_naming, data_files
 from dynafs.storage.index.listing_rows import build_listing_rows
 from dynafs.storage.index.read_only_index import ReadOnlyIndex
 from dynafs.storage.index.rocks_index import RocksIndex
+from dynafs.storage.position_file import PositionFile
 from dynafs.storage.posix_disk import PosixSegments
+from dynafs.storage.progress import has_reached
 from dynafs.storage.recovery import rebuild
 
 
@@ -24,10 +26,17 @@ def is_index_lost(path: Path) -> bool:
     return (path / IDENTITY_FILE).exists() and not data_files(path / "index")
 
 
+def is_index_behind(path: Path, index: Index) -> bool:
+    """Return whether a data directory's index lacks confirmed writes. RocksDB opens a truncated log or manifest without
+    an error. Raises StoreError."""
+    with closing(PositionFile(path / POSITION_FILE, is_read_only=True)) as file:
+        return file.noted is not None and not has_reached(index, file.noted)
+
+
 def restore_index(directory: DataDirectory) -> bool:
     """Verify all tables of the index, and point a damaged CURRENT file at the manifest again, which loses nothing.
 
-    Return whether CURRENT was rewritten. Raises StoreCorrupt for other damage, without changing anything, and OSError.
+    Return whether CURRENT was rewritten. Raises StoreCorrupt for other damage, without losing a record, and OSError.
     """
     path = directory.index_path.absolute()
     if not data_files(path):
@@ -40,10 +49,18 @@ def restore_index(directory: DataDirectory) -> bool:
                 deque(index.scan(family, b""), maxlen=0)
         except StoreError as error:
             raise _beyond_repair(error.message) from error
-    if index.manifest == current_manifest(path):
-        return False
-    write_durably(path / CURRENT_FILE, current_naming(index.manifest))
-    return True
+        is_incomplete = index.damage or is_index_behind(directory.path, index)
+    is_restored = index.manifest != current_manifest(path)
+    if is_restored:
+        write_durably(path / CURRENT_FILE, current_naming(index.manifest))
+    if is_incomplete:
+        # Opening it for writing would delete the records after the damage.
+        raise StoreCorrupt(
+            "the index has lost writes: its log or manifest is damaged, or it is out of date. If no other node has its "
+            "records, save the files with `dynafs storage export`. Then start the node; use --from-scratch only if it "
+            "does not start"
+        )
+    return is_restored
 
 
 def _beyond_repair(reason: str) -> StoreCorrupt:

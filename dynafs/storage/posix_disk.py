@@ -14,7 +14,7 @@ from dynafs.config import StorageSettings
 from dynafs.errors import StoreFailed
 from dynafs.storage.directory import DataDirectory, sync_directory
 from dynafs.storage.index.rocks_index import RocksIndex
-from dynafs.storage.posix_root import PosixRoot, hold_logs
+from dynafs.storage.posix_root import PosixRoot, hold_index
 
 T = TypeVar("T")
 
@@ -217,7 +217,7 @@ class PosixDisk:
     def __init__(self, directory: DataDirectory, settings: StorageSettings) -> None:
         self._directory = directory
         self._path = directory.pin()
-        hold_logs(directory)
+        hold_index(directory)
         try:
             index_path = self._path / directory.index_path.name
             self.index = RocksIndex(index_path, settings.cache_size_bytes, settings.write_buffer_size_bytes)

@@ -12,23 +12,25 @@ from pathlib import Path
 from dynafs.observe.events import get_logger
 from dynafs.ports.progress import Position
 from dynafs.storage.directory import ASIDE_PREFIX, IDENTITY_FILE, DataDirectory, sync_directory
+from dynafs.storage.index.index_files import data_files, manifests
 from dynafs.storage.os_errors import translate
 from dynafs.storage.position_file import RUN_SIZE_BYTES
 
 log = get_logger()
 
-HELD_LOGS = ASIDE_PREFIX + "logs"
+HELD_INDEX = ASIDE_PREFIX + "held"
 
 
-def hold_logs(directory: DataDirectory) -> None:
-    """Link RocksDB's logs before the index is opened. RocksDB deletes a damaged log, although the writes after the
-    damage may exist nowhere else."""
+def hold_index(directory: DataDirectory) -> None:
+    """Link the index's files before it is opened. RocksDB deletes a damaged log, and the tables that a truncated
+    manifest does not list, although their records may exist nowhere else."""
+    index = directory.index_path
+    held = directory.path / HELD_INDEX / index.name
     with suppress(OSError):
-        for file in directory.index_path.glob("*.log"):
-            if file.stat().st_size:
-                (directory.path / HELD_LOGS).mkdir(mode=0o700, exist_ok=True)
-                with suppress(FileExistsError):
-                    os.link(file, directory.path / HELD_LOGS / file.name)
+        for file in (*data_files(index), *manifests(index)):
+            held.mkdir(mode=0o700, parents=True, exist_ok=True)
+            with suppress(FileExistsError):
+                os.link(file, held / file.name)
 
 
 class PosixRoot:
@@ -70,9 +72,9 @@ class PosixRoot:
         except OSError as error:
             raise translate(error, "store a new generation") from error
 
-    def release_logs(self, *, is_damaged: bool) -> None:
-        """Delete the logs that `hold_logs` has linked, or set them aside if they are damaged."""
-        held = self._directory.path / HELD_LOGS
+    def release_index(self, *, is_damaged: bool) -> None:
+        """Delete the files that `hold_index` has linked, or set them aside if they are damaged."""
+        held = self._directory.path / HELD_INDEX
         with suppress(OSError):
             if is_damaged and held.exists():
                 log.warning("store.set_aside", path=str(held.rename(self._new_aside())))

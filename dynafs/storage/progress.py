@@ -25,7 +25,7 @@ class DiskProgress:
         self.has_changed, self.failure = True, ""
         noted = self._root.noted
         self.doubt = Doubt.BEHIND if noted is not None and not self.has_reached(noted) else self._root.doubt
-        self._root.release_logs(is_damaged=self.doubt is Doubt.BEHIND)
+        self._root.release_index(is_damaged=self.doubt is Doubt.BEHIND)
 
     def has_reached(self, position: Position) -> bool:
         """Return whether the disk contains all commits up to a position. Raises StoreError."""

@@ -1,5 +1,6 @@
 """The procedure for a damaged index."""
 
+import asyncio
 import os
 import shutil
 
@@ -9,7 +10,7 @@ from dynafs.cli.nodes.dev_settings import prepare_newcomer
 from tests.cli.in_process import dynafs
 from tests.support.file_requests import get
 from tests.support.processes import NodeEnded
-from tests.support.stored_files import command, flip, read_back, ring_check, running, store
+from tests.support.stored_files import WAIT_S_MAX, command, flip, read_back, ring_check, running, store
 
 FILES = {name: os.urandom(20_000) for name in "abcde"} | {"large": os.urandom(200_000)}
 
@@ -92,3 +93,39 @@ async def test_replicated_index_is_replaced_without_a_question(tmp_path) -> None
         assert (await rebuild(cluster, "--from-scratch"))[0] == 0
         await cluster.start("n1")
         await read_back(cluster, FILES)
+
+
+@pytest.mark.parametrize("damaged", ["log", "manifest"])
+async def test_records_behind_the_damage_survive_a_repair_and_a_start(tmp_path, damaged) -> None:
+    """RocksDB opens both without an error, and deletes what it could not reach."""
+
+    async def assert_exported(target, *directories):
+        code, out, _ = await dynafs("storage", "export", *directories, "--to", target)
+        assert code != 2, out
+        assert {name: (target / "demo" / name).read_bytes() for name in FILES} == FILES
+
+    async with running(tmp_path) as cluster:
+        data = cluster.data("n1")
+        (manifest,) = data.glob("index/MANIFEST-*")
+        size_bytes = manifest.stat().st_size
+        # Damage takes the rest of its 32 KiB block of the log with it.
+        lost = await store(cluster, {"hit": os.urandom(1000), "padding": os.urandom(40_000)})
+        await store(cluster, FILES)
+        if damaged == "log":
+            await cluster.kill("n1")
+            flip(data, "index/*.log", lost["hit"])
+        else:
+            await cluster.stop()
+            os.truncate(manifest, size_bytes)
+        code, _, err = await rebuild(cluster)
+        assert (code, "storage export" in err) == (2, True)
+        await assert_exported(tmp_path / "before", data)
+        evidence = (data / "position").read_bytes()
+        await cluster.start()
+        # The node keeps the evidence until it has recorded the loss.
+        async with asyncio.timeout(WAIT_S_MAX):
+            while (data / "position").read_bytes() == evidence:
+                await asyncio.sleep(0.05)
+        await cluster.stop()
+        await assert_exported(tmp_path / "after", data, *data.glob("aside-*"))
+        assert (await rebuild(cluster))[0] == 0

@@ -93,7 +93,7 @@ async def test_damaged_log_gives_no_wrong_answer(tmp_path, session):
         files = await write_without_n2(cluster, session)
         flip(cluster.data("n3"), "index/*.log", files["marker"])
         await refused_until_n1_returns(cluster, session, files, "the disk of n3 went back in time")
-        assert any(b"newer" in log.read_bytes() for log in cluster.data("n3").glob("aside-*/*.log"))
+        assert any(b"newer" in log.read_bytes() for log in cluster.data("n3").glob("aside-*/index/*.log"))
 
 
 async def test_snapshot_of_a_running_node_is_noticed_by_a_peer_that_missed_the_writes(tmp_path, session):

@@ -170,8 +170,8 @@ class _Root:
     def renew(self, generation: str) -> None:
         self._platter.generation = generation
 
-    def release_logs(self, *, is_damaged: bool) -> None:
-        """Do nothing: the log of a platter is no file."""
+    def release_index(self, *, is_damaged: bool) -> None:
+        """Do nothing: the index of a platter has no files."""
 
     def set_aside(self) -> None:
         self._platter.aside.append(dict(self._platter.index.tables["records"]))

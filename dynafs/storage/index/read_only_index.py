@@ -28,14 +28,20 @@ class ReadOnlyIndex(Index):
     manifest: the one that was usable, if any. damage: why rows may be missing or outdated, else empty.
     """
 
-    def __init__(self, path: Path, *, may_salvage: bool = False) -> None:
-        """may_salvage: without a usable manifest, read whatever tables there are. Raises OSError."""
+    def __init__(self, path: Path, *, is_salvage: bool = False) -> None:
+        """is_salvage: ignore the manifest, and read whatever tables there are. Raises OSError."""
         self._path, self._scratch = path.absolute(), tempfile.TemporaryDirectory(prefix="dynafs-")
         self._tables: dict[str, Any] = {}
         self.manifest: Path | None = None
         self.damage = ""
         if not data_files(path):
             self.damage = "the index is missing"
+            return
+        if is_salvage:
+            links, self.damage = self._link(data_files(self._path)), "the index was read without its manifest"
+            with suppress(Exception):
+                Rdict.repair(str(links), _options())
+            self._open(links, DBRecoveryMode.skip_any_corrupted_record())
             return
         current = current_manifest(self._path)
         for manifest in sorted(manifests(self._path), key=lambda one: one != current):
@@ -47,11 +53,13 @@ class ReadOnlyIndex(Index):
                 self.manifest = manifest
                 return
         self.damage = self.damage or "the index has no manifest"
-        if may_salvage:
-            links = self._link(data_files(self._path))
-            with suppress(Exception):
-                Rdict.repair(str(links), _options())
-            self._open(links, DBRecoveryMode.skip_any_corrupted_record())
+
+    def has_unread_files(self) -> bool:
+        """Return whether a salvage could find more: no manifest is usable, or it does not list all tables."""
+        if self.manifest is None:
+            return bool(data_files(self._path))
+        listed = {Path(one["name"]).name for one in self._tables["records"].live_files()}
+        return any(table.name not in listed for table in self._path.glob("*.sst"))
 
     def _link(self, files: list[Path]) -> Path:
         links = Path(tempfile.mkdtemp(dir=self._scratch.name))
