@@ -1,6 +1,6 @@
 """Every service of one node, composed over the ports; used by the HTTP server and by `node.py`."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from typing import NamedTuple
 
@@ -325,14 +325,14 @@ class Services:
             for worker in (self.walker, self.collector, self.anti_entropy):
                 worker.job.run_soon()
 
-    def has_quorum(self) -> bool:
+    def has_quorum(self, without: Collection[str] = ()) -> bool:
         """Return whether this node can serve the cluster's default R and W: it may answer reads, has asked its peers
-        for the current ring, and enough owners of every partition are up."""
+        for the current ring, and enough owners of every partition are up. without: nodes that do not count."""
         if not self.disk.is_serving or not self.rebalancer.has_asked or self.register.refusal is not None:
             return False
         needed = max(self.settings.cluster.r, self.settings.cluster.w)
         view = self.cluster.view
-        up = {node for node in (self.cluster.me, *self.disk.checked_by) if self.cluster.is_up(node)}
+        up = {node for node in (self.cluster.me, *self.disk.checked_by) if self.cluster.is_up(node)} - set(without)
         return all(sum(node in up for node in owners) >= needed for owners in view.owner_sets)
 
     def has_room(self) -> bool:

@@ -57,7 +57,7 @@ def ring_problems(
     found = []
     if not has_quorum:
         found.append(
-            "broken: some files cannot be read or written: too few of their owners are up, or this node refills"
+            "broken: some files cannot be read or written: too few of their owners serve, or this node refills"
         )
     found += _decision_problems(view.state, reports, has_quorum=has_quorum)
     for node, report in sorted(reports.items()):

@@ -1,5 +1,7 @@
 """The procedure for a majority that is gone for good."""
 
+import shutil
+
 from tests.support.lost_nodes import FILES, QUICK, add_nodes, assert_not_serving, assert_whole, request, run, wait_for
 from tests.support.stored_files import command, read_back, running, store
 
@@ -56,3 +58,17 @@ async def test_sole_survivor_becomes_the_source_of_a_new_ring(tmp_path):
         await wait_for(cluster, "ring status", "n2 up .* n3 up", at="n2")
         await assert_not_serving(cluster, "n2", "n3")
         await read_back(cluster, files, "n4")
+
+
+async def test_copied_directory_whose_peer_is_gone_is_reported_and_recovered(tmp_path):
+    async with running(tmp_path, 3, room=4, **QUICK) as cluster:
+        await store(cluster, FILES)
+        await cluster.stop("n2", "n3")
+        shutil.copytree(cluster.data("n3").rename(tmp_path / "old disk"), cluster.data("n3"))
+        await cluster.launch("n3")
+        await add_nodes(cluster, "n4")
+        await wait_for(cluster, "ring check", "it waits for n2")
+        assert (await request(cluster, "n1", "/v1/files/demo/f10"))[0] == 503
+        assert "reads and writes go on" not in await run(cluster, "ring check", code=2)
+        await run(cluster, "ring recover n4 --yes")
+        await assert_whole(cluster, FILES)

@@ -170,7 +170,7 @@ class RingRoutes:
         for kept in stored.values():
             if not isinstance(kept, str):
                 hints.update({node: count for node, (count, _, _) in kept.items()})
-        has_quorum = services.has_quorum()
+        has_quorum = services.has_quorum(without=[node for node, one in reports.items() if not one.is_whole])
         problems = ring_problems(
             view, reports, hints=hints, has_quorum=has_quorum,
             clock_skew_ms_max=services.settings.cluster.max_clock_skew_ms,
