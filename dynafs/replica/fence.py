@@ -81,7 +81,8 @@ class Fence:
     async def wait_for_writes(self, ring_version: int) -> None:
         """Wait until all writes accepted under earlier ring states are durable; 0 skips the wait.
 
-        Raises RingBehind while this node does not have the given ring state.
+        Raises RingBehind while this node does not have the given ring state, and ReplicaIncomplete while it refills: it
+        would count as a source of writes that it has lost.
         """
         if not ring_version:
             return
@@ -89,5 +90,6 @@ class Fence:
         current = self._register.state.version
         if ring_version > current:
             raise RingBehind(f"request sent by ring version {ring_version}, this node has {current}", version=current)
+        self.check_all_held()
         if storing := {one for one in self._storing if not one.done()}:
             await asyncio.wait(storing)
