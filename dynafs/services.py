@@ -82,7 +82,7 @@ from dynafs.replica.fence import Fence
 from dynafs.replica.hints import HintBook
 from dynafs.replica.manifests import ManifestService
 from dynafs.replica.promises import PromiseBook
-from dynafs.replica.records import RecordService
+from dynafs.replica.records import Origin, RecordService
 from dynafs.replica.references import ReferenceService
 from dynafs.replica.rows import RowService
 from dynafs.replica.stamps import StampSource
@@ -227,8 +227,9 @@ class Services:
         self._merge = partial(self.record_service.merge_record, is_old=True)
         founding = Founding(self.cluster, self.register, self.settings)
         zombies = ZombieSweep(self.cluster, store, self.disk, clock, healing.tombstone_grace_s)
+        merge = partial(self._merge, origin=Origin.REFILL)
         self.refill = Refill(
-            self.cluster, store, self.disk, self.consensus, self.rollbacks.note_loss, zombies, self._merge, founding
+            self.cluster, store, self.disk, self.consensus, self.rollbacks.note_loss, zombies, merge, founding
         )
 
     def _compose_healing(self) -> None:

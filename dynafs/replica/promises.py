@@ -76,5 +76,7 @@ class PromiseBook:
         if incoming.newest is None or (held.newest is not None and incoming.newest.stamp <= held.newest.stamp):
             return
         promised = self.of(key)
-        if incoming.newest.stamp < promised:
+        # A rolled-back disk refills like an empty one: only a quorum lifts a promise, and it may need this node.
+        is_void = self._disk.must_refill and promised.time <= self._disk.lost_before
+        if incoming.newest.stamp < promised and not is_void:
             raise Promised(promised.time)

@@ -46,12 +46,14 @@ OnBlocked = Callable[[bytes], None]
 
 class Origin(Enum):
     """Why a record is stored. WRITE: a coordinator counts the ack. NEWEST: only if this owner has nothing newer.
-    ACCEPT: the coordinator also has the promises of a quorum. COPY: nothing is counted."""
+    ACCEPT: the coordinator also has the promises of a quorum. COPY: nothing is counted. REFILL: a copy that may pass
+    the hard mark, because no node collects garbage until the refill ends."""
 
     WRITE = "write"
     NEWEST = "newest"
     ACCEPT = "accept"
     COPY = "copy"
+    REFILL = "refill"
 
 
 class RecordService:
@@ -157,7 +159,7 @@ class RecordService:
             if self._store.read_record(key) == held_data:
                 return _done() if hint is None else self._store.put_hint(hint)
             return self._store.put_record(key, held_data, hint)
-        if incoming.newest is not None and incoming.newest.is_file:
+        if incoming.newest is not None and incoming.newest.is_file and origin is not Origin.REFILL:
             self._store.check_room(is_for_others=hint is not None)
         if incoming.absorbs(held):
             return self._releasing(self._store.put_record(key, data, hint), key, held.versions, incoming)
@@ -173,7 +175,7 @@ class RecordService:
         return asyncio.ensure_future(_fail_after(self._store.put_record(key, held_data), refusal))
 
     def _check_promises(self, key: bytes, incoming: Record, held: Record, origin: Origin) -> None:
-        if origin is not Origin.COPY:
+        if origin not in (Origin.COPY, Origin.REFILL):
             self._promises.check_store(key, incoming, held, is_accept=origin is Origin.ACCEPT)
             return
         try:
