@@ -157,6 +157,9 @@ class Refill:
     async def _finish(self) -> None:
         if self._disk.is_lost:
             await self._consensus.recover(self._cluster.others)
+        elif self._cluster.is_member and self._cluster.view.ring.epoch == 1:
+            # Reaping needs every member, so none precedes a founder's first disk.
+            await self._disk.note_reaped(0)
         await self._disk.complete()
 
     async def _pull(self, node: str) -> None:

@@ -4,15 +4,15 @@ Problem: repair would spread such a file again. But a file that the other owners
 confirmed write, so the disk cannot simply be emptied.
 
 Rule: every node stores the stamp of the newest tombstone that it has reaped. A newer version is no zombie, since its
-tombstone would still exist. An older one is if an owner with an intact disk knows neither it nor an earlier version.
-Without such an owner, everything stays. The whole store is set aside before the first removal, and the refill that
-follows brings back any version that another owner does have.
+tombstone would still exist. An older one is if an owner with an intact disk knows neither it nor an earlier version,
+and no such owner holds it. A full disk accepts tombstones but no files, so it is evidence only if all other owners are
+intact. Without evidence, everything stays. The whole store is set aside before the first removal.
 
 Tested by the scenarios in `sim.scenarios.rollback`, and with real nodes in `tests/recovery`.
 """
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 
 import msgspec
@@ -25,8 +25,9 @@ from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
 from dynafs.ports import Clock, Store
 from dynafs.ring import file_hash
+from dynafs.ring.view import RingView
 from dynafs.storage.index.stored import stored_record
-from dynafs.wire.messages import AskStatus, CompareRecords, ReadRecord
+from dynafs.wire.messages import AskStatus, CompareRecords, NodeStatus, ReadRecord
 from dynafs.wire.records import decode_record, encode_record, record_digest
 
 log = get_logger()
@@ -59,46 +60,55 @@ class ZombieSweep:
         while intact:
             page = await self._store.scan_records(self._after, PAGE_RECORDS)
             old = [(key, data) for key, data in page.rows if _old_files(data, reaped_ms)]
-            for node in intact:
-                await self._sweep(node, old, reaped_ms)
+            await self._sweep(intact, old, reaped_ms)
             if page.after is None:
                 break
             self._after = page.after
         await self._disk.note_swept()
-        log.info("node.swept", removed=self._removed, intact=intact)
+        log.info("node.swept", removed=self._removed, intact=list(intact))
 
-    async def _survey(self) -> tuple[list[str], int]:
+    async def _survey(self) -> tuple[dict[str, NodeStatus], int]:
         """Return the peers with intact disks, and the time of the newest tombstone that one of them has reaped."""
-        intact, reaped_ms = [], 0
+        intact, reaped_ms = {}, 0
         for node in self._cluster.others:
             status = (await self._cluster.call(node, AskStatus())).message
             if not status.is_checked:
                 # It may have been rolled back too, without knowing yet.
                 raise ReplicaIncomplete([node])
             if status.is_whole:
-                intact.append(node)
+                intact[node] = status
                 reaped_ms = max(reaped_ms, self._reapable_ms if status.reaped_ms is None else status.reaped_ms)
         return intact, reaped_ms
 
-    async def _sweep(self, node: str, rows: Sequence[tuple[bytes, bytes]], reaped_ms: int) -> None:
-        """Remove the versions that an intact peer shows to be zombies."""
+    async def _sweep(
+        self, intact: Mapping[str, NodeStatus], rows: Sequence[tuple[bytes, bytes]], reaped_ms: int
+    ) -> None:
+        """Remove the versions that the intact peers show to be zombies."""
         view = self._cluster.view
-        digests = [(key, record_digest(data)) for key, data in rows if node in view.readers(file_hash(key))]
-        if not digests:
-            return
-        answer = await self._cluster.call(node, CompareRecords(), msgspec.msgpack.encode(digests))
+        copies = {node: await self._read_copies(node, rows, view) for node in intact}
         zombies: dict[bytes, list[Version]] = {}
-        for key in [digests[row][0] for row in answer.message.rows if 0 <= row < len(digests)]:
-            if old := _old_files(self._store.latest_record(key), reaped_ms):
-                # The ring version keeps a former owner, which has handed the record over, from answering.
-                reply = await self._cluster.call(node, ReadRecord(key, whole=True, ring_version=view.version))
-                theirs = decode_record(bytes(reply.body))
-                if found := [version for version in old if _is_forgotten(version, theirs)]:
-                    zombies[key] = found
+        for key, _ in rows:
+            owners = [node for node in view.readers(file_hash(key)) if node != self._cluster.me]
+            theirs = {node: copies[node][key] for node in owners if node in intact}
+            evidence = [one for node, one in theirs.items() if len(theirs) == len(owners) or not intact[node].is_full]
+            old = _old_files(self._store.latest_record(key), reaped_ms)
+            if found := [version for version in old if _is_zombie(version, theirs.values(), evidence)]:
+                zombies[key] = found
         if zombies and not self._removed:
             await self._store.progress.set_aside()
         self._removed += len(zombies)
         await asyncio.gather(*(self._remove(key, versions) for key, versions in zombies.items()))
+
+    async def _read_copies(self, node: str, rows: Sequence[tuple[bytes, bytes]], view: RingView) -> dict[bytes, Record]:
+        """Return a peer's records of those keys that it owns."""
+        copies = {key: data for key, data in rows if node in view.readers(file_hash(key))}
+        if digests := [(key, record_digest(data)) for key, data in copies.items()]:
+            answer = await self._cluster.call(node, CompareRecords(), msgspec.msgpack.encode(digests))
+            for key in [digests[row][0] for row in answer.message.rows if 0 <= row < len(digests)]:
+                # The ring version keeps a former owner, which has handed the record over, from answering.
+                reply = await self._cluster.call(node, ReadRecord(key, whole=True, ring_version=view.version))
+                copies[key] = bytes(reply.body)
+        return {key: decode_record(data) for key, data in copies.items()}
 
     async def _remove(self, key: bytes, zombies: Sequence[Version]) -> None:
         held = stored_record(self._store.latest_record(key))
@@ -111,6 +121,11 @@ def _old_files(data: bytes, reaped_ms: int) -> list[Version]:
     with suppress(StoreCorrupt):
         return [version for version in stored_record(data).files if version.stamp.wall_ms <= reaped_ms]
     return []
+
+
+def _is_zombie(version: Version, intact: Collection[Record], evidence: Collection[Record]) -> bool:
+    is_held = any(version in record.versions for record in intact)
+    return not is_held and any(_is_forgotten(version, record) for record in evidence)
 
 
 def _is_forgotten(version: Version, theirs: Record) -> bool:

@@ -81,6 +81,7 @@ class StatusSurvey:
             disk=disk_status(self._store, self._dead_bytes()),
             disk_problem=disk_problem(self._cluster, self._disk), reaped_ms=self._disk.reaped_ms,
             is_checked=self._disk.checked_by.issuperset(self._cluster.others),
+            is_full=self._store.reached_mark() in ("hard", "reserve"),
         ))  # fmt: skip
 
     def stored_bytes(self) -> int:

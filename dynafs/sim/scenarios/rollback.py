@@ -2,14 +2,20 @@
 
 import asyncio
 
+from dynafs.causality.stamp import Stamp, hybrid_time
+from dynafs.files import BucketPolicy, FileName
+from dynafs.ports.progress import PEER_POSITION_FACT, Doubt
 from dynafs.ring.change import Change
 from dynafs.sim.checks.checkers import TombstonesGone
-from dynafs.sim.client import Target
+from dynafs.sim.checks.history import History
+from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.medium import Platter
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.run import REAP_MAX_S, wait_for
 from dynafs.sim.scenarios.ring import change, settled
-from dynafs.sim.scenarios.stage import LARGE, Stage, expect, scenario
+from dynafs.sim.scenarios.stage import LARGE, SMALL, Stage, expect, resume_jobs, scenario, stop_jobs
+from dynafs.wire.messages import PrepareRecord
+from dynafs.wire.records import decode_record
 
 
 async def _snapshots(stage: Stage, *names: str) -> dict[str, Platter]:
@@ -119,3 +125,135 @@ async def last_copies_are_on_snapshots(stage: Stage) -> None:
     await stage.world.wait_connected()
     expect(await stage.get("n1", "f") and stage.last("f") == "only here", "the last copies of a file were removed")
     await _change_ring(stage)
+
+
+async def _move_uncleanly(stage: Stage, *names: str) -> None:
+    """Restart nodes on copies that lack nothing, but count as rolled back because they were taken while running."""
+    snapshots = await _snapshots(stage, *names)
+    for snapshot in snapshots.values():
+        snapshot.doubt = Doubt.LIVE_COPY
+    _restore(stage, snapshots)
+
+
+async def _fill_disks(stage: Stage, *names: str) -> None:
+    """Put these nodes, and no others, above the hard mark."""
+    for name, node in stage.world.nodes.items():
+        node.platter.used_share = 0.96 if name in names else 0.0
+    await asyncio.sleep(1.0)
+
+
+async def _reap_a_tombstone(stage: Stage) -> None:
+    await stage.put("n2", "deleted", "deleted")
+    await stage.client.delete("n2", Target("demo", "deleted"))
+    stage.world.sleep(days=30)
+    await wait_for(TombstonesGone(), REAP_MAX_S, stage.world, stage.history)
+
+
+@scenario()
+async def full_disk_is_rolled_back(stage: Stage) -> None:
+    """A node above its hard mark refills. Collection waits for that, so it could never get its space back otherwise."""
+    await _fill_disks(stage, "n3")
+    expect(await stage.put("n1", "f", "v"), "two owners of three cannot write")
+    await _move_uncleanly(stage, "n3")
+    await _fill_disks(stage, "n3")
+    await stage.world.wait_connected()
+
+
+@scenario()
+async def only_intact_disk_is_full(stage: Stage) -> None:
+    """A full node has reaped tombstones, but refused a file for longer than they last. That proves no delete."""
+    await _fill_disks(stage, "n1")
+    expect(await stage.put("n2", "f", "v", LARGE), "two owners of three cannot write")
+    await _reap_a_tombstone(stage)
+    await _move_uncleanly(stage, "n2", "n3")
+    await stage.world.wait_connected()
+    await _fill_disks(stage)
+    expect(await stage.get("n2", "f") and stage.last("f") == "v", "the last copies of a file were removed")
+
+
+@scenario()
+async def intact_owners_disagree(stage: Stage) -> None:
+    """One intact owner lacks an old version that the other has. Removing it as a zombie would delete it everywhere,
+    because the record of its newer sibling stays and covers it."""
+    world, target = stage.world, Target("both", "f")
+    policy = BucketPolicy(r=2, w=2, consistency="available", conflict="keep-both")
+    await world.nodes["n1"].services.buckets.make("both", policy)
+    writer = SimClient(world, History())
+    await _fill_disks(stage, "n1")
+    await writer.put("n2", target, "old", SMALL)
+    await _reap_a_tombstone(stage)
+    await writer.put("n3", target, "new", SMALL)
+    key = FileName("both", "f").key
+    before = world.nodes["n2"].store.read_record(key)
+    expect(len(decode_record(before).files) == 2, "the writes are no siblings")
+    await _move_uncleanly(stage, "n3")
+    await world.wait_connected()
+    expect(world.nodes["n3"].store.read_record(key) == before, "a live sibling was removed")
+
+
+@scenario()
+async def rolled_back_owners_hold_promises(stage: Stage) -> None:
+    """Two rolled-back owners have promised a stamp above a version that only the third has. No quorum can lift the
+    promises before they have refilled."""
+    world = stage.world
+    await stage.put("n1", "f", "old")
+    await _fill_disks(stage, "n2", "n3")
+    await stage.put("n1", "f", "half written")
+    world.kill("n1")
+    await stage.get("n2", "f")
+    await _fill_disks(stage)
+    key = FileName("demo", "f").key
+    prepare = PrepareRecord(key, Stamp(hybrid_time(world.nodes["n2"].clock.wall_ms()), "n2"), world.ring_state.version)
+    for name in ("n2", "n3"):
+        await world.nodes[name].services.record_service.prepare(prepare)
+    await _move_uncleanly(stage, "n2", "n3")
+    world.start()
+    await world.wait_connected()
+
+
+@scenario(faults=("lost_disk",))
+async def backup_meets_a_new_cluster(stage: Stage) -> None:
+    """All disks are lost, and the empty nodes start as a new cluster. One then gets its backup, from a release that
+    stored no positions. The others have never deleted anything, so its old files are no zombies."""
+    world = stage.world
+    await stage.put("n1", "f", "v", LARGE)
+    snapshots = await _snapshots(stage, "n1")
+    for name in ("n2", "n3"):
+        del snapshots["n1"].index.tables["node"][(PEER_POSITION_FACT + name).encode()]
+    world.kill(*world.names)
+    world.sleep(days=30)
+    for node in world.nodes.values():
+        node.replace_disk()
+    world.start()
+    await asyncio.sleep(10.0)
+    _restore(stage, snapshots)
+    await asyncio.sleep(60.0)
+    expect(await stage.get("n1", "f") and stage.last("f") == "v", "the files of the backup were removed")
+
+
+@scenario(WorldOptions(nodes=6, founders=5), faults=("lost_disk",))
+async def rolled_back_owner_is_no_source(stage: Stage) -> None:
+    """The only owner with the last write is down while it is being replaced. An owner that missed the write and one
+    that was rolled back are not enough to pull from."""
+    world, (holder, stale, restored) = stage.world, stage.owners("f")
+    await stage.put(holder, "f", "old")
+    snapshots = await _snapshots(stage, restored)
+    stop_jobs(stage, "handoff")
+    world.kill(stale)
+    expect(await stage.put(holder, "f", "new"), "two owners of three cannot write")
+    await asyncio.sleep(2.0)
+    world.kill(holder)
+    _restore(stage, snapshots)
+    world.start(stale)
+    await asyncio.sleep(10.0)
+    await change(stage, Change("replace", holder, by="n6"))
+    await asyncio.sleep(30.0)
+    stop_jobs(stage, "anti-entropy", "walk")
+    for name in (stale, "n6"):
+        world.network.cut([holder], [name])
+        world.network.cut([name], [holder])
+    world.start(holder)
+    for _ in range(30):
+        await asyncio.sleep(1.0)
+        await stage.get("n6", "f")
+    resume_jobs(stage)

@@ -87,6 +87,7 @@ class NodeStatus(Message, frozen=True):
 
     disk_problem: for the operator, if its disk has gone back in time or away. is_checked: whether it has asked all its
     peers if its disk went back in time. reaped_ms: time of the newest tombstone that it has reaped, None if unknown.
+    is_full: whether it refuses new files for lack of space.
     """
 
     version: int
@@ -104,6 +105,7 @@ class NodeStatus(Message, frozen=True):
     disk_problem: str = ""
     is_checked: bool = True
     reaped_ms: int | None = None
+    is_full: bool = False
 
 
 class AskStatus(Question[NodeStatus], frozen=True):
