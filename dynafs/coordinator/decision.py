@@ -202,7 +202,9 @@ class Decider:
         change, R owners of each ring have to promise: else a version that the new ones got from the old ones could
         become readable below the promise."""
         place = file_hash(goal.key)
-        fold = WriteFold(goal.policy.r, *view.writers(place))
+        # A retry asks as many owners as must accept; else it might never learn which promise it has to exceed.
+        needed = max(goal.policy.r, goal.policy.w) if goal.offered else goal.policy.r
+        fold = WriteFold(needed, *view.writers(place))
         request = PrepareRecord(goal.key, stamp, view.version)
         promises = PromiseRound(self._cluster, request, fold)
         await promises.run()

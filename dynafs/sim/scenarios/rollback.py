@@ -257,3 +257,12 @@ async def rolled_back_owner_is_no_source(stage: Stage) -> None:
         await asyncio.sleep(1.0)
         await stage.get("n6", "f")
     resume_jobs(stage)
+
+
+@scenario()
+async def all_owners_confirm_after_a_rollback(stage: Stage) -> None:
+    """A refilled owner refuses stamps up to the largest clock skew. A write with W = 3 goes above them, although the
+    other two owners are enough for its promises."""
+    await _move_uncleanly(stage, "n3")
+    await stage.world.wait_connected()
+    expect(await stage.client.put("n1", Target("demo", "f", w=3), "v", SMALL), "a write fails with all owners serving")
