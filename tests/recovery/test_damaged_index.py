@@ -9,7 +9,7 @@ import pytest
 from dynafs.cli.nodes.dev_settings import prepare_newcomer
 from tests.cli.in_process import dynafs
 from tests.support.file_requests import get
-from tests.support.processes import NodeEnded
+from tests.support.processes import NodeEnded, ProcessCluster
 from tests.support.stored_files import WAIT_S_MAX, command, flip, read_back, ring_check, running, store
 
 FILES = {name: os.urandom(20_000) for name in "abcde"} | {"large": os.urandom(200_000)}
@@ -129,3 +129,13 @@ async def test_records_behind_the_damage_survive_a_repair_and_a_start(tmp_path, 
         await cluster.stop()
         await assert_exported(tmp_path / "after", data, *data.glob("aside-*"))
         assert (await rebuild(cluster))[0] == 0
+
+
+@pytest.mark.parametrize("options", [(), ("--from-scratch", "--yes")])
+async def test_rebuild_refuses_a_directory_that_is_not_there(tmp_path, options) -> None:
+    """An unmounted disk must not look like a repaired one."""
+    cluster = ProcessCluster(tmp_path)
+    code, _, err = await rebuild(cluster, *options)
+    assert code == 2
+    assert "not a data directory" in " ".join(err.split())
+    assert list(cluster.data("n1").glob("*")) == []

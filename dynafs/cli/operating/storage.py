@@ -34,18 +34,19 @@ def rebuild(
     # Only here, see `main`.
     from dynafs.membership.stored_ring import check_index_is_replaceable, is_single_copy  # noqa: PLC0415
     from dynafs.runtime import named  # noqa: PLC0415
-    from dynafs.storage.directory import DataDirectory  # noqa: PLC0415
+    from dynafs.storage.directory import IDENTITY_FILE, DataDirectory  # noqa: PLC0415
     from dynafs.storage.offline_repair import rebuild_index, restore_index, set_index_aside  # noqa: PLC0415
 
     try:
         settings = named(load_settings(config, os.environ, is_insecure=True))
+        path = Path(settings.node.data_dir)
+        if not (path / IDENTITY_FILE).exists():
+            fail(f"{path} is not a data directory: check node.data_dir, and that its disk is mounted", EXIT_USAGE)
         if not from_scratch:
             check_index_is_replaceable(settings)
         elif is_single_copy(settings):
             _confirm_loss(is_confirmed=yes)
-        with DataDirectory(
-            Path(settings.node.data_dir), settings.cluster.id, settings.node.name, token_hex(4)
-        ) as directory:
+        with DataDirectory(path, settings.cluster.id, settings.node.name, token_hex(4)) as directory:
             if from_scratch and (aside := set_index_aside(directory)) is not None:
                 out.say(f"moved the old index to {aside}")
             if restore_index(directory):
