@@ -9,6 +9,7 @@ from dynafs.errors import DynafsError, RemoteProtocolError
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.observe.pace import EventPace
+from dynafs.peers.accepting import stop_accepting
 from dynafs.peers.connection import FramedConnection
 from dynafs.peers.credentials import Credentials
 from dynafs.peers.gate import ReceiveGate
@@ -230,7 +231,7 @@ class PeerListener:
         """Stop listening and end all connections."""
         self.is_closed = True
         if self._server is not None:
-            self._server.close()
+            await stop_accepting(self._server)
         for connection in list(self.connections):
             connection.abort()
         if self._server is not None:

@@ -1,8 +1,10 @@
 """What clients see of a node that stops."""
 
 import asyncio
+import contextlib
 import socket
 
+import pytest
 from aiohttp import ClientSession
 
 from tests.support.local_cluster import accept_by
@@ -52,3 +54,19 @@ async def test_client_that_is_accepted_during_the_end_is_cut_off(cluster) -> Non
         await loop.connect_accepted_socket(accept, accepted)
         client.setblocking(False)
         assert await asyncio.wait_for(loop.sock_recv(client, 1), 5) == b""
+
+
+@pytest.mark.parametrize("turns", range(1, 5))
+@pytest.mark.parametrize("part", ["http", "listener"])
+async def test_connection_is_ended_at_any_stage_of_being_accepted(make_cluster, part: str, turns: int) -> None:
+    """asyncio takes several turns of the event loop to accept a connection."""
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await cluster.launch("n1")
+    node, ports = cluster.nodes["n1"], cluster.http_ports if part == "http" else cluster.peer_ports
+    with socket.create_connection(("127.0.0.1", ports["n1"])) as client:
+        for _ in range(turns):
+            await asyncio.sleep(0)
+        await vars(node).pop(part).close()
+        client.setblocking(False)
+        with contextlib.suppress(ConnectionResetError):
+            assert await asyncio.wait_for(asyncio.get_running_loop().sock_recv(client, 1), 5) == b""

@@ -15,6 +15,7 @@ from dynafs.http.connections.connection_limits import ConnectionLimits
 from dynafs.http.connections.tls_listener import TlsListener
 from dynafs.http.request import ClientRequest
 from dynafs.http.request_log import RequestLog
+from dynafs.peers.accepting import stop_accepting
 
 READ_BUFFER_SIZE_BYTES = 256 << 10
 #: After an error the node reads the rest of a body for this long, so that the client gets the response and no reset.
@@ -64,6 +65,7 @@ class Listener:
         """certificate: None without TLS. shutdown_s: for requests under way."""
         self._server = _Server(handler, make_request, connect)
         self._runner = web.ServerRunner(self._server, shutdown_timeout=shutdown_s)
+        self._plain: list[asyncio.Server] = []
         self._tls = None if certificate is None else TlsListener(self._server, certificate, handshake_timeout_s)
 
     async def start(self) -> None:
@@ -76,13 +78,16 @@ class Listener:
         host, port = split_address(address)
         if self._tls is not None:
             return await self._tls.listen(host, port, is_shared=is_shared)
-        await web.TCPSite(self._runner, host, port, backlog=1024, reuse_port=is_shared or None).start()
-        return int(self._runner.addresses[-1][1])
+        loop = asyncio.get_running_loop()
+        self._plain.append(await loop.create_server(self._server, host, port, backlog=1024, reuse_port=is_shared))
+        return int(self._plain[-1].sockets[-1].getsockname()[1])
 
     async def close(self) -> None:
         """Stop listening, and give requests under way time to finish."""
         if self._tls is not None:
             await self._tls.close()
+        while self._plain:
+            await stop_accepting(self._plain.pop())
         await self._runner.cleanup()
 
 
