@@ -100,12 +100,12 @@ def restart(
         fail("add --rolling: nodes restart one after another, so that the cluster serves meanwhile", EXIT_USAGE)
     if check and skip_checks:
         fail("--check and --skip-checks: use one of them", EXIT_USAGE)
+    if not (yes or check):
+        confirm("Restart all nodes, one after another?")
     checks = [] if skip_checks else talk(url, token, ca, preflight, as_json=as_json)
     if check:
         show({"checks": checks}, lambda _: out.say("no problems found; nothing was restarted"), as_json=as_json)
         return
-    if not yes:
-        confirm("Restart all nodes, one after another?")
 
     async def work(client: DynafsClient) -> dict[str, float]:
         seconds = {}
