@@ -40,7 +40,8 @@ async def test_lost_trees_are_rebuilt(make_cluster, session: ClientSession) -> N
     assert tuple(await all_sums(store)) != right
     async with asyncio.timeout(60):
         while tuple(await all_sums(store)) != right:
-            await asyncio.sleep(0.1)
+            # Reading all sums is expensive, and competes with the rebuild for this process.
+            await asyncio.sleep(1)
     assert store.listed_digest(FileName("demo", "f0").key)
 
 

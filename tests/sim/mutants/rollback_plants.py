@@ -8,14 +8,17 @@ _survey = ZombieSweep._survey
 
 
 def _remember_until_restart(self, peer):
+    """Forget at a restart how far the disks of peers had got."""
     return self._received.get(peer)
 
 
 def _confirm_without_note(self, position):
+    """Trust the index to hold every write that was confirmed."""
     self.position = position
 
 
 async def _find_no_intact_peer(self):
+    """Keep the files of a snapshot that were deleted since."""
     return [], 0
 
 
