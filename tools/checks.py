@@ -8,11 +8,19 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
 BIN = Path(sys.executable).parent
+#: The tools that have complete type annotations. New ones belong here.
+TYPED_TOOLS = (
+    "tools/dependencies.py",
+    "tools/faults/quick_rekey",
+    "tools/reference/surface.py",
+    "tools/reference/surface_listing.py",
+)
 #: In the order of how fast they fail.
 CHECKS = (
     ("ruff", "format", "--check", "."),
     ("ruff", "check", "."),
     ("mypy", "--strict", "-p", "dynafs"),
+    ("mypy", "--strict", "--explicit-package-bases", "--follow-imports=silent", *TYPED_TOOLS),
     ("lint-imports",),
 )
 #: Three processes: most tests wait for nodes, disks or timers now and then.
