@@ -46,7 +46,10 @@ class PromisedRecords:
             await asyncio.sleep(self._wait_s)
             policy = await self._quorum_of(FileName.from_key(key))
             if not policy.is_available:
-                await self._decider.decide(Goal(key, policy, keep, is_fresh=True))
+                decision = await self._decider.decide(Goal(key, policy, keep, is_fresh=True))
+                if decision.record.newest is None:
+                    # The only version is at an owner that was not asked, so nothing was stored above the promise.
+                    await self._decider.decide(Goal(key, policy.override(policy.n, None), keep, is_fresh=True))
                 log.info("record.freed", key=key.decode(errors="replace"))
         except DynafsError as error:
             log.debug("record.still_promised", key=key.decode(errors="replace"), code=error.code)

@@ -7,6 +7,7 @@ from dynafs.files import FileName
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.stage import Stage, expect, resume_jobs, scenario, stop_jobs
+from dynafs.wire.messages import PrepareRecord
 
 #: Few partitions, so that the end of a run takes little time.
 SMALL_WORLD = WorldOptions(partitions=8)
@@ -182,3 +183,22 @@ async def clock_far_ahead_promises_nothing(stage: Stage) -> None:
     stage.world.kill(third)
     await asyncio.sleep(1.0)
     expect(await stage.put(second, "f", "new"), "two owners of three cannot write")
+
+
+@scenario(WorldOptions(partitions=8, r=1, w=3))
+async def only_copy_is_below_promises(stage: Stage) -> None:
+    """A failed write of a new file reaches one owner. The others then promise a later stamp, and are a read quorum
+    without it. The owners must converge all the same."""
+    expect(await stage.put("n1", "other", "v"), "a write is refused though nothing is wrong")
+    stop_jobs(stage, "anti-entropy", "walk", "handoff")
+    first, *others = (stage.world.nodes[name] for name in stage.owners("f"))
+    for node in others:
+        node.platter.used_share = 0.96
+    await asyncio.sleep(1.0)
+    expect(not await stage.put(first.name, "f", "w"), "a write that two of three owners refused succeeded")
+    await asyncio.sleep(1.0)
+    for node in others:
+        request = PrepareRecord(FileName("demo", "f").key, await node.services.stamps.next(above=0), 0)
+        await node.services.record_service.prepare(request)
+        node.platter.used_share = 0.0
+    resume_jobs(stage)
