@@ -10,9 +10,10 @@ promises.
 import asyncio
 from collections.abc import Awaitable, Callable
 
+from dynafs.coordinator.commit import UNSTAMPED
 from dynafs.coordinator.decision import Decider, Goal, keep
 from dynafs.errors import DynafsError
-from dynafs.files import FileName
+from dynafs.files import FileName, Version, VersionKind
 from dynafs.jobs.tasks import BoundedTasks
 from dynafs.observe.events import get_logger
 from dynafs.quorum import QuorumPolicy
@@ -48,10 +49,16 @@ class PromisedRecords:
             if not policy.is_available:
                 decision = await self._decider.decide(Goal(key, policy, keep, is_fresh=True))
                 if decision.record.newest is None:
-                    # The only version is at an owner that was not asked, so nothing was stored above the promise.
-                    await self._decider.decide(Goal(key, policy.override(policy.n, None), keep, is_fresh=True))
+                    # Nothing was stored above the promise: the version is at another owner, or only at a fallback.
+                    everywhere = policy.override(policy.n, None)
+                    await self._decider.decide(Goal(key, everywhere, _keep_or_bury, is_fresh=True))
                 log.info("record.freed", key=key.decode(errors="replace"))
         except DynafsError as error:
             log.debug("record.still_promised", key=key.decode(errors="replace"), code=error.code)
         finally:
             self._keys.discard(key)
+
+
+def _keep_or_bury(newest: Version | None) -> Version | None:
+    """Keep what an owner has. A version that no owner has was never confirmed, so a tombstone may supersede it."""
+    return Version(UNSTAMPED, VersionKind.TOMBSTONE) if newest is None else None

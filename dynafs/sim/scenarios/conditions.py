@@ -202,3 +202,22 @@ async def only_copy_is_below_promises(stage: Stage) -> None:
         await node.services.record_service.prepare(request)
         node.platter.used_share = 0.0
     resume_jobs(stage)
+
+
+@scenario(WorldOptions(nodes=4, partitions=8))
+async def only_copy_is_at_a_fallback_below_promises(stage: Stage) -> None:
+    """A failed write of a new file reaches no owner, only a fallback. The owners have promised a later stamp. The
+    fallback must get rid of its copy all the same."""
+    expect(await stage.put("n1", "other", "v"), "a write is refused though nothing is wrong")
+    await asyncio.sleep(1.0)
+    nodes, key = stage.world.nodes, FileName("demo", "f").key
+    for name in stage.owners("f"):
+        request = PrepareRecord(key, await nodes[name].services.stamps.next(above=0), 0)
+        await nodes[name].services.record_service.prepare(request)
+    fallback = nodes[stage.gateway("f")]
+    older = nodes[stage.owners("other")[0]].store.read_record(FileName("demo", "other").key)
+    await fallback.store.put_record(key, older)
+    await fallback.services.handoff.hint_record(key)
+    await asyncio.sleep(60.0)
+    expect(not fallback.store.read_record(key), "the fallback keeps its copy for ever")
+    expect(await stage.get("n1", "f") and stage.last("f") is None, "a version appeared below the promises")
