@@ -294,7 +294,7 @@ class Services:
 
     def start(self) -> None:
         """Start background work; peers can be called now."""
-        if self.settings.cluster.r == 1 and self.settings.cluster.n > 1:
+        if self.settings.cluster.n > 1:
             self.gate.hold_own_reads()
         self.rollbacks.start()
         self.refill.start()

@@ -30,8 +30,9 @@ CONFIRMING = (
     messages.StoreRecord | messages.StoreChunk | messages.StatChunks | messages.ScanRecords | messages.CompareRecords
 )
 COMMITS = messages.CommitVersion | messages.CommitIf
+READS = messages.ReadRecord | messages.PrepareRecord | messages.ListRecords | messages.ReadRows
 #: Requests that are combined with an earlier reply of this node into a quorum.
-QUORUM = messages.ReadRecord | messages.StoreRecord | messages.PrepareRecord | messages.ListRecords | messages.ReadRows
+QUORUM = READS | messages.StoreRecord
 
 
 class DiskGate:
@@ -57,8 +58,8 @@ class DiskGate:
         disk.observe(self._on_loss)
 
     def hold_own_reads(self) -> None:
-        """Refuse this node's own reads until a peer has checked the disk, for one request timeout at most. With R = 1
-        they would involve no peer."""
+        """Delay this node's own reads until a peer has checked the disk, for one request timeout at most. In a bucket
+        with R = 1 they would involve no peer."""
         self._own_reads_from_s = self._loop.time() + self._timeout_s
 
     def _on_loss(self) -> None:
@@ -71,14 +72,16 @@ class DiskGate:
         """Answer a request of a peer or of this node. Raises DynafsError."""
         if peer not in self._disk.checked_by and peer != self._me and not isinstance(request, UNAFFECTED):
             return self._handle_later(peer, request, body)
-        if not self._disk.checked_by and isinstance(request, QUORUM) and self._loop.time() < self._own_reads_from_s:
-            raise RingBehind("this node has not checked its disk with a peer yet")
+        if not self._disk.checked_by and isinstance(request, READS) and self._loop.time() < self._own_reads_from_s:
+            return self._handle_later(peer, request, body)
         if self._disk.is_suspect:
             self._check_incoming(request)
         return self._handler(peer, request, body)
 
     async def _handle_later(self, peer: str, request: Request, body: bytes | bytearray) -> Answer[Any]:
-        if not await self._is_checked_within(peer, self._timeout_s / 2):
+        if peer == self._me:
+            await self._is_checked_within(peer, self._own_reads_from_s - self._loop.time())
+        elif not await self._is_checked_within(peer, self._timeout_s / 2):
             raise RingBehind(f"this node has not checked its disk with {peer} yet")
         if self._disk.is_suspect:
             self._check_incoming(request)

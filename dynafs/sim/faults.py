@@ -15,8 +15,9 @@ from dynafs.storage.progress import has_reached
 class FaultInjector:
     """Carries out the faults of a plan. The end of a fault does not end another one that overlaps it."""
 
-    def __init__(self, world: World, seed: int) -> None:
-        self._world = world
+    def __init__(self, world: World, seed: int, r_min: int = 1) -> None:
+        """r_min: the least R of any bucket."""
+        self._world, self._r_min = world, min(r_min, world.options.r)
         self._rng = random.Random(f"{seed} faults")  # noqa: S311
 
     async def run(self, faults: tuple[Fault, ...]) -> None:
@@ -67,7 +68,7 @@ class FaultInjector:
         if fault.kind == "lost_log" and node.platter is platter:
             snapshot.noted = snapshot.noted_durably = platter.noted
             snapshot.generation = platter.generation
-        elif world.options.r == 1 or not all(
+        elif self._r_min == 1 or not all(
             self._remembers_more(peer, name, snapshot) for peer in world.names if peer != name
         ):
             # Nothing is promised for a block-level snapshot that a peer cannot tell from the latest state, or

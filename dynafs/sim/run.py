@@ -85,7 +85,8 @@ def run_plan(plan: Plan, show: Callable[[str], None] | None = None) -> Outcome:
             await store_old_files(world, history, plan.aging)
         clients = [_act(world, history, number, steps) for number, steps in enumerate(plan.clients)]
         seed = plan.options.seed
-        await asyncio.gather(FaultInjector(world, seed).run(plan.faults), operate(world, plan.changes, seed), *clients)
+        injector = FaultInjector(world, seed, min((r for r, _ in plan.buckets.values()), default=plan.options.r))
+        await asyncio.gather(injector.run(plan.faults), operate(world, plan.changes, seed), *clients)
 
     return run_script(plan.options, script, [fault.kind for fault in plan.faults], show)
 

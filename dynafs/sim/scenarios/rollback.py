@@ -266,3 +266,10 @@ async def all_owners_confirm_after_a_rollback(stage: Stage) -> None:
     await _move_uncleanly(stage, "n3")
     await stage.world.wait_connected()
     expect(await stage.client.put("n1", Target("demo", "f", w=3), "v", SMALL), "a write fails with all owners serving")
+
+
+@scenario()
+async def snapshot_is_read_alone_in_one_bucket(stage: Stage) -> None:
+    """As `snapshot-is-read-alone`, but only the bucket has R = 1."""
+    await stage.world.nodes["n1"].services.buckets.make("demo", BucketPolicy(r=1, w=3))
+    await snapshot_is_read_alone(stage)
