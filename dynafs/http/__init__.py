@@ -4,7 +4,7 @@ Problem: serve files of any name and size with constant memory, reject malformed
 cost anything, and add little to the cost of small requests.
 
 Rule: aiohttp's low-level server hands each request to one `Router`. It finds the route in one table
-(`routing.route_table`) by the raw path, because names may contain "..", "%2F" or spaces and must not be normalised. It
+(`native.route_table`) by the raw path, because names may contain "..", "%2F" or spaces and must not be normalised. It
 checks rights, parses parameters and JSON bodies, and calls the handler, which calls services and returns a response.
 Bodies stream both ways; a download that cannot be finished cuts the connection, so a short body is never taken for a
 whole one. Plain reads of small files, which are most requests of many clients, pass by aiohttp: see `plain`.

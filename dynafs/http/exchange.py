@@ -13,10 +13,10 @@ from dynafs.errors import BodyIncomplete, DynafsError, ExpectationFailed, Header
 from dynafs.http.access.audit import AuditLog, Sent
 from dynafs.http.access.callers import CALLER, Caller
 from dynafs.http.access.rate_limits import RateLimits
-from dynafs.http.native.operating.events import EVENT_STREAM
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.request import ClientRequest
 from dynafs.http.request_log import RequestLog
+from dynafs.http.responses import EVENT_STREAM
 from dynafs.services import Services
 
 #: Bytes of a header line besides its name and value: ": " and CRLF.

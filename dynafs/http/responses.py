@@ -15,6 +15,7 @@ from dynafs.files import FileName, Record, Version
 from dynafs.files.version import HIDDEN_FIELDS, RESPONSE_FIELDS
 
 #: Stored files are strangers' bytes: a browser must not run them with the page's rights.
+EVENT_STREAM = "text/event-stream"
 CONTENT_SECURITY_POLICY = (
     "sandbox; default-src 'none'; style-src 'unsafe-inline'; img-src data:; media-src data:; frame-ancestors 'none'"
 )

@@ -17,7 +17,7 @@ from dynafs.contents.chunker import UploadPlan
 from dynafs.contents.digests import ExpectedDigest
 from dynafs.errors import DigestMismatch
 from dynafs.files import BucketPolicy, FileName, Version
-from dynafs.http.native.download import whole
+from dynafs.http.download import whole
 
 KIB = 1 << 10
 CHUNK = 128 * KIB

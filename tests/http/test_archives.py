@@ -9,7 +9,7 @@ import pytest
 from aiohttp import ClientSession
 from yarl import URL
 
-from dynafs.http.zip_stream import inside
+from dynafs.http.native.zip_stream import inside
 from tests.support.local_cluster import LocalCluster
 
 FILES = {

@@ -13,7 +13,7 @@ from dynafs.access.rights import BUCKET_RIGHTS
 from dynafs.catalog.access_keys import LIFETIME_S
 from dynafs.http.access import audit
 from dynafs.http.access.callers import CALLER, TOKEN_ID, UNKNOWN, Caller, share_of
-from dynafs.http.routing.route_table import ROUTES
+from dynafs.http.native.route_table import ROUTES
 
 TOKEN = "a-token-of-good-length"
 #: {a path parameter: what stands for it}

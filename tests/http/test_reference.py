@@ -11,11 +11,11 @@ from dynafs.files.quota import Quota
 from dynafs.files.ranges import RANGE_COUNT_MAX
 from dynafs.files.version import HEADER_FIELDS
 from dynafs.http.fields import DIGEST_FIELDS, SINGLE_FIELDS
-from dynafs.http.native.upload_headers import CONTENT_TYPE_SIZE_BYTES_MAX, METADATA_SIZE_BYTES_MAX
-from dynafs.http.routing.openapi import document
+from dynafs.http.native.openapi import document
+from dynafs.http.native.route_table import LARGE, ROUTES
 from dynafs.http.routing.path_tree import PathTree
 from dynafs.http.routing.route import JsonBody
-from dynafs.http.routing.route_table import LARGE, ROUTES
+from dynafs.http.upload_headers import CONTENT_TYPE_SIZE_BYTES_MAX, METADATA_SIZE_BYTES_MAX
 
 TEXT = files("dynafs").joinpath("docs/reference/http.md").read_text(encoding="utf-8")
 DOCUMENT = msgspec.json.decode(document(ROUTES, {"n": 3, "listing_rows_max": 1000}))

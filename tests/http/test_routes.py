@@ -6,9 +6,9 @@ from aiohttp import ClientSession
 from dynafs.access import Right
 from dynafs.errors import RequestInvalid
 from dynafs.http.native.queries import ListingQuery, RateQuery
+from dynafs.http.native.route_table import ROUTES
 from dynafs.http.routing.parameters import QueryParser
 from dynafs.http.routing.path_tree import PathTree
-from dynafs.http.routing.route_table import ROUTES
 from tests.support.local_cluster import LocalCluster
 
 TREE = PathTree({route.path: route.path for route in ROUTES})

@@ -18,8 +18,8 @@ from dynafs.client import DynafsClient
 from dynafs.errors import NotSupported, RequestInvalid
 from dynafs.files import Version, VersionKind
 from dynafs.http.fields import check_single, check_write_fields
-from dynafs.http.native.upload_headers import metadata_of
 from dynafs.http.responses import version_headers
+from dynafs.http.upload_headers import metadata_of
 from tests.http.raw_http import Field, ask
 
 PATH = "/v1/files/demo/f"

@@ -11,7 +11,7 @@ from dynafs.client import DynafsClient
 from dynafs.contents import chunker
 from dynafs.contents.chunker import UploadPlan
 from dynafs.files import FileName
-from dynafs.http.native.download import whole
+from dynafs.http.download import whole
 from dynafs.multipart import joining
 from dynafs.multipart.upload_sessions import LIFETIME_S
 

@@ -10,7 +10,7 @@ from dynafs.contents.assembly import Target
 from dynafs.contents.chunker import UploadPlan
 from dynafs.errors import NotSupported, PartInvalid, PartOrderInvalid, PartsIncomplete, PartTooSmall
 from dynafs.files import FileName, Version
-from dynafs.http.native.download import whole
+from dynafs.http.download import whole
 from dynafs.membership.gossip import GossipMember
 from dynafs.multipart.open_uploads import OpenUpload
 from dynafs.multipart.part_choice import Completion, WantedPart

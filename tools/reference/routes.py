@@ -7,11 +7,11 @@ from typing import Any
 import msgspec
 
 from dynafs.config.sections import LimitSettings
-from dynafs.http.routing import openapi
-from dynafs.http.routing.route_table import ROUTES
+from dynafs.http.native import openapi
+from dynafs.http.native.route_table import ROUTES
 from tools.reference.markdown import code, page, prose, sentence, table
 
-SOURCE = "dynafs/http/routing/route_table.py"
+SOURCE = "dynafs/http/native/route_table.py"
 #: Of a cluster with three copies and the default settings.
 LIMITS = {"n": 3, "listing_rows_max": LimitSettings().listing_rows_max}
 METHODS = ("get", "head", "put", "post", "delete", "patch", "options")

@@ -116,11 +116,11 @@ def _commands(command: Any, entry: str) -> Iterator[str]:
 
 
 def _routes() -> Iterator[str]:
-    if (table := _module("http.routing.route_table")) is None:
+    if (table := _module("http.native.route_table")) is None:
         yield from _routes_of_first_release()
         return
     yield from (f"route alias {path}" for path in getattr(table, "ALIASES", ()))
-    document = json.loads(bytes(_module("http.routing.openapi").document(table.ROUTES, defaultdict(int))))
+    document = json.loads(bytes(_module("http.native.openapi").document(table.ROUTES, defaultdict(int))))
     for path, operations in document["paths"].items():
         for method, operation in operations.items():
             yield from _route(f"route {method.upper()} {path}", operation)

@@ -13,8 +13,8 @@ from dynafs.files.name import folders_of
 from dynafs.files.ranges import ByteRange
 from dynafs.http.connections.outflow import Data, Outflow
 from dynafs.http.native.queries import ArchiveQuery
+from dynafs.http.native.zip_stream import ZipStream
 from dynafs.http.routing.route import Call
-from dynafs.http.zip_stream import ZipStream
 from dynafs.quorum import QuorumPolicy
 from dynafs.services import Services
 

@@ -9,8 +9,8 @@ from dynafs.files.conditions import Validators, needs_contents, select_ranges
 from dynafs.files.manifest import CHUNK_ID_SIZE_BYTES
 from dynafs.files.ranges import ByteRange
 from dynafs.http.connections.outflow import Outflow
+from dynafs.http.download import whole
 from dynafs.http.fields import conditions_of
-from dynafs.http.native.download import whole
 from dynafs.http.responses import not_modified_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import OCTETS, Call

@@ -20,17 +20,17 @@ from dynafs.http.access.audit import subject_of
 from dynafs.http.access.callers import share_of
 from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
+from dynafs.http.download import Sender
 from dynafs.http.fields import Headers, conditions_of, write_condition_of
-from dynafs.http.native.download import Sender
 from dynafs.http.native.operating.owners import owners_header
 from dynafs.http.native.queries import QuorumQuery, ReadQuery
-from dynafs.http.native.upload_headers import content_type_of, expected_digests, metadata_of
 from dynafs.http.own_writes import sent_token, session_field, wanted_write
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.request_keys import request_key
 from dynafs.http.responses import file_url, not_modified_response, siblings_response, stored_file, version_headers
 from dynafs.http.routing.parameters import context_of
 from dynafs.http.routing.route import Call
+from dynafs.http.upload_headers import content_type_of, expected_digests, metadata_of
 from dynafs.services import Services
 from dynafs.wire.session_token import SessionToken
 

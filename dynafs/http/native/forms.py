@@ -20,12 +20,12 @@ from dynafs.http.disposition import boundary_of
 from dynafs.http.fields import Headers, check_write_fields, write_condition_of
 from dynafs.http.form import FilePart, Form
 from dynafs.http.native.queries import QuorumQuery
-from dynafs.http.native.upload_headers import content_type_of, expected_digests, metadata_of
 from dynafs.http.own_writes import sent_token
 from dynafs.http.request_keys import request_key
 from dynafs.http.responses import json_response, stored_file
 from dynafs.http.routing.parameters import context_of, decoded
 from dynafs.http.routing.route import Call
+from dynafs.http.upload_headers import content_type_of, expected_digests, metadata_of
 from dynafs.services import Services
 from dynafs.wire.session_token import OwnWrite
 

@@ -2,9 +2,9 @@
 
 from dynafs.files.ranges import RANGE_COUNT_MAX
 from dynafs.files.version import HEADER_FIELDS
-from dynafs.http.native.upload_headers import METADATA_SIZE_BYTES_MAX
 from dynafs.http.request_keys import FIELD, KEY_LENGTH_MAX
 from dynafs.http.routing.route import HeaderField
+from dynafs.http.upload_headers import METADATA_SIZE_BYTES_MAX
 
 _TEXT = {"type": "string"}
 _TAGS = {"type": "string", "pattern": r'^(\*|"[!#-~]*")$'}

@@ -25,12 +25,12 @@ from dynafs.http.access.callers import share_of
 from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
 from dynafs.http.fields import write_condition_of
-from dynafs.http.native.upload_headers import check_content_type, check_user_metadata, expected_digests
 from dynafs.http.own_writes import sent_token, session_field, wanted_write
 from dynafs.http.request_keys import request_key
 from dynafs.http.responses import json_response, stored_file
 from dynafs.http.routing.parameters import NoQuery, decoded
 from dynafs.http.routing.route import Call
+from dynafs.http.upload_headers import check_content_type, check_user_metadata, expected_digests
 from dynafs.multipart.upload_sessions import LIFETIME_S, PARTS_MAX, UploadSession
 from dynafs.services import Services
 

@@ -1,5 +1,1 @@
-"""Which operation does a request mean?
-
-One table lists them all (`route_table`). The matcher (`path_tree`), the answer to a wrong method, the check of rights
-and the description for programs (`openapi`) are computed from it, so they cannot disagree.
-"""
+"""What a route table is made of: routes, a matcher for raw paths (`path_tree`), and typed parameters."""

@@ -11,12 +11,12 @@ from dynafs.errors import RequestInvalid
 from dynafs.files.name import check_bucket
 from dynafs.http.access.bucket_rights import check_right
 from dynafs.http.native.queries import EventsQuery
+from dynafs.http.responses import EVENT_STREAM
 from dynafs.http.routing.route import Call
 from dynafs.operations.changes import Watcher
 from dynafs.services import Services
 
 #: Type of the body (HTML standard, section 9.2).
-EVENT_STREAM = "text/event-stream"
 #: Seconds after which an idle stream sends a comment, so that proxies keep it open and lost clients are noticed.
 HEARTBEAT_S = 15.0
 #: A stream ends after this time, and the client connects again: its key may have been revoked.

@@ -19,8 +19,8 @@ from dynafs.files.conditions import Validators, needs_contents, select_ranges
 from dynafs.files.manifest import FILE_CHUNKS_MAX
 from dynafs.files.ranges import ByteRange
 from dynafs.files.version import CHECKSUM_TYPE_FIELD, HEADER_FIELDS
+from dynafs.http.download import Sender
 from dynafs.http.fields import Headers
-from dynafs.http.native.download import Sender
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.responses import http_date, not_modified_response
 from dynafs.http.s3 import authentication

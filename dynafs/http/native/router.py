@@ -15,10 +15,10 @@ from dynafs.http.access.callers import Caller
 from dynafs.http.bodies import json_body, small_body
 from dynafs.http.errors import error_response
 from dynafs.http.fields import check_fields
+from dynafs.http.native.route_table import ALIASES, RESOURCES
 from dynafs.http.routing.parameters import QueryParser, decoded, limits_of
 from dynafs.http.routing.path_tree import PathTree
 from dynafs.http.routing.route import AnyRoute, Call, JsonBody
-from dynafs.http.routing.route_table import ALIASES, RESOURCES
 from dynafs.services import Services
 
 #: The method that every path has without a route.

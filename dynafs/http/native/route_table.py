@@ -44,7 +44,8 @@ from dynafs.http.native.chunks import ChunkRoutes, chunk_id
 from dynafs.http.native.files import FileRoutes
 from dynafs.http.native.forms import FormRoutes, folder
 from dynafs.http.native.header_parameters import CONDITIONS, DIGESTS, RANGE, REPEATABLE, STORED, WRITE_CONDITIONS
-from dynafs.http.native.operating.events import EVENT_STREAM, EventRoutes
+from dynafs.http.native.openapi import DocumentRoutes
+from dynafs.http.native.operating.events import EventRoutes
 from dynafs.http.native.operating.inspection import InspectionRoutes
 from dynafs.http.native.operating.jobs import JobRoutes, job_name
 from dynafs.http.native.operating.keys import KeyRoutes, key_id
@@ -56,7 +57,7 @@ from dynafs.http.native.operating.sessions import SessionRoutes
 from dynafs.http.native.operating.trust import TrustRoutes
 from dynafs.http.native.outcomes import OutcomeRoutes, sent_key
 from dynafs.http.native.uploads import UploadRoutes, part_name, upload_id
-from dynafs.http.routing.openapi import DocumentRoutes
+from dynafs.http.responses import EVENT_STREAM
 from dynafs.http.routing.parameters import file_name, limits_of
 from dynafs.http.routing.route import FORM, OCTETS, AnyRoute, JsonBody, Resource, Route
 
