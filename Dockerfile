@@ -4,7 +4,7 @@ ARG BASE=python:3.11-slim-bookworm
 # Build: wheels of everything in the lock file, and of dynafs, built with the locked build tools.
 FROM ${BASE} AS build
 WORKDIR /src
-COPY requirements/image.txt requirements/
+COPY tools/requirements/image.txt requirements/
 RUN python -m pip wheel --no-cache-dir --require-hashes --wheel-dir /wheels -r requirements/image.txt \
     && python -m pip install --no-cache-dir --no-index --find-links /wheels hatchling
 COPY pyproject.toml README.md LICENSE ./

@@ -12,7 +12,7 @@ ROOT = Path(__file__).resolve().parent.parent
 VENV = Path(os.environ.get("DYNAFS_VENV", ROOT / ".venv"))
 BIN = VENV / "bin"
 PYTHON = str(BIN / "python")
-LOCK_FILE = ROOT / "requirements/dev.txt"
+LOCK_FILE = ROOT / "tools/requirements/dev.txt"
 
 
 def ensure_environment() -> None:

@@ -3,7 +3,7 @@
     tools/dev lock              follow pyproject.toml; versions that still fit stay
     tools/dev lock --upgrade    take the newest versions that fit
 
-`requirements/image.txt` has what a node needs, for S3 clients too, and what builds the package; `requirements/dev.txt`
+In `tools/requirements`, `image.txt` has what a node needs, for S3 clients too, and what builds the package; `dev.txt`
 has the development tools as well, in the same versions. Both hold for every Python version and processor that the
 package supports.
 """
@@ -17,8 +17,8 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[1]
 #: {lock file: options that select what it holds}. The second one keeps to the versions of the first.
 LOCK_FILES = {
-    "requirements/image.txt": ("--extra", "s3"),
-    "requirements/dev.txt": ("--extra", "dev", "--constraints", "requirements/image.txt"),
+    "tools/requirements/image.txt": ("--extra", "s3"),
+    "tools/requirements/dev.txt": ("--extra", "dev", "--constraints", "tools/requirements/image.txt"),
 }
 
 
@@ -52,7 +52,7 @@ def write_lock_file(name: str, arguments: list[str]) -> int:
 
 def main(arguments: list[str]) -> int:
     """Write every lock file; stop at the first that cannot be resolved."""
-    (ROOT / "requirements").mkdir(exist_ok=True)
+    (ROOT / "tools/requirements").mkdir(exist_ok=True)
     return next((code for name in LOCK_FILES if (code := write_lock_file(name, arguments))), 0)
 
 
