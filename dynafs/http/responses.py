@@ -14,8 +14,8 @@ from dynafs.coordinator.forwarding import Receipt
 from dynafs.files import FileName, Record, Version
 from dynafs.files.version import HIDDEN_FIELDS, RESPONSE_FIELDS
 
-#: Stored files are strangers' bytes: a browser must not run them with the page's rights.
 EVENT_STREAM = "text/event-stream"
+#: Stored files are strangers' bytes: a browser must not run them with the page's rights.
 CONTENT_SECURITY_POLICY = (
     "sandbox; default-src 'none'; style-src 'unsafe-inline'; img-src data:; media-src data:; frame-ancestors 'none'"
 )

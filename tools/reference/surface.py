@@ -116,11 +116,12 @@ def _commands(command: Any, entry: str) -> Iterator[str]:
 
 
 def _routes() -> Iterator[str]:
-    if (table := _module("http.native.route_table")) is None:
+    package = "http.native" if _module("http.native.route_table") else "http.routing"  # as in the second release
+    if (table := _module(f"{package}.route_table")) is None:
         yield from _routes_of_first_release()
         return
     yield from (f"route alias {path}" for path in getattr(table, "ALIASES", ()))
-    document = json.loads(bytes(_module("http.native.openapi").document(table.ROUTES, defaultdict(int))))
+    document = json.loads(bytes(_module(f"{package}.openapi").document(table.ROUTES, defaultdict(int))))
     for path, operations in document["paths"].items():
         for method, operation in operations.items():
             yield from _route(f"route {method.upper()} {path}", operation)
