@@ -37,7 +37,8 @@ async def test_public_acls_are_refused_however_clients_write_them(blocked) -> No
 
 
 async def test_forms_have_the_acls_of_other_writes(blocked) -> None:
-    for acl, status in (("public-read", 403), ("public-ready", 400), ("private", 204)):
+    """FULL_CONTROL is a permission in grants, not a canned ACL."""
+    for acl, status in (("public-read", 403), ("FULL_CONTROL", 400), ("private", 204)):
         form = await blocked.generate_presigned_post("own", "new", Fields={"acl": acl}, Conditions=[{"acl": acl}])
         data = FormData(default_to_multipart=True)
         for name, value in {**form["fields"], "file": "text"}.items():

@@ -1,6 +1,7 @@
 """boto3 against a real node: what every S3 client does, over HTTP and HTTPS, where it frames bodies differently."""
 
 import os
+from base64 import b64encode
 from hashlib import md5
 from urllib.parse import urlsplit
 
@@ -136,7 +137,7 @@ async def _check_refusals(s3) -> None:
     tags = [(await s3.upload_part(**upload, PartNumber=number, Body=b"1"))["ETag"] for number in (1, 2)]
     first, second, other = ({"PartNumber": n, "ETag": tag} for n, tag in ((1, tags[0]), (2, tags[1]), (2, '"0"')))
     for code, method, wanted in (
-        ("BadDigest", "put_object", {**name, "ContentMD5": "rL0Y20zC+Fzt72VPzMSk2A=="}),
+        ("BadDigest", "put_object", {**name, "ContentMD5": b64encode(md5(b"not sent").digest()).decode()}),
         ("BadDigest", "put_object", {**name, "ChecksumCRC32": "AAAAAQ=="}),
         ("KeyTooLongError", "put_object", {**name, "Key": "x" * 1025}),
         ("MetadataTooLarge", "put_object", {**name, "Metadata": {"a": "x" * 2048}}),

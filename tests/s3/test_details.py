@@ -1,4 +1,7 @@
-"""Details of Amazon's S3 that programs rely on: error codes, conditions, checksums of parts, and odd requests."""
+"""Conditions, checksums, ranges and error codes, as the S3 API reference specifies them.
+
+The tests share one node, whose start takes longer than most of them. Each has its own bucket and clients.
+"""
 
 import asyncio
 import os
@@ -7,295 +10,367 @@ from datetime import UTC, datetime, timedelta
 from email.utils import format_datetime
 from functools import partial
 from hashlib import md5, sha256
+from itertools import combinations, count
 
 import pytest
+import pytest_asyncio
 from aiohttp import ClientSession
 from botocore.exceptions import ClientError
 from yarl import URL
 
 from dynafs.http.s3.checksums import SIZES_BYTES
-from dynafs.http.s3.signature import read_date
-from tests.s3.conftest import SECRET
+from tests.s3.conftest import SECRET, TOKEN, S3Cluster, refusal
+from tests.support.local_cluster import LocalCluster
+from tests.support.ports import free_port
+
+pytestmark = pytest.mark.asyncio(loop_scope="module")
+fixture = partial(pytest_asyncio.fixture, loop_scope="module")
 
 MIB = 1 << 20
-LONG_AGO = datetime(2015, 1, 1, tzinfo=UTC)
+SECOND = timedelta(seconds=1)
+BODY = b"abcdefghijklmnopqrstuvwxyz"
+ETAG, OTHER_ETAG = (f'"{md5(body).hexdigest()}"' for body in (BODY, BODY.upper()))
+FAILED = ("PreconditionFailed", 412)
+BUCKETS = (f"own-{number}" for number in count())
 
 
-async def refusal(request) -> str:
-    """Return the code of the error of a request."""
-    with pytest.raises(ClientError) as caught:
-        await request
-    return caught.value.response["Error"]["Code"]
+@fixture(scope="module")
+async def server(tmp_path_factory):
+    address = f"127.0.0.1:{free_port()}"
+    path = tmp_path_factory.mktemp("s3")
+    cluster = LocalCluster(path, count=1, n=1, r=1, w=1, http={"token": TOKEN}, s3={"listen": address})
+    with pytest.MonkeyPatch.context() as patch:
+        patch.delenv("AWS_PROFILE", raising=False)
+        await cluster.launch("n1")
+        server = S3Cluster(cluster, f"http://{address}", None)
+        await server.client(rights={"own-*": ("admin",)})
+        yield server
+    server.close()
+    await cluster.stop()
 
 
-@pytest.mark.parametrize("zone", ["GMT", "-0000", "+0000"])
-def test_dates_are_read_as_clients_write_them(zone: str) -> None:
-    """In UTC, whatever zone the node is in."""
-    assert read_date(f"Tue, 22 Dec 2026 13:57:25 {zone}") == datetime(2026, 12, 22, 13, 57, 25, tzinfo=UTC)
-    assert read_date(f"Tue, 42 Dec 2026 13:57:25 {zone}") is None
+@pytest.fixture
+def s3(server):
+    return server.connect("tester", SECRET)
 
 
-async def test_details(own) -> None:
-    """One node for all of them, since its start takes longer than each."""
-    server, s3 = own
-    await _check_conditions_of_writes(s3)
-    await _check_conditions_of_deletes(s3)
-    await _check_dates_of_reads(s3)
-    await _check_conditions_of_copies(s3)
-    await _check_parts(s3)
-    await _check_algorithms(s3)
-    await _check_copied_ranges(s3)
-    await _check_copies_at_the_same_time(s3)
-    await _check_listings(s3)
-    await _check_names_of_buckets(server)
-    await _check_missing_configurations(s3)
-    await _check_versioning(s3)
-    await _check_odd_requests(server, s3)
-    await _check_names_that_are_no_text(server, s3)
-    await _check_old_signatures(server)
+@fixture
+async def bucket(s3):
+    name = next(BUCKETS)
+    await s3.create_bucket(Bucket=name)
+    return name
 
 
-async def _check_conditions_of_writes(s3) -> None:
-    """If-None-Match takes ETags besides *, with or without quotes; nothing matches a file that does not exist."""
-    name = {"Bucket": "own", "Key": "conditions"}
-    etag = (await s3.put_object(**name, Body=b"1", IfNoneMatch="other"))["ETag"]
-    assert await refusal(s3.put_object(**name, Body=b"2", IfNoneMatch=etag)) == "PreconditionFailed"
-    assert await refusal(s3.put_object(**name, Body=b"2", IfNoneMatch=etag.strip('"'))) == "PreconditionFailed"
-    await s3.put_object(**name, Body=b"2", IfMatch="*")
-    assert (await s3.get_object(**name))["Body"] == b"2"
+@fixture
+async def file(s3, bucket):
+    """Bucket and Key of a file that contains BODY."""
+    name = {"Bucket": bucket, "Key": "alphabet"}
+    await s3.put_object(**name, Body=BODY)
+    return name
 
 
-async def _check_conditions_of_deletes(s3) -> None:
-    """A condition protects a file; one that does not exist is deleted already."""
-    name = {"Bucket": "own", "Key": "conditions"}
-    shown = await s3.head_object(**name)
-    for field, element, right, wrong in (
-        ("IfMatch", "ETag", shown["ETag"], "other"),
-        ("IfMatchSize", "Size", 1, 2),
-        ("IfMatchLastModifiedTime", "LastModifiedTime", None, LONG_AGO),
-    ):
-        await s3.put_object(**name, Body=b"2")
-        assert await refusal(s3.delete_object(**name, **{field: wrong})) == "PreconditionFailed"
-        found = await s3.delete_objects(Bucket="own", Delete={"Objects": [{"Key": "conditions", element: wrong}]})
-        assert [one["Code"] for one in found["Errors"]] == ["PreconditionFailed"]
-        await s3.delete_object(**name, **{field: right or (await s3.head_object(**name))["LastModified"]})
-        assert await refusal(s3.head_object(**name)) == "404"
-        await s3.delete_object(**name, **{field: wrong})
+@pytest.mark.parametrize("condition", ["IfMatch", "IfNoneMatch"])
+async def test_write_conditions_compare_etags(s3, file, condition) -> None:
+    """IfNoneMatch is the negation of IfMatch, for each form of the value."""
+    for value, matches in ((ETAG, True), (ETAG.strip('"'), True), ("*", True), (OTHER_ETAG, False)):
+        await s3.put_object(**file, Body=BODY)
+        write = s3.put_object(**file, Body=b"new", **{condition: value})
+        holds = matches == (condition == "IfMatch")
+        if holds:
+            await write
+        else:
+            assert await refusal(write) == FAILED, value
+        assert (await s3.get_object(**file))["Body"] == (b"new" if holds else BODY)
 
 
-async def _check_dates_of_reads(s3) -> None:
-    """A date in the future says nothing about the file: the client's clock is ahead."""
-    name = {"Bucket": "own", "Key": "dated"}
-    await s3.put_object(**name, Body=b"new")
-    copy = partial(s3.copy_object, Bucket="own", Key="dated copy", CopySource=name)
-    tomorrow, seen = datetime.now(UTC) + timedelta(days=1), (await s3.head_object(**name))["LastModified"]
-    assert (await s3.get_object(**name, IfModifiedSince=tomorrow))["Body"] == b"new"
+async def test_no_etag_matches_a_missing_file(s3, bucket) -> None:
+    assert (await s3.put_object(Bucket=bucket, Key="new", Body=BODY, IfNoneMatch=ETAG))["ETag"] == ETAG
+
+
+#: {member of an entry of DeleteObjects: member of DeleteObject}
+DELETE_CONDITIONS = {"ETag": "IfMatch", "Size": "IfMatchSize", "LastModifiedTime": "IfMatchLastModifiedTime"}
+
+
+@pytest.mark.parametrize(
+    "members", [one for size in (1, 3) for one in combinations(DELETE_CONDITIONS, size)], ids="+".join
+)
+async def test_a_delete_needs_all_its_conditions(s3, file, members) -> None:
+    """They can be sent alone or together, and do not apply to a missing file."""
+
+    def delete(values):
+        return s3.delete_object(**file, **{DELETE_CONDITIONS[member]: values[member] for member in members})
+
+    modified = (await s3.head_object(**file))["LastModified"]
+    right = {"ETag": ETAG, "Size": len(BODY), "LastModifiedTime": modified}
+    wrong = {"ETag": OTHER_ETAG, "Size": len(BODY) - 1, "LastModifiedTime": modified - SECOND}
+    for failing in members:
+        values = {member: right[member] for member in members} | {failing: wrong[failing]}
+        assert await refusal(delete(values)) == FAILED
+        batch = await s3.delete_objects(Bucket=file["Bucket"], Delete={"Objects": [{"Key": file["Key"], **values}]})
+        assert [one["Code"] for one in batch["Errors"]] == ["PreconditionFailed"]
+    assert (await s3.get_object(**file))["Body"] == BODY
+    await delete(right)
+    assert await refusal(s3.get_object(**file)) == ("NoSuchKey", 404)
+    await delete(wrong)
+
+
+async def test_modified_since_in_the_future_is_ignored(s3, bucket, file) -> None:
+    """Such a date says nothing about the file: the client's clock is ahead."""
+    copy = partial(s3.copy_object, Bucket=bucket, Key="copy", CopySource=file)
+    tomorrow, seen = datetime.now(UTC) + timedelta(days=1), (await s3.head_object(**file))["LastModified"]
+    assert (await s3.get_object(**file, IfModifiedSince=tomorrow))["Body"] == BODY
     await copy(CopySourceIfModifiedSince=tomorrow)
-    assert await refusal(s3.get_object(**name, IfModifiedSince=seen)) == "304"
-    assert await refusal(copy(CopySourceIfModifiedSince=seen)) == "PreconditionFailed"
+    assert await refusal(s3.get_object(**file, IfModifiedSince=seen)) == ("304", 304)
+    assert await refusal(copy(CopySourceIfModifiedSince=seen)) == FAILED
 
 
-async def _check_conditions_of_copies(s3) -> None:
-    """The error names the condition of the source, since the file that a copy replaces can have one, too."""
-    name = {"Bucket": "own", "Key": "dated"}
-    shown = await s3.head_object(**name)
+async def test_a_refused_copy_names_the_condition_of_its_source(s3, bucket, file) -> None:
+    """The file that a copy replaces can have a condition, too."""
+    modified = (await s3.head_object(**file))["LastModified"]
     for condition, value in (
-        ("Match", "other"),
-        ("Unmodified-Since", LONG_AGO),
-        ("None-Match", shown["ETag"]),
-        ("Modified-Since", shown["LastModified"]),
+        ("Match", OTHER_ETAG),
+        ("Unmodified-Since", modified - SECOND),
+        ("None-Match", ETAG),
+        ("Modified-Since", modified),
     ):
         wanted = {f"CopySourceIf{condition.replace('-', '')}": value}
         with pytest.raises(ClientError, match=f"X-Amz-Copy-Source-If-{condition}: "):
-            await s3.copy_object(Bucket="own", Key="copy", CopySource=name, **wanted)
+            await s3.copy_object(Bucket=bucket, Key="copy", CopySource=file, **wanted)
 
 
-async def _check_algorithms(s3) -> None:
-    """Each algorithm that clients have is computed, compared, kept, and copied."""
-    name, copy = {"Bucket": "own", "Key": "sums"}, {"Bucket": "own", "Key": "sums-copy", "CopySource": "own/sums"}
+async def test_checksums_are_verified_stored_and_copied(s3, bucket, file) -> None:
     for algorithm in SIZES_BYTES:
         field = f"Checksum{algorithm.upper()}"
         # botocore computes all but one.
-        wanted = {field: b64encode(md5(b"contents").digest()).decode()} if algorithm == "md5" else {}
-        stored = await s3.put_object(**name, Body=b"contents", **(wanted or {"ChecksumAlgorithm": algorithm.upper()}))
+        wanted = {field: b64encode(md5(BODY).digest()).decode()} if algorithm == "md5" else {}
+        stored = await s3.put_object(**file, Body=BODY, **(wanted or {"ChecksumAlgorithm": algorithm.upper()}))
         assert len(b64decode(stored[field])) == SIZES_BYTES[algorithm]
-        assert (await s3.get_object(**name, ChecksumMode="ENABLED"))[field] == stored[field]
-        assert (await s3.copy_object(**copy))["CopyObjectResult"][field] == stored[field]
-        assert await refusal(s3.put_object(**name, Body=b"other", **{field: stored[field]})) == "BadDigest"
+        assert (await s3.get_object(**file, ChecksumMode="ENABLED"))[field] == stored[field]
+        copied = await s3.copy_object(Bucket=bucket, Key="copy", CopySource=file)
+        assert copied["CopyObjectResult"][field] == stored[field]
+        assert await refusal(s3.put_object(**file, Body=b"other", **{field: stored[field]})) == ("BadDigest", 400)
 
 
-async def _check_parts(s3) -> None:
-    """Checksums of an upload and its parts are checked, kept, and shown again by a repeated completion."""
-    name, bodies = {"Bucket": "own", "Key": "parts"}, [os.urandom(5 * MIB), b"end"]
-    digests = [sha256(body).digest() for body in bodies]
-    sums = [b64encode(digest).decode() for digest in digests]
-    whole = f"{b64encode(sha256(b''.join(digests)).digest()).decode()}-2"
-    begun = await s3.create_multipart_upload(**name, ChecksumAlgorithm="SHA256")
+@fixture
+async def multipart(s3, file):
+    """An open upload with SHA256, and the list that completes it: a part of the minimum size, then BODY."""
+    begun = await s3.create_multipart_upload(**file, ChecksumAlgorithm="SHA256")
     assert (begun["ChecksumAlgorithm"], begun["ChecksumType"]) == ("SHA256", "COMPOSITE")
-    upload = {**name, "UploadId": begun["UploadId"]}
-    parts = []
-    for number, body in enumerate(bodies, 1):
+    upload, parts = {**file, "UploadId": begun["UploadId"]}, []
+    for number, body in enumerate((os.urandom(5 * MIB), BODY), 1):
         stored = await s3.upload_part(**upload, PartNumber=number, Body=body, ChecksumAlgorithm="SHA256")
+        assert b64decode(stored["ChecksumSHA256"]) == sha256(body).digest()
         parts.append({"PartNumber": number, "ETag": stored["ETag"], "ChecksumSHA256": stored["ChecksumSHA256"]})
-    other = s3.upload_part(**upload, PartNumber=3, Body=b"end", ChecksumAlgorithm="CRC32")
-    assert await refusal(other) == "InvalidRequest"
+    return upload, parts
+
+
+async def test_parts_have_the_checksum_algorithm_of_their_upload(s3, multipart) -> None:
+    upload, parts = multipart
+    other = s3.upload_part(**upload, PartNumber=3, Body=BODY, ChecksumAlgorithm="CRC32")
+    assert await refusal(other) == ("InvalidRequest", 400)
     listed = await s3.list_parts(**upload)
     assert (listed["ChecksumAlgorithm"], listed["ChecksumType"]) == ("SHA256", "COMPOSITE")
-    assert [one["ChecksumSHA256"] for one in listed["Parts"]] == sums
-    swapped = [{**parts[0], "ChecksumSHA256": sums[1]}, parts[1]]
+    assert [one["ChecksumSHA256"] for one in listed["Parts"]] == [one["ChecksumSHA256"] for one in parts]
+
+
+async def test_completion_verifies_size_and_checksums(s3, multipart) -> None:
+    upload, parts = multipart
+    of_last_part = parts[1]["ChecksumSHA256"]
     for code, listed, fields in (
-        ("BadDigest", parts, {"ChecksumSHA256": sums[0]}),
-        ("InvalidPart", swapped, {}),
-        ("InvalidRequest", parts, {"MpuObjectSize": 1}),
-        ("InvalidRequest", parts, {"ChecksumSHA1": sums[0]}),
+        ("BadDigest", parts, {"ChecksumSHA256": of_last_part}),
+        ("InvalidPart", [{**one, "ChecksumSHA256": of_last_part} for one in parts], {}),
+        ("InvalidRequest", parts, {"MpuObjectSize": 5 * MIB}),
+        ("InvalidRequest", parts, {"ChecksumSHA1": of_last_part}),
         ("InvalidRequest", [{"PartNumber": one["PartNumber"], "ETag": one["ETag"]} for one in parts], {}),
         ("MalformedXML", [{"PartNumber": 1}], {}),
     ):
         request = s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": listed}, **fields)
-        assert await refusal(request) == code
-    for _ in range(2):
+        assert await refusal(request) == (code, 400)
+    digests = b"".join(b64decode(one["ChecksumSHA256"]) for one in parts)
+    composite = f"{b64encode(sha256(digests).digest()).decode()}-2"
+    for _ in ("request", "retry"):
         done = await s3.complete_multipart_upload(
-            **upload, MultipartUpload={"Parts": parts}, ChecksumSHA256=whole, MpuObjectSize=5 * MIB + 3
+            **upload, MultipartUpload={"Parts": parts}, ChecksumSHA256=composite, MpuObjectSize=5 * MIB + len(BODY)
         )
-        assert (done["ChecksumSHA256"], done["ChecksumType"]) == (whole, "COMPOSITE")
-    assert await refusal(s3.list_parts(**upload)) == "NoSuchUpload"
-    second = await s3.get_object(**name, PartNumber=2)
-    assert (second["Body"], second["ChecksumSHA256"]) == (b"end", sums[1])
-    assert await refusal(s3.get_object(**name, PartNumber=3)) == "InvalidPart"
-    shown = await s3.get_object_attributes(**name, ObjectAttributes=["ObjectParts"], MaxParts=1, PartNumberMarker=1)
-    assert shown["ObjectParts"] == {
-        "TotalPartsCount": 2, "PartNumberMarker": 1, "NextPartNumberMarker": 2, "MaxParts": 1, "IsTruncated": False,
-        "Parts": [{"PartNumber": 2, "Size": 3, "ChecksumSHA256": sums[1]}],
-    }  # fmt: skip
+        assert (done["ChecksumSHA256"], done["ChecksumType"]) == (composite, "COMPOSITE")
+    assert await refusal(s3.list_parts(**upload)) == ("NoSuchUpload", 404)
 
 
-async def _check_copies_at_the_same_time(s3) -> None:
-    """Changes of metadata without a condition all succeed. A repeated copy is not refused because of its own write."""
-    file = {"Bucket": "own", "Key": "changed"}
-    await s3.put_object(**file, Body=b"text")
+async def test_a_multipart_file_can_be_read_part_by_part(s3, file, multipart) -> None:
+    upload, parts = multipart
+    await s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": parts})
+    for marker, part in enumerate(parts):
+        number, checksum = part["PartNumber"], part["ChecksumSHA256"]
+        read = await s3.get_object(**file, PartNumber=number)
+        assert read["ChecksumSHA256"] == b64encode(sha256(read["Body"]).digest()).decode() == checksum
+        page = await s3.get_object_attributes(
+            **file, ObjectAttributes=["ObjectParts"], MaxParts=1, PartNumberMarker=marker
+        )
+        assert page["ObjectParts"] == {
+            "TotalPartsCount": 2, "PartNumberMarker": marker, "NextPartNumberMarker": number, "MaxParts": 1,
+            "IsTruncated": part is not parts[-1],
+            "Parts": [{"PartNumber": number, "Size": len(read["Body"]), "ChecksumSHA256": checksum}],
+        }  # fmt: skip
+    assert await refusal(s3.get_object(**file, PartNumber=len(parts) + 1)) == ("InvalidPart", 400)
+
+
+async def test_an_abort_checks_when_the_upload_began(s3, bucket, file) -> None:
+    await s3.create_multipart_upload(**file)
+    [found] = (await s3.list_multipart_uploads(Bucket=bucket))["Uploads"]
+    abort = partial(s3.abort_multipart_upload, **file, UploadId=found["UploadId"])
+    assert await refusal(abort(IfMatchInitiatedTime=found["Initiated"] - SECOND)) == FAILED
+    await abort(IfMatchInitiatedTime=found["Initiated"])
+
+
+async def test_a_copied_range_names_its_first_and_last_byte(s3, bucket, file) -> None:
+    """Unlike the Range of a read, it has only the form bytes=first-last, and is not cut to the size of the file."""
+    target = {"Bucket": bucket, "Key": "copy"}
+    upload = {**target, "UploadId": (await s3.create_multipart_upload(**target))["UploadId"]}
+    copy = partial(s3.upload_part_copy, **upload, PartNumber=1, CopySource=file)
+    tokens = ["bytes", "=", "23", "-", "25"]
+    valid = "".join(tokens)
+    for text in (*(valid.replace(token, "") for token in tokens), f"{valid},"):
+        assert await refusal(copy(CopySourceRange=text)) == ("InvalidArgument", 400), text
+    assert await refusal(copy(CopySourceRange=f"bytes=23-{len(BODY)}")) == ("InvalidRange", 416)
+    part = {"PartNumber": 1, "ETag": (await copy(CopySourceRange=valid))["CopyPartResult"]["ETag"]}
+    await s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": [part]})
+    assert (await s3.get_object(**target))["Body"] == b"xyz"
+
+
+async def test_concurrent_metadata_changes_all_succeed(s3, file) -> None:
     change = partial(s3.copy_object, **file, CopySource=file, MetadataDirective="REPLACE")
-    await asyncio.gather(*(change(Metadata={"number": str(number)}) for number in range(6)))
+    wanted = [{"number": str(number)} for number in range(6)]
+    await asyncio.gather(*(change(Metadata=one) for one in wanted))
+    assert (await s3.head_object(**file))["Metadata"] in wanted
 
-    def repeat(context, **_) -> None:
+
+async def test_a_retried_copy_is_not_refused_because_of_its_own_write(s3, bucket, file) -> None:
+    def as_retry(context, **_) -> None:
         context["retries"] = {"invocation-id": "1" * 32}
 
-    s3.boto.meta.events.register("before-call.s3.CopyObject", repeat, unique_id="repeat")
+    s3.boto.meta.events.register("before-call.s3.CopyObject", as_retry)
     for _ in range(2):
-        await s3.copy_object(Bucket="own", Key="copied-once", CopySource=file, IfNoneMatch="*")
-    s3.boto.meta.events.unregister("before-call.s3.CopyObject", unique_id="repeat")
+        copied = await s3.copy_object(Bucket=bucket, Key="copy", CopySource=file, IfNoneMatch="*")
+        assert copied["CopyObjectResult"]["ETag"] == ETAG
 
 
-async def _check_copied_ranges(s3) -> None:
-    """A range that is misspelt or ends behind the file is an error: the rest would be missing in the copy."""
-    source = {"Bucket": "own", "Key": "short"}
-    await s3.put_object(**source, Body=b"12345")
-    target = {"Bucket": "own", "Key": "copy"}
-    upload = {**target, "UploadId": (await s3.create_multipart_upload(**target))["UploadId"], "PartNumber": 1}
-    for text, code in (("bytes=0-5", "InvalidRange"), ("0-2", "InvalidArgument"), ("bytes=0-1,3-4", "InvalidArgument")):
-        assert await refusal(s3.upload_part_copy(**upload, CopySource=source, CopySourceRange=text)) == code
+async def test_listings_have_characters_that_xml_lacks(s3, bucket) -> None:
+    """boto3 asks for URL encoding. Each page repeats the prefix and the token of its request."""
+    prefix = "5% ü+/"
+    keys = [f"{prefix}{chr(code)}" for code in range(1, 11)]
+    for key in keys:
+        await s3.put_object(Bucket=bucket, Key=key)
+    page = await s3.list_objects(Bucket=bucket, Prefix=prefix)
+    assert (page["Prefix"], [one["Key"] for one in page["Contents"]]) == (prefix, keys)
+    listed, token = [], ""
+    while token is not None:
+        page = await s3.list_objects_v2(Bucket=bucket, Prefix=prefix, MaxKeys=4, ContinuationToken=token)
+        assert (page["Prefix"], page["ContinuationToken"]) == (prefix, token)
+        listed += [one["Key"] for one in page["Contents"]]
+        token = page.get("NextContinuationToken")
+    assert listed == keys
 
 
-async def _check_listings(s3) -> None:
-    """An empty token stands for the beginning."""
-    found = await s3.list_objects_v2(Bucket="own", ContinuationToken="", Prefix="sh")
-    assert ([one["Key"] for one in found["Contents"]], found["ContinuationToken"]) == (["short"], "")
-    assert (await s3.list_objects(Bucket="own", Prefix="\n"))["Prefix"] == "\n"
-
-
-async def _check_names_of_buckets(server) -> None:
-    """They may be numbers, such as those of accounts, but not IP addresses."""
+async def test_bucket_names_may_be_numbers_but_not_ip_addresses(server) -> None:
     s3 = await server.client("maker", rights={"*": ("create",)})
     for name in ("123456789012", "2026.12", "1.2.3.4.5"):
         await s3.create_bucket(Bucket=name)
-    for name in ("192.168.5.4", "2026..12", "12"):
-        assert await refusal(s3.create_bucket(Bucket=name)) == "InvalidBucketName"
+    for name in ("1.2.3.4", "2026..12", "12"):
+        assert await refusal(s3.create_bucket(Bucket=name)) == ("InvalidBucketName", 400)
 
 
-async def _check_missing_configurations(s3) -> None:
-    """Programs that clean up delete what a bucket does not have."""
+async def test_only_us_east_1_lets_a_bucket_be_created_again(server, s3, bucket, file) -> None:
+    assert await refusal(s3.create_bucket(Bucket=bucket)) == ("BucketAlreadyOwnedByYou", 409)
+    await server.connect("tester", SECRET, region="us-east-1").create_bucket(Bucket=bucket)
+    assert (await s3.get_object(**file))["Body"] == BODY
+
+
+async def test_missing_configurations_can_be_deleted(s3, bucket) -> None:
+    """Programs that clean up do that."""
     for name, code in (
         ("encryption", "ServerSideEncryptionConfigurationNotFoundError"),
         ("replication", "ReplicationConfigurationNotFoundError"),
         ("website", "NoSuchWebsiteConfiguration"),
     ):
         delete = getattr(s3, f"delete_bucket_{name}")
-        assert (await delete(Bucket="own"))["ResponseMetadata"]["HTTPStatusCode"] == 204
-        assert await refusal(getattr(s3, f"get_bucket_{name}")(Bucket="own")) == code
-        assert await refusal(delete(Bucket="other")) == "AccessDenied"
+        assert (await delete(Bucket=bucket))["ResponseMetadata"]["HTTPStatusCode"] == 204
+        assert await refusal(getattr(s3, f"get_bucket_{name}")(Bucket=bucket)) == (code, 404)
+        assert await refusal(delete(Bucket="other")) == ("AccessDenied", 403)
     website = {"IndexDocument": {"Suffix": "index.html"}}
-    assert await refusal(s3.put_bucket_website(Bucket="own", WebsiteConfiguration=website)) == "NotImplemented"
+    assert await refusal(s3.put_bucket_website(Bucket=bucket, WebsiteConfiguration=website)) == ("NotImplemented", 501)
 
 
-async def _check_versioning(s3) -> None:
+async def test_versioning_cannot_be_enabled(s3, bucket) -> None:
     """No client is left to believe that old versions are kept."""
-    for status, code in (("Enabled", "NotImplemented"), ("enabled", "MalformedXML")):
-        request = s3.put_bucket_versioning(Bucket="own", VersioningConfiguration={"Status": status})
-        assert await refusal(request) == code
-    await s3.put_bucket_versioning(Bucket="own", VersioningConfiguration={"Status": "Suspended"})
-    assert "Status" not in await s3.get_bucket_versioning(Bucket="own")
+    for status, error in (("Enabled", ("NotImplemented", 501)), ("ENABLED", ("MalformedXML", 400))):
+        request = s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": status})
+        assert await refusal(request) == error
+    await s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Suspended"})
+    assert "Status" not in await s3.get_bucket_versioning(Bucket=bucket)
 
 
-async def _check_odd_requests(server, s3) -> None:
-    name = {"Bucket": "own", "Key": "odd"}
-    await s3.put_object(**name, ContentEncoding="deflate, gzip, aws-chunked")
-    assert (await s3.head_object(**name))["ContentEncoding"] == "deflate, gzip"
-    assert await refusal(s3.get_object_torrent(**name)) == "NoSuchKey"
-    assert await refusal(s3.get_object(**name, ResponseContentDisposition="a\nb")) == "InvalidArgument"
-    # Other regions refuse it, see test_boto3.
-    await server.connect("tester", SECRET, region="us-east-1").create_bucket(Bucket="own")
-    url = s3.boto.generate_presigned_url("put_object", name)
-    too_long = await server.client(rights={"own": ("admin",)}, signature_version="s3v4")
+async def test_aws_chunked_is_not_stored_as_a_content_encoding(s3, file) -> None:
+    """botocore appends it to the codings of its caller when it sends a checksum in a trailer."""
+    await s3.put_object(**file, ContentEncoding="zstd,br,aws-chunked")
+    assert (await s3.head_object(**file))["ContentEncoding"] == "zstd, br"
+
+
+async def test_response_headers_cannot_have_line_breaks(s3, file) -> None:
+    assert await refusal(s3.get_object(**file, ResponseContentDisposition="a\nb")) == ("InvalidArgument", 400)
+
+
+async def test_a_presigned_url_takes_a_stream(s3, file) -> None:
+    """It has no Content-Length. RFC 9110 lets a server ignore an expectation that it does not know."""
+
+    async def stream():
+        for _ in range(3):
+            yield BODY
+
+    url, headers = await s3.generate_presigned_url("put_object", file), {"Expect": "progress=often"}
+    async with ClientSession() as session, session.put(url, data=stream(), headers=headers) as response:
+        assert response.status == 200, await response.text()
+    assert (await s3.get_object(**file))["Body"] == BODY * 3
+
+
+async def test_version_4_urls_last_at_most_a_week(server, file) -> None:
+    s3, week_s = server.connect("tester", SECRET, signature_version="s3v4"), 7 * 24 * 3600
     async with ClientSession() as session:
-        # A body of unknown length, and an expectation that cannot be met.
-        async with session.put(url, data=_pieces(), headers={"Expect": "200"}) as response:
-            assert response.status == 200, await response.text()
-        assert (await s3.get_object(**name))["Body"] == b"piece" * 3
-        async with session.get(too_long.boto.generate_presigned_url("get_object", name, 8 * 24 * 3600)) as response:
-            assert response.status == 403
+        for lifetime_s, status in ((week_s, 200), (week_s + 1, 403)):
+            async with session.get(await s3.generate_presigned_url("get_object", file, lifetime_s)) as response:
+                assert response.status == status
 
 
-async def _check_names_that_are_no_text(server, s3) -> None:
-    """They name no file, not even one whose name has the replacement character."""
-    await s3.put_object(Bucket="own", Key="\ufffd", Body=b"another file")
+async def test_invalid_utf8_names_no_file(server, s3, bucket) -> None:
+    """Not even one whose name has the replacement character."""
+    await s3.put_object(Bucket=bucket, Key="\ufffd", Body=b"another file")
     async with ClientSession() as session:
-        for path in ("own/%FF", "%FF/x"):
+        for path in (f"{bucket}/%FF", "%FF/x"):
             async with session.get(URL(f"{server.url}/{path}", encoded=True)) as response:
                 assert (response.status, "<Code>InvalidURI</Code>" in await response.text()) == (400, True)
-    s3.boto.meta.events.register("before-sign.s3.CopyObject", _name_no_text_as_source, unique_id="no-text")
-    assert await refusal(s3.copy_object(Bucket="own", Key="copy", CopySource="own/x")) == "InvalidArgument"
-    s3.boto.meta.events.unregister("before-sign.s3.CopyObject", unique_id="no-text")
+
+    def replace_source(request, **_) -> None:
+        request.headers.replace_header("x-amz-copy-source", f"{bucket}/%FF")
+
+    s3.boto.meta.events.register("before-sign.s3.CopyObject", replace_source)
+    copy = s3.copy_object(Bucket=bucket, Key="copy", CopySource=f"{bucket}/x")
+    assert await refusal(copy) == ("InvalidArgument", 400)
 
 
-def _name_no_text_as_source(request, **_) -> None:
-    request.headers.replace_header("x-amz-copy-source", "own/%FF")
-
-
-async def _pieces():
-    for _ in range(3):
-        yield b"piece"
-
-
-async def _check_old_signatures(server) -> None:
-    """Old programs sign header fields by version 2. Requests of another time are refused."""
-    s3 = await server.client(rights={"own": ("admin",)}, signature_version="s3")
-    name = {"Bucket": "own", "Key": "old/ü 1"}
-    await s3.put_object(**name, Body=b"text", Metadata={"a": "1"})
+async def test_version_2_signatures_in_headers(server, bucket) -> None:
+    s3, wrong = (server.connect("tester", secret, signature_version="s3") for secret in (SECRET, "wrong"))
+    name = {"Bucket": bucket, "Key": "old/ü 1"}
+    await s3.put_object(**name, Body=BODY, Metadata={"a": "1"})
     assert (await s3.get_object(**name, ResponseContentType="x/y"))["ContentType"] == "x/y"
-    assert await refusal(server.connect("tester", "wrong", signature_version="s3").list_buckets()) == (
-        "SignatureDoesNotMatch"
-    )
-    for date, code in ((format_datetime(LONG_AGO), "RequestTimeTooSkewed"), ("now", "AccessDenied")):
-        late = server.connect("tester", "wrong", signature_version="s3")
-        late.boto.meta.events.register("before-call", lambda params, date=date, **_: params["headers"].update(
-            {"X-Amz-Date": date}
-        ))  # fmt: skip
-        assert await refusal(late.list_buckets()) == code
+    assert await refusal(wrong.list_buckets()) == ("SignatureDoesNotMatch", 403)
 
 
-async def test_an_abort_checks_when_the_upload_began(own) -> None:
-    _, s3 = own
-    await s3.create_multipart_upload(Bucket="own", Key="k")
-    [found] = (await s3.list_multipart_uploads(Bucket="own"))["Uploads"]
-    upload = {"Bucket": "own", "Key": "k", "UploadId": found["UploadId"]}
-    assert await refusal(s3.abort_multipart_upload(**upload, IfMatchInitiatedTime="2000-01-01")) == "PreconditionFailed"
-    await s3.abort_multipart_upload(**upload, IfMatchInitiatedTime=found["Initiated"])
+async def test_version_2_dates_must_be_within_15_minutes(server) -> None:
+    s3, now, sent = server.connect("tester", SECRET, signature_version="s3"), datetime.now(UTC), {}
+    s3.boto.meta.events.register("before-call", lambda params, **_: params["headers"].update(sent))
+    for date, code in (
+        (format_datetime(now - timedelta(minutes=20)), "RequestTimeTooSkewed"),
+        (format_datetime(now + timedelta(minutes=20)), "RequestTimeTooSkewed"),
+        (str(now.timestamp()), "AccessDenied"),
+    ):
+        sent["X-Amz-Date"] = date
+        assert await refusal(s3.list_buckets()) == (code, 403)

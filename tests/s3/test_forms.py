@@ -1,11 +1,8 @@
 """Forms of web pages: what boto3 and other libraries sign, and what visitors change."""
 
-import asyncio
 import base64
-import hmac
 import json
 import zlib
-from datetime import UTC, datetime, timedelta
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
@@ -18,7 +15,6 @@ from dynafs.access.key import ANONYMOUS_ID
 from dynafs.http.s3.call import attributes_of
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.forms.policy import Policy
-from tests.s3.conftest import SECRET
 
 NOW_S = 1_800_000_000
 #: Of the file that tests send.
@@ -113,22 +109,32 @@ async def _check_refusals(server, client) -> None:
     assert "a field named 'key'" in (await send(url, {"key": "${filename}"}, b"", ""))[2]
 
 
-async def test_forms_signed_by_version_2(page) -> None:
-    """Names of fields in any case; every part may have a filename, as the library `requests` sends them."""
+async def test_the_case_of_field_names_does_not_matter(page) -> None:
+    """Policy and form spell them differently. Values keep their case."""
     _, client = page
-    expiration = (datetime.now(UTC) + timedelta(hours=1)).strftime("%Y-%m-%dT%H:%M:%SZ")
-    conditions = [{"bUcKeT": "own"}, ["StArTs-WiTh", "$KeY", "foo"], {"acl": "private"}]
-    policy = base64.b64encode(json.dumps({"expiration": expiration, "conditions": conditions}).encode())
-    signature = base64.b64encode(hmac.digest(SECRET.encode(), policy, "sha1"))
-    form = FormData()
-    for name, value in {"kEy": "foo.txt", "AWSAccessKeyId": "tester", "aCl": "private", "signature": signature,
-                        "pOLICy": policy, "file": "bar", "key": "late"}.items():  # fmt: skip
-        form.add_field(name, value, filename=name)
-    url = client.boto.meta.endpoint_url + "/own"
-    async with ClientSession() as session, session.post(url, data=form) as found:
+    conditions = [{"Cache-Control": "max-age=60"}, ["starts-with", "$X-Amz-Meta-Camera", "Z"]]
+    fields = {"cache-control": "max-age=60", "x-amz-meta-camera": "Z6"}
+    form = await client.generate_presigned_post("own", "Lake.JPG", Fields=fields, Conditions=conditions)
+    sent = {name.upper(): value for name, value in form["fields"].items()}
+    assert (await send(form["url"], sent | {"X-AMZ-META-CAMERA": "z6"}))[0] == 403
+    assert (await send(form["url"], sent))[0] == 204
+    stored = await client.head_object(Bucket="own", Key="Lake.JPG")
+    assert (stored["CacheControl"], stored["Metadata"]) == ("max-age=60", {"camera": "Z6"})
+
+
+async def test_the_field_named_file_is_the_file_and_ends_the_form(page) -> None:
+    """Neither a filename on an earlier field nor a later field changes what is stored."""
+    _, client = page
+    form = await client.generate_presigned_post("own", "in/${filename}")
+    data = FormData()
+    for name, value in form["fields"].items():
+        data.add_field(name, value, filename="blob")
+    data.add_field("file", b"a picture", filename="cat.jpg")
+    data.add_field("key", "in/dog.jpg")
+    async with ClientSession() as session, session.post(form["url"], data=data) as found:
         assert found.status == 204, await found.text()
-    assert (await client.get_object(Bucket="own", Key="foo.txt"))["Body"] == b"bar"
-    assert len((await asyncio.to_thread(client.boto.list_objects_v2, Bucket="own"))["Contents"]) == 1
+    assert [one["Key"] for one in (await client.list_objects_v2(Bucket="own"))["Contents"]] == ["in/cat.jpg"]
+    assert (await client.get_object(Bucket="own", Key="in/cat.jpg"))["Body"] == b"a picture"
 
 
 def _policy(*conditions: Any, **changes: Any) -> str:
@@ -136,19 +142,34 @@ def _policy(*conditions: Any, **changes: Any) -> str:
     return base64.b64encode(json.dumps(document).encode()).decode()
 
 
-@pytest.mark.parametrize(
-    "policy",
-    [
-        "?", base64.b64encode(b"{").decode(), _policy({}), _policy([]), _policy(["eq", "key", "a"]),
-        _policy(["is", "$key", "a"]), _policy(["eq", "$key", ["a"]]), _policy(["content-length-range", 0]),
-        _policy(["content-length-range", -1, 0]), _policy(expiration="2027-01-15 08:00:01+00:00"),
-        _policy(expiration="2027-13-15T08:00:01Z"), _policy(expiration=5), _policy(conditions=None),
-    ],
-)  # fmt: skip
-def test_malformed_policies_are_refused(policy: str) -> None:
+def _assert_malformed(policy: str) -> None:
     with pytest.raises(S3Error) as caught:
         Policy.of(policy)
     assert caught.value.s3_code == "InvalidPolicyDocument"
+
+
+@pytest.mark.parametrize("valid", [["eq", "$key", "a"], ["starts-with", "$key", "a"], ["content-length-range", 3, 8]])
+def test_a_condition_has_an_operator_and_two_operands(valid: list[Any]) -> None:
+    """Each element is left out, repeated, and replaced by a value of another JSON type."""
+    assert Policy.of(_policy(valid)) == Policy.of(_policy([valid[0].upper(), *valid[1:]]))
+    for place, element in enumerate(valid):
+        for instead in ([], [element, element], [None], [True], [[element]]):
+            _assert_malformed(_policy([*valid[:place], *instead, *valid[place + 1 :]]))
+    for condition in (["ne", *valid[1:]], [valid[0], "key", valid[2]], [valid[0], -3, valid[2]]):
+        _assert_malformed(_policy(condition))
+
+
+@pytest.mark.parametrize("empty", [None, 0, "", [], {}], ids=repr)
+def test_empty_values_are_no_condition_and_no_expiration(empty: Any) -> None:
+    _assert_malformed(_policy(empty))
+    _assert_malformed(_policy(expiration=empty))
+
+
+def test_a_policy_is_json_in_base64_with_an_iso_8601_time() -> None:
+    for policy in ("?", _policy()[:-4], _policy(conditions=None), _policy(expiration=SOON.replace("-01-", "-13-"))):
+        _assert_malformed(policy)
+    for place in range(len(SOON)):
+        _assert_malformed(_policy(expiration=SOON[:place] + SOON[place + 1 :]))
 
 
 @pytest.mark.parametrize(

@@ -70,7 +70,7 @@ REFUSED: list[tuple[dict[str, Any], str]] = [
     ({"Filter": {"Tag": {"Key": "a", "Value": "b"}}}, "NotImplemented.*Tag"),
     ({"Expiration": {"Days": 0}}, "InvalidArgument.*Days"),
     ({"Expiration": {"Date": BEFORE + timedelta(hours=1)}}, "InvalidArgument.*midnight"),
-    ({"Status": "enabled"}, "MalformedXML.*Status"),
+    ({"Status": "Suspended"}, "MalformedXML.*Status"),  # valid for versioning only
     ({"Prefix": "twice"}, "MalformedXML.*Filter"),
     ({"ID": "old form"}, "InvalidArgument.*two rules"),
     ({"ID": "x" * 256}, "InvalidArgument.*ID length"),

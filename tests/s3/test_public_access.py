@@ -31,7 +31,7 @@ GET_POLICY = {"Version": "2012-10-17", "Statement": [
     statement(["s3:GetObject"], ["arn:aws:s3:::own/*"], Sid="PublicRead"),
 ]}  # fmt: skip
 LIST_POLICY = {"Version": "2012-10-17", "Statement": [
-    statement("s3:ListBucket", ["arn:aws:s3:::*", "arn:aws:s3:::*/*"]),
+    statement("s3:ListBucket", "arn:aws:s3:::own"),
 ]}  # fmt: skip
 READ_POLICY = {"Version": "2012-10-17", "Statement": [
     statement(["s3:GetBucketLocation", "s3:ListBucket"], ["arn:aws:s3:::own"], Principal={"AWS": ["*"]}),
@@ -111,7 +111,8 @@ async def _check_refused_acls(s3) -> None:
     """What names other users, or nothing; while clients that send the ACL of their files with a bucket may do so."""
     own = {"Bucket": "own"}
     assert await _refusal_of_acl(s3, "authenticated-read") == "NotImplemented"
-    assert await _refusal_of_acl(s3, "public-ready") == "InvalidArgument"
+    # A permission in grants, not a canned ACL.
+    assert await _refusal_of_acl(s3, "FULL_CONTROL") == "InvalidArgument"
     owner = (await s3.get_bucket_acl(**own))["Owner"]
     for grantee, code in (
         ({"Type": "CanonicalUser", "ID": "someone"}, "InvalidArgument"),
@@ -129,9 +130,7 @@ async def _check_refused_acls(s3) -> None:
     assert await refusal(s3.put_object_acl(**own, Key="missing", ACL="private")) == ("NoSuchKey", 404)
     await s3.put_object(**own, Key="x", Body=b"text")
     assert await refusal(s3.put_object_acl(**own, Key="x")) == ("MissingSecurityHeader", 400)
-    s3.boto.meta.events.register("before-call.s3.PutObject", partial(_name_acl, "public-ready"), unique_id="acl")
-    assert await refusal(s3.put_object(**own, Key="x", Body=b"more")) == ("InvalidArgument", 400)
-    s3.boto.meta.events.unregister("before-call.s3.PutObject", unique_id="acl")
+    assert await refusal(s3.put_object(**own, Key="x", Body=b"more", ACL="READ_ACP")) == ("InvalidArgument", 400)
 
 
 def _name_acl(acl: str, params, **_) -> None:
@@ -337,6 +336,10 @@ def test_policies_that_say_more_are_refused(statements: list[object], code: str)
     with pytest.raises(S3Error) as caught:
         public_right(json.dumps({"Version": "2012-10-17", "Statement": statements}).encode(), "own")
     assert caught.value.s3_code == code
+
+
+def test_a_wildcard_stands_for_the_bucket_of_the_policy() -> None:
+    assert public_right(json.dumps(READ_POLICY).replace(":::own", ":::*").encode(), "own") == "read"
 
 
 @pytest.mark.parametrize("right", ["get", "list", "read"])

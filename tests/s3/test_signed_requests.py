@@ -1,11 +1,21 @@
 """A request is carried out as it was signed, wherever it names its bucket and its headers."""
 
+from datetime import UTC, datetime
+
 import pytest
 
+from dynafs.http.s3.signature import read_date
 from tests.s3.conftest import DOMAIN, SECRET, refusal
 from tests.s3.raw_requests import SIGNERS, Raw, signed
 
 pytestmark = pytest.mark.usefixtures("no_refusal_delay")
+
+
+@pytest.mark.parametrize("zone", ["GMT", "-0000", "+0000"])
+def test_dates_are_read_as_clients_write_them(zone: str) -> None:
+    """In UTC, whatever zone the node is in."""
+    assert read_date(f"Tue, 22 Dec 2026 13:57:25 {zone}") == datetime(2026, 12, 22, 13, 57, 25, tzinfo=UTC)
+    assert read_date(f"Tue, 42 Dec 2026 13:57:25 {zone}") is None
 
 
 async def test_no_host_moves_a_request_to_another_bucket(two_buckets):
