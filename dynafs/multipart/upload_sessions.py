@@ -150,12 +150,14 @@ class UploadSessions:
             joiner = Joiner(self._services, assembly, session.chunk_size_bytes)
             await joiner.add_range(source, version, start, stop)
             contents = await joiner.finish()
-            etag = contents.digest
+            etag, metadata = contents.digest, dict(metadata or {})
             if contents.inline is not None and session.has_md5_etags:
                 etag = hashlib.md5(contents.inline, usedforsecurity=False).hexdigest()
+                metadata[ETAG_DIGEST] = "md5"
             elif stop - start == version.size_bytes and "-" not in version.etag:
                 etag = version.etag
-            draft = contents.added_to(Version(UNSTAMPED, VersionKind.FILE, metadata=metadata or {}), etag)
+                metadata |= version.fields_in({ETAG_DIGEST})
+            draft = contents.added_to(Version(UNSTAMPED, VersionKind.FILE, metadata=metadata), etag)
             return (await assembly.commit(draft)).version
 
     async def parts(self, upload_id: str, after: int = 0, limit: int = PARTS_MAX) -> list[ListedPart]:

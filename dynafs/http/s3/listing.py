@@ -8,6 +8,7 @@ import base64
 import binascii
 import re
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any, NamedTuple
 from urllib.parse import quote
 
@@ -19,6 +20,7 @@ from dynafs.files.name import PATH_SIZE_BYTES_MAX, common_prefix
 from dynafs.http.s3.call import OWNER, S3Call, iso_time, xml_response
 from dynafs.http.s3.documents import Markup, escaped, rendered
 from dynafs.http.s3.errors import S3Error
+from dynafs.http.s3.etags import shown_etag
 from dynafs.services import Services
 
 KEYS_MAX = 1000
@@ -62,6 +64,7 @@ class _Page(NamedTuple):
 
     entries: list[tuple[str, Version | None]]
     is_truncated: bool
+    etag_of: Callable[[Version], str]
 
     @property
     def last(self) -> str:
@@ -117,13 +120,14 @@ class ListingOperations:
     async def _page(self, call: S3Call, query: ListingQuery, after: bytes) -> _Page:
         services = self._services
         policy = await services.buckets.find(call.bucket)
+        etag_of = partial(shown_etag, services)
         if not query.keys_max:
-            return _Page([], is_truncated=False)
+            return _Page([], is_truncated=False, etag_of=etag_of)
         found = await services.lister.page(
             call.bucket, query.prefix, query.delimiter, after, query.keys_max + 1, services.buckets.quorum(policy)
         )
         entries = sorted([*found.files, *((prefix, None) for prefix in found.prefixes)], key=lambda one: one[0])
-        return _Page(entries[: query.keys_max], is_truncated=len(entries) > query.keys_max)
+        return _Page(entries[: query.keys_max], is_truncated=len(entries) > query.keys_max, etag_of=etag_of)
 
 
 def _heading(call: S3Call, query: ListingQuery, page: _Page) -> Mapping[str, Any]:
@@ -153,7 +157,7 @@ def _files(element: str, query: ListingQuery, page: _Page, more: str = "", *, ha
     more += f"<Owner>{rendered(OWNER)}</Owner>" if has_owner else ""
     return Markup("".join([
         f"<{element}><Key>{shown(key)}</Key><LastModified>{iso_time(version.modified_ms)}</LastModified>"
-        f"<ETag>&quot;{version.etag}&quot;</ETag><Size>{version.size_bytes}</Size>{more}"
+        f"<ETag>&quot;{page.etag_of(version)[1:-1]}&quot;</ETag><Size>{version.size_bytes}</Size>{more}"
         f"<StorageClass>STANDARD</StorageClass></{element}>"
         for key, version in page.entries if version is not None
     ]))  # fmt: skip

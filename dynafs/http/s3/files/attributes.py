@@ -9,7 +9,8 @@ from dynafs.http.responses import http_date
 from dynafs.http.s3.call import S3Call, check_version_id, checksums_of, element_of, number_in, xml_response
 from dynafs.http.s3.documents import Content
 from dynafs.http.s3.errors import S3Error
-from dynafs.http.s3.files.parts import part_checksum, parts_of
+from dynafs.http.s3.etags import shown_etag
+from dynafs.http.s3.files.parts import is_multipart, part_checksum, parts_of
 from dynafs.multipart.upload_sessions import PARTS_MAX
 from dynafs.services import Services
 
@@ -29,8 +30,8 @@ class AttributeOperations:
         version = await self._services.files.newest(call.name, self._services.buckets.quorum(policy))
         checksum = {element_of(field): value for field, value in checksums_of(version).items()}
         found: dict[str, Content] = {
-            "ETag": version.etag, "Checksum": checksum or None, "ObjectParts": _parts(call, version),
-            "StorageClass": "STANDARD", "ObjectSize": version.size_bytes,
+            "ETag": shown_etag(self._services, version).strip('"'), "Checksum": checksum or None,
+            "ObjectParts": _parts(call, version), "StorageClass": "STANDARD", "ObjectSize": version.size_bytes,
         }  # fmt: skip
         wanted = {one.strip() for one in call.headers.get("X-Amz-Object-Attributes", "").split(",")}
         if not wanted <= found.keys():
@@ -42,18 +43,17 @@ class AttributeOperations:
 
 def _parts(call: S3Call, version: Version) -> Mapping[str, Content] | None:
     """Return a page of the parts of a file, None if it was not sent in parts."""
-    _, dash, count = version.etag.partition("-")
-    if not dash:
+    if not is_multipart(version):
         return None
     most = number_in(call.headers, "X-Amz-Max-Parts", PARTS_SHOWN_MAX, PARTS_SHOWN_MAX)
     after = number_in(call.headers, "X-Amz-Part-Number-Marker", 0, PARTS_MAX)
     parts = parts_of(version)
     if parts is None:
-        return {"PartsCount": count}
+        return {"PartsCount": version.etag.partition("-")[2]}
     shown = parts[after : after + most]
     return {
-        "PartsCount": count, "PartNumberMarker": after, "NextPartNumberMarker": after + len(shown), "MaxParts": most,
-        "IsTruncated": after + len(shown) < len(parts),
+        "PartsCount": len(parts), "PartNumberMarker": after, "NextPartNumberMarker": after + len(shown),
+        "MaxParts": most, "IsTruncated": after + len(shown) < len(parts),
         "Part": [
             {
                 "PartNumber": one.number, "Size": one.size_bytes,

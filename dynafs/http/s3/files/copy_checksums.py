@@ -11,6 +11,7 @@ from dynafs.http.access.callers import share_of
 from dynafs.http.connections.pace import Pace
 from dynafs.http.s3.call import S3Call
 from dynafs.http.s3.checksums import new_checksum
+from dynafs.http.s3.etags import has_member_before
 from dynafs.services import Services
 
 #: Older nodes refuse to complete an upload if a part has a checksum that the client does not list.
@@ -19,8 +20,7 @@ PART_CHECKSUMS_SINCE = 5
 
 def may_checksum_parts(services: Services) -> bool:
     """Return whether copied parts may have checksums: no member is known to be too old for them."""
-    cluster = services.cluster
-    return not any(0 < cluster.membership.wire_version(node) < PART_CHECKSUMS_SINCE for node in cluster.view.nodes)
+    return not has_member_before(services, PART_CHECKSUMS_SINCE)
 
 
 async def copied_checksum(

@@ -16,9 +16,10 @@ from dynafs.files.conditions import parse_date
 from dynafs.files.write_condition import WriteCondition
 from dynafs.http.access.audit import DETAILS, PATH_SIZE_MAX, subject_of
 from dynafs.http.plain.ready import ReadyResponse
-from dynafs.http.s3.call import S3Call, check_version_id, quoted_tags, retry_key_of, write_condition_of, xml_response
+from dynafs.http.s3.call import S3Call, check_version_id, retry_key_of, write_condition_of, xml_response
 from dynafs.http.s3.documents import Element
 from dynafs.http.s3.errors import S3Error, refusal_of
+from dynafs.http.s3.etags import stored_condition
 from dynafs.services import Services
 
 #: Keys of one DeleteObjects, and how many of them are deleted at the same time.
@@ -44,7 +45,7 @@ class DeleteCondition(NamedTuple):
     @classmethod
     def by_element(cls, element: Element) -> "DeleteCondition":
         """Return what an element of DeleteObjects says. Raises RequestInvalid."""
-        etag = quoted_tags(element.get("ETag"))
+        etag = stored_condition(element.get("ETag"))
         condition = None if etag is None else WriteCondition(if_match=etag)
         if condition is not None:
             condition.check()

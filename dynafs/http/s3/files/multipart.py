@@ -22,6 +22,7 @@ from dynafs.http.s3.call import (
     checksum_elements,
     checksums_of,
     iso_time,
+    location_of,
     retry_key_of,
     source_of,
     write_condition_of,
@@ -31,6 +32,7 @@ from dynafs.http.s3.call import (
 from dynafs.http.s3.checksums import SIZES_BYTES, check_type, default_type, new_checksum
 from dynafs.http.s3.documents import Element
 from dynafs.http.s3.errors import S3Error
+from dynafs.http.s3.etags import marked_etag, shown_etag, stored_etag
 from dynafs.http.s3.files.copy_checksums import copied_checksum, may_checksum_parts
 from dynafs.http.s3.files.parts import described
 from dynafs.http.s3.listing import ListingQuery
@@ -93,7 +95,7 @@ class MultipartOperations:
             expected=body.expected, client=pace, has_md5_etag=True,
         )  # fmt: skip
         version = await self._uploads.put_part(upload_id, number, plan, body.pieces())
-        return web.Response(headers={"ETag": f'"{version.etag}"', **checksums_of(version)})
+        return web.Response(headers={"ETag": shown_etag(self._services, version), **checksums_of(version)})
 
     async def copy_part(self, call: S3Call) -> web.StreamResponse:
         """Make a part of a range of another file; whole chunks do not move."""
@@ -109,7 +111,8 @@ class MultipartOperations:
             upload_id, number, session, source, version, chosen.start, chosen.stop, checksum
         )
         return xml_response("CopyPartResult", {
-            "LastModified": iso_time(part.stamp.wall_ms), "ETag": f'"{part.etag}"', **checksum_elements(checksum),
+            "LastModified": iso_time(part.stamp.wall_ms), "ETag": shown_etag(services, part),
+            **checksum_elements(checksum),
         })  # fmt: skip
 
     async def complete(self, call: S3Call) -> web.StreamResponse:
@@ -134,10 +137,9 @@ class MultipartOperations:
             done = await written(self._uploads.complete(upload_id, session, target, completion), name)
             if not metadata:
                 metadata = await self._stored(target, done.etag)
-        location = f"{call.request.scheme}://{call.parsed.hosts[0]}{call.parsed.path}"
         return xml_response("CompleteMultipartUploadResult", {
-            "Location": location, "Bucket": name.bucket, "Key": name.path, "ETag": f'"{done.etag}"',
-            **checksum_elements(metadata),
+            "Location": location_of(call.request, call.parsed, name.path), "Bucket": name.bucket, "Key": name.path,
+            "ETag": marked_etag(services, done.etag, is_md5=session.has_md5_etags), **checksum_elements(metadata),
         })  # fmt: skip
 
     async def _stored(self, target: Target, etag: str) -> dict[str, str]:
@@ -174,8 +176,8 @@ class MultipartOperations:
             "NextPartNumberMarker": shown[-1][0] if shown else 0, "MaxParts": most, "IsTruncated": is_truncated,
             **_checksum_kind(session), "Part": [
                 {
-                    "PartNumber": number, "LastModified": iso_time(part.stamp.wall_ms), "ETag": f'"{part.etag}"',
-                    "Size": part.size_bytes, **checksum_elements(part.metadata),
+                    "PartNumber": number, "LastModified": iso_time(part.stamp.wall_ms), "Size": part.size_bytes,
+                    "ETag": shown_etag(self._services, part), **checksum_elements(part.metadata),
                 }
                 for number, part in shown
             ],
@@ -276,7 +278,7 @@ def _listed_parts(listed: Sequence[Element]) -> list[WantedPart]:
         number, etag = one.get("PartNumber") or "", one.get("ETag")
         if not (etag and number.isascii() and number.isdigit() and len(number) <= 5):
             raise S3Error("MalformedXML", "every part has a PartNumber and an ETag")
-        found.append(WantedPart(int(number), etag.strip().strip('"')))
+        found.append(WantedPart(int(number), stored_etag(etag)))
     if not found:
         raise S3Error("MalformedXML", "name the parts of the upload")
     return found

@@ -43,8 +43,9 @@ from dynafs.http.s3.call import (
 )
 from dynafs.http.s3.encoded_words import encoded
 from dynafs.http.s3.errors import S3Error
+from dynafs.http.s3.etags import shown_etag
 from dynafs.http.s3.files.copy_checksums import copied_checksum
-from dynafs.http.s3.files.parts import part_checksum, parts_of
+from dynafs.http.s3.files.parts import is_multipart, part_checksum, parts_of
 from dynafs.http.s3.parsing import CONTROL, OVERRIDES
 from dynafs.http.s3.subresources.acl import check_file_acl
 from dynafs.http.s3.subresources.lifecycle import expiration_of
@@ -92,7 +93,7 @@ class ObjectOperations:
         version = receipt.version
         expiration = await expiration_of(services, name, version.modified_ms)
         return ReadyResponse(
-            200, {"ETag": f'"{version.etag}"', **checksums_of(version), **self._encrypted, **expiration}
+            200, {"ETag": shown_etag(services, version), **checksums_of(version), **self._encrypted, **expiration}
         )
 
     async def _seen(self, name: FileName, quorum: QuorumPolicy) -> Context:
@@ -141,7 +142,7 @@ class ObjectOperations:
     def _fields(self, version: Version, sender: authentication.Sender, query: Mapping[str, str]) -> dict[str, str]:
         fields = {
             "Content-Type": version.content_type,
-            "ETag": f'"{version.etag}"',
+            "ETag": shown_etag(self._services, version),
             "Last-Modified": http_date(min(version.modified_ms // 1000, int(time.time()))),
             "Accept-Ranges": "bytes",
             **self._encrypted,
@@ -207,7 +208,7 @@ class ObjectOperations:
         version = receipt.version
         return xml_response(
             "CopyObjectResult", {
-                "LastModified": iso_time(version.modified_ms), "ETag": f'"{version.etag}"',
+                "LastModified": iso_time(version.modified_ms), "ETag": shown_etag(services, version),
                 **checksum_elements(version.metadata),
             },
             headers=await expiration_of(services, name, version.modified_ms),
@@ -242,7 +243,7 @@ def _part_of(call: S3Call, version: Version, fields: dict[str, str]) -> ByteRang
     if not 1 <= number <= len(parts):
         raise S3Error("InvalidPart", f"the file has {len(parts)} parts")
     part = parts[number - 1]
-    if "-" in version.etag:
+    if is_multipart(version):
         fields["X-Amz-Mp-Parts-Count"] = str(len(parts))
     if part.checksum and wants_checksum(call.headers):
         fields |= checksums_of(version) | part_checksum(version, part)

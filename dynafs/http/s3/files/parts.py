@@ -10,6 +10,7 @@ from dynafs.files.ranges import ByteRange
 from dynafs.files.version import (
     CHECKSUM_FIELDS,
     CHECKSUM_TYPE_FIELD,
+    ETAG_DIGEST,
     PART_CHECKSUMS_FIELD,
     PARTS_FIELD,
     checksum_field,
@@ -57,12 +58,17 @@ def described(parts: Sequence[Version], checksum_type: str) -> dict[str, str]:
     return found
 
 
+def is_multipart(version: Version) -> bool:
+    """Return whether a file comes from an S3 multipart upload. One from a native upload counts as a single part."""
+    return PARTS_FIELD in version.metadata or ("-" in version.etag and ETAG_DIGEST in version.metadata)
+
+
 def parts_of(version: Version) -> list[Part] | None:
     """Return the parts of a file, one if it was not sent in parts; None if their sizes are not kept."""
     runs, checksums = version.metadata.get(PARTS_FIELD, ""), version.metadata.get(PART_CHECKSUMS_FIELD, "").split()
     sizes = [int(size) for run in runs.split() for count, _, size in [run.partition("x")] for _ in range(int(count))]
     if not sizes:
-        return None if "-" in version.etag else [Part(1, ByteRange(0, version.size_bytes), "")]
+        return None if is_multipart(version) else [Part(1, ByteRange(0, version.size_bytes), "")]
     stops = [*accumulate(sizes)]
     checksums += [""] * (len(sizes) - len(checksums))
     return [

@@ -25,7 +25,7 @@ from dynafs.http.request import ClientRequest
 from dynafs.http.responses import stored_file
 from dynafs.http.s3.authentication import Authenticator, refuse_signature
 from dynafs.http.s3.bodies import checked
-from dynafs.http.s3.call import attributes_of, write_condition_of, written, xml_response
+from dynafs.http.s3.call import attributes_of, location_of, write_condition_of, written, xml_response
 from dynafs.http.s3.documents import parse
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.forms.fields import FormClaim, SentForm
@@ -141,8 +141,7 @@ def _response(
     if _WEB_ADDRESS.fullmatch(target):
         shown = urlencode({"bucket": parsed.bucket, "key": key, "etag": etag}, quote_via=quote)
         return ReadyResponse(303, {"ETag": etag, "Location": f"{target}{'&' if '?' in target else '?'}{shown}"})
-    path = parsed.path.rstrip("/")
-    location = f"{request.scheme}://{parsed.hosts[0]}{path}/{quote(key)}"
+    location = location_of(request, parsed, key)
     headers = {"ETag": etag, "Location": location}
     if fields.get("success_action_status") == "201":
         shown_file = {"Location": location, "Bucket": parsed.bucket, "Key": key, "ETag": etag}

@@ -1,0 +1,48 @@
+"""ETags as S3 clients see them.
+
+S3 tools take 32 hexadecimal digits for the MD5 of the contents and report a mismatch as corruption; an ETag with a dash
+is opaque to them. The native API stores BLAKE3 digests of the same length, so responses add a suffix to those, and it
+is removed from requests. No multipart upload has zero parts, so the suffix is never part of a stored ETag.
+"""
+
+import re
+
+from dynafs.files import Version
+from dynafs.files.version import ETAG_DIGEST
+from dynafs.services import Services
+
+NOT_MD5 = "-0"
+#: Older nodes would fail a condition with the suffix, and a load balancer may send the next request to one of them.
+SUFFIX_SINCE = 5
+_BARE_TAG = re.compile(r'[^"*,\s]+')
+
+
+def has_member_before(services: Services, wire_version: int) -> bool:
+    """Return whether a member of the cluster is known to run an older wire version."""
+    membership = services.cluster.membership
+    return membership.oldest_wire_version < wire_version and any(
+        0 < membership.wire_version(node) < wire_version for node in services.cluster.view.nodes
+    )
+
+
+def shown_etag(services: Services, version: Version) -> str:
+    """Return the ETag of a file or a part for a response, in quotes."""
+    return marked_etag(services, version.etag, is_md5=ETAG_DIGEST in version.metadata)
+
+
+def marked_etag(services: Services, etag: str, *, is_md5: bool) -> str:
+    """Return a stored ETag for a response, in quotes."""
+    is_unchanged = is_md5 or "-" in etag or has_member_before(services, SUFFIX_SINCE)
+    return f'"{etag}"' if is_unchanged else f'"{etag}{NOT_MD5}"'
+
+
+def stored_etag(given: str) -> str:
+    """Return the stored form of one ETag in a request."""
+    return given.strip().strip('"').removesuffix(NOT_MD5)
+
+
+def stored_condition(given: str | None) -> str | None:
+    """Return the value of a conditional header in terms of stored ETags. A single ETag may lack its quotes."""
+    if given is None:
+        return None
+    return f'"{stored_etag(given)}"' if _BARE_TAG.fullmatch(given.strip()) else given.replace(f'{NOT_MD5}"', '"')
