@@ -61,7 +61,7 @@ class ChunkedDecoder:
         self._line = bytearray()
         self._left_bytes = 0
         self._signature = ""
-        #: what comes next: a chunk's "head", its "data", the "end" of its data, "trailers", or nothing ("done")
+        #: what comes next: a chunk's "head", its "data", the "end" of its data, or "trailers"
         self._state = "head"
 
     def feed(self, data: bytes) -> Iterator[bytes]:
@@ -91,8 +91,7 @@ class ChunkedDecoder:
 
     def _end_line(self) -> None:
         if self._state == "trailers":
-            if self._line.endswith((b"\n\r\n", b"\n\n")) or not self._line.strip():
-                self._state = "done"
+            # An empty line does not end them: minio-go sends one before the signature of the trailers.
             return
         line = bytes(self._line).rstrip(b"\r\n")
         self._line.clear()
@@ -120,7 +119,7 @@ class ChunkedDecoder:
     def finish(self, *, needs_signature: bool = False) -> dict[str, str]:
         """Return the trailers, names in lower case. needs_signature: of the trailers. Raises BodyIncomplete if the body
         has no end, S3Error, SignatureRefused."""
-        if self._state not in ("trailers", "done"):
+        if self._state != "trailers":
             raise BodyIncomplete("aws-chunked: the body ends before its last chunk")
         found: dict[str, str] = {}
         for line in self._line.decode("utf-8", "replace").split("\n"):
