@@ -9,7 +9,7 @@ from dynafs.access import Right
 from dynafs.catalog.bucket_access import listed_for
 from dynafs.catalog.bucket_settings import stored_setting
 from dynafs.catalog.buckets import created_ms
-from dynafs.errors import NotFound
+from dynafs.errors import BucketNotEmpty, NotFound
 from dynafs.http.access.bucket_rights import made_by
 from dynafs.http.s3.authentication import DEFAULT_REGION
 from dynafs.http.s3.call import OWNER, S3Call, iso_time, xml_response
@@ -31,7 +31,6 @@ _NAME = re.compile(
 #: {subresource: code of the error that says that a bucket has none, or the document that says so}
 CONFIGURATIONS: Mapping[str, str | tuple[str, Content]] = {
     "accelerate": ("AccelerateConfiguration", ""),
-    "encryption": "ServerSideEncryptionConfigurationNotFoundError",
     "logging": ("BucketLoggingStatus", ""),
     "notification": ("NotificationConfiguration", ""),
     "object-lock": "ObjectLockConfigurationNotFoundError",
@@ -57,10 +56,15 @@ class BucketOperations:
         prefix, most = query.get("prefix", ""), call.number("max-buckets", BUCKETS_MAX, BUCKETS_MAX)
         key, rows = call.sender.caller.key, services.settings.limits.listing_rows_max
         after: bytes | None = query.get("continuation-token", "").encode()
+        region = query.get("bucket-region")
         found: list[tuple[str, int]] = []
         while after is not None and len(found) <= most:
             page = await services.lister.page("", prefix, "", after, rows, services.own_quorum)
-            found += [(name, created_ms(version)) for name, version in listed_for(key, page.files)]
+            found += [
+                (name, created_ms(version))
+                for name, version in listed_for(key, page.files)
+                if not region or region == version.metadata.get(LOCATION, DEFAULT_REGION)
+            ]
             after = page.after
         shown = [{"Name": name, "CreationDate": iso_time(wall_ms)} for name, wall_ms in found[:most]]
         token = shown[-1]["Name"] if shown and len(found) > most else None
@@ -114,18 +118,18 @@ class BucketOperations:
 
     async def delete(self, call: S3Call) -> web.StreamResponse:
         """Delete an empty bucket."""
-        await self._services.bucket_deleter.delete(call.bucket)
+        try:
+            await self._services.bucket_deleter.delete(call.bucket)
+        except BucketNotEmpty:
+            if call.headers.get("X-Minio-Force-Delete", "").lower() == "true":
+                raise S3Error("NotImplemented", "force delete is not supported; delete the files first") from None
+            raise
         return web.Response(status=204)
 
     async def location(self, call: S3Call) -> web.StreamResponse:
         """Show the region that the bucket was created for. Clients may use any."""
         settings = await self._services.bucket_settings.find(call.bucket)
         return xml_response("LocationConstraint", settings.get(LOCATION, ""))
-
-    async def versioning(self, call: S3Call) -> web.StreamResponse:
-        """Show that versioning was never enabled."""
-        await self._services.buckets.find(call.bucket)
-        return xml_response("VersioningConfiguration", "")
 
     async def configuration(self, call: S3Call) -> web.StreamResponse:
         """Show that a bucket has no configuration of some kind."""
@@ -140,19 +144,6 @@ class BucketOperations:
         """Accept that a bucket shall have no configuration of some kind."""
         await self._services.buckets.find(call.bucket)
         return web.Response(status=204)
-
-    async def set_versioning(self, call: S3Call) -> web.StreamResponse:
-        """Accept that versioning stays off."""
-        await self._services.buckets.find(call.bucket)
-        wanted = await call.document(self._services, "VersioningConfiguration")
-        if "Enabled" in (wanted.get("MfaDelete"), wanted.get("MFADelete")):
-            raise S3Error("NotImplemented", "MFA delete is not supported; give clients keys without the right to write")
-        status = wanted.get("Status")
-        if status == "Enabled":
-            raise S3Error("NotImplemented", "versioning is not supported; copy files before you replace them")
-        if status not in (None, "Suspended"):
-            raise S3Error("MalformedXML", "the Status of versioning is Enabled or Suspended")
-        return web.Response()
 
 
 def _settings_in(document: Element) -> dict[str, str]:

@@ -80,7 +80,7 @@ def new_checksum(algorithm: str) -> Checksum:
     if algorithm in _OWN:
         return _OWN[algorithm]()
     if awscrt is None:
-        raise S3Error("NotImplemented", f"{algorithm} needs `pip install dynafs[s3]` on the nodes; use CRC32")
+        raise S3Error("NotImplemented", f"{algorithm} needs `pip install awscrt` on the nodes; use CRC32")
     if algorithm in _XXHASH:
         return _XXHash(getattr(awscrt.XXHash, _XXHASH[algorithm])())
     return _Crc(awscrt.crc64nvme, SIZES_BYTES[algorithm])

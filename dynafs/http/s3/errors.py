@@ -98,6 +98,7 @@ _REFUSALS: Mapping[type[errors.DynafsError], tuple[int, str]] = {
     errors.DigestMismatch: (400, "BadDigest"),
     errors.BodyIncomplete: (400, "IncompleteBody"),
     errors.BodyTooSlow: (400, "RequestTimeout"),
+    errors.PreconditionFailed: (412, "PreconditionFailed"),
     # Clients take any 4xx to mean that nothing was written.
     errors.OutcomeUnknown: (500, "InternalError"),
     errors.RequestUnderWay: (503, "SlowDown"),
@@ -135,12 +136,13 @@ def refusal_of(error: errors.DynafsError) -> Refusal:
         return Refusal(400, _name_code(error), error.message)
     if isinstance(error, errors.DigestMismatch) and error.evidence["field"] == "X-Amz-Content-Sha256":
         return Refusal(400, "XAmzContentSHA256Mismatch", error.message)
+    message = error.message
     if isinstance(error, errors.PreconditionFailed):
         # Its own message quotes the stored ETag, which is not always the one that S3 clients see.
-        return Refusal(412, "PreconditionFailed", f"{error.evidence['field']}: the condition does not hold")
+        message = f"{error.evidence['field']}: the condition does not hold"
     for kind in type(error).__mro__:
         if kind in _REFUSALS:
-            return Refusal(*_REFUSALS[kind], error.message)
+            return Refusal(*_REFUSALS[kind], message)
     status = status_of(error)
     if status == HTTPStatus.INSUFFICIENT_STORAGE:
         return Refusal(status, "InsufficientStorage", error.message)

@@ -22,11 +22,13 @@ from dynafs.http.s3.old_signature import check_link_covers
 from dynafs.http.s3.parsing import PARAMETERS, S3Request, Scheme
 from dynafs.http.s3.subresources.acl import AclOperations
 from dynafs.http.s3.subresources.cors import CorsOperations
+from dynafs.http.s3.subresources.encryption import EncryptionOperations
 from dynafs.http.s3.subresources.lifecycle import LifecycleOperations
 from dynafs.http.s3.subresources.ownership import OwnershipOperations
 from dynafs.http.s3.subresources.policy import PolicyOperations
 from dynafs.http.s3.subresources.public_access_block import BlockOperations
 from dynafs.http.s3.subresources.tagging import TaggingOperations
+from dynafs.http.s3.subresources.versioning import VersioningOperations
 from dynafs.http.s3.unsupported import check_supported, is_ignored
 from dynafs.services import Services
 
@@ -52,8 +54,15 @@ OPERATIONS: Mapping[tuple[str, str, str], Operation] = {
     ("GET", "bucket", "list-type"): Operation("ListObjectsV2", Right.LIST, ListingOperations.list_objects_v2),
     ("GET", "bucket", "versions"): Operation("ListObjectVersions", Right.LIST, ListingOperations.list_versions),
     ("GET", "bucket", "location"): Operation("GetBucketLocation", Right.LIST, BucketOperations.location),
-    ("GET", "bucket", "versioning"): Operation("GetBucketVersioning", Right.LIST, BucketOperations.versioning),
-    ("PUT", "bucket", "versioning"): Operation("PutBucketVersioning", Right.ADMIN, BucketOperations.set_versioning),
+    ("GET", "bucket", "versioning"): Operation("GetBucketVersioning", Right.LIST, VersioningOperations.show),
+    ("PUT", "bucket", "versioning"): Operation("PutBucketVersioning", Right.ADMIN, VersioningOperations.replace),
+    ("GET", "bucket", "encryption"): Operation(
+        "GetBucketEncryption", Right.READ, EncryptionOperations.show, needs_key=True
+    ),
+    ("PUT", "bucket", "encryption"): Operation("PutBucketEncryption", Right.ADMIN, EncryptionOperations.replace),
+    ("DELETE", "bucket", "encryption"): Operation(
+        "DeleteBucketEncryption", Right.ADMIN, BucketOperations.remove_configuration
+    ),
     ("GET", "bucket", "acl"): Operation("GetBucketAcl", Right.READ, AclOperations.show_of_bucket, needs_key=True),
     ("PUT", "bucket", "acl"): Operation("PutBucketAcl", Right.ADMIN, AclOperations.replace_of_bucket, needs_key=True),
     ("GET", "bucket", "policy"): Operation("GetBucketPolicy", Right.READ, PolicyOperations.show, needs_key=True),
@@ -146,7 +155,7 @@ INSTEAD: Mapping[str, str] = {
     "website": "give anonymous requests the right to read, and name the page in the URL",
 }
 #: {subresource: Amazon's code for a file that has none}, where clients expect that.
-_CODES: Mapping[str, str] = {"legal-hold": "InvalidRequest", "retention": "InvalidRequest", "torrent": "NoSuchKey"}
+_CODES: Mapping[str, str] = {"legal-hold": "InvalidRequest", "retention": "InvalidRequest"}
 _OWN = frozenset(subresource for _, _, subresource in OPERATIONS if subresource)
 _SUBRESOURCES = _OWN | INSTEAD.keys()
 #: Clients send parameters of listings even if they are empty, including those of other stores.
@@ -201,7 +210,7 @@ class S3Router:
         parts = (
             BucketOperations, ListingOperations, ObjectOperations, AttributeOperations, DeletionOperations,
             MultipartOperations, TaggingOperations, CorsOperations, AclOperations, PolicyOperations,
-            BlockOperations, OwnershipOperations, LifecycleOperations,
+            BlockOperations, OwnershipOperations, LifecycleOperations, VersioningOperations, EncryptionOperations,
         )  # fmt: skip
         self._services = services
         owners = {kind.__name__: kind(services) for kind in parts}
@@ -231,7 +240,7 @@ def _right_of(method: str, operation: Operation | None) -> Right:
 
 def _refuse(method: str, kind: str, subresource: str) -> NoReturn:
     """Raise the error for an operation that there is not."""
-    if subresource and subresource not in _OWN:
+    if subresource in INSTEAD or (subresource and subresource not in _OWN):
         instead = INSTEAD.get(subresource, "see the documentation of S3 clients for what is")
         raise S3Error(_CODES.get(subresource, "NotImplemented"), f"{subresource[:50]} is not supported; {instead}")
     methods = (one.partition(" ")[0] for one, what, sub in OPERATIONS if (what, sub) == (kind, subresource))

@@ -121,6 +121,7 @@ class MultipartOperations:
         upload_id, session = await self._find(call)
         listed = (await call.document(services, "CompleteMultipartUpload", has_checksum=False)).all("Part")
         wanted = _listed_parts(listed)
+        _check_same_type(call.headers, session)
         condition = write_condition_of(call.headers)
         async with services.bucket_writes.of(name.bucket, is_new=False) as policy:
             quorum = services.buckets.quorum(policy, is_write=True)
@@ -257,6 +258,13 @@ def _checksum_kind(session: UploadSession) -> dict[str, str]:
         return {}
     kind = session.metadata.get(CHECKSUM_TYPE_FIELD) or default_type(algorithm)
     return {"ChecksumAlgorithm": algorithm.upper(), "ChecksumType": kind}
+
+
+def _check_same_type(headers: Headers, session: UploadSession) -> None:
+    """Raise S3Error if a completion names another checksum type than the upload was created with."""
+    kind = _checksum_kind(session).get("ChecksumType")
+    if kind is not None and headers.get(CHECKSUM_TYPE_FIELD, kind) != kind:
+        raise S3Error("BadDigest", f"x-amz-checksum-type: the upload was created with the type {kind}")
 
 
 def _copied_range(text: str | None, size_bytes: int) -> ByteRange:

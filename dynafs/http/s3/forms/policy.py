@@ -2,6 +2,7 @@
 
 import re
 from base64 import b64decode
+from codecs import BOM_UTF8
 from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from typing import Any, NamedTuple
@@ -54,7 +55,7 @@ class Policy(NamedTuple):
     def of(cls, text: str) -> "Policy":
         """Return the policy in the field of this name. text: base64 of JSON. Raises S3Error."""
         try:
-            found = msgspec.json.decode(b64decode(text, validate=True), type=_Document)
+            found = msgspec.json.decode(b64decode(text, validate=True).removeprefix(BOM_UTF8), type=_Document)
         except (msgspec.DecodeError, ValueError, RecursionError) as error:
             raise _invalid(f"Invalid JSON: {error}") from None
         sizes = (0, SIZE_BYTES_MAX)

@@ -1,5 +1,6 @@
 """Lifecycle rules of buckets, and the header fields that show what they do to a file."""
 
+import msgspec
 from aiohttp import web
 
 from dynafs.files import FileName
@@ -10,6 +11,11 @@ from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.subresources.lifecycle_rules import abort_fields, expiration_field, rules_in, shown
 from dynafs.services import Services
 
+#: It has no effect without transitions, but Terraform waits until it reads back the value that it has sent.
+MINIMUM_HEADER, MINIMUM_SETTING = "X-Amz-Transition-Default-Minimum-Object-Size", "transition-minimum"
+DEFAULT_MINIMUM = "all_storage_classes_128K"
+MINIMUMS = (DEFAULT_MINIMUM, "varies_by_storage_class")
+
 
 class LifecycleOperations:
     """Shows, replaces and removes the rules of buckets."""
@@ -19,17 +25,25 @@ class LifecycleOperations:
 
     async def show(self, call: S3Call) -> web.StreamResponse:
         """Show the rules of a bucket."""
-        found = Lifecycle.of(await self._services.bucket_settings.read(call.bucket))
+        settings = await self._services.bucket_settings.read(call.bucket)
+        found = Lifecycle.of(settings)
         if not found.rules:
             raise S3Error("NoSuchLifecycleConfiguration", "The lifecycle configuration does not exist")
-        return xml_response("LifecycleConfiguration", {"Rule": [shown(rule) for rule in found.rules]})
+        minimum = msgspec.json.decode(settings[MINIMUM_SETTING]) if MINIMUM_SETTING in settings else DEFAULT_MINIMUM
+        rules = [shown(rule) for rule in found.rules]
+        return xml_response("LifecycleConfiguration", {"Rule": rules}, headers={MINIMUM_HEADER: minimum})
 
     async def replace(self, call: S3Call) -> web.StreamResponse:
         """Replace the rules of a bucket."""
         await self._services.buckets.find(call.bucket)
         rules = rules_in(await call.document(self._services, "LifecycleConfiguration"))
+        minimum = call.headers.get(MINIMUM_HEADER) or DEFAULT_MINIMUM
+        if minimum not in MINIMUMS:
+            raise S3Error("InvalidArgument", f"{MINIMUM_HEADER} is {' or '.join(MINIMUMS)}")
         await self._services.lifecycle.set(call.bucket, rules)
-        return web.Response()
+        stored = "" if minimum == DEFAULT_MINIMUM else msgspec.json.encode(minimum).decode()
+        await self._services.bucket_settings.change(call.bucket, MINIMUM_SETTING, stored)
+        return web.Response(headers={MINIMUM_HEADER: minimum})
 
     async def remove(self, call: S3Call) -> web.StreamResponse:
         """Remove the rules of a bucket."""

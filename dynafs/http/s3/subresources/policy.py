@@ -7,6 +7,7 @@ A policy is a way to write down a right of the anonymous key, see `catalog.publi
 clients compare it with their own.
 """
 
+from codecs import BOM_UTF8
 from collections.abc import Collection, Sequence
 from typing import NoReturn
 
@@ -59,7 +60,7 @@ class PolicyOperations:
 
     async def replace(self, call: S3Call) -> web.StreamResponse:
         """Let everyone read or list the files of a bucket."""
-        text = await call.body(self._services)[0].whole(self._services.seats)
+        text = (await call.body(self._services)[0].whole(self._services.seats)).removeprefix(BOM_UTF8)
         await set_public_rights(self._services, call, (public_right(text, call.bucket),), text.decode())
         return ReadyResponse(204, {})
 
