@@ -336,6 +336,18 @@ class Services:
         up = {node for node in (self.cluster.me, *self.disk.checked_by) if self.cluster.is_up(node)} - set(without)
         return all(sum(node in up for node in owners) >= needed for owners in view.owner_sets)
 
+    def readiness(self) -> str:
+        """Return "ready" if this node should get requests, else the reason why not."""
+        if self.register.refusal is not None:
+            return "shut out"
+        if self.disk.progress.failure:
+            return "no disk"
+        if not self.disk.is_complete:
+            return "refilling"
+        if self.maintenance.is_draining:
+            return "draining"
+        return "ready" if self.has_quorum() else "no quorum"
+
     def has_room(self) -> bool:
         """Whether this node's disk takes new contents."""
         try:

@@ -14,6 +14,7 @@ from urllib.parse import quote
 
 from aiohttp import web
 
+from dynafs.access import Right
 from dynafs.catalog.row_pages import BEHIND
 from dynafs.files import Version
 from dynafs.files.name import PATH_SIZE_BYTES_MAX, common_prefix
@@ -21,6 +22,7 @@ from dynafs.http.s3.call import OWNER, S3Call, iso_time, xml_response
 from dynafs.http.s3.documents import Markup, escaped, rendered
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.etags import shown_etag
+from dynafs.http.s3.minio import listed_metadata
 from dynafs.services import Services
 
 KEYS_MAX = 1000
@@ -44,9 +46,6 @@ class ListingQuery(NamedTuple):
         for name in ("prefix", "delimiter", "marker", "start-after", "key-marker"):
             if len(query.get(name, "").encode()) > PATH_SIZE_BYTES_MAX:
                 raise S3Error("InvalidArgument", f"{name} may have at most {PATH_SIZE_BYTES_MAX} bytes")
-        if query.get("allow-unordered") == "true" and query.get("delimiter"):
-            # Ceph's extension. Entries are in order here, which its clients accept, too.
-            raise S3Error("InvalidArgument", "allow-unordered and delimiter exclude each other")
         encoding = query.get("encoding-type") or None
         if encoding not in (None, "url"):
             raise S3Error("InvalidArgument", "Invalid Encoding Method specified in Request")
@@ -60,11 +59,11 @@ class ListingQuery(NamedTuple):
 
 
 class _Page(NamedTuple):
-    """Entries in their order: files, and common prefixes without a version."""
+    """Entries in their order: files, and common prefixes without a version. describe: see `_describer`."""
 
     entries: list[tuple[str, Version | None]]
     is_truncated: bool
-    etag_of: Callable[[Version], str]
+    describe: Callable[[Version], str]
 
     @property
     def last(self) -> str:
@@ -120,14 +119,27 @@ class ListingOperations:
     async def _page(self, call: S3Call, query: ListingQuery, after: bytes) -> _Page:
         services = self._services
         policy = await services.buckets.find(call.bucket)
-        etag_of = partial(shown_etag, services)
+        describe = await self._describer(call)
         if not query.keys_max:
-            return _Page([], is_truncated=False, etag_of=etag_of)
+            return _Page([], is_truncated=False, describe=describe)
         found = await services.lister.page(
             call.bucket, query.prefix, query.delimiter, after, query.keys_max + 1, services.buckets.quorum(policy)
         )
         entries = sorted([*found.files, *((prefix, None) for prefix in found.prefixes)], key=lambda one: one[0])
-        return _Page(entries[: query.keys_max], is_truncated=len(entries) > query.keys_max, etag_of=etag_of)
+        return _Page(entries[: query.keys_max], is_truncated=len(entries) > query.keys_max, describe=describe)
+
+    async def _describer(self, call: S3Call) -> Callable[[Version], str]:
+        """Return what renders the ETag of a file, and its metadata and tags if the caller asks and may read them."""
+        services, caller = self._services, call.sender.caller
+
+        def etag(version: Version) -> str:
+            return f"<ETag>&quot;{shown_etag(services, version)[1:-1]}&quot;</ETag>"
+
+        allows = partial(services.bucket_access.allows, caller.key)
+        if call.parsed.query.get("metadata") != "true" or not await allows(Right.GET, call.bucket):
+            return etag
+        has_tags = caller.is_known and await allows(Right.READ, call.bucket, is_own=True)
+        return lambda version: etag(version) + listed_metadata(version, has_tags=has_tags)
 
 
 def _heading(call: S3Call, query: ListingQuery, page: _Page) -> Mapping[str, Any]:
@@ -157,7 +169,7 @@ def _files(element: str, query: ListingQuery, page: _Page, more: str = "", *, ha
     more += f"<Owner>{rendered(OWNER)}</Owner>" if has_owner else ""
     return Markup("".join([
         f"<{element}><Key>{shown(key)}</Key><LastModified>{iso_time(version.modified_ms)}</LastModified>"
-        f"<ETag>&quot;{page.etag_of(version)[1:-1]}&quot;</ETag><Size>{version.size_bytes}</Size>{more}"
+        f"{page.describe(version)}<Size>{version.size_bytes}</Size>{more}"
         f"<StorageClass>STANDARD</StorageClass></{element}>"
         for key, version in page.entries if version is not None
     ]))  # fmt: skip

@@ -12,6 +12,7 @@ from dynafs.http.s3.authentication import Authenticator
 from dynafs.http.s3.call import checksums_of, wants_checksum
 from dynafs.http.s3.errors import error_parts
 from dynafs.http.s3.files.objects import ObjectOperations
+from dynafs.http.s3.minio import API_BUCKET
 from dynafs.http.s3.parsing import OVERRIDES, parse_request
 from dynafs.http.s3.router import authorize, route_of
 from dynafs.services import Services
@@ -45,6 +46,8 @@ class S3Reads:
         parsed = parse_request(read.method, read.path, read.headers, self._domains)
         if not parsed.key or not parsed.query.keys() <= _PLAIN_QUERY or self._exchange.rates.is_on:
             return None
+        if parsed.bucket == API_BUCKET:
+            return None  # perhaps a probe or a call of MinIO's APIs, which the server tells apart
         sender = await self._authenticator.find(parsed)
         self._exchange.note_use(sender.caller)
         await authorize(self._services, route_of(parsed), parsed, sender.caller)

@@ -24,8 +24,10 @@ from dynafs.http.s3.authentication import Authenticator
 from dynafs.http.s3.call import S3Call
 from dynafs.http.s3.errors import error_parts
 from dynafs.http.s3.forms import FormUploads, is_form
+from dynafs.http.s3.minio import check_is_s3
 from dynafs.http.s3.parsing import parse_request
 from dynafs.http.s3.plain import S3Reads, completed
+from dynafs.http.s3.probes import is_probe, probe_response
 from dynafs.http.s3.router import S3Router, route_of
 from dynafs.http.s3.subresources.cors import Pages
 from dynafs.services import Services
@@ -69,7 +71,7 @@ class S3Server:
 
     def __init__(self, services: Services, surroundings: S3Surroundings) -> None:
         self._settings, own = services.settings.s3, surroundings
-        self._exchange = own.exchange
+        self._services, self._exchange, self._callers = services, own.exchange, own.callers
         self._authenticator, self._router = Authenticator(own.callers), S3Router(services)
         self._pages = Pages(services)
         self._forms = FormUploads(services, own.exchange, own.callers)
@@ -97,6 +99,9 @@ class S3Server:
         if "Transfer-Encoding" in request.headers:
             check_transfer_coding(request.headers["Transfer-Encoding"], request.version)
         parsed = parse_request(request.method, request.raw_path, request.headers, self._settings.domains)
+        if await is_probe(self._services, self._callers, parsed):
+            self._exchange.admit(request, UNKNOWN, is_limited=False)
+            return probe_response(self._services, parsed)
         route, subject = route_of(parsed), subject_of(request)
         subject.bucket, subject.file = parsed.bucket, parsed.key
         subject.operation = "" if route.operation is None else route.operation.name
@@ -105,6 +110,7 @@ class S3Server:
             return await self._pages.preflight(parsed.headers, parsed.bucket)
         if "Origin" in request.headers:
             request[PAGE_FIELDS] = await self._pages.fields_for(parsed.headers, request.method, parsed.bucket)
+        await check_is_s3(self._services, parsed)
         if is_form(parsed):
             subject.operation = "PostObject"
             return await self._forms.post(request, parsed)

@@ -64,6 +64,11 @@ _RULES = (
     _Rule("if-unmodified-since", (*_STORES, "DeleteObject"), "use If-Match"),
     _Rule("x-amz-if-match-.*", _STORES, "use If-Match"),
     _Rule("if-(match|none-match|unmodified-since)", _UNCONDITIONAL, "it takes no conditions in headers"),
+    _Rule("x-amz-bucket-namespace", ("CreateBucket",), "all buckets share the global namespace"),
+    _Rule("x-amz-meta-snowball-auto-extract", ("PutObject",), "upload the files one by one"),
+    _Rule("x-minio-extract", (), "download the archive"),
+    _Rule("x-minio-force-delete", ("DeleteObject", "DeleteObjects"), "list the files and delete them"),
+    _Rule("x-minio-(?!force-(create|delete)$).*", (), "it is an extension of MinIO"),
 )
 #: Spares ordinary headers a match against each rule.
 _ANY_RULE = re.compile("|".join(rule.headers for rule in _RULES))
@@ -107,6 +112,10 @@ def _is_redundant(name: str, request: S3Request) -> bool:
         return bool(re.fullmatch("[0-9]{1,18}", size)) and headers[name] == f"bytes 0-{int(size) - 1}/{size}"
     if name == "if-unmodified-since":
         return "If-Match" in headers  # which takes precedence (RFC 9110 section 13.1.4)
+    if name == "x-amz-bucket-namespace":
+        return headers[name] == "global"
+    if name.startswith(("x-minio-", "x-amz-meta-snowball-")):
+        return headers[name].lower() == "false"
     return "method" in name and headers[name] == request.method
 
 

@@ -30,16 +30,7 @@ class NodeRoutes:
     async def ready(self, _: PlainCall) -> web.StreamResponse:
         """Return 200 when this node should get requests, 503 when others should."""
         services = self._services
-        if services.register.refusal is not None:
-            status = "shut out"
-        elif services.disk.progress.failure:
-            status = "no disk"
-        elif not services.disk.is_complete:
-            status = "refilling"
-        elif services.maintenance.is_draining:
-            status = "draining"
-        else:
-            status = "ready" if services.has_quorum() else "no quorum"
+        status = services.readiness()
         instance = instance_of(services, services.settings.node.name, services.status.started_ms)
         return json_response(Readiness(status, instance), 200 if status == "ready" else 503)
 

@@ -44,6 +44,7 @@ _REFUSED = {
     "if-unmodified-since": "use If-Match",
     "x-amz-copy-source": "use CopyObject",
     "x-amz-tagging": "use the field `tagging`",
+    "x-minio-": "send one plain form for each file",
 }
 #: Of a form that everyone may send.
 ANY_FORM = Policy(0, ())

@@ -1,0 +1,63 @@
+"""MinIO's own APIs, which look like S3 requests, and its listings with metadata. Its headers are in `unsupported`."""
+
+import re
+from collections.abc import Mapping
+from urllib.parse import quote, urlencode
+
+from dynafs.errors import NotFound
+from dynafs.files import Version
+from dynafs.files.version import HEADER_FIELDS
+from dynafs.http.s3.call import META_PREFIX
+from dynafs.http.s3.documents import rendered
+from dynafs.http.s3.errors import S3Error
+from dynafs.http.s3.parsing import S3Request
+from dynafs.http.s3.subresources.tags import tags_of
+from dynafs.services import Services
+
+#: What the paths of MinIO's APIs name if they are read as S3 requests.
+API_BUCKET = "minio"
+_API_PATH = re.compile(r"/minio/((admin|kms|metrics)/v[0-9]+|(v2|prometheus)/metrics)(/|$)")
+#: {query field that selects an operation of MinIO: the error message}
+_OPERATIONS: Mapping[str, str] = {
+    "events": "watching for events is not supported; list the bucket from time to time",
+    "lambdaArn": "object lambdas are not supported; transform the file in the client",
+    "replication-metrics": "replication is not supported; copy the bucket with `rclone sync`",
+}
+_ELEMENT_NAME = re.compile(r"[A-Za-z0-9._-]+")
+
+
+async def check_is_s3(services: Services, request: S3Request) -> None:
+    """Raise S3Error for a request to another API of MinIO. These are authenticated in other ways, so this comes before
+    the signature check."""
+    for name in request.query:
+        if name in _OPERATIONS:
+            raise S3Error("NotImplemented", _OPERATIONS[name])
+    if request.method == "POST" and not request.bucket:
+        raise S3Error("NotImplemented", "STS and IAM are not supported; create access keys with `dynafs key create`")
+    if not request.is_virtual_hosted and _API_PATH.match(request.path) and not await _names_file(services, request):
+        raise S3Error(
+            "NotImplemented",
+            "MinIO's admin and metrics APIs are not supported; use the `dynafs` command, and /metrics on the HTTP port",
+        )
+
+
+async def _names_file(services: Services, request: S3Request) -> bool:
+    """Return whether a path of MinIO's APIs is meant as a file in a bucket of that name."""
+    if "madmin-go" in request.headers.get("User-Agent", ""):
+        return False
+    try:
+        await services.buckets.find(API_BUCKET)
+    except NotFound:
+        return False
+    return True
+
+
+def listed_metadata(version: Version, *, has_tags: bool) -> str:
+    """Return the XML that `metadata=true` adds to a listed file. Names that no element can have are left out."""
+    metadata = {"content-type": version.content_type}
+    metadata |= {name.lower(): value for name, value in version.fields_in(HEADER_FIELDS).items()}
+    for name, value in version.user_metadata.items():
+        if _ELEMENT_NAME.fullmatch(name):
+            metadata["-".join(map(str.capitalize, (META_PREFIX + name).split("-")))] = value
+    tags = urlencode(tags_of(version), quote_via=quote) if has_tags else ""
+    return rendered({"UserMetadata": metadata, "UserTags": tags or None})

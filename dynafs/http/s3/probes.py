@@ -1,0 +1,50 @@
+"""Health probes on the S3 port, under the paths of the native API and of MinIO.
+
+These paths are also valid names of buckets and files. A probe is unsigned, so it can only be confused with a read of a
+public bucket, and that read takes precedence.
+"""
+
+import asyncio
+
+from aiohttp import web
+
+from dynafs.access import Right
+from dynafs.errors import NotFound, QuorumError
+from dynafs.http.access.callers import Callers
+from dynafs.http.s3.parsing import S3Request, Scheme
+from dynafs.services import Services
+
+#: MinIO's `ready` does not depend on other nodes either, and deployments wait for it before they start the next one.
+LIVENESS = frozenset({"/healthz", "/minio/health/live", "/minio/health/ready"})
+READINESS = frozenset({"/readyz", "/minio/health/cluster", "/minio/health/cluster/read"})
+PROBE_PATHS = LIVENESS | READINESS
+#: Kubernetes gives a probe one second, and must not restart a node because its peers hang.
+LOOKUP_TIMEOUT_S = 0.5
+
+
+async def is_probe(services: Services, callers: Callers, request: S3Request) -> bool:
+    """Return whether a request is a health probe."""
+    if request.path not in PROBE_PATHS or request.method not in ("GET", "HEAD"):
+        return False
+    if request.scheme is not Scheme.NONE or request.is_virtual_hosted:
+        return False
+    try:
+        async with asyncio.timeout(LOOKUP_TIMEOUT_S):
+            everyone = await callers.everyone()
+            if not everyone.key.allows(Right.GET if request.key else Right.LIST, request.bucket):
+                return True
+            await services.buckets.find(request.bucket)
+    except (NotFound, QuorumError, TimeoutError):
+        return True
+    return False
+
+
+def probe_response(services: Services, request: S3Request) -> web.StreamResponse:
+    """Return 200, 503 from a node that is not ready, or 412 if it is asked whether it can stop and quorums need it."""
+    status = 200
+    if request.path in READINESS:
+        if request.query.get("maintenance") == "true":
+            status = 200 if services.has_quorum(without=[services.cluster.me]) else 412
+        elif services.readiness() != "ready":
+            status = 503
+    return web.Response(status=status, headers={"Cache-Control": "no-store"})
