@@ -306,7 +306,7 @@ async def test_versioning_cannot_be_enabled(s3, bucket) -> None:
         request = s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": status})
         assert await refusal(request) == error
     await s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Suspended"})
-    assert "Status" not in await s3.get_bucket_versioning(Bucket=bucket)
+    assert (await s3.get_bucket_versioning(Bucket=bucket))["Status"] == "Suspended"
 
 
 async def test_aws_chunked_is_not_stored_as_a_content_encoding(s3, file) -> None:
