@@ -14,6 +14,7 @@ from typing import NamedTuple
 from urllib.parse import quote
 
 from dynafs.errors import RequestInvalid
+from dynafs.files.name import quote_path
 from dynafs.wire.hashing import mac_of
 
 SIGNATURE_FIELDS = ("key", "expires", "signature")
@@ -57,7 +58,8 @@ def sign_url(
         **query, "key": key_id, "expires": str(expires_unix_s),
         "signature": _signature(secret, method, path, query, expires_unix_s),
     }  # fmt: skip
-    return f"{quote(path)}?{_encoded(fields)}"
+    parts = path.split("/", 4)  # /v1/files/BUCKET/PATH
+    return f"{'/'.join(map(quote_path, parts))}?{_encoded(fields)}"
 
 
 def _signature(secret: str, method: str, path: str, query: Mapping[str, str], expires_unix_s: int) -> str:

@@ -4,6 +4,7 @@ import re
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Self
+from urllib.parse import quote
 
 from dynafs.errors import NameInvalid
 
@@ -114,6 +115,17 @@ def _check_path(path: str, size_bytes: int) -> None:
         raise NameInvalid("path", f"the name has {size_bytes} bytes, at most {PATH_SIZE_BYTES_MAX} are allowed")
     if "\0" in path:
         raise NameInvalid("path", "the name contains a NUL character")
+
+
+def quote_path(path: str) -> str:
+    """Return a file's path for a URL.
+
+    Browsers, curl and proxies resolve the segments `.` and `..`, even if percent-encoded, and would request another
+    file. Encoding the slashes of such a path makes it a single segment.
+    """
+    if path in (".", ".."):
+        return path.replace(".", "%2E")
+    return quote(path, safe="/" if {".", ".."}.isdisjoint(path.split("/")) else "")
 
 
 def folders_of(path: str) -> list[str]:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from dynafs.cli.files.comparison import Folder
 from dynafs.cli.files.directions import download_tree, upload_tree
-from dynafs.cli.files.local_tree import LocalFile, LocalTree, scan, state_of
+from dynafs.cli.files.local_tree import LocalFile, LocalTree, name_problem, scan, state_of
 from dynafs.cli.files.mirror import Report, Wish
 from dynafs.cli.output import EXIT_USAGE, fail
 from dynafs.client import DynafsClient
@@ -54,4 +54,8 @@ async def get_folder(client: DynafsClient, source: str, destination: str | None)
 
 def _root_of(folder: Folder, destination: Path) -> Path:
     name = (folder.prefix.rstrip("/") or folder.bucket).rpartition("/")[2]
-    return destination / name if destination.is_dir() else destination
+    if not destination.is_dir():
+        return destination
+    if problem := name_problem(name):
+        fail(f"'{folder}': {problem}; name a new folder as the destination", EXIT_USAGE)
+    return destination / name

@@ -1,10 +1,12 @@
 """URLs of nodes, and names quoted for them."""
 
+from collections.abc import Callable
 from urllib.parse import quote
 
 from yarl import URL
 
 from dynafs.errors import NameInvalid, RequestInvalid
+from dynafs.files.name import quote_path
 
 
 def check_url(text: str) -> None:
@@ -20,15 +22,14 @@ def check_url(text: str) -> None:
         raise RequestInvalid("url", f"{text[:200]!r} is not the URL of a node; use http://HOST:PORT")
 
 
-def quoted(text: str, field: str, safe: str = "") -> str:
+def quoted(text: str, field: str, encode: Callable[[str], str] = lambda text: quote(text, safe="")) -> str:
     """Return text for a URL. Raises NameInvalid when it is not UTF-8."""
     try:
-        return quote(text, safe=safe)
+        return encode(text)
     except UnicodeEncodeError:
         raise NameInvalid(field, f"'{text}' is not valid UTF-8") from None
 
 
 def quoted_name(bucket: str, path: str) -> str:
     """Return BUCKET/PATH for a URL."""
-    # Dots are quoted because some HTTP libraries resolve ".." in a path.
-    return f"{quoted(bucket, 'bucket')}/{quoted(path, 'path', safe='/').replace('..', '%2E%2E')}"
+    return f"{quoted(bucket, 'bucket')}/{quoted(path, 'path', quote_path)}"
