@@ -8,6 +8,7 @@ import typer
 
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, fail
 from dynafs.cli.terminal import print_text, shown
+from dynafs.config.user_files import expand_home, user_path
 from dynafs.errors import NotFound, ServerUnreachable
 
 GREETING = """Python inside {node}; `await` works. Names: node, settings, services, store, peers, ring, jobs, ask.
@@ -24,9 +25,9 @@ def attach(
     node: Annotated[
         str, typer.Argument(metavar="NODE", help="Name of a node of `dynafs dev`, or the data directory of any node.")
     ],
-    data: Annotated[Path, typer.Option("--data", metavar="DIRECTORY", help="The --data of `dynafs dev`.")] = Path(
-        ".dynafs"
-    ),
+    data: Annotated[
+        Path, typer.Option("--data", metavar="DIRECTORY", parser=user_path, help="The --data of `dynafs dev`.")
+    ] = Path(".dynafs"),
 ) -> None:
     """Open a Python prompt inside a running node.
 
@@ -45,7 +46,7 @@ def attach(
         return input(prompt if is_terminal else "")
 
     try:
-        Console(socket_path(node, data), ask, print_text).run()
+        Console(socket_path(expand_home(node), data), ask, print_text).run()
     except NotFound as error:
         fail(error.message, EXIT_USAGE)
     except ServerUnreachable as error:

@@ -29,6 +29,7 @@ from dynafs.cli.operating.ring import ring_app
 from dynafs.cli.operating.storage import storage_app
 from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption, shared_options
 from dynafs.cli.output import EXIT_USAGE, fail, message_of
+from dynafs.config.user_files import user_path
 from dynafs.errors import DynafsError
 
 app = typer.Typer(
@@ -72,7 +73,8 @@ def dev(
         ),
     ] = 8080,
     data: Annotated[
-        Path, typer.Option("--data", metavar="DIRECTORY", help="Directory for settings, data and logs.")
+        Path,
+        typer.Option("--data", metavar="DIRECTORY", parser=user_path, help="Directory for settings, data and logs."),
     ] = Path(".dynafs"),
     shared_port: Annotated[
         int,
@@ -99,7 +101,10 @@ def dev(
 @app.command()
 def serve(
     config: Annotated[
-        Path, typer.Option("--config", metavar="FILE", help="Settings file; configs/node.toml is an example.")
+        Path,
+        typer.Option(
+            "--config", metavar="FILE", parser=user_path, help="Settings file; configs/node.toml is an example."
+        ),
     ],
     insecure: Annotated[
         bool, typer.Option("--insecure", help="Allow a public address without a token or without TLS.")

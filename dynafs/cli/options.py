@@ -4,12 +4,12 @@ People write them where they come to mind, so they may stand before or after any
 `dynafs --url URL ring status`, `dynafs ring status --url URL`. The last one counts.
 """
 
-from pathlib import Path
 from typing import Annotated, Any, TypeVar
 
 import typer
 
 from dynafs.cli.output import EXIT_USAGE, fail
+from dynafs.config.user_files import read_text, user_path
 
 DEFAULT_URL = "http://127.0.0.1:8080"
 
@@ -36,11 +36,9 @@ def _token(context: typer.Context, parameter: typer.CallbackParam, value: str) -
     if not found.startswith("@"):
         return found
     try:
-        return Path(found[1:]).read_text().strip()
+        return read_text(user_path(found[1:])).strip()
     except OSError as error:
         raise typer.BadParameter(f"{found[1:]} cannot be read: {error.strerror}") from None
-    except UnicodeDecodeError:
-        raise typer.BadParameter(f"{found[1:]} is no text") from None
 
 
 def _is_given(context: Any, name: str) -> bool:

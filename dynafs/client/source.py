@@ -14,6 +14,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from dynafs.client.digest import PIECE_SIZE_BYTES
+from dynafs.config.user_files import expand_home
 from dynafs.errors import SourceChanged
 
 
@@ -78,7 +79,7 @@ class LocalSource:
 def open_source(path: Path) -> Iterator[LocalSource]:
     """Open a file, FIFO or device. Raises OSError with the name in it."""
     # Without O_NONBLOCK a FIFO would not open before its writer does; the first read waits instead.
-    descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC | os.O_NOCTTY)
+    descriptor = os.open(expand_home(path), os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC | os.O_NOCTTY)
     try:
         yield LocalSource(descriptor, str(path))
     finally:

@@ -10,9 +10,11 @@ from typing import Annotated, Any, Literal, get_args, get_origin
 import msgspec
 
 from dynafs.config.checks import check_sections
+from dynafs.config.paths import with_expanded_paths
 from dynafs.config.problems import Problems
 from dynafs.config.secret_files import fill_secrets
 from dynafs.config.sections import Section, Settings
+from dynafs.config.user_files import decode_text, user_path
 from dynafs.errors import ConfigError
 from dynafs.ring.names import excerpt
 
@@ -27,7 +29,8 @@ def load_settings(path: Path, environment: Mapping[str, str], *, is_insecure: bo
 
     Raises ConfigError, which lists all problems.
     """
-    raw, problems = _read(path), Problems()
+    path, problems = user_path(path), Problems()
+    raw = with_expanded_paths(_read(path), problems)
     if is_insecure and isinstance(http := raw.setdefault("http", {}), dict):
         http["insecure"] = True
     fill_secrets(raw, path, environment, problems)
@@ -36,7 +39,8 @@ def load_settings(path: Path, environment: Mapping[str, str], *, is_insecure: bo
 
 def parse_settings(raw: Mapping[str, object]) -> Settings:
     """Return the checked settings for parsed TOML tables. Raises ConfigError, which lists all problems."""
-    return _parsed(raw, Problems())
+    problems = Problems()
+    return _parsed(with_expanded_paths(raw, problems), problems)
 
 
 def _parsed(raw: Mapping[str, object], problems: Problems) -> Settings:
@@ -53,11 +57,9 @@ def _read(path: Path) -> dict[str, Any]:
             data = file.read(FILE_SIZE_BYTES_MAX + 1)
         if len(data) > FILE_SIZE_BYTES_MAX:
             raise ConfigError([f"{path}: a settings file can have at most {FILE_SIZE_BYTES_MAX} bytes"])
-        return tomllib.loads(data.decode())
+        return tomllib.loads(decode_text(data, path))
     except OSError as error:
         raise ConfigError([f"{path}: cannot be read: {error.strerror}"]) from None
-    except UnicodeDecodeError as error:
-        raise ConfigError([f"{path}: not UTF-8: byte {error.start} is {error.object[error.start]:#x}"]) from None
     except (ValueError, RecursionError) as error:
         # ValueError: of TOML, and of numbers with thousands of digits.
         raise ConfigError([f"{path}: not valid TOML: {error}"]) from None

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from dynafs.config.problems import Problems
+from dynafs.config.user_files import decode_text
 
 #: {environment variable: (section, field) that it overrides}. Each field has another one, `FIELD_file`.
 SECRETS = {
@@ -48,14 +49,13 @@ def _read(field: str, path: Path, problems: Problems) -> str:
     try:
         with path.open("rb") as file:
             data = file.read(SIZE_BYTES_MAX + 1)
-        if not data.strip() or len(data) > SIZE_BYTES_MAX:
-            problems.add(field, f"{path} must hold a secret of up to {SIZE_BYTES_MAX} bytes and nothing else")
-            return ""
-        return data.decode().rstrip("\r\n")
+        if len(data) <= SIZE_BYTES_MAX and (text := decode_text(data, path)).strip():
+            return text.rstrip("\r\n")
+        problems.add(field, f"{path} must hold a secret of up to {SIZE_BYTES_MAX} bytes and nothing else")
     except OSError as error:
         problems.add(field, f"{path} cannot be read: {error.strerror}")
-    except (UnicodeDecodeError, ValueError):
-        problems.add(field, f"{path} is no text")
+    except ValueError:
+        problems.add(field, "a path cannot contain a NUL character")
     return ""
 
 

@@ -10,6 +10,7 @@ from aiohttp import ClientConnectionError, web
 from aiohttp.http_exceptions import HttpProcessingError
 
 from dynafs.config import HttpSettings
+from dynafs.config.user_files import without_bom
 from dynafs.errors import BodyIncomplete, RequestInvalid
 from dynafs.http.access.callers import share_of
 from dynafs.http.connections.pace import Pace
@@ -73,6 +74,10 @@ def json_body(body: bytes, kind: type[T], example: str, blanks: Mapping[str, obj
 
     example: a valid body, for the error's message. blanks: {field: a value that counts as absent}.
     """
+    try:
+        body = without_bom(body)
+    except ValueError as error:
+        raise RequestInvalid("body", str(error)) from None
     try:
         found = _decoded(_without(body, blanks) if blanks else body, kind)
         # msgspec takes the last one of two, and RFC 8259 section 4 leaves it open which one counts.

@@ -319,7 +319,7 @@ def test_secrets_are_read_from_files(tmp_path: Path) -> None:
     path.write_text(MINIMAL.replace('secret = "0123456789abcdef"', f'secret_file = "{file}"'))
     assert load_settings(path, {}).cluster.secret == "f" * 32
     assert load_settings(path, {"DYNAFS_CLUSTER_SECRET": "e" * 32}).cluster.secret == "e" * 32
-    for data, problem in ((b"\n", "must hold a secret"), (b"x" * 5000, "must hold a secret"), (b"\xff", "is no text")):
+    for data, problem in ((b"\n", "must hold a secret"), (b"x" * 5000, "must hold a secret"), (b"\xff", "not UTF-8")):
         file.write_bytes(data)
         assert problem in problems_of(path)[0]
     file.unlink()

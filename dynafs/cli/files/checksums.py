@@ -11,6 +11,7 @@ import msgspec
 from blake3 import blake3
 
 from dynafs.cli.files.local_tree import LocalFile
+from dynafs.config.user_files import user_path
 
 #: Files that changed more recently are not kept: they could change again without another time.
 SETTLED_NS = 2_000_000_000
@@ -56,5 +57,5 @@ class Checksums:
 def checksums_of(roots: Sequence[Path]) -> Checksums:
     """Return the checksums of some folders, kept in the user's cache directory by the XDG rules."""
     names = b"\0".join(os.fsencode(root.resolve()) for root in roots)
-    cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "dynafs"
+    cache = user_path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "dynafs"
     return Checksums(cache / "checksums" / blake3(names).hexdigest()[:32])

@@ -12,6 +12,7 @@ from dynafs.cli.files.recursive import folder_of
 from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption
 from dynafs.cli.output import EXIT_USAGE, fail, talk
 from dynafs.client import DynafsClient
+from dynafs.config.user_files import expand_home
 
 
 def add_sync_command(app: typer.Typer) -> None:
@@ -37,6 +38,7 @@ def sync(
 
     One of the two is a local folder, the other one a folder of a bucket.
     """
+    source, target = expand_home(source), expand_home(target)
     wish = Wish(dry_run, delete)
     is_upload = _is_local(source, target)
 
@@ -54,7 +56,7 @@ def sync(
 
 def _is_local(source: str, target: str) -> bool:
     """Return whether the source is the local side; exit with a usage error if that is open."""
-    plain = [side.startswith((".", "/")) for side in (source, target)]  # what no bucket's name does
+    plain = [side.startswith((".", "/", "~")) for side in (source, target)]  # what no bucket's name does
     sides = plain if any(plain) else [Path(side).is_dir() for side in (source, target)]
     if sides[0] == sides[1]:
         hint = "write the local one as ./FOLDER, the other one as BUCKET/PREFIX"

@@ -20,6 +20,7 @@ from dynafs.cli.terminal import out, print_json, transfer_bar
 from dynafs.client import DynafsClient, LocalSource, RemoteFile, open_source, open_standard_input
 from dynafs.client.destination import local_path, open_destination
 from dynafs.client.part_upload import PART_SIZE_BYTES
+from dynafs.config.user_files import expand_home
 from dynafs.files.content_type import guess_content_type
 
 STANDARD_INPUT = ("-", "/dev/stdin")
@@ -95,6 +96,7 @@ def put(
         fail(f"'{target}': several files need a name that ends in /", EXIT_USAGE)
     if len(sources) > 1 and (context, if_match, request_key) != (None, None, None):
         fail("--context, --if-match and --request-key belong to one file; upload the files one by one", EXIT_USAGE)
+    sources = [expand_home(source) for source in sources]
     terms = Terms(w, context, if_match, is_new=if_absent, request_key=request_key)
     if recursive:
         if terms != Terms():
@@ -172,6 +174,7 @@ def get(
     as_json: JsonOption = False,
 ) -> None:
     """Download a file. The local file appears only when it is complete and verified."""
+    destination = destination and expand_home(destination)
     if recursive:
         if version or destination == "-":
             fail("-r downloads to a folder: leave out --version, and name no stream", EXIT_USAGE)

@@ -14,6 +14,7 @@ from blake3 import blake3
 
 from dynafs.api.files import StoredFile
 from dynafs.client import DynafsClient
+from dynafs.config.user_files import user_path
 from dynafs.files.content_type import guess_content_type
 
 #: Nodes delete what is left of an upload after this time.
@@ -38,7 +39,7 @@ def _place_of(file: Path, target: str) -> Path:
     """Return where the id of an upload is kept. Raises OSError when the file cannot be found."""
     found = file.stat()
     what = "\0".join([target, os.path.realpath(file), str(found.st_size), str(found.st_mtime_ns)])
-    state = Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local/state")
+    state = user_path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local/state")
     return state / "dynafs/uploads" / blake3(os.fsencode(what)).hexdigest()[:32]
 
 

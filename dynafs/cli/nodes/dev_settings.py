@@ -9,6 +9,7 @@ from pathlib import Path
 import msgspec
 
 from dynafs.cli.nodes.dev_certificate import certificate_files, prepare_certificate
+from dynafs.config.user_files import read_text
 from dynafs.errors import ConfigError
 from dynafs.ring.names import PORT_MAX, excerpt
 from dynafs.storage.directory import PRIVATE_DIRECTORY, is_in_use, write_durably
@@ -77,8 +78,8 @@ def read_plan(data: Path) -> DevPlan:
     """Return the layout of the cluster in a directory. Raises ConfigError."""
     path = data / "dev.json"
     try:
-        return msgspec.json.decode(path.read_bytes(), type=DevPlan)
-    except (OSError, UnicodeDecodeError, msgspec.DecodeError) as error:
+        return msgspec.json.decode(read_text(path), type=DevPlan)
+    except (OSError, msgspec.DecodeError) as error:
         raise ConfigError([f"--data: {path} cannot be read: {error}"]) from None
 
 

@@ -79,6 +79,8 @@ def _check(settings: Settings, found: StartCheck) -> None:
         _check_address(address, found)
     path = Path(settings.node.data_dir)
     found.data_dir = str(path.resolve())
+    if settings.node.data_dir.startswith("~"):
+        found.warnings.append(f"node.data_dir is {found.data_dir}, not in a home directory; set it to that path")
     if read_identity(path, settings.cluster.id, settings.node.name) is None:
         found.warnings.append(f"{path} holds no data, so the node would start empty; peers were not contacted")
     elif not (path / KEY_FILE).exists():

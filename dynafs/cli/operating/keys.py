@@ -15,9 +15,10 @@ from dynafs.api.keys import Key, KeyGrant, MadeKey, SignedUrl, UrlToSign
 from dynafs.cli.arguments import parse_bucket_rights, parse_cluster_rights, parse_duration_s
 from dynafs.cli.operating.transition import YesOption
 from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption, shared_options
-from dynafs.cli.output import EXIT_USAGE, confirm, fail, show, split_target, talk
+from dynafs.cli.output import EXIT_USAGE, confirm, fail, message_of, show, split_target, talk
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
+from dynafs.config.user_files import decode_text
 from dynafs.errors import NotFound, ServerRefused
 
 key_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shared_options)
@@ -208,7 +209,10 @@ def reissue(
     as_json: JsonOption = False,
 ) -> None:
     """Give a key a secret again after cluster.secret was lost. It keeps its id and rights."""
-    secret = sys.stdin.buffer.readline().decode(errors="replace").strip() if secret_stdin else None
+    try:
+        secret = decode_text(sys.stdin.buffer.readline(), "standard input").strip() if secret_stdin else None
+    except OSError as error:
+        fail(message_of(error), EXIT_USAGE)
     made = talk(url, token, ca, lambda client: client.reissue_key(key_id, secret), as_json=as_json)
     if secret_stdin:
         show(made.key, _print_key, as_json=as_json)

@@ -3,7 +3,6 @@
 import shlex
 import time
 from typing import Annotated
-from urllib.parse import quote
 
 import typer
 from rich.table import Table
@@ -17,6 +16,8 @@ from dynafs.cli.operating.trust import add_trust_commands
 from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption, shared_options
 from dynafs.cli.output import EXIT_REFUSED, human_size, show, split_target, talk
 from dynafs.cli.terminal import out
+from dynafs.client.requests.urls import quoted_name
+from dynafs.config.user_files import expand_home
 
 #: Exit code of `check` when some files cannot be read or written.
 EXIT_BROKEN = 2
@@ -136,8 +137,8 @@ def _print_places(found: Places, scheme: str, ca: str, *, has_token: bool) -> No
     out.print(table)
     options = "-H 'Authorization: Bearer '\"$DYNAFS_TOKEN\" " if has_token else ""
     if ca:
-        options += f"--cacert {shlex.quote(ca)} "
-    route = f"/v1/files/{quote(found.bucket, safe='')}/{quote(found.path)}"
+        options += f"--cacert {shlex.quote(expand_home(ca))} "
+    route = f"/v1/files/{quoted_name(found.bucket, found.path)}"
     for node in found.nodes:
         if node.role == "owner" and node.http:
             out.say(f"curl -I {options}{shlex.quote(f'{scheme}://{node.http}{route}')}")

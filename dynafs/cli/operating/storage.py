@@ -11,6 +11,7 @@ import typer
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, fail, human_size, message_of
 from dynafs.cli.terminal import err, out
 from dynafs.config import load_settings
+from dynafs.config.user_files import user_path
 from dynafs.errors import DynafsError
 
 storage_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None)
@@ -23,7 +24,9 @@ def storage() -> None:
 
 @storage_app.command("rebuild-index")
 def rebuild(
-    config: Annotated[Path, typer.Option("--config", metavar="FILE", help="Settings file of the node.")],
+    config: Annotated[
+        Path, typer.Option("--config", metavar="FILE", parser=user_path, help="Settings file of the node.")
+    ],
     from_scratch: Annotated[
         bool,
         typer.Option("--from-scratch", help="Move an unreadable index aside. Its records are lost on this node."),
@@ -69,9 +72,12 @@ def _confirm_loss(*, is_confirmed: bool) -> None:
 @storage_app.command()
 def export(
     directories: Annotated[
-        list[Path], typer.Argument(metavar="DATA_DIR...", help="Data directories of stopped nodes of one cluster.")
+        list[Path],
+        typer.Argument(
+            metavar="DATA_DIR...", parser=user_path, help="Data directories of stopped nodes of one cluster."
+        ),
     ],
-    to: Annotated[Path, typer.Option("--to", metavar="FOLDER", help="A new or empty folder.")],
+    to: Annotated[Path, typer.Option("--to", metavar="FOLDER", parser=user_path, help="A new or empty folder.")],
     copies: Annotated[
         int, typer.Option("--copies", metavar="N", min=1, help="cluster.n, for directories of dynafs 0.1.")
     ] = 1,

@@ -2,6 +2,7 @@
 
 import ssl
 
+from dynafs.config.user_files import read_text, user_path
 from dynafs.errors import RequestInvalid
 
 
@@ -12,9 +13,12 @@ def trusted(ca: str) -> ssl.SSLContext | bool:
     """
     if not ca:
         return True
+    path = user_path(ca)
     try:
-        return ssl.create_default_context(cafile=ca)
+        if path.is_file():  # a pipe can be read only once
+            read_text(path, errors="replace")  # OpenSSL skips a byte order mark, but does not diagnose UTF-16
+        return ssl.create_default_context(cafile=path)
     except ssl.SSLError:
-        raise RequestInvalid("ca", f"{ca} has no PEM certificate") from None
+        raise RequestInvalid("ca", f"{path} has no PEM certificate") from None
     except OSError as error:
-        raise RequestInvalid("ca", f"{ca} cannot be read: {error.strerror}") from None
+        raise RequestInvalid("ca", f"{path} cannot be read: {error.strerror}") from None

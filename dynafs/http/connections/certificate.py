@@ -8,6 +8,7 @@ from pathlib import Path
 from cryptography import x509
 
 from dynafs.config import HttpSettings
+from dynafs.config.user_files import read_text
 from dynafs.errors import ConfigError
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
@@ -103,6 +104,6 @@ def _expiry(path: Path) -> datetime:
 
 def _read(field: str, path: Path) -> bytes:
     try:
-        return path.read_bytes()
+        return read_text(path, errors="replace").encode()  # comments between PEM blocks may have any encoding
     except OSError as error:
         raise ConfigError([f"{field}: {path} cannot be read: {error.strerror}"]) from None

@@ -1,0 +1,39 @@
+"""The settings that are local paths."""
+
+import os
+from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from dynafs.config.problems import Problems
+from dynafs.config.secret_files import SECRETS
+from dynafs.config.user_files import expand_home
+from dynafs.ring.names import excerpt
+
+#: (section, field)
+PATHS = (
+    ("node", "data_dir"), ("http", "tls_certificate"), ("http", "tls_key"), ("audit", "path"),
+    *((section, f"{field}_file") for section, field in SECRETS.values()),
+)  # fmt: skip
+
+
+def with_expanded_paths(raw: Mapping[str, Any], problems: Problems) -> dict[str, Any]:
+    """Return the tables of a settings file with `~` expanded in all paths."""
+    tables = dict(raw)
+    for section, field in PATHS:
+        table = tables.get(section)
+        if isinstance(table, Mapping) and isinstance(path := table.get(field), str) and path.startswith("~"):
+            tables[section] = {**table, field: _expanded(f"{section}.{field}", path, problems)}
+    return tables
+
+
+def _expanded(field: str, path: str, problems: Problems) -> str:
+    # An empty directory is what remains after its data was moved to the home directory. It must not hide that data.
+    with suppress(OSError, ValueError, RuntimeError):
+        if not any(Path(path).iterdir()):
+            return str(Path(path).expanduser())
+    found = expand_home(path)
+    if found == path and "/" in path and not os.path.lexists(path):
+        problems.add(field, f"found no home directory for {excerpt(path)}; use an absolute path")
+    return found

@@ -1,0 +1,143 @@
+"""Files and paths as users bring them: byte order marks, UTF-16, and a `~` that no shell has expanded."""
+
+import codecs
+import json
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from dynafs.cli.nodes.dev_certificate import prepare_certificate
+from dynafs.client import DynafsClient
+from dynafs.config import load_settings
+from dynafs.errors import ConfigError
+from dynafs.http.connections.certificate import ServerCertificate
+from dynafs.runtime import named
+from dynafs.storage.directory import DataDirectory
+from tests.cli.in_process import dynafs
+from tests.cli.test_folders import files_in, make_folder
+
+SECRET = "0123456789abcdef"
+SETTINGS = """
+[node]
+name = "n1"
+data_dir = "~/data"
+[cluster]
+id = "test"
+n = 1
+r = 1
+w = 1
+secret_file = "~/secret"
+secret_previous_file = "~/previous"
+members = [{node = "n1", address = "127.0.0.1:1"}]
+[http]
+token_file = "~/token"
+tls_certificate = "~/certificate"
+tls_key = "~/key"
+[audit]
+path = "~/audit.log"
+"""
+
+
+@pytest.fixture(autouse=True)
+def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Return a home directory with a node's files as Windows saves them. The working directory is empty."""
+    pem = prepare_certificate(tmp_path)
+    texts = {"node.toml": SETTINGS, "secret": f"{SECRET}\n", "previous": SECRET[::-1], "token": "token\n"}
+    texts |= {name: getattr(pem, name).read_text() for name in ("certificate", "key", "authority")}
+    home = make_folder(tmp_path / "home", {k: v.replace("\n", "\r\n").encode("utf-8-sig") for k, v in texts.items()})
+    for file in home.iterdir():
+        file.chmod(0o600)
+    (tmp_path / "cwd").mkdir()
+    monkeypatch.chdir(tmp_path / "cwd")
+    for name, value in (("HOME", str(home)), ("XDG_CACHE_HOME", "~/cache"), ("XDG_STATE_HOME", "~/state")):
+        monkeypatch.setenv(name, value)
+    return home
+
+
+def save_as(file: Path, encoding: str) -> None:
+    file.write_text(file.read_text("utf-8-sig"), encoding)
+
+
+def test_settings_and_the_files_they_name(home: Path) -> None:
+    found = load_settings(Path("~/node.toml"), {})
+    assert (found.cluster.secret, found.cluster.secret_previous, found.http.token) == (SECRET, SECRET[::-1], "token")
+    assert (found.node.data_dir, found.audit.path) == (f"{home}/data", f"{home}/audit.log")
+    assert ServerCertificate.of(found.http) is not None
+
+
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-be", "utf-32"])
+@pytest.mark.parametrize("name", ["node.toml", "secret", "token", "certificate", "key"])
+def test_node_names_the_file_with_a_wrong_encoding(home: Path, name: str, encoding: str) -> None:
+    save_as(home / name, encoding)
+    with pytest.raises(ConfigError, match=f"{home / name}.*UTF-16.*save it as UTF-8"):
+        ServerCertificate.of(load_settings(home / "node.toml", {}).http)
+
+
+def test_data_in_a_folder_named_tilde_stays_in_use(home: Path) -> None:
+    """Releases took `~/data` literally."""
+    Path("~/data").mkdir(parents=True)
+    assert load_settings(home / "node.toml", {}).node.data_dir == f"{home}/data"
+    DataDirectory(Path("~/data"), "test", "veteran", "0000").close()
+    (home / "data").mkdir()
+    found = load_settings(home / "node.toml", {})
+    assert Path(found.node.data_dir).resolve() == Path.cwd() / "~/data"
+    assert named(replace(found, node=replace(found.node, name=""))).node.name == "veteran"
+
+
+def test_home_of_an_unknown_user_is_refused(home: Path) -> None:
+    (home / "node.toml").write_text(SETTINGS.replace("~/data", "~no-such-user/data"))
+    with pytest.raises(ConfigError, match=r"node\.data_dir: .*no home directory"):
+        load_settings(home / "node.toml", {})
+
+
+async def test_token_and_ca_of_the_command(make_cluster, home: Path) -> None:
+    http = {"token": "token", "tls_certificate": f"{home}/certificate", "tls_key": f"{home}/key"}
+    node = make_cluster(count=1, n=1, r=1, w=1, http=http)
+    await node.launch("n1")
+    command = ("ls", "--token=@~/token", "--ca=~/authority", f"--url=https://localhost:{node.http_ports['n1']}")
+    code, _, err = await dynafs(*command)
+    assert code == 0, err
+    for name in ("authority", "token"):
+        save_as(home / name, "utf-16")
+        code, _, err = await dynafs(*command)
+        assert (code, f"{name} cannot be read" in err, "UTF-16" in err) == (2, True, True), err
+
+
+async def test_local_paths_of_transfers(cluster, home: Path) -> None:
+    url = cluster.url()
+    make_folder(home, {"in/a": b"a"})
+    for command in (
+        "put ~/in/a demo/put", "put -r ~/in demo/", "sync ~/in demo/sync", "get demo/put ~/", "get -r demo/in ~/got",
+        "sync demo/sync ~/synced",
+    ):  # fmt: skip
+        code, _, err = await dynafs(*command.split(), url=url)
+        assert code == 0, err
+    assert {(home / name).read_bytes() for name in ("put", "got/a", "synced/a")} == {b"a"}
+    assert list(Path().iterdir()) == []
+    async with DynafsClient(url) as client:
+        for store in (client.put, client.upload):
+            assert (await store("demo", "client", Path("~/in/a"))).size_bytes == 1
+        await client.put("odd", "~/secret", b"remote")
+        assert (await dynafs("get", "-r", "odd/~", url=url))[0] == 0
+        assert files_in(Path()) == {"~/secret": b"remote"}
+        assert (await dynafs("sync", ".", "again", url=url))[0] == 0
+        assert await client.get("again", "~/secret") == b"remote"
+
+
+@pytest.mark.parametrize(
+    "command",
+    ["serve --config=~/x", "dev --add --data=~/x", "attach n1 --data=~/x", "attach ~/x", "storage export ~/x --to=~/y"],
+)
+async def test_paths_of_operators(home: Path, command: str) -> None:
+    code, _, err = await dynafs(*command.split())
+    assert (code, f"{home}/x" in err, list(Path().iterdir())) == (2, True, []), err
+
+
+async def test_json_file_as_a_request_body(cluster, session) -> None:
+    url, text = f"{cluster.url()}/v1/buckets/demo", json.dumps({"w": 3})
+    headers = {"Content-Type": "application/json"}
+    async with session.put(url, data=text.encode("utf-16"), headers=headers) as response:
+        assert (response.status, "UTF-16" in await response.text()) == (400, True)
+    async with session.put(url, data=codecs.BOM_UTF8 + text.encode(), headers=headers) as response:
+        assert response.status == 201
