@@ -180,3 +180,48 @@ async def test_marked_folders_move(cluster, tmp_path: Path) -> None:
     assert await names(url, "other") == ["x"]
     assert (await dynafs("get", "-r", "demo", tmp_path / "out", url=url))[0] == 0
     assert files_in(tmp_path / "out") == {"n/x": b"x"}
+
+
+async def test_dry_run_of_rm_deletes_nothing(cluster) -> None:
+    url, stored = cluster.url(), ["old/", "old/a\nb", "older"]
+    async with DynafsClient(url) as client:
+        for name in stored:
+            await client.put("demo", name, b"" if name.endswith("/") else b"xy")
+    code, out, _ = await dynafs("rm", "-r", "--dry-run", "--yes", "demo/old", url=url)
+    assert (code, out) == (0, "delete   demo/old/\ndelete   demo/old/a\\nb\n2 files would be deleted; 2 B\n")
+    code, out, _ = await dynafs("rm", "-rn", "--json", "demo/old", url=url)
+    assert json.loads(out) == [{"bucket": "demo", "path": name} for name in stored[:2]]
+    assert (await dynafs("rm", "-n", "demo/old", "demo/older", url=url))[:2] == (1, "delete   demo/older\n")
+    assert (await dynafs("rm", "-n", "--if-match", "other", "demo/older", url=url))[0] == 1
+    assert await names(url, "demo") == stored
+    assert json.loads((await dynafs("rm", "-r", "--json", "demo/old", url=url))[1]) == json.loads(out)
+
+
+async def test_dot_segments_are_part_of_the_name(cluster, session, tmp_path: Path) -> None:
+    """Also in printed URLs, which HTTP clients normalize."""
+    url, odd = cluster.url(), ["b", "a/../b", "./b", "../demo/b", "b/."]
+    async with DynafsClient(url) as client:
+        for name in odd:
+            await client.put("demo", name, name.encode())
+    for name in odd:
+        assert (await dynafs("get", f"demo/{name}", tmp_path / "got", url=url))[0] == 0
+        assert (tmp_path / "got").read_text() == name
+        located = (await dynafs("ring", "locate", f"demo/{name}", url=url))[1].split()[-1]
+        async with session.get(located) as response:
+            assert await response.text() == name
+    (tmp_path / "into").mkdir()
+    assert (await dynafs("get", "-r", "demo/a/..", tmp_path / "into", url=url))[0] == 2
+    assert not (tmp_path / "b").exists()
+    assert (await dynafs("mv", "demo/a/../b", "demo/c/../b", url=url))[0] == 0
+    assert (await dynafs("rm", "demo/./b", url=url))[0] == 0
+    assert await names(url, "demo") == ["../demo/b", "b", "b/.", "c/../b"]
+
+
+async def test_shared_link_keeps_dot_segments(make_cluster, session) -> None:
+    node = make_cluster(count=1, n=1, r=1, w=1, http={"token": "token"})
+    await node.launch("n1")
+    async with DynafsClient(node.url(), "token") as client:
+        await client.put("demo", "a/../b", b"mine")
+    link = (await dynafs("share", "demo/a/../b", "--token", "token", url=node.url()))[1].strip()
+    async with session.get(link) as response:
+        assert await response.read() == b"mine"

@@ -1,6 +1,7 @@
 """`dynafs rm`, `du` and `tree`: folders of a bucket."""
 
 import sys
+from dataclasses import asdict
 from typing import Annotated
 
 import msgspec
@@ -8,15 +9,17 @@ import typer
 
 from dynafs.api.buckets import Bucket
 from dynafs.api.files import ListedFile
-from dynafs.cli.files.bulk import Action, Outcome, Step, run_steps
+from dynafs.cli.files.bulk import Action, Outcome, Progress, Step, run_steps
 from dynafs.cli.operating.transition import YesOption
 from dynafs.cli.options import DEFAULT_URL, CaOption, IfMatchOption, JsonOption, TokenOption, UrlOption
 from dynafs.cli.output import EXIT_USAGE, confirm, fail, human_size, show, split_target, talk, talk_of_each
 from dynafs.cli.terminal import out, print_json
 from dynafs.client import DynafsClient
 from dynafs.client.requests.retries import asks_for_patience, delete_with_retries
-from dynafs.errors import NotFound
+from dynafs.client.terms import write_terms
+from dynafs.errors import NotFound, PreconditionFailed
 from dynafs.files import FileName
+from dynafs.files.conditions import names_etag
 
 FolderArgument = Annotated[str, typer.Argument(metavar="BUCKET[/PREFIX]", help="A bucket, or a folder in it.")]
 RecursiveOption = Annotated[
@@ -58,6 +61,7 @@ def rm(
     token: TokenOption = "",
     ca: CaOption = "",
     as_json: JsonOption = False,
+    dry_run: Annotated[bool, typer.Option("--dry-run", "-n", help="Only list what would be deleted.")] = False,
 ) -> None:
     """Delete files. If one cannot be deleted, the others still are.
 
@@ -68,7 +72,13 @@ def rm(
     if not recursive:
 
         async def work(client: DynafsClient, target: str) -> dict[str, str]:
-            return await _delete(client, FileName(*split_target(target)), if_match)
+            name = FileName(*split_target(target))
+            if not dry_run:
+                return await _delete(client, name, if_match)
+            await _check_deletion(client, name, if_match)
+            if not as_json:
+                out.say(f"delete   {name}")
+            return asdict(name)
 
         talk_of_each(url, token, ca, targets, work, as_json=as_json)
         return
@@ -77,6 +87,9 @@ def rm(
         return {name: file.size_bytes for one in targets for name, file in (await files_at(client, one)).items()}
 
     found = talk(url, token, ca, find, as_json=as_json)
+    if dry_run:
+        show([asdict(name) for name in found], lambda _: _print_deletions(found), as_json=as_json)
+        return
     if not yes and sys.stdin.isatty():
         what = f"{len(found)} files ({human_size(sum(found.values()))}) in {', '.join(map(repr, targets))}"
         confirm(f"Delete {what}?")
@@ -87,13 +100,30 @@ def rm(
     finish(talk(url, token, ca, delete, as_json=as_json, is_bulk=True), "deleted", as_json=as_json)
 
 
+async def _check_deletion(client: DynafsClient, name: FileName, if_match: str | None) -> None:
+    """Raise DynafsError if the file is missing or has another ETag."""
+    etag = (await client.stat(name.bucket, name.path)).etag
+    if if_match is not None and not names_etag(write_terms(if_match)["If-Match"], etag, weak=False):
+        raise PreconditionFailed("If-Match", etag)
+
+
+def _print_deletions(sizes: dict[FileName, int]) -> None:
+    for name in sizes:
+        out.say(f"delete   {name}")
+    out.say(f"{len(sizes)} files would be deleted; {human_size(sum(sizes.values()))}")
+
+
 def _deletion(client: DynafsClient, name: FileName) -> Action:
-    return lambda _: delete_with_retries(lambda: _delete(client, name), asks_for_patience)
+    async def delete(_: Progress) -> dict[str, str]:
+        await delete_with_retries(lambda: _delete(client, name), asks_for_patience)
+        return asdict(name)
+
+    return delete
 
 
 async def _delete(client: DynafsClient, name: FileName, if_match: str | None = None) -> dict[str, str]:
     await client.delete(name.bucket, name.path, if_match=if_match)
-    return {"bucket": name.bucket, "path": name.path}
+    return asdict(name)
 
 
 def finish(outcome: Outcome, done: str, *, as_json: bool) -> None:
