@@ -4,7 +4,7 @@ import hashlib
 import zlib
 from base64 import b64encode
 from collections.abc import Callable, Mapping, Sequence
-from functools import partial
+from functools import lru_cache, partial
 from typing import Any, Protocol
 
 from crc32c import crc32c
@@ -21,8 +21,10 @@ SIZES_BYTES: Mapping[str, int] = {
     "crc32": 4, "crc32c": 4, "crc64nvme": 8, "sha1": 20, "sha256": 32, "sha512": 64, "md5": 16, "xxhash3": 8,
     "xxhash64": 8, "xxhash128": 16,
 }  # fmt: skip
+#: Of the CRCs, bit-reversed.
+_POLYNOMIALS = {"crc32": 0xEDB88320, "crc32c": 0x82F63B78, "crc64nvme": 0x9A6C9329AC4BC9B5}
 #: Those that can be computed of a whole file from its parts.
-LINEAR = ("crc32", "crc32c", "crc64nvme")
+LINEAR = tuple(_POLYNOMIALS)
 #: {algorithm: how awscrt begins it}
 _XXHASH = {"xxhash3": "new_xxhash3_64", "xxhash64": "new_xxhash64", "xxhash128": "new_xxhash3_128"}
 
@@ -117,9 +119,28 @@ def joined_checksum(algorithm: str, digests: Sequence[bytes], sizes: Sequence[in
         checksum = new_checksum(algorithm)
         checksum.update(b"".join(digests))
         return f"{b64encode(checksum.digest()).decode()}-{len(digests)}"
-    if awscrt is None or algorithm not in LINEAR:
+    if algorithm not in LINEAR:
         return None
-    combine, value = getattr(awscrt, f"combine_{algorithm}"), int.from_bytes(digests[0], "big")
-    for digest, size_bytes in zip(digests[1:], sizes[1:], strict=True):
-        value = combine(value, int.from_bytes(digest, "big"), size_bytes)
+    value, polynomial = 0, _POLYNOMIALS[algorithm]
+    for digest, size_bytes in zip(digests, sizes, strict=True):
+        # crc(a + b) = crc(a) * x^(bits of b) + crc(b). awscrt has this too, but it is optional and CRC32C is not.
+        value = _product(value, _power_of_x(8 * size_bytes, polynomial), polynomial) ^ int.from_bytes(digest, "big")
     return b64encode(value.to_bytes(len(digests[0]), "big")).decode()
+
+
+def _product(left: int, right: int, polynomial: int) -> int:
+    """Multiply polynomials over GF(2) modulo that of a CRC. Their highest bit is the coefficient of x^0."""
+    found = 0
+    for bit in reversed(range(polynomial.bit_length())):
+        if left >> bit & 1:
+            found ^= right
+        right = right >> 1 ^ (polynomial if right & 1 else 0)
+    return found
+
+
+@lru_cache(maxsize=1024)
+def _power_of_x(exponent: int, polynomial: int) -> int:
+    if exponent < polynomial.bit_length():
+        return 1 << (polynomial.bit_length() - 1 - exponent)
+    half = exponent // 2
+    return _product(_power_of_x(half, polynomial), _power_of_x(exponent - half, polynomial), polynomial)
