@@ -52,7 +52,9 @@ class AclOperations:
         _check_is_given(call.headers, body)
         if call.headers.get(HEADER) in _OTHERS:
             await check_may_be_public(self._services, call.bucket)
-        rights = _rights_in(parse(body)) if body and HEADER not in call.headers else public_rights(call.headers)
+        rights = public_rights(call.headers)
+        if body and HEADER not in call.headers:
+            rights = _rights_in(parse(body))
         await set_public_rights(self._services, call, rights)
         return web.Response()
 

@@ -60,6 +60,7 @@ class PolicyOperations:
 
     async def replace(self, call: S3Call) -> web.StreamResponse:
         """Let everyone read or list the files of a bucket."""
+        await self._services.buckets.find(call.bucket)
         text = (await call.body(self._services)[0].whole(self._services.seats)).removeprefix(BOM_UTF8)
         await set_public_rights(self._services, call, (public_right(text, call.bucket),), text.decode())
         return ReadyResponse(204, {})

@@ -1,0 +1,142 @@
+"""What dynafs does with each request member in botocore's model of S3, and a value that shows it.
+
+A key is the end of `Operation.Member.Nested`; the longest one applies. Ignored members are listed in docs/s3.md.
+"""
+
+import json
+from base64 import b64encode
+
+from dynafs.http.s3.checksums import SIZES_BYTES
+from dynafs.http.s3.subresources.acl import ALL_USERS
+
+PAST, FUTURE = "2001-01-01T00:00:00Z", "2101-01-01T00:00:00Z"
+#: Stands for the modification time of the file `k`.
+MODIFIED = object()
+FAILED = "PreconditionFailed|412"
+TAGS = [{"Key": "a", "Value": "b"}]
+WRONG_CHECKSUMS = {f"Checksum{name.upper()}": b64encode(b"x" * size).decode() for name, size in SIZES_BYTES.items()}
+
+
+def policy(action, resource):
+    statement = {"Effect": "Allow", "Principal": "*", "Action": action, "Resource": f"arn:aws:s3:::{resource}"}
+    return json.dumps({"Statement": [statement]})
+
+
+#: The members of a plain request, for each operation that has them.
+PLAIN = {
+    "Bucket": "own",
+    "Body": b"body",
+    "CopySource": "own/k",
+    "ObjectAttributes": ["ObjectParts"],
+    "Delete": {"Objects": [{"Key": "written"}]},
+    "AccessControlPolicy": {"Grants": [{"Grantee": {"Type": "Group", "URI": ALL_USERS}, "Permission": "READ"}]},
+    "CORSConfiguration": {"CORSRules": [{"AllowedMethods": ["GET"], "AllowedOrigins": ["*"]}]},
+    "CreateBucketConfiguration": {"Tags": TAGS},
+    "LifecycleConfiguration": {
+        "Rules": [{"Status": "Disabled", "Filter": {}, "AbortIncompleteMultipartUpload": {"DaysAfterInitiation": 1}}]
+    },
+    "OwnershipControls": {"Rules": [{"ObjectOwnership": "ObjectWriter"}]},
+    "Policy": policy("s3:GetObject", "own/*"),
+    "PublicAccessBlockConfiguration": {},
+    "ServerSideEncryptionConfiguration": {
+        "Rules": [{"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}]
+    },
+    "VersioningConfiguration": {"Status": "Suspended"},
+}
+PLAIN_BY_OPERATION = {
+    "CopyObject": {"MetadataDirective": "REPLACE", "TaggingDirective": "REPLACE"},
+    "PutBucketTagging": {"Tagging": {"TagSet": TAGS}},
+    "PutObjectTagging": {"Tagging": {"TagSet": TAGS}},
+    "UploadPart": {"PartNumber": 1},
+    "UploadPartCopy": {"PartNumber": 1},
+    "ListMultipartUploads": {"KeyMarker": "a"},
+}
+
+_STORED_HEADERS = ("CacheControl", "ContentDisposition", "ContentEncoding", "ContentLanguage", "ContentType")
+_BLOCKS = ("BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets")
+#: Honoured. {member: a value that changes the response or what is stored}
+EFFECTIVE = {
+    **{prefix + name: "text/other" for name in _STORED_HEADERS for prefix in ("", "Response")},
+    **dict.fromkeys(("Expires", "ResponseExpires", "Expiration.Date"), FUTURE),
+    **dict.fromkeys(("Marker", "KeyMarker", "StartAfter", "ListBuckets.ContinuationToken", "Prefix"), "p"),
+    **dict.fromkeys(("MaxBuckets", "MaxKeys", "MaxParts", "MaxUploads"), 0),
+    **dict.fromkeys(("Quiet", "FetchOwner", *_BLOCKS), True),
+    **dict.fromkeys(("Days", "DaysAfterInitiation", "MaxAgeSeconds", "PartNumber", "PartNumberMarker"), 2),
+    **dict.fromkeys(("TagSet.Key", "Tags.Key", "Objects.Key", "Value", "Rules.ID", "CORSRules.ID"), "other"),
+    **dict.fromkeys(("AllowedHeaders", "AllowedOrigins", "ExposeHeaders"), "other"),
+    **dict.fromkeys(("BucketRegion", "LocationConstraint"), "ap-south-1"),
+    **dict.fromkeys(("CopyObject.ChecksumAlgorithm", "CreateMultipartUpload.ChecksumAlgorithm"), "SHA256"),
+    **dict.fromkeys(("MetadataDirective", "TaggingDirective"), "COPY"),
+    **dict.fromkeys(("Range", "CopySourceRange"), "bytes=0-1"),
+    "ACL": "public-read-write",
+    "AllowedMethods": "PUT",
+    "Body": b"other",
+    "ChecksumMode": "ENABLED",
+    "ContentEncoding": "gzip",
+    "ContinuationToken": "cA==",
+    "CreateMultipartUpload.ChecksumType": "FULL_OBJECT",
+    "Delimiter": "/",
+    "EncodingType": "url",
+    "Metadata": {"a": "b"},
+    "ObjectAttributes": "ETag",
+    "ObjectOwnership": "BucketOwnerPreferred",
+    "Permission": "WRITE",
+    "Policy": policy("s3:ListBucket", "own"),
+    "Rules.Status": "Enabled",
+    "Tagging": "c=d",
+    "TransitionDefaultMinimumObjectSize": "varies_by_storage_class",
+    "UploadIdMarker": "0" * 24,
+}
+
+#: Honoured. {member: (a value that must make the request fail, a pattern for the error code)}
+CHECKED = {
+    **{name: (value, "BadDigest") for name, value in WRONG_CHECKSUMS.items()},
+    **{f"Parts.{name}": (value, "InvalidPart|InvalidRequest") for name, value in WRONG_CHECKSUMS.items()},
+    **{
+        f"CompleteMultipartUpload.{name}": (value, "BadDigest|InvalidRequest")
+        for name, value in WRONG_CHECKSUMS.items()
+    },
+    **dict.fromkeys(("ExpectedBucketOwner", "ExpectedSourceBucketOwner"), ("other", "AccessDenied|403")),
+    **dict.fromkeys(("IfMatch", "CopySourceIfMatch", "Objects.ETag"), ('"other"', FAILED)),
+    **dict.fromkeys(("IfNoneMatch", "CopySourceIfNoneMatch"), ("*", f"{FAILED}|304")),
+    **dict.fromkeys(("IfModifiedSince", "CopySourceIfModifiedSince"), (MODIFIED, f"{FAILED}|304")),
+    **dict.fromkeys(("IfUnmodifiedSince", "CopySourceIfUnmodifiedSince"), (PAST, FAILED)),
+    **dict.fromkeys(("IfMatchInitiatedTime", "IfMatchLastModifiedTime", "LastModifiedTime"), (PAST, FAILED)),
+    **dict.fromkeys(("IfMatchSize", "Objects.Size"), (99, FAILED)),
+    **dict.fromkeys(("GetObject.PartNumber", "HeadObject.PartNumber", "Parts.PartNumber"), (2, "InvalidPart|400")),
+    "Bucket": ("missing", "NoSuchBucket|NoSuchUpload|404"),
+    "ChecksumAlgorithm": ("SHA1", "BadDigest"),  # the test's client damages this checksum
+    "ChecksumType": ("FULL_OBJECT", "BadDigest"),
+    "ContentLength": (-1, "BadRequest"),
+    "ContentMD5": (WRONG_CHECKSUMS["ChecksumMD5"], "BadDigest"),
+    "CopySource": ("own/missing", "NoSuchKey"),
+    "CreateBucket.Bucket": ("own", "BucketAlreadyOwnedByYou"),
+    "Grantee.EmailAddress": ("other@example.test", "UnresolvableGrantByEmailAddress"),
+    "Grantee.ID": ("other", "InvalidArgument"),
+    "Key": ("k" * 1025, "KeyTooLongError|400"),
+    "MpuObjectSize": (99, "InvalidRequest"),
+    "Parts.ETag": ("other", "InvalidPart"),
+    "UploadId": ("0" * 24, "NoSuchUpload"),
+    "VersionId": ("other", "NoSuchVersion|404"),
+}
+#: {member: its sibling in the plain request that it is an alternative to}
+ALTERNATIVES = {"Rules.Prefix": "Filter", "Grantee.ID": "URI", "Grantee.EmailAddress": "URI"}
+
+#: Refused with 501, and so is everything nested in them. {member: a value, None for any}
+REFUSED = {
+    **dict.fromkeys((
+        "SSECustomerAlgorithm", "SSECustomerKey", "SSECustomerKeyMD5", "CopySourceSSECustomerAlgorithm",
+        "CopySourceSSECustomerKey", "CopySourceSSECustomerKeyMD5", "SSEKMSKeyId", "SSEKMSEncryptionContext",
+        "KMSMasterKeyID", "BucketKeyEnabled", "BlockedEncryptionTypes",
+        "ObjectLockEnabledForBucket", "ObjectLockMode", "ObjectLockRetainUntilDate", "ObjectLockLegalHoldStatus",
+        "ObjectLockEventHold", "ObjectLockEventHoldDurationDays", "ObjectLockEventHoldDurationYears",
+        "GrantFullControl", "GrantRead", "GrantReadACP", "GrantWrite", "GrantWriteACP", "Grantee.URI",
+        "CreateBucketConfiguration.Location", "CreateBucketConfiguration.Bucket",
+        "Filter.And", "Filter.Tag", "ObjectSizeGreaterThan", "ObjectSizeLessThan", "ExpiredObjectDeleteMarker",
+        "Transitions", "NoncurrentVersionTransitions", "NoncurrentVersionExpiration",
+        "WebsiteRedirectLocation", "WriteOffsetBytes",
+    )),
+    **dict.fromkeys(("ServerSideEncryption", "SSEAlgorithm"), "aws:kms"),
+    **dict.fromkeys(("MFADelete", "VersioningConfiguration.Status"), "Enabled"),
+    "BucketNamespace": "account-regional",
+}  # fmt: skip
