@@ -23,6 +23,7 @@ from dynafs.contents.chunker import ChunkerServices
 from dynafs.contents.files import FileReader
 from dynafs.contents.outcomes import Outcomes
 from dynafs.contents.own_writes import OwnWriteReader
+from dynafs.contents.publish import Publisher
 from dynafs.contents.references import ReferenceNotifier
 from dynafs.contents.upload import Uploader
 from dynafs.coordinator.blind_write import BlindWriter
@@ -34,6 +35,8 @@ from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import StoreFull
 from dynafs.expiry.leftovers import LeftoverKeeper
 from dynafs.expiry.lifecycle import LifecycleKeeper
+from dynafs.gateway import Authorizer, FileGateway, MultipartGateway
+from dynafs.gateway.planner import Planner
 from dynafs.healing.anti_entropy import AntiEntropy
 from dynafs.healing.compaction import Compactor
 from dynafs.healing.garbage_collection import GarbageCollector
@@ -96,7 +99,8 @@ from dynafs.wire.records import RUNS_SINCE
 
 class Ground(NamedTuple):
     """What the services need from their surroundings. gossip: None if the node does not gossip. connect: opens
-    connections to {node: HOST:PORT} outside the ring."""
+    connections to {node: HOST:PORT} outside the ring. chunk_size_bytes: overrides that of every bucket, so that the
+    simulator's small files have many chunks."""
 
     clock: Clock
     store: Store
@@ -108,6 +112,7 @@ class Ground(NamedTuple):
     keys: PeerKeys
     gossip: Gossip | None = None
     connect: Callable[[Mapping[str, str]], None] = lambda _: None
+    chunk_size_bytes: int | None = None
 
 
 class Services:
@@ -119,6 +124,7 @@ class Services:
         self._store, self.clock = ground.store, ground.clock
         self._compose_ground()
         self._compose_requests()
+        self._compose_gateway()
         self._compose_replica()
         self._compose_healing()
         self._compose_operations()
@@ -175,7 +181,6 @@ class Services:
         self.sending = ByteBudget("upload send", limits.upload_send_bytes, wait_s)
         self.downloads = ByteBudget("download", limits.download_bytes, wait_s)
         self.files = FileReader(self.records, self.committer, self.chunks, self.downloads, limits.download_chunks_ahead)
-        self.own_writes = OwnWriteReader(self.cluster, self.records)
         self.references = ReferenceNotifier(self.cluster, self.files, self.chunks)
         renew_after_s = settings.healing.collection_grace_s / 2
         chunker = ChunkerServices(
@@ -190,7 +195,8 @@ class Services:
         self.usage = UsageReader(self.cluster)
         self.bucket_settings = BucketSettings(self.buckets, self.records, self.committer, clock, self.own_quorum)
         self.quotas = Quotas(self.cluster, self.records, self.bucket_settings, self.usage)
-        self.uploader = Uploader(self.committer, self.outcomes, self.quotas, self.seats, chunker)
+        publisher = Publisher(self.committer, self.files, self.outcomes, self.quotas, clock)
+        self.uploader = Uploader(self.committer, publisher, self.seats, chunker)
         self.lister = ListingReader(self.cluster, self.records, limits.listing_rows_max)
         self.access_keys = AccessKeys(
             self.records, self.committer, self.lister, clock, self.own_quorum,
@@ -199,7 +205,7 @@ class Services:
         self.public_access = PublicAccess(self.access_keys, self.buckets, clock)
         self.bucket_access = BucketAccess(self.access_keys, self.buckets, clock)
         self.assembly = AssemblyServices(
-            self.files, self.chunks, self.references, self.committer, self.outcomes, self.quotas, clock,
+            self.files, self.chunks, self.references, self.committer, publisher, self.outcomes, self.quotas, clock,
             cluster.inline_limit_bytes, self._is_updated, renew_after_s,
         )  # fmt: skip
         self.uploads = UploadSessions(self.cluster, self.assembly, self.uploader, self.lister, self.own_quorum)
@@ -208,6 +214,14 @@ class Services:
             self.cluster, self.buckets, self.committer, self.lister, self.public_access, clock, self.own_quorum,
             self.uploads.end_all,
         )  # fmt: skip
+
+    def _compose_gateway(self) -> None:
+        """Create the file service that all APIs call."""
+        planner = Planner(self.bucket_writes, self.records, self._ground.chunk_size_bytes)
+        own_writes = OwnWriteReader(self.cluster, self.records)
+        self.gateway = FileGateway(self.buckets, planner, self.uploader, self.assembly, own_writes, self.lister)
+        self.multipart = MultipartGateway(planner, self.uploads, self.open_uploads, self.clock)
+        self.authorize = Authorizer(self.bucket_access).authorize
 
     def _compose_replica(self) -> None:
         """Create what answers peers."""
@@ -255,7 +269,7 @@ class Services:
         """Create what operators use, and what follows ring changes."""
         store, clock, jobs = self._store, self.clock, self.jobs
         self.inspector = CopyInspector(self.cluster)
-        self.explainer = Explainer(self.cluster, self.files, self.inspector)
+        self.explainer = Explainer(self.cluster, self.buckets, self.files, self.inspector)
         self.census = Census(self.cluster, self.files, clock, jobs)
         policies = PolicySurvey(self.lister, self.buckets)
         puller = PartitionPull(jobs, self.cluster, store, self._merge, self.chunks, self.files)

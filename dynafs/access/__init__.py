@@ -3,8 +3,9 @@
 Problem: one shared token lets every client read, write, delete and operate. Clients need keys with rights of their own,
 that expire and can be revoked, and links to single files for clients without a key.
 
-Rule: every route needs one right (`rights.Right`); a key allows it or the request is refused. A key's secret is kept
-sealed, not hashed, because signatures are computed with it (signed URLs here, SigV4 of S3 clients).
+Rule: every request is an action (`actions.Action`) that needs one right (`rights.Right`); a key allows it or the
+request is refused. A key's secret is kept sealed, not hashed, because signatures are computed with it (signed URLs
+here, SigV4 of S3 clients).
 
 Alternatives: hashed secrets cannot verify signatures. Tokens that carry their rights (JWT) cannot be revoked before
 they expire. Roles and policy documents (AWS IAM) express more than a file store of this size needs; read, write and
@@ -13,6 +14,7 @@ admin per bucket are what Garage's users work with.
 Tested by examples and properties in tests/access.
 """
 
+from dynafs.access.actions import Action
 from dynafs.access.credential import Credential, read_credential
 from dynafs.access.key import ANONYMOUS_ID, AccessKey, check_key_id, check_secret
 from dynafs.access.rights import BucketRight, ClusterRight, Right
@@ -23,6 +25,7 @@ __all__ = [
     "ANONYMOUS_ID",
     "SIGNATURE_FIELDS",
     "AccessKey",
+    "Action",
     "BucketRight",
     "ClusterRight",
     "Credential",

@@ -2,10 +2,10 @@
 
 Problem: a file of any size passes through a node that has room for a few chunks, and a client may stop at any moment.
 
-Rule: a body is cut into chunks, which are stored while the rest arrives (`chunker`); then one record makes them a
-version (`upload`). Until that moment nothing is visible, and what was stored is released. A request that a client
-repeats takes effect once (`outcomes`). A download reads a few chunks ahead (`download`). Copies and completed uploads
-refer to chunks that are stored already (`assembly`, `references`).
+Rule: a body is cut into chunks, which are stored while the rest arrives (`upload`, `chunker`). Copies and completed
+multipart uploads refer to chunks that are stored already (`assembly`, `references`). Either way, one record then makes
+them a version (`publish`). Until that moment nothing is visible, and a failure releases the chunks. A request that a
+client retries takes effect once (`outcomes`). A download reads a few chunks ahead (`download`).
 
 Alternatives: buffering whole files limits their size; storing chunks under the names of files copies them again for
 every rename.

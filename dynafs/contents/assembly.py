@@ -5,38 +5,21 @@ them when the old one is deleted. A chunk that too few owners confirm is read an
 """
 
 from collections.abc import Callable, Sequence
-from functools import partial
 from typing import NamedTuple, Self
 
 import msgspec
 
 from dynafs.catalog.quotas import Quotas
-from dynafs.causality import Context
 from dynafs.contents.files import FileReader
-from dynafs.contents.outcomes import Outcomes, RequestKey
+from dynafs.contents.outcomes import Outcomes
+from dynafs.contents.publish import Publisher, Target
 from dynafs.contents.references import RELEASED_IDS_MAX, ReferenceNotifier, all_chunk_ids
 from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.coordinator.commit import UNSTAMPED, Committer
 from dynafs.coordinator.forwarding import Receipt
-from dynafs.errors import KeyReused, PreconditionFailed, QuotaExceeded, RequestUnderWay, WriteQuorumLost
 from dynafs.files import FileName, Version
 from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
-from dynafs.files.write_condition import WriteCondition
 from dynafs.ports import Clock
-from dynafs.quorum import QuorumPolicy
-
-
-class Target(NamedTuple):
-    """The file that gets a new version. keeps_both: whether its bucket keeps concurrent versions. condition: on the
-    file that is replaced. request: key of a request that may be repeated. is_renamed: another name of this bucket is
-    deleted for it, so the bucket does not grow."""
-
-    name: FileName
-    policy: QuorumPolicy
-    keeps_both: bool = False
-    condition: WriteCondition | None = None
-    request: RequestKey | None = None
-    is_renamed: bool = False
 
 
 class Source(NamedTuple):
@@ -56,6 +39,7 @@ class AssemblyServices(NamedTuple):
     chunks: ReplicatedChunks
     references: ReferenceNotifier
     committer: Committer
+    publisher: Publisher
     outcomes: Outcomes
     quotas: Quotas
     clock: Clock
@@ -81,7 +65,10 @@ class Assembly:
     async def __aexit__(self, *_: object) -> None:
         """Release the chunks, unless a version that uses them may be stored somewhere."""
         if not self._is_offered:
-            self._services.references.on_abandoned(self._target.name.key, self._upload_id, self._ids)
+            self._release()
+
+    def _release(self) -> None:
+        self._services.references.on_abandoned(self._target.name.key, self._upload_id, self._ids)
 
     async def add(self, sources: Sequence[Source]) -> None:
         """Refer to chunks of stored versions. Raises QuorumError, ChunkUnavailable."""
@@ -106,26 +93,12 @@ class Assembly:
         await self._services.chunks.store(chunk_id, self._upload_id, target.name.key, body, target.policy)
 
     async def commit(self, draft: Version) -> Receipt:
-        """Make the draft the newest version of the target. Raises QuorumError, with a condition what `commit_if`
-        raises, and with a request key what `Outcomes.write_once` raises."""
+        """Make the draft the newest version of the target. Raises what `Publisher.publish` raises."""
         target = self._target
         draft = msgspec.structs.replace(draft, stamp=UNSTAMPED, upload_id=self._upload_id, keeps_both=target.keeps_both)
         await self._renew(draft)
         self._is_offered = True
-        try:
-            if target.request is None:
-                return await self._write(draft)
-            write = partial(self._write, draft)
-            receipt = await self._services.outcomes.write_once(target.request, target.name, draft, write)
-        except (PreconditionFailed, KeyReused, QuotaExceeded, RequestUnderWay):
-            self._is_offered = False
-            raise
-        except WriteQuorumLost as error:
-            self._is_offered = error.evidence["outcome"] != "not_written"
-            raise
-        else:
-            self._is_offered = receipt.version.upload_id == self._upload_id
-            return receipt
+        return await self._services.publisher.publish(target, draft, self._release)
 
     async def _renew(self, draft: Version) -> None:
         """Renew the references of a slow assembly: until the commit, no record protects its chunks."""
@@ -133,12 +106,3 @@ class Assembly:
         if services.clock.monotonic_s() - self._started_s > services.renew_after_s:
             async for ids in all_chunk_ids(services.files, key, draft):
                 await services.references.renew(key, self._upload_id, ids, self._target.policy)
-
-    async def _write(self, draft: Version) -> Receipt:
-        target, committer = self._target, self._services.committer
-        if not target.is_renamed:
-            seen: Context | None = {} if target.keeps_both else None
-            await self._services.quotas.check(target.name, draft.size_bytes, target.policy, seen)
-        if target.condition is not None:
-            return await committer.commit_if(target.name.key, draft, target.condition, target.policy)
-        return await committer.commit(target.name.key, draft, target.policy)

@@ -7,54 +7,51 @@ from typing import NamedTuple, Self
 from dynafs.admission.budget import ByteBudget
 from dynafs.admission.chunk_buffer import ChunkBuffer
 from dynafs.admission.reservation import Client, Reservation
-from dynafs.causality import Context
 from dynafs.contents.digests import BodyDigests, ExpectedDigest
-from dynafs.contents.outcomes import RequestKey
+from dynafs.contents.publish import Target
 from dynafs.contents.references import ReferenceNotifier
 from dynafs.coordinator.chunks import ChunkBytes, ReplicatedChunks
 from dynafs.coordinator.commit import UNSTAMPED
 from dynafs.errors import BodyIncomplete, RequestInvalid
-from dynafs.files import FileName, Manifest, Version, VersionKind
+from dynafs.files import Manifest, Version, VersionKind
 from dynafs.files.manifest import FILE_CHUNKS_MAX, plan_pages
 from dynafs.files.version import ETAG_DIGEST, UPLOAD_ID_SIZE_BYTES, etag_of
-from dynafs.files.write_condition import WriteCondition
 from dynafs.ports import Clock
-from dynafs.quorum import QuorumPolicy
 from dynafs.wire.segments import chunk_id_of
 
 
-class UploadPlan(NamedTuple):
-    """The parameters of an upload. size_bytes: None if the client did not announce it.
+class BodyInfo(NamedTuple):
+    """What is known of a body before it arrives.
 
-    keeps_both: whether concurrent versions are kept as siblings. seen: context of the versions that the client has
-    read, None if it did not send one. client: the sender, None for uploads by the node itself. condition: on the file
-    that the upload replaces, None for a blind write. request: key of a request that may be repeated. has_md5_etag:
-    whether the ETag is the MD5 of the body, as S3 clients expect, instead of a BLAKE3 hash.
+    size_bytes: None if the client did not announce it. metadata: read once the body is complete, so trailers may add to
+    it. client: the sender, None for the node itself. has_md5_etag: whether the ETag is the MD5 of the body, as S3
+    clients expect, instead of a BLAKE3 hash.
     """
 
-    name: FileName
-    policy: QuorumPolicy
-    chunk_size_bytes: int
     size_bytes: int | None = None
     content_type: str = "application/octet-stream"
     metadata: Mapping[str, str] = {}
     expected: tuple[ExpectedDigest, ...] = ()
-    keeps_both: bool = False
-    seen: Context | None = None
     client: Client | None = None
-    condition: WriteCondition | None = None
-    request: RequestKey | None = None
     has_md5_etag: bool = False
+
+
+class UploadPlan(NamedTuple):
+    """Where a body goes, and how it is stored."""
+
+    target: Target
+    chunk_size_bytes: int
+    body: BodyInfo = BodyInfo()
 
     def digests(self) -> BodyDigests:
         """Return the digests to compute of the body."""
-        return BodyDigests(self.expected, has_md5=self.has_md5_etag)
+        return BodyDigests(self.body.expected, has_md5=self.body.has_md5_etag)
 
     def buffer_bytes(self, received_bytes: int = 0) -> int:
         """Return the largest possible size of the chunk that starts after `received_bytes`."""
-        if self.size_bytes is None:
+        if self.body.size_bytes is None:
             return self.chunk_size_bytes
-        return min(max(self.size_bytes - received_bytes, 1), self.chunk_size_bytes)
+        return min(max(self.body.size_bytes - received_bytes, 1), self.chunk_size_bytes)
 
     def draft(
         self,
@@ -69,20 +66,20 @@ class UploadPlan(NamedTuple):
 
         chunk_ids: of all chunks; inline contents are one chunk. digests: of the whole body.
         """
-        metadata = dict(self.metadata)
-        if self.has_md5_etag:
+        metadata = dict(self.body.metadata)
+        if self.body.has_md5_etag:
             metadata[ETAG_DIGEST] = "md5"
         return Version(
             stamp=UNSTAMPED,
             kind=VersionKind.FILE,
             upload_id=upload_id,
             size_bytes=size_bytes,
-            content_type=self.content_type,
-            etag=digests.md5.hex() if self.has_md5_etag else etag_of(chunk_ids),
+            content_type=self.body.content_type,
+            etag=digests.md5.hex() if self.body.has_md5_etag else etag_of(chunk_ids),
             metadata=metadata,
             inline=inline,
             manifest=manifest,
-            keeps_both=self.keeps_both,
+            keeps_both=self.target.keeps_both,
         )
 
 
@@ -106,7 +103,7 @@ class Chunker:
         """seat: reservation for the buffer of the next chunk."""
         self._services, self._plan, self._seat = services, plan, seat
         self._upload_id = services.clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
-        self._key = plan.name.key
+        self._key = plan.target.name.key
         self._buffer = ChunkBuffer()
         self._size_bytes = 0
         self._ids: list[bytes] = []
@@ -157,7 +154,7 @@ class Chunker:
         if len(self._ids) >= FILE_CHUNKS_MAX:
             raise RequestInvalid("body", f"a file has at most {FILE_CHUNKS_MAX} chunks; use a bucket with larger ones")
         await self._renew()
-        reservation = await self._services.sending.take(len(body), self._plan.client, may_cut=False)
+        reservation = await self._services.sending.take(len(body), self._plan.body.client, may_cut=False)
         self._seat.empty()
         self._seat.declare(self._plan.buffer_bytes(self._size_bytes))
         try:
@@ -173,7 +170,7 @@ class Chunker:
         self._sends[asyncio.create_task(self._store(chunk_id, body, reservation))] = None
 
     async def _store(self, chunk_id: bytes, body: ChunkBytes, reservation: Reservation) -> None:
-        chunks, policy = self._services.chunks, self._plan.policy
+        chunks, policy = self._services.chunks, self._plan.target.policy
         self._unstarted.discard(reservation)
         await chunks.store(chunk_id, self._upload_id, self._key, body, policy, on_settled=reservation.release)
 
@@ -193,8 +190,8 @@ class Chunker:
         """Return the draft of the version once W owners have stored each of its chunks. Raises BodyIncomplete,
         DigestMismatch."""
         plan = self._plan
-        if plan.size_bytes is not None and self._size_bytes != plan.size_bytes:
-            raise size_mismatch(self._size_bytes, plan.size_bytes)
+        if plan.body.size_bytes is not None and self._size_bytes != plan.body.size_bytes:
+            raise size_mismatch(self._size_bytes, plan.body.size_bytes)
         rest = self._buffer.take()
         await self._digests.add(rest)
         await self._digests.check()
@@ -217,7 +214,7 @@ class Chunker:
             return
         while self._sends:
             await self._reap(asyncio.FIRST_EXCEPTION)
-        await services.references.renew(self._key, self._upload_id, self._all_ids, self._plan.policy)
+        await services.references.renew(self._key, self._upload_id, self._all_ids, self._plan.target.policy)
         self._confirmed_s = now_s
 
     def abandon(self) -> None:

@@ -1,22 +1,20 @@
-"""Copies, moves and deletes of files.
+"""Copies and moves of files.
 
 A move copies the file, then deletes the version that was copied: what another client stores meanwhile stays.
 """
 
 from collections.abc import Awaitable, Callable
-from functools import partial
 from typing import NamedTuple
 
 import msgspec
 
-from dynafs.causality import Context
-from dynafs.contents.assembly import Assembly, AssemblyServices, Source, Target
+from dynafs.contents.assembly import Assembly, AssemblyServices, Source
 from dynafs.contents.files import SEEN_SIZE_BYTES_MAX
+from dynafs.contents.publish import Target
 from dynafs.contents.references import all_chunk_ids
-from dynafs.coordinator.commit import UNSTAMPED
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.errors import FileChanged, NotFound, NotSupported, PreconditionFailed, RequestInvalid
-from dynafs.files import Record, Version, VersionKind
+from dynafs.files import Record, Version
 from dynafs.files.version import (
     CHECKSUM_FIELDS,
     CONTENT_FIELDS,
@@ -24,7 +22,6 @@ from dynafs.files.version import (
     MODIFIED_FIELD,
     PART_CHECKSUMS_FIELD,
     TAGS_FIELD,
-    UPLOAD_ID_SIZE_BYTES,
 )
 from dynafs.files.write_condition import WriteCondition
 
@@ -66,20 +63,22 @@ class Attributes(NamedTuple):
 
 
 UNCHANGED = Attributes()
+#: The attributes of a copy, or a function that derives them from the source's version. It may raise to refuse the copy.
+CopyAttributes = Attributes | Callable[[Version], Awaitable[Attributes]]
 
 
 async def copy_file(
     services: AssemblyServices,
     source: Target,
     target: Target,
-    read: Callable[[], Awaitable[Record]] | None = None,
-    attributes: Attributes = UNCHANGED,
+    read: Callable[[], Awaitable[Record]],
+    attributes: CopyAttributes,
     *,
     is_move: bool = False,
 ) -> Receipt:
     """Make the version of one file the newest one of another, or of the same one with other attributes.
 
-    source: its request key is that of the delete after a move. read: reads the source, if any copy of it will not do.
+    source: its request key is that of the delete after a move. read: reads the source.
     Raises NotFound, RequestInvalid for a file with concurrent versions, FileChanged, QuorumError, ChunkUnavailable, and
     what `Assembly.commit` raises.
     """
@@ -87,18 +86,16 @@ async def copy_file(
     if target.request is not None:
         receipt = await services.outcomes.find(target.request)
     if receipt is None:
-        record = await (read() if read is not None else services.files.read(source.name, source.policy))
+        record = await read()
         if len(record.files) > 1:
             raise RequestInvalid(
                 "from_path", f"{source.name} has {len(record.files)} concurrent versions; store one of them first"
             )
         is_renamed = is_move and source.name.bucket == target.name.bucket
         version, target = record.files[0], target._replace(is_renamed=is_renamed)
-        if source.name == target.name and not target.policy.is_available:
-            # What another client stores meanwhile must not be replaced by the contents from before.
-            condition = msgspec.structs.replace(target.condition or WriteCondition(), upload_id=version.upload_id)
-            target = target._replace(condition=condition)
-        receipt = await _copy(services, source, version, target, attributes)
+        if source.name == target.name:
+            target = _replacing_only(record, target)
+        receipt = await _copy(services, source, await _with_attributes(version, attributes), target)
     elif source.request is not None and await services.outcomes.find(source.request) is not None:
         return receipt
     if is_move:
@@ -106,17 +103,30 @@ async def copy_file(
     return receipt
 
 
-async def _copy(
-    services: AssemblyServices, source: Target, version: Version, target: Target, attributes: Attributes
-) -> Receipt:
+def _replacing_only(record: Record, target: Target) -> Target:
+    """Return the target of a copy onto itself, which must not overwrite a concurrent write with the old contents. A
+    last-writer-wins bucket cannot prevent that."""
+    if target.keeps_both:
+        return target._replace(replaces=record.shown_context(SEEN_SIZE_BYTES_MAX))
+    if target.policy.is_available:
+        return target
+    condition = msgspec.structs.replace(target.condition or WriteCondition(), upload_id=record.files[0].upload_id)
+    return target._replace(condition=condition)
+
+
+async def _with_attributes(version: Version, attributes: CopyAttributes) -> Version:
+    return (attributes if isinstance(attributes, Attributes) else await attributes(version)).of(version)
+
+
+async def _copy(services: AssemblyServices, source: Target, version: Version, target: Target) -> Receipt:
     async with Assembly(services, target) as assembly:
         async for ids in all_chunk_ids(services.files, source.name.key, version):
             await assembly.add([Source(source.name, version, ids)])
-        return await assembly.commit(attributes.of(version))
+        return await assembly.commit(version)
 
 
 async def _delete_copied(
-    services: AssemblyServices, source: Target, copied: Version, record: Record | None, attributes: Attributes
+    services: AssemblyServices, source: Target, copied: Version, record: Record | None, attributes: CopyAttributes
 ) -> None:
     """Delete the source of a move if it still has the contents of the copy. record: as it was before the copy, None if
     an earlier request has copied it. attributes: what the copy has instead."""
@@ -124,39 +134,22 @@ async def _delete_copied(
         current = await services.files.read(source.name, source.policy)
         version = current.files[0]
         is_same = (
-            attributes.of(version).contents == copied.contents
+            (await _with_attributes(version, attributes)).contents == copied.contents
             if record is None
             else version.contents == record.files[0].contents
         )
         if not is_same:
             raise FileChanged(str(source.name))
         # In a bucket that keeps concurrent versions, one that was stored since stays.
-        seen = (record or current).shown_context(SEEN_SIZE_BYTES_MAX)
+        source = source._replace(replaces=(record or current).shown_context(SEEN_SIZE_BYTES_MAX))
         if not source.policy.is_available:
             source = source._replace(condition=WriteCondition(upload_id=version.upload_id))
         try:
-            await delete_file(services, source, seen)
+            await services.publisher.delete(source)
         except NotSupported:
             # An owner runs a version without conditional writes, so the comparison above has to do.
-            await delete_file(services, source._replace(condition=None, request=None), seen)
+            await services.publisher.delete(source._replace(condition=None, request=None))
     except NotFound:
         return  # another client has deleted it
     except PreconditionFailed:
         raise FileChanged(str(source.name)) from None
-
-
-async def delete_file(services: AssemblyServices, target: Target, seen: Context | None = None) -> Receipt:
-    """Write a tombstone over a file. seen: see `FileReader.delete`. Raises NotFound, QuorumError, with a condition what
-    `commit_if` raises, and with a request key what `Outcomes.write_once` raises."""
-    if target.request is None:
-        return await _delete(services, target, seen)
-    upload_id = services.clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
-    write = partial(_delete, services, target, seen, upload_id)
-    tombstone = Version(UNSTAMPED, VersionKind.TOMBSTONE, upload_id)
-    return await services.outcomes.write_once(target.request, target.name, tombstone, write)
-
-
-async def _delete(services: AssemblyServices, target: Target, seen: Context | None, upload_id: bytes = b"") -> Receipt:
-    if target.condition is None:
-        return await services.files.delete(target.name, target.policy, seen, upload_id)
-    return await services.files.delete_if(target.name, target.policy, target.condition, upload_id)

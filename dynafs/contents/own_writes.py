@@ -2,16 +2,32 @@
 
 from dataclasses import replace
 
+from dynafs.api.headers import SESSION
+from dynafs.causality.stamp import hybrid_time
 from dynafs.coordinator.records import ReplicatedRecords
-from dynafs.errors import NotFound, SessionBehind
+from dynafs.errors import NotFound, RequestInvalid, SessionBehind
 from dynafs.files import FileName, Record
 from dynafs.membership.cluster import Cluster
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring import file_hash
-from dynafs.wire.session_token import OwnWrite
+from dynafs.wire.session_token import OwnWrite, SessionToken
 
 #: Older writes are not asked for: all owners have had time to get them, and may have removed a deleted file's record.
 ASKED_FOR_S = 24 * 3600
+
+
+def parse_token(text: str | None) -> SessionToken:
+    """Return a client's session token, the empty one for None. Raises RequestInvalid."""
+    token = SessionToken() if text is None else SessionToken.read(text)
+    if token is None:
+        raise RequestInvalid(SESSION, "use the value that came with a response, unchanged; or leave it out")
+    return token
+
+
+def wanted_write(token: str, name: FileName, now_ms: int) -> OwnWrite | None:
+    """Return the write of a file that a read must include, None if any version will do. Raises RequestInvalid."""
+    write = parse_token(token).write_of(name.key)
+    return None if write is None or write.time < hybrid_time(now_ms - ASKED_FOR_S * 1000) else write
 
 
 class OwnWriteReader:

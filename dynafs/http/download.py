@@ -8,9 +8,9 @@ from aiohttp import web
 
 from dynafs.config import HttpSettings
 from dynafs.contents.download import Download
-from dynafs.contents.files import FileReader
 from dynafs.files import FileName, Version
 from dynafs.files.ranges import ByteRange
+from dynafs.gateway import FileGateway
 from dynafs.http.connections.outflow import Data, Outflow
 from dynafs.http.responses import part_headers
 
@@ -26,7 +26,7 @@ class _Multipart(NamedTuple):
 class Sender:
     """Sends parts of files. One per node."""
 
-    def __init__(self, files: FileReader, settings: HttpSettings) -> None:
+    def __init__(self, files: FileGateway, settings: HttpSettings) -> None:
         self._files, self._settings = files, settings
 
     async def send(

@@ -21,9 +21,10 @@ from contextlib import suppress
 import msgspec
 
 from dynafs.catalog.listing import ListingReader
-from dynafs.contents.assembly import Assembly, AssemblyServices, Target
-from dynafs.contents.chunker import UploadPlan
+from dynafs.contents.assembly import Assembly, AssemblyServices
+from dynafs.contents.chunker import BodyInfo, UploadPlan
 from dynafs.contents.outcomes import RequestKey
+from dynafs.contents.publish import Target
 from dynafs.contents.upload import Uploader
 from dynafs.coordinator.commit import UNSTAMPED
 from dynafs.errors import DynafsError, NotFound, RequestInvalid, RequestUnderWay
@@ -119,14 +120,15 @@ class UploadSessions:
             raise NotFound("upload", upload_id)
         return session
 
-    async def put_part(self, upload_id: str, number: int, plan: UploadPlan, source: AsyncIterator[bytes]) -> Version:
-        """Store a part, or replace it.
-
-        plan: of the part; its name is set here. Its ETag has to be as the session says. Raises like `Uploader.upload`.
-        """
+    async def put_part(
+        self, upload_id: str, number: int, session: UploadSession, body: BodyInfo, source: AsyncIterator[bytes]
+    ) -> Version:
+        """Store a part, or replace it. Raises like `Uploader.upload`."""
         # The bucket's quota counts the file once it is complete. A part that alone is too large is rejected now.
-        await self._services.quotas.check(plan.name, plan.size_bytes or 0, self._policy)
-        plan = plan._replace(name=FileName.of_part(upload_id, number), policy=self._policy)
+        await self._services.quotas.check(session.name, body.size_bytes or 0, self._policy)
+        if session.has_md5_etags:
+            body = body._replace(has_md5_etag=True)
+        plan = UploadPlan(Target(FileName.of_part(upload_id, number), self._policy), session.chunk_size_bytes, body)
         return (await self._uploader.upload(plan, source)).version
 
     async def copy_part(

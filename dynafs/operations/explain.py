@@ -4,9 +4,10 @@ import asyncio
 from collections.abc import Sequence
 
 from dynafs.api.operating.placement import BadCopy, Explanation, NodeCopy
+from dynafs.catalog.buckets import Buckets
 from dynafs.contents.files import FileReader
 from dynafs.contents.references import all_chunk_ids
-from dynafs.errors import DynafsError, failure_code
+from dynafs.errors import DynafsError, NotFound, ReadQuorumLost, failure_code
 from dynafs.files import FileName, Record
 from dynafs.files.version import EMPTY
 from dynafs.membership.cluster import Cluster
@@ -23,11 +24,15 @@ NAMED_MAX = 50
 class Explainer:
     """Reads one file's state on all nodes that may hold copies, without changing anything."""
 
-    def __init__(self, cluster: Cluster, files: FileReader, inspector: CopyInspector) -> None:
-        self._cluster, self._files, self._inspector = cluster, files, inspector
+    def __init__(self, cluster: Cluster, buckets: Buckets, files: FileReader, inspector: CopyInspector) -> None:
+        self._cluster, self._buckets, self._files, self._inspector = cluster, buckets, files, inspector
 
-    async def explain(self, name: FileName, policy: QuorumPolicy) -> Explanation:
+    async def explain(self, name: FileName) -> Explanation:
         """Return the explanation. Nodes that do not answer are part of it; no error is raised for them."""
+        try:
+            policy = await self._buckets.quorum_of(name)
+        except (NotFound, ReadQuorumLost):
+            policy = self._buckets.quorum(self._buckets.default)
         place = file_hash(name.key)
         holders = self._cluster.possible_holders(place)
         records = await asyncio.gather(*(self._record(node, name.key) for node in holders))

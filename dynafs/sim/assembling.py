@@ -6,33 +6,28 @@ from contextlib import suppress
 from functools import partial
 
 from dynafs.causality import Stamp
-from dynafs.contents.assembly import Target as Place
-from dynafs.contents.chunker import UploadPlan
-from dynafs.contents.moves import Attributes, copy_file
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.errors import DynafsError, NotFound, RequestInvalid
-from dynafs.files import FileName, Record, Version, VersionKind
+from dynafs.files import FileName, Version, VersionKind
+from dynafs.gateway import Attributes, BodyInfo, CopySource, Write
 from dynafs.multipart.upload_sessions import UploadSession
 from dynafs.services import Services
 from dynafs.sim.checks.history import History
 from dynafs.sim.client import CLIENT_DELAY_S, SimClient, Target, pieces_of
-from dynafs.sim.environment.world import CHUNK_SIZE_BYTES
 
 PIECE_BYTES = 4096
 
 
-async def begin_upload(services: Services, target: Target, value: str) -> str:
-    """Begin an upload in parts, and return its id."""
-    return await services.uploads.begin(UploadSession(
-        bucket=target.bucket, path=target.path, content_type="", metadata={"value": value},
-        chunk_size_bytes=CHUNK_SIZE_BYTES, began_unix_ms=services.clock.wall_ms(), is_listed=True,
-    ))  # fmt: skip
+async def begin_upload(services: Services, target: Target, value: str) -> tuple[str, UploadSession]:
+    """Begin a multipart upload; return its id and its state."""
+    info = BodyInfo(content_type="", metadata={"value": value})
+    return await services.multipart.begin(Write(target.file, creates_bucket=True), info, is_listed=True)
 
 
-async def put_part(services: Services, target: Target, upload_id: str, number: int, data: bytes) -> None:
+async def put_part(services: Services, session: UploadSession, upload_id: str, number: int, data: bytes) -> None:
     """Store a part of an upload."""
-    plan = UploadPlan(FileName(target.bucket, target.path), services.own_quorum, CHUNK_SIZE_BYTES, len(data))
-    await services.uploads.put_part(upload_id, number, plan, pieces_of(data, PIECE_BYTES, CLIENT_DELAY_S))
+    pieces = pieces_of(data, PIECE_BYTES, CLIENT_DELAY_S)
+    await services.multipart.put_part(upload_id, number, session, BodyInfo(len(data)), pieces)
 
 
 async def put_in_parts(
@@ -51,25 +46,23 @@ async def put_in_parts(
     body = history.new_body(value, size_bytes)
 
     async def complete(services: Services) -> Receipt:
-        async with services.bucket_writes.of(target.bucket) as policy:
-            try:
-                session = await services.uploads.find(upload_id)
-                place = Place(session.name, services.buckets.quorum(policy, target.r, target.w))
-                done = await services.uploads.complete(upload_id, session, place)
-            except NotFound:
-                raise RequestInvalid("upload", "it was aborted") from None
+        try:
+            current = await services.multipart.find(upload_id)
+            done, _ = await services.multipart.complete(upload_id, current, Write(target.file, quorum=target.quorum))
+        except NotFound:
+            raise RequestInvalid("upload", "it was aborted, or its bucket deleted") from None
         return Receipt(Version(Stamp.parse(done.result), VersionKind.FILE, etag=done.etag), done.stored_on)
 
     async def abort() -> None:
         await asyncio.sleep(max(abort_after_s, 0.0))
         with suppress(DynafsError, TimeoutError):
-            await client.ask(nodes[-1], lambda services: services.uploads.abort(upload_id))
+            await client.ask(nodes[-1], lambda services: services.multipart.abort(upload_id))
 
     try:
-        upload_id = await client.ask(nodes[0], partial(begin_upload, target=target, value=value))
+        upload_id, session = await client.ask(nodes[0], partial(begin_upload, target=target, value=value))
         for number, start in enumerate(range(0, size_bytes, part_size_bytes), 1):
             data = body[start : start + part_size_bytes]
-            store = partial(put_part, target=target, upload_id=upload_id, number=number, data=data)
+            store = partial(put_part, session=session, upload_id=upload_id, number=number, data=data)
             await client.ask(nodes[number % len(nodes)], store)
     except (DynafsError, TimeoutError):
         return False
@@ -85,23 +78,15 @@ async def put_in_parts(
 async def copy(client: SimClient, node: str, target: Target, source_path: str, value: str) -> bool:
     """Copy a file of the same bucket, with another value in its metadata; return whether it was acknowledged."""
 
+    async def attributes(version: Version) -> Attributes:
+        origin = version.metadata.get("origin", version.metadata["value"])
+        return Attributes(metadata={"value": value, "origin": origin})
+
     async def work(services: Services) -> Receipt:
-        source = FileName(target.bucket, source_path)
-        async with services.bucket_writes.of(target.bucket) as policy:
-            quorum = services.buckets.quorum(policy, target.r, target.w)
-            try:
-                record = await services.files.read(source, quorum)
-            except NotFound:
-                raise RequestInvalid("source", "there is no such file") from None
-            found = record.files[0].metadata
-            origin = found.get("origin", found["value"])
-
-            async def read() -> Record:
-                return record
-
-            return await copy_file(
-                services.assembly, Place(source, quorum), Place(FileName(target.bucket, target.path), quorum), read,
-                Attributes(metadata={"value": value, "origin": origin}),
-            )  # fmt: skip
+        source, write = CopySource(FileName(target.bucket, source_path)), Write(target.file, quorum=target.quorum)
+        try:
+            return (await services.gateway.copy(source, write, attributes)).receipt
+        except NotFound:
+            raise RequestInvalid("source", "there is no such file") from None
 
     return await client.write(node, target, value, work)

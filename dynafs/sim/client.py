@@ -1,4 +1,4 @@
-"""A client of a simulated cluster: calls the services as the HTTP layer does, and records the outcome."""
+"""A client of a simulated cluster: calls the gateway as the HTTP layer does, and records the outcome."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
@@ -6,9 +6,6 @@ from itertools import cycle
 from typing import NamedTuple, TypeVar
 
 from dynafs.api.headers import CONTEXT
-from dynafs.contents import assembly
-from dynafs.contents.chunker import UploadPlan
-from dynafs.contents.moves import delete_file
 from dynafs.contents.outcomes import RequestKey
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.errors import (
@@ -29,12 +26,12 @@ from dynafs.errors import (
 )
 from dynafs.files import FileName, Version
 from dynafs.files.write_condition import IF_ABSENT, WriteCondition
+from dynafs.gateway import BodyInfo, QuorumOverride, Write
 from dynafs.http.routing.parameters import context_of
-from dynafs.quorum import QuorumPolicy
 from dynafs.services import Services
 from dynafs.sim.checks.history import History, LooseWrite, SeenListing
 from dynafs.sim.checks.linearizability import Operation
-from dynafs.sim.environment.world import CHUNK_SIZE_BYTES, World
+from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken
 from dynafs.wire.context_token import SHOWN_SIZE_BYTES_MAX
 
@@ -78,6 +75,16 @@ class Target(NamedTuple):
         """bucket/path."""
         return f"{self.bucket}/{self.path}"
 
+    @property
+    def file(self) -> FileName:
+        """The name as the gateway takes it."""
+        return FileName(self.bucket, self.path)
+
+    @property
+    def quorum(self) -> QuorumOverride:
+        """The quorum numbers as the gateway takes them."""
+        return QuorumOverride(self.r, self.w)
+
 
 class SimClient:
     """Sends requests to any node. Every method returns whether the operation succeeded."""
@@ -113,15 +120,11 @@ class SimClient:
         body, condition = self._history.new_body(value, size_bytes), self._condition(target) if is_swap else None
 
         async def work(services: Services) -> Receipt:
-            async with services.bucket_writes.of(target.bucket) as policy:
-                quorum = services.buckets.quorum(policy, target.r, target.w)
-                name, text = FileName(target.bucket, target.path), token or self._seen.get(target.name, (None,))[0]
-                seen = context_of({CONTEXT: text} if text else {}, services.context_tokens, name)
-                plan = UploadPlan(
-                    name, quorum, CHUNK_SIZE_BYTES, len(body), metadata={"value": value}, keeps_both=policy.keeps_both,
-                    seen=seen, condition=condition, request=request,
-                )  # fmt: skip
-                return await services.uploader.upload(plan, pieces_of(body, piece_bytes, pause_s))
+            text = token or self._seen.get(target.name, (None,))[0]
+            seen = context_of({CONTEXT: text} if text else {}, services.context_tokens, target.file)
+            write = Write(target.file, condition, request, seen, target.quorum, creates_bucket=True)
+            info = BodyInfo(len(body), metadata={"value": value})
+            return (await services.gateway.put(write, info, pieces_of(body, piece_bytes, pause_s))).receipt
 
         return await self.write(node, target, value, work, is_swap=is_swap)
 
@@ -136,9 +139,7 @@ class SimClient:
         condition = self._condition(target) if is_swap else None
 
         async def work(services: Services) -> Receipt:
-            quorum, name = await _quorum(services, target), FileName(target.bucket, target.path)
-            file = assembly.Target(name, quorum, condition=condition, request=request)
-            return await delete_file(services.assembly, file)
+            return (await services.gateway.delete(Write(target.file, condition, request, quorum=target.quorum))).receipt
 
         return await self.write(node, target, None, work, is_swap=is_swap)
 
@@ -222,14 +223,13 @@ class SimClient:
         history, called = self._history, self._world.loop.time()
 
         async def work(services: Services) -> tuple[Version, bytes]:
-            quorum = await _quorum(services, target)
-            name = FileName(target.bucket, target.path)
-            record = await services.files.read(name, quorum)
+            name = target.file
+            record = await services.gateway.stat(name, target.quorum)
             version = record.files[0]
             text = services.context_tokens.issue(name.key, record, next(self._token_sizes))
             self._seen[target.name] = (text, frozenset(one.metadata["value"] for one in record.files))
             end = version.size_bytes if stop is None else min(stop, version.size_bytes)
-            download = await services.files.open(name, version, [(min(start, end), end)])
+            download = await services.gateway.open(name, version, [(min(start, end), end)])
             try:
                 return version, b"".join([bytes(piece.data) async for piece in download.pieces()])
             finally:
@@ -265,12 +265,10 @@ class SimClient:
         called = self._world.loop.time()
 
         async def work(services: Services) -> tuple[list[str], list[str]]:
-            policy = await services.buckets.find(bucket)
-            quorum = services.buckets.quorum(policy)
             paths, prefixes = [], []
             after: bytes | None = b""
             while after is not None:
-                page = await services.lister.page(bucket, prefix, delimiter, after, limit, quorum)
+                page = await services.gateway.list(bucket, prefix, delimiter, after, limit)
                 paths += [path for path, _ in page.files]
                 prefixes += page.prefixes
                 after = page.after
@@ -334,11 +332,6 @@ class SimClient:
 
     def _note(self, kind: str, node: str, target: Target, outcome: str) -> None:
         self._world.trace.note(self._name, kind, f"{node} {target.name} r={target.r} w={target.w} {outcome}")
-
-
-async def _quorum(services: Services, target: Target) -> QuorumPolicy:
-    policy = await services.buckets.find(target.bucket)
-    return services.buckets.quorum(policy, target.r, target.w)
 
 
 async def pieces_of(body: bytes, piece_bytes: int, pause_s: float) -> AsyncIterator[bytes]:

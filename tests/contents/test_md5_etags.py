@@ -13,8 +13,9 @@ from dynafs.cli.files.comparison import Comparison, Folder, list_folder
 from dynafs.cli.files.local_tree import LocalFile, state_of
 from dynafs.client import DynafsClient
 from dynafs.contents import digests
-from dynafs.contents.chunker import UploadPlan
+from dynafs.contents.chunker import BodyInfo, UploadPlan
 from dynafs.contents.digests import ExpectedDigest
+from dynafs.contents.publish import Target
 from dynafs.errors import DigestMismatch
 from dynafs.files import BucketPolicy, FileName, Version
 from dynafs.http.download import whole
@@ -26,7 +27,9 @@ CHUNK = 128 * KIB
 async def store(cluster, path: str, data: bytes, size_bytes: int | None, **plan: object) -> Version:
     services = cluster.nodes["n1"].services
     await services.buckets.find_or_make("s")
-    wanted = UploadPlan(FileName("s", path), services.own_quorum, CHUNK, size_bytes, has_md5_etag=True, **plan)
+    wanted = UploadPlan(
+        Target(FileName("s", path), services.own_quorum), CHUNK, BodyInfo(size_bytes, has_md5_etag=True, **plan)
+    )
     return (await services.uploader.upload(wanted, whole(data))).version
 
 

@@ -6,8 +6,9 @@ import os
 import msgspec
 import pytest
 
-from dynafs.contents.assembly import Assembly, Source, Target
-from dynafs.contents.chunker import UploadPlan
+from dynafs.contents.assembly import Assembly, Source
+from dynafs.contents.chunker import BodyInfo, UploadPlan
+from dynafs.contents.publish import Target
 from dynafs.errors import WriteQuorumLost
 from dynafs.files import FileName
 from dynafs.ring import file_hash
@@ -63,7 +64,7 @@ async def delete_and_collect(cluster, session, path) -> None:
 async def put_paged(cluster, path, body) -> None:
     """Store a body in chunks so small that its manifest has pages."""
     services = cluster.nodes["n1"].services
-    plan = UploadPlan(FileName("demo", path), services.own_quorum, 100, len(body))
+    plan = UploadPlan(Target(FileName("demo", path), services.own_quorum), 100, BodyInfo(len(body)))
     await services.uploader.upload(plan, pieces_of(body, len(body), 0))
     assert version_of(cluster, path).manifest.paged
 

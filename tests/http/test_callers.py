@@ -84,7 +84,7 @@ async def test_every_route_needs_its_right(guarded, session: ClientSession) -> N
         path = route.path
         for parameter, name in NAMES.items():
             path = path.replace(parameter, name)
-        is_open = route.right is Right.OPEN
+        is_open = route.action.right is Right.OPEN
         for headers in ({}, bearer("wrong"), bearer("some-key.wrong"), bearer(expired), bearer(revoked)):
             is_refused = await status(route.method, path, headers) == 401
             is_probe = route.path in ("/healthz", "/readyz")
@@ -92,7 +92,7 @@ async def test_every_route_needs_its_right(guarded, session: ClientSession) -> N
         for name, rights in GRANTED.items():
             found = await status(route.method, path, bearer(keys[name]))
             assert found != 401
-            assert (found == 403) == (not is_open and route.right not in rights), (route.method, path, name)
+            assert (found == 403) == (not is_open and route.action.right not in rights), (route.method, path, name)
 
 
 async def test_schemes_of_the_token(guarded, session: ClientSession) -> None:

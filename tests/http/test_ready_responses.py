@@ -8,8 +8,8 @@ import re
 import pytest
 from aiohttp import ClientSession
 
-from dynafs.contents.chunker import UploadPlan
 from dynafs.files import FileName
+from dynafs.gateway import BodyInfo, Write
 
 MIB = 1 << 20
 OPEN, CLOSE = b"", b"Connection: close\r\n"
@@ -115,16 +115,8 @@ async def test_stored_control_characters_reach_no_client(
     response."""
     monkeypatch.setattr("dynafs.replica.records.check_record", lambda key, record: None)
     services = cluster.nodes["n1"].services
-    policy = await services.buckets.find_or_make("d")
-
-    async def pieces():
-        yield b"contents"
-
-    plan = UploadPlan(
-        FileName("d", "x"), services.buckets.quorum(policy, None, None, None, is_write=True),
-        policy.chunk_size_bytes, 8, metadata={"a": value},
-    )  # fmt: skip
-    await services.uploader.upload(plan, pieces())
+    write = Write(FileName("d", "x"), creates_bucket=True)
+    await services.gateway.put(write, BodyInfo(8, metadata={"a": value}), b"contents")
     reader, writer = await connect(cluster.http_ports["n1"])
     writer.write(request(method, "d/x", connection))
     async with asyncio.timeout(10):

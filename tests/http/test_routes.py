@@ -53,7 +53,7 @@ def test_no_two_routes_share_a_method_and_a_path() -> None:
 
 def test_only_probes_and_logins_are_open_and_only_operators_change_the_cluster() -> None:
     """The right that each route needs, by the kind of route."""
-    assert {route.path for route in ROUTES if route.right is Right.OPEN} == {
+    assert {route.path for route in ROUTES if route.action.right is Right.OPEN} == {
         "/healthz", "/readyz", "/v1/session",
     }  # fmt: skip
     for route in ROUTES:
@@ -63,8 +63,8 @@ def test_only_probes_and_logins_are_open_and_only_operators_change_the_cluster()
             # Their bodies and records name the bucket, which the handlers judge.
             is_for_callers = route.path.startswith(("/v1/session", "/v1/signed-urls", "/v1/uploads", "/v1/copies"))
             needed = (Right.WRITE, Right.ADMIN, Right.CREATE) if is_of_bucket else (Right.OPERATE,)
-            assert is_for_callers or route.right in needed, route.path
-        if route.right in (Right.READ, Right.WRITE, Right.ADMIN, Right.CREATE):
+            assert is_for_callers or route.action.right in needed, route.path
+        if route.action.right in (Right.READ, Right.WRITE, Right.ADMIN, Right.CREATE):
             assert "{bucket}" in route.path
 
 

@@ -9,7 +9,7 @@ from aiohttp import ClientSession
 
 from dynafs.client import DynafsClient
 from dynafs.contents import chunker
-from dynafs.contents.chunker import UploadPlan
+from dynafs.contents.chunker import BodyInfo
 from dynafs.files import FileName
 from dynafs.http.download import whole
 from dynafs.multipart import joining
@@ -316,13 +316,13 @@ async def test_upload_aborted_during_completion_makes_no_file(cluster, session, 
     upload = await begin(session, cluster.url(), "a")
     for number in (1, 2):
         await put(session, cluster.url(), upload["id"], number, contents(CHUNK))
+    uploads = cluster.nodes["n2"].services.uploads
+    begun = await uploads.find(upload["id"])
 
     async def abort() -> None:
         async with session.delete(f"{cluster.url('n2')}/v1/uploads/{upload['id']}") as response:
             assert response.status == 204
-        services = cluster.nodes["n2"].services
-        plan = UploadPlan(FileName("films", "a"), services.own_quorum, CHUNK)
-        await services.uploads.put_part(upload["id"], 1, plan, whole(contents(CHUNK)))
+        await uploads.put_part(upload["id"], 1, begun, BodyInfo(), whole(contents(CHUNK)))
 
     interrupted(abort, is_before=True)
     async with session.post(f"{cluster.url()}/v1/uploads/{upload['id']}/complete") as response:

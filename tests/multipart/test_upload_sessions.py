@@ -6,8 +6,8 @@ import random
 
 import pytest
 
-from dynafs.contents.assembly import Target
-from dynafs.contents.chunker import UploadPlan
+from dynafs.contents.chunker import BodyInfo, UploadPlan
+from dynafs.contents.publish import Target
 from dynafs.errors import NotSupported, PartInvalid, PartOrderInvalid, PartsIncomplete, PartTooSmall
 from dynafs.files import FileName, Version
 from dynafs.http.download import whole
@@ -31,8 +31,8 @@ async def begin(services: Services, path: str, began_unix_ms: int | None = None,
 
 
 async def put(services: Services, upload_id: str, number: int, data: bytes) -> Version:
-    plan = UploadPlan(FileName("s", "a"), services.own_quorum, CHUNK, len(data), has_md5_etag=True)
-    return await services.uploads.put_part(upload_id, number, plan, whole(data))
+    session = await services.uploads.find(upload_id)
+    return await services.uploads.put_part(upload_id, number, session, BodyInfo(len(data)), whole(data))
 
 
 async def complete(services: Services, upload_id: str, wanted: Completion) -> UploadSession:
@@ -166,7 +166,7 @@ async def test_ranges_of_files_become_parts(cluster, start: int, stop: int, stor
     services = cluster.nodes["n1"].services
     data, name = random.Random(1).randbytes(5 * CHUNK + 9), FileName("s", "source")
     await services.buckets.find_or_make("s")
-    source = (await services.uploader.upload(UploadPlan(name, services.own_quorum, CHUNK), whole(data))).version
+    source = (await services.uploader.upload(UploadPlan(Target(name, services.own_quorum), CHUNK), whole(data))).version
     upload_id = await begin(services, "a")
     before = await chunk_ids(cluster)
     session = await services.uploads.find(upload_id)

@@ -1,6 +1,6 @@
 """Which key has a request, and may it be served?
 
 `origins` rejects requests that a foreign page made a browser send. `callers` finds the access key of a request, by a
-token, a signed URL or the console's cookie (`session`). `bucket_rights` refuses those without a right. `rate_limits`
+token, a signed URL or the console's cookie (`session`). The gateway decides what that key may do. `rate_limits`
 and `refusals` slow down what is sent too often, and `audit` records changes and refusals.
 """

@@ -7,27 +7,28 @@ listens for this machine alone or was started with `--insecure`, as one that may
 
 import hmac
 from collections.abc import Mapping
-from typing import NamedTuple, NoReturn, Self
+from typing import NamedTuple, Self
 from urllib.parse import unquote
 
 from aiohttp import web
 
-from dynafs.access import ANONYMOUS_ID, AccessKey, Credential, Right, SignedUrl, read_credential
+from dynafs.access import ANONYMOUS_ID, AccessKey, Credential, SignedUrl, read_credential
 from dynafs.access.key import check_key_id
 from dynafs.access.signed_url import SIGNATURE_FIELDS
 from dynafs.catalog.access_keys import AccessKeys, KnownKey
-from dynafs.errors import Forbidden, QuorumError, RequestInvalid, Unauthorized
+from dynafs.catalog.buckets import MAKER
+from dynafs.errors import QuorumError, RequestInvalid, Unauthorized
+from dynafs.gateway.authorization import NO_KEY, ROOT_KEY
 from dynafs.http.access.session import Session, seal_key, session_cookie, session_of
 from dynafs.http.routing.parameters import query_pairs
 from dynafs.ports import Clock
 from dynafs.services import Services
 
 #: The id under which `http.token` signs URLs and sessions; no access key can have it.
-TOKEN_ID = "token"  # noqa: S105  an id, no secret
+TOKEN_ID = ROOT_KEY.id
 #: Sent by the console with every request. A page of another site cannot send it (Fetch standard, CORS preflight).
 CONSOLE_HEADER = "X-Dynafs-Console"
 PURPOSE = b"dynafs: signatures by http.token, 1"
-_EVERYTHING = AccessKey(id=TOKEN_ID, grants={"*": ("admin",)}, rights=("operate",))
 
 
 class Caller(NamedTuple):
@@ -36,20 +37,6 @@ class Caller(NamedTuple):
     key: AccessKey
     secret: str
     is_known: bool = True
-
-    def check(self, right: Right, bucket: str = "") -> None:
-        """Raise Unauthorized without a credential, Forbidden with one, unless the key allows it."""
-        if self.key is _EVERYTHING or self.key.allows(right, bucket):
-            return
-        self.refuse(right, bucket)
-
-    def refuse(self, right: Right, bucket: str = "") -> NoReturn:
-        """Raise the error for a missing right: Unauthorized without a credential, else Forbidden."""
-        if not self.is_known:
-            raise Unauthorized(
-                "a key is needed: send Authorization: Bearer ID.SECRET, or this node's http.token instead of ID.SECRET"
-            )
-        raise Forbidden(right, bucket)
 
     @property
     def has_own_key(self) -> bool:
@@ -61,22 +48,22 @@ class Caller(NamedTuple):
         else its address."""
         return self.key.id if self.has_own_key else address
 
-    @property
-    def is_unlimited(self) -> bool:
-        """Whether the caller may do everything, so that there is nothing to check."""
-        return self.key is _EVERYTHING
-
 
 #: Set by the server once it has found the caller of a request.
 CALLER = web.RequestKey("caller", Caller)
 #: A client without a credential and without rights.
-UNKNOWN = Caller(AccessKey(id=ANONYMOUS_ID), "", is_known=False)
+UNKNOWN = Caller(NO_KEY, "", is_known=False)
 
 
 def share_of(request: web.BaseRequest) -> str:
     """Return as what a request counts when clients share memory; see `Caller.share`."""
     caller, address = request.get(CALLER), request.remote or ""
     return address if caller is None else caller.share(address)
+
+
+def made_by(caller: Caller) -> dict[str, str]:
+    """Return the settings of a bucket that a caller makes: it belongs to its access key, if that is one."""
+    return {MAKER: caller.key.id} if caller.has_own_key else {}
 
 
 class Callers:
@@ -92,7 +79,7 @@ class Callers:
         """token: http.token, empty when requests need none."""
         self._keys, self._clock, self._token = keys, clock, token
         signing = hmac.digest(cluster_secret.encode(), PURPOSE + token.encode(), "sha256").hex()
-        self._everything = Caller(_EVERYTHING, signing)
+        self._everything = Caller(ROOT_KEY, signing)
         self._seal_key = seal_key(cluster_secret)
 
     @property

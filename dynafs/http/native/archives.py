@@ -7,6 +7,7 @@ from urllib.parse import quote
 import msgspec
 from aiohttp import web
 
+from dynafs.access import AccessKey, Action
 from dynafs.errors import NotFound, RequestInvalid
 from dynafs.files import FileName, Version
 from dynafs.files.name import folders_of
@@ -15,7 +16,6 @@ from dynafs.http.connections.outflow import Data, Outflow
 from dynafs.http.native.queries import ArchiveQuery
 from dynafs.http.native.zip_stream import ZipStream
 from dynafs.http.routing.route import Call
-from dynafs.quorum import QuorumPolicy
 from dynafs.services import Services
 
 #: Files in one archive: its directory is kept in memory until the end.
@@ -33,9 +33,9 @@ class ArchiveRoutes:
         """Send an archive, made on the way. Errors up to the first file have a response of their own; a later one cuts
         the connection, so that half an archive does not pass for a whole one."""
         services, bucket, query = self._services, call.target, call.query
-        quorum = services.buckets.quorum(await services.buckets.find(bucket))
+        await services.buckets.find(bucket)
         outflow = Outflow.of(call.request, services.settings.http)
-        source = _Source(services, bucket, quorum, outflow)
+        source = _Source(services, bucket, call.caller.key, outflow)
         async with aclosing(source.archive(query.prefix, _names_of(query.names))) as pieces:
             first = await anext(pieces, None)
             if first is None:
@@ -57,8 +57,8 @@ async def _chained(first: Data, others: AsyncIterator[Data]) -> AsyncIterator[Da
 class _Source:
     """Reads the files of one archive."""
 
-    def __init__(self, services: Services, bucket: str, quorum: QuorumPolicy, outflow: Outflow) -> None:
-        self._services, self._bucket, self._quorum, self._outflow = services, bucket, quorum, outflow
+    def __init__(self, services: Services, bucket: str, key: AccessKey, outflow: Outflow) -> None:
+        self._services, self._bucket, self._key, self._outflow = services, bucket, key, outflow
 
     async def archive(self, prefix: str, names: list[str]) -> AsyncGenerator[Data, None]:
         """Yield an archive of these names below a prefix, nothing when none of them exists. Raises DynafsError."""
@@ -68,9 +68,10 @@ class _Source:
             if path in chosen:
                 continue
             chosen.add(path)
+            await self._services.authorize(self._key, Action.GET_FILE, self._bucket, path)
             name = FileName(self._bucket, path)
             try:
-                version = await self._services.files.newest(name, self._quorum)
+                version = await self._services.gateway.newest(name)
             except NotFound:
                 # Deleted since it was listed or chosen.
                 continue
@@ -93,11 +94,10 @@ class _Source:
             if name and not name.endswith("/"):
                 yield prefix + name
                 continue
+            await self._services.authorize(self._key, Action.LIST_FILES, self._bucket, prefix + name)
             position: bytes | None = b""
             while position is not None:
-                page = await self._services.lister.page(
-                    self._bucket, prefix + name, "", position, LISTED_AT_ONCE, self._quorum
-                )
+                page = await self._services.gateway.list(self._bucket, prefix + name, "", position, LISTED_AT_ONCE)
                 for path, _ in page.files:
                     # A name that ends with "/" keeps an empty folder.
                     if not path.endswith("/"):
@@ -109,7 +109,7 @@ class _Source:
             yield version.inline
             return
         everything = [ByteRange(0, version.size_bytes)]
-        download = await self._services.files.open(name, version, everything, self._outflow)
+        download = await self._services.gateway.open(name, version, everything, self._outflow)
         try:
             async for _, data in download.pieces():
                 yield data

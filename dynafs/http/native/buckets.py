@@ -10,7 +10,7 @@ import msgspec
 from aiohttp import web
 from msgspec import UNSET
 
-from dynafs.access import BucketRight, Right
+from dynafs.access import Action, BucketRight
 from dynafs.api.buckets import Bucket, Buckets, NewBucket
 from dynafs.api.files import BucketPage, FilePage
 from dynafs.catalog.bucket_access import listed_for
@@ -19,14 +19,13 @@ from dynafs.files import BucketPolicy
 from dynafs.files.lifecycle import Lifecycle
 from dynafs.files.name import check_bucket
 from dynafs.files.quota import Quota
-from dynafs.http.access.bucket_rights import check_right, made_by
-from dynafs.http.access.callers import Caller
+from dynafs.gateway import QuorumOverride
+from dynafs.http.access.callers import Caller, made_by
 from dynafs.http.native.queries import BucketsQuery, ListingQuery
 from dynafs.http.responses import json_response, listed_file
 from dynafs.http.routing.parameters import NoQuery, decoded
 from dynafs.http.routing.route import Call
 from dynafs.ports import Usage
-from dynafs.quorum import QuorumPolicy
 from dynafs.services import Services
 
 
@@ -41,8 +40,6 @@ class BucketRoutes:
 
     def __init__(self, services: Services) -> None:
         self._services = services
-        cluster = services.settings.cluster
-        self._default = QuorumPolicy(cluster.n, cluster.r, cluster.w)
         self._rows_max = services.settings.limits.listing_rows_max
 
     async def make(self, call: Call[str, NoQuery, NewBucket]) -> web.StreamResponse:
@@ -50,10 +47,10 @@ class BucketRoutes:
         buckets, caller = self._services.buckets, call.caller
         with suppress(NotFound):
             await buckets.find(call.target)
-            await check_right(self._services, caller, Right.ADMIN, call.target)
+            await self._services.authorize(caller.key, Action.RECREATE_BUCKET, call.target)
         given = {name: value for name, value in msgspec.structs.asdict(call.body).items() if value is not UNSET}
         await buckets.make(call.target, msgspec.structs.replace(buckets.default, **given), made_by(caller))
-        await check_right(self._services, caller, Right.ADMIN, call.target)
+        await self._services.authorize(caller.key, Action.RECREATE_BUCKET, call.target)
         return json_response(await self._describe_one(call.target), 201)
 
     async def show(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
@@ -125,7 +122,7 @@ class BucketRoutes:
         after: bytes | None = _position_of(cursor)
         rows, names = limit, list[str]()
         while after is not None and len(names) < limit:
-            page = await self._services.lister.page("", prefix, delimiter, after, rows, self._default)
+            page = await self._services.gateway.list_buckets(prefix, delimiter, after, rows)
             names += [name for name, _ in listed_for(caller.key, page.files)]
             after, rows = page.after, self._rows_max
         # The cursor must not name a bucket that the caller may not read, either.
@@ -135,10 +132,10 @@ class BucketRoutes:
     async def list_files(self, call: Call[str, ListingQuery, None]) -> web.StreamResponse:
         """List a bucket's files, a page at a time."""
         services, bucket, query = self._services, call.target, call.query
-        policy = await services.buckets.find(bucket)
-        quorum = services.buckets.quorum(policy, query.r, None, query.consistency)
+        await services.authorize(call.caller.key, Action.LIST_FILES, bucket, query.prefix)
+        quorum = QuorumOverride(query.r, None, query.consistency)
         after, limit = _position_of(query.cursor), query.limit or self._rows_max
-        page = await services.lister.page(bucket, query.prefix, query.delimiter, after, limit, quorum)
+        page = await services.gateway.list(bucket, query.prefix, query.delimiter, after, limit, quorum)
         files = [listed_file(path, version, page.siblings.get(path, 0)) for path, version in page.files]
         return json_response(FilePage(bucket, files, page.prefixes, _cursor_of(page.after)))
 

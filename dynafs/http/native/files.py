@@ -6,16 +6,12 @@ import msgspec
 from aiohttp import web
 
 from dynafs.admission.reservation import Client
-from dynafs.api.headers import CONTEXT, VERSION
-from dynafs.contents.assembly import Target
-from dynafs.contents.chunker import UploadPlan
-from dynafs.contents.moves import delete_file
-from dynafs.coordinator.forwarding import Receipt
-from dynafs.errors import NotFound, RequestInvalid
-from dynafs.files import BucketPolicy, FileName, Record, Version
+from dynafs.api.headers import CONTEXT, SESSION, VERSION
+from dynafs.errors import NotFound
+from dynafs.files import FileName, Record, Version
 from dynafs.files.conditions import Validators, needs_contents, select_ranges
-from dynafs.files.manifest import FILE_CHUNKS_MAX
 from dynafs.files.ranges import ByteRange
+from dynafs.gateway import BodyInfo, QuorumOverride, Write, Written
 from dynafs.http.access.audit import subject_of
 from dynafs.http.access.callers import share_of
 from dynafs.http.bodies import body_of
@@ -24,13 +20,13 @@ from dynafs.http.download import Sender
 from dynafs.http.fields import Headers, conditions_of, write_condition_of
 from dynafs.http.native.operating.owners import owners_header
 from dynafs.http.native.queries import QuorumQuery, ReadQuery
-from dynafs.http.own_writes import sent_token, session_field, wanted_write
+from dynafs.http.native.writes import body_info_of, write_of
+from dynafs.http.own_writes import sent_token, session_field
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.request_keys import request_key
 from dynafs.http.responses import file_url, not_modified_response, siblings_response, stored_file, version_headers
-from dynafs.http.routing.parameters import context_of
 from dynafs.http.routing.route import Call
-from dynafs.http.upload_headers import content_type_of, expected_digests, metadata_of
+from dynafs.http.upload_headers import content_type_of
 from dynafs.services import Services
 from dynafs.wire.session_token import SessionToken
 
@@ -41,69 +37,45 @@ class FileRoutes:
     def __init__(self, services: Services) -> None:
         self._services = services
         self._settings = services.settings.http
-        self._sender = Sender(services.files, self._settings)
+        self._sender = Sender(services.gateway, self._settings)
 
     async def put(self, call: Call[FileName, QuorumQuery, None]) -> web.StreamResponse:
         """Store the body."""
         services, request, name, query = self._services, call.request, call.target, call.query
-        headers = request.headers
-        seen, session = context_of(headers, services.context_tokens, name), sent_token(headers)
-        expected, metadata = expected_digests(headers), metadata_of(headers)
-        async with services.bucket_writes.of(name.bucket) as policy:
-            size_bytes, pace = request.content_length, Pace(share_of(request), self._settings)
-            if size_bytes is not None and size_bytes > FILE_CHUNKS_MAX * policy.chunk_size_bytes:
-                raise RequestInvalid("Content-Length", f"a file of {size_bytes} bytes is too large")
-            plan = UploadPlan(
-                name, services.buckets.quorum(policy, query.r, query.w, query.consistency, is_write=True),
-                policy.chunk_size_bytes, size_bytes, content_type_of(headers, name.path), metadata, expected,
-                policy.keeps_both, seen, pace, write_condition_of(headers), request_key(request),
-            )  # fmt: skip
-            receipt = await services.uploader.upload(plan, body_of(request, pace))
-        return ReadyResponse(201, *self._stored(name, receipt, policy, session))
+        headers, pace = request.headers, Pace(share_of(request), self._settings)
+        write, session = write_of(services, name, headers, request_key(request), query), sent_token(headers)
+        info = body_info_of(name, headers, request.content_length, pace)
+        written = await services.gateway.put(write, info, body_of(request, pace))
+        return ReadyResponse(201, *self._stored(name, written, session))
 
     async def put_plain(
         self, name: FileName, headers: Headers, body: bytes, client: Client
     ) -> tuple[dict[str, str], bytes]:
         """Store a small body that is here already, and whose headers say at most what type it has and what it may
         replace; return the fields and the body of the response."""
-        services, condition = self._services, write_condition_of(headers)
-        async with services.bucket_writes.of(name.bucket) as policy:
-            plan = UploadPlan(
-                name, services.buckets.quorum(policy), policy.chunk_size_bytes, len(body),
-                content_type_of(headers, name.path), keeps_both=policy.keeps_both, client=client,
-                condition=condition,
-            )  # fmt: skip
-            receipt = await services.uploader.store(plan, body)
-        return self._stored(name, receipt, policy, SessionToken())
+        write = Write(name, write_condition_of(headers), creates_bucket=True)
+        info = BodyInfo(len(body), content_type_of(headers, name.path), client=client)
+        return self._stored(name, await self._services.gateway.put(write, info, body), SessionToken())
 
-    def _stored(
-        self, name: FileName, receipt: Receipt, policy: BucketPolicy, session: SessionToken
-    ) -> tuple[dict[str, str], bytes]:
+    def _stored(self, name: FileName, written: Written, session: SessionToken) -> tuple[dict[str, str], bytes]:
         """Return the fields and the body of the response for a stored file. session: of the request."""
-        version = receipt.version
+        version = written.receipt.version
         fields = {
             "Content-Type": "application/json", "ETag": f'"{version.etag}"', VERSION: str(version.stamp),
             **owners_header(self._services, name), "Location": file_url(name),
-            **session_field(session, name, version.stamp, is_available=policy.is_available),
+            **session_field(session, name, version.stamp, is_available=written.is_available),
         }  # fmt: skip
-        return fields, msgspec.json.encode(stored_file(name, receipt)) + b"\n"
+        return fields, msgspec.json.encode(stored_file(name, written.receipt)) + b"\n"
 
     async def get(self, call: Call[FileName, ReadQuery, None]) -> web.StreamResponse:
         """Send the newest version or the one that the query names, whole or in ranges."""
         services, request, name, query = self._services, call.request, call.target, call.query
-        policy = await services.buckets.find(name.bucket)
-        quorum = services.buckets.quorum(policy, query.r, None, query.consistency)
-        own_write = wanted_write(request.headers, name, quorum, services.clock.wall_ms())
-        if own_write is None:
-            record = await services.files.read(name, quorum)
-        else:
-            record = await services.own_writes.read(name, quorum, own_write)
+        quorum = QuorumOverride(query.r, None, query.consistency)
+        record = await services.gateway.stat(name, quorum, request.headers.get(SESSION))
         if len(record.files) > 1 and query.version is None:
             return siblings_response(name, record, services.context_tokens.issue(name.key, record))
         version, now_s = _chosen(name, record, query.version), time.time()
-        fields = version_headers(version, now_s) | owners_header(services, name)
-        if policy.keeps_both:
-            fields[CONTEXT] = services.context_tokens.issue(name.key, record)
+        fields = self._fields(name, record, version, now_s)
         current, conditions = Validators(version.etag, version.modified_ms // 1000), conditions_of(request.headers)
         if conditions is not None and not needs_contents(conditions, current, now_s):
             return not_modified_response(fields)
@@ -114,14 +86,16 @@ class FileRoutes:
         return await self._send_some(request, name, version, ranges, fields)
 
     async def get_plain(self, name: FileName) -> tuple[dict[str, str], Version] | None:
-        """Return a file's newest version, and the fields of a response with all of it; None if the bucket keeps
-        concurrent versions."""
-        services = self._services
-        policy = await services.buckets.find(name.bucket)
-        if policy.keeps_both:
-            return None
-        version = await services.files.newest(name, services.buckets.quorum(policy))
-        return version_headers(version, time.time()) | owners_header(services, name), version
+        """Return a file's newest version, and the fields of a response with all of it; None if it has siblings."""
+        record = await self._services.gateway.stat(name)
+        versions = record.files
+        return None if len(versions) > 1 else (self._fields(name, record, versions[0], time.time()), versions[0])
+
+    def _fields(self, name: FileName, record: Record, version: Version, now_s: float) -> dict[str, str]:
+        fields = version_headers(version, now_s) | owners_header(self._services, name)
+        if version.keeps_both:
+            fields[CONTEXT] = self._services.context_tokens.issue(name.key, record)
+        return fields
 
     async def _send_some(
         self,
@@ -145,17 +119,13 @@ class FileRoutes:
         """Write a tombstone."""
         services, name, query = self._services, call.target, call.query
         headers = call.request.headers
-        seen, session = context_of(headers, services.context_tokens, name), sent_token(headers)
-        policy = await services.buckets.find(name.bucket)
-        quorum = services.buckets.quorum(policy, query.r, query.w, query.consistency, is_write=True)
-        condition, request = write_condition_of(headers), request_key(call.request)
-        target = Target(name, quorum, policy.keeps_both, condition, request)
-        receipt = await delete_file(services.assembly, target, seen)
+        write, session = write_of(services, name, headers, request_key(call.request), query), sent_token(headers)
+        written = await services.gateway.delete(write)
         subject_of(call.request).deleted.append(str(name))
-        stamp = receipt.version.stamp
+        stamp = written.receipt.version.stamp
         return ReadyResponse(204, {
             VERSION: str(stamp), **owners_header(services, name),
-            **session_field(session, name, stamp, is_available=policy.is_available),
+            **session_field(session, name, stamp, is_available=written.is_available),
         })  # fmt: skip
 
 

@@ -4,11 +4,9 @@ from typing import NamedTuple
 
 from aiohttp import web
 
+from dynafs.access import Action
 from dynafs.api.files import StoredFile, StoredFiles
 from dynafs.api.headers import CONTEXT, METADATA_PREFIX, SESSION
-from dynafs.contents.chunker import UploadPlan
-from dynafs.contents.outcomes import RequestKey
-from dynafs.coordinator.forwarding import Receipt
 from dynafs.errors import DynafsError, NameInvalid, RequestInvalid
 from dynafs.files import FileName
 from dynafs.files.name import check_bucket
@@ -17,15 +15,15 @@ from dynafs.http.access.callers import share_of
 from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
 from dynafs.http.disposition import boundary_of
-from dynafs.http.fields import Headers, check_write_fields, write_condition_of
-from dynafs.http.form import FilePart, Form
+from dynafs.http.fields import Headers, check_write_fields
+from dynafs.http.form import Form
 from dynafs.http.native.queries import QuorumQuery
+from dynafs.http.native.writes import body_info_of, write_of
 from dynafs.http.own_writes import sent_token
 from dynafs.http.request_keys import request_key
 from dynafs.http.responses import json_response, stored_file
-from dynafs.http.routing.parameters import context_of, decoded
+from dynafs.http.routing.parameters import decoded
 from dynafs.http.routing.route import Call
-from dynafs.http.upload_headers import content_type_of, expected_digests, metadata_of
 from dynafs.services import Services
 from dynafs.wire.session_token import OwnWrite
 
@@ -68,7 +66,7 @@ class FormRoutes:
     async def post(self, call: Call[Folder, QuorumQuery, None]) -> web.StreamResponse:
         """Store every file of a form, one after the other. Files stored before an error stay, and the error names
         them."""
-        request, (bucket, prefix), query = call.request, call.target, call.query
+        services, request, (bucket, prefix) = self._services, call.request, call.target
         boundary = boundary_of(request.headers.get("Content-Type", ""))
         _check_request(request.headers)
         pace = Pace(share_of(request), self._settings)
@@ -79,8 +77,12 @@ class FormRoutes:
             while (part := await form.next_file()) is not None:
                 name = FileName.parse(bucket, prefix + _path_of(part.filename))
                 subject_of(request).set_file(name)
+                await services.authorize(call.caller.key, Action.PUT_FILE, bucket, name.path)
+                _check_part(part.headers)
                 key = request_key(request, part=f"/{len(stored) + 1}" if stored else "")
-                receipt = await self._store(name, part, form, query, pace, key)
+                write = write_of(services, name, part.headers, key, call.query)
+                info = body_info_of(name, part.headers, None, pace)
+                receipt, is_available = await services.gateway.put(write, info, form.pieces())
                 stored.append(stored_file(name, receipt))
                 token = token.merge(OwnWrite.of(name.key, receipt.version.stamp))
         except DynafsError as error:
@@ -88,26 +90,7 @@ class FormRoutes:
             raise
         if not stored:
             raise RequestInvalid("body", "the form has no file: every file part needs a filename")
-        is_available = (await self._services.buckets.find(bucket)).is_available
         return json_response(StoredFiles(stored), 201, {SESSION: str(token)} if is_available else {})
-
-    async def _store(
-        self, name: FileName, part: FilePart, form: Form, query: QuorumQuery, pace: Pace, key: RequestKey | None
-    ) -> Receipt:
-        services, headers = self._services, part.headers
-        _check_part(headers)
-        seen, expected, metadata = (
-            context_of(headers, services.context_tokens, name),
-            expected_digests(headers),
-            metadata_of(headers),
-        )
-        async with services.bucket_writes.of(name.bucket) as policy:
-            plan = UploadPlan(
-                name, services.buckets.quorum(policy, query.r, query.w, query.consistency, is_write=True),
-                policy.chunk_size_bytes, None, content_type_of(headers, name.path), metadata, expected,
-                policy.keeps_both, seen, pace, write_condition_of(headers), key,
-            )  # fmt: skip
-            return await services.uploader.upload(plan, form.pieces())
 
 
 def _path_of(filename: str) -> str:

@@ -5,9 +5,8 @@ import time
 from collections.abc import Callable, Mapping
 from functools import partial
 
-from dynafs.access import Right
-from dynafs.errors import DynafsError, Forbidden, Unauthorized
-from dynafs.files import FileName
+from dynafs.access import Action
+from dynafs.errors import DynafsError, Forbidden, NameInvalid, Unauthorized
 from dynafs.http.access.audit import Sent
 from dynafs.http.access.callers import Caller
 from dynafs.http.common_fields import completed
@@ -35,7 +34,7 @@ class PlainFiles:
 
     def __init__(self, services: Services, exchange: Exchange, find_caller: FindCaller) -> None:
         routes = FileRoutes(services)
-        self._take_read = WholeFiles(services, NativeReads(routes, find_caller), exchange.requests).take
+        self._take_read = WholeFiles(services, NativeReads(services, routes, find_caller), exchange.requests).take
         self._writes = NativeWrites(services, routes, exchange, find_caller)
 
     def take(self, data: bytes) -> Respond | None:
@@ -46,8 +45,8 @@ class PlainFiles:
 class NativeReads:
     """A `PlainApi`."""
 
-    def __init__(self, routes: FileRoutes, find_caller: FindCaller) -> None:
-        self._routes, self._find_caller = routes, find_caller
+    def __init__(self, services: Services, routes: FileRoutes, find_caller: FindCaller) -> None:
+        self._services, self._routes, self._find_caller = services, routes, find_caller
 
     def parse(self, data: bytes) -> PlainRead | None:
         """See `plain_read`."""
@@ -58,7 +57,11 @@ class NativeReads:
         caller = self._find_caller(read.method, read.headers["Host"], read.headers)
         if caller is None:
             return None
-        name = _file_of(read.path, caller, Right.GET)
+        try:
+            name = file_name(read.path[len(_FILES) :])
+        except NameInvalid:
+            return None  # the router reports a missing right first
+        await self._services.authorize(caller.key, Action.GET_FILE, name.bucket, name.path)
         found = await self._routes.get_plain(name)
         return None if found is None else FoundFile(name, found[1], found[0], caller)
 
@@ -75,8 +78,8 @@ class NativeWrites:
     """Stores the files of plain writes, without aiohttp's objects."""
 
     def __init__(self, services: Services, routes: FileRoutes, exchange: Exchange, find_caller: FindCaller) -> None:
-        self._settings, self._size_bytes_max = services.settings.http, services.uploader.inline_limit_bytes
-        self._routes, self._exchange, self._find_caller = routes, exchange, find_caller
+        self._settings, self._size_bytes_max = services.settings.http, services.settings.cluster.inline_limit_bytes
+        self._services, self._routes, self._exchange, self._find_caller = services, routes, exchange, find_caller
 
     def take(self, data: bytes) -> Respond | None:
         """Return what responds to the plain write that these bytes are, None when they are anything else."""
@@ -99,8 +102,8 @@ class NativeWrites:
             status, (fields, body) = 201, await self._store(write, caller, connection)
         except DynafsError as refusal:
             error, (status, fields, body) = refusal, error_parts(refusal)
-            if isinstance(refusal, Unauthorized | Forbidden):
-                return None  # the general way knows more rights than those of the key
+            if isinstance(refusal, Unauthorized | Forbidden | NameInvalid):
+                return None  # the slow path audits refusals, and reports a missing right first
         except asyncio.CancelledError:
             self._exchange.add_write(sent, 0, began_s)
             raise
@@ -116,14 +119,7 @@ class NativeWrites:
         self, write: PlainWrite, caller: Caller, connection: ClientConnection
     ) -> tuple[dict[str, str], bytes]:
         """Store the file; return the fields and the body of the response. Raises DynafsError."""
-        name = _file_of(write.path, caller, Right.WRITE)
+        name = file_name(write.path[len(_FILES) :])
+        await self._services.authorize(caller.key, Action.PUT_FILE, name.bucket, name.path)
         client = Pace(caller.share(connection.address), self._settings)
         return await self._routes.put_plain(name, write.headers, write.body, client)
-
-
-def _file_of(path: str, caller: Caller, right: Right) -> FileName:
-    """Return the file that a path names, whose bucket is not percent-encoded. Raises Unauthorized or Forbidden before
-    anything else, NameInvalid."""
-    rest = path[len(_FILES) :]
-    caller.check(right, rest.partition("/")[0])
-    return file_name(rest)

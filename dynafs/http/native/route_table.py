@@ -8,7 +8,7 @@ from typing import Any, cast
 
 import msgspec
 
-from dynafs.access import Right
+from dynafs.access import Action
 from dynafs.api.buckets import Bucket, Buckets, NewBucketBody
 from dynafs.api.files import BucketPage, FileMetadata, FilePage, Siblings, StoredFile, StoredFiles
 from dynafs.api.keys import (
@@ -76,195 +76,196 @@ _MISMATCH = {422: ("the body does not have the announced digest, or another requ
 _REUSED = {422: ("another request had the same key", None)}
 
 FILES = Resource(FileRoutes, (
-    Route("PUT", _FILE, Right.WRITE, FileRoutes.put, "Store a file", StoredFile, 201, file_name, queries.QuorumQuery,
-          takes=OCTETS, headers=(*STORED, *DIGESTS, *WRITE_CONDITIONS, *REPEATABLE),
+    Route("PUT", _FILE, Action.PUT_FILE, FileRoutes.put, "Store a file", StoredFile, 201, file_name,
+          queries.QuorumQuery, takes=OCTETS, headers=(*STORED, *DIGESTS, *WRITE_CONDITIONS, *REPEATABLE),
           others={**_CONDITIONAL, **_MISMATCH}),
-    Route("GET", _FILE, Right.GET, FileRoutes.get, "Read a file", OCTETS, 200, file_name, queries.ReadQuery,
+    Route("GET", _FILE, Action.GET_FILE, FileRoutes.get, "Read a file", OCTETS, 200, file_name, queries.ReadQuery,
           headers=(*CONDITIONS, *RANGE), others={**_RANGES, **_SIBLINGS, **_NOT_MODIFIED}),
-    Route("HEAD", _FILE, Right.GET, FileRoutes.get, "Describe a file", None, 200, file_name, queries.ReadQuery,
+    Route("HEAD", _FILE, Action.GET_FILE, FileRoutes.get, "Describe a file", None, 200, file_name, queries.ReadQuery,
           headers=CONDITIONS, others={300: ("several concurrent versions", None), **_NOT_MODIFIED}),
-    Route("DELETE", _FILE, Right.WRITE, FileRoutes.delete, "Delete a file", None, 204, file_name, queries.QuorumQuery,
-          headers=(*WRITE_CONDITIONS, *REPEATABLE), others={**_CONDITIONAL, **_REUSED}),
+    Route("DELETE", _FILE, Action.DELETE_FILE, FileRoutes.delete, "Delete a file", None, 204, file_name,
+          queries.QuorumQuery, headers=(*WRITE_CONDITIONS, *REPEATABLE), others={**_CONDITIONAL, **_REUSED}),
 ))  # fmt: skip
 
 FORMS = Resource(FormRoutes, tuple(
-    Route("POST", path, Right.WRITE, FormRoutes.post, "Store the files of a form", StoredFiles, 201, folder,
+    Route("POST", path, Action.PUT_FILE, FormRoutes.post, "Store the files of a form", StoredFiles, 201, folder,
           queries.QuorumQuery, takes=FORM, headers=REPEATABLE, others=_MISMATCH)
     for path in (_BUCKET, _FILE)
 ))  # fmt: skip
 
 BUCKETS = Resource(BucketRoutes, (
-    Route("GET", "/v1/files", Right.ANY, BucketRoutes.list_buckets, "List the names of all buckets", BucketPage,
-          query=queries.ListingQuery),
-    Route("GET", _BUCKET, Right.LIST, BucketRoutes.list_files, "List files", FilePage, 200, bucket_name,
+    Route("GET", "/v1/files", Action.LIST_BUCKETS, BucketRoutes.list_buckets, "List the names of all buckets",
+          BucketPage, query=queries.ListingQuery),
+    Route("GET", _BUCKET, Action.LIST_FILES, BucketRoutes.list_files, "List files", FilePage, 200, bucket_name,
           queries.ListingQuery),
-    Route("PUT", "/v1/buckets/{bucket}", Right.CREATE, BucketRoutes.make, "Make a bucket with a policy", Bucket, 201,
-          bucket_name, takes=JsonBody(NewBucketBody, '{"r": 2, "w": 2}', is_required=False)),
-    Route("DELETE", "/v1/buckets/{bucket}", Right.ADMIN, BucketRoutes.delete, "Delete an empty bucket", None, 204,
-          bucket_name, others={409: ("the bucket has files, or a node is away", None)}),
-    Route("PUT", "/v1/buckets/{bucket}/quota", Right.OPERATE, BucketRoutes.limit, "Limit what a bucket may hold",
+    Route("PUT", "/v1/buckets/{bucket}", Action.CREATE_BUCKET, BucketRoutes.make, "Make a bucket with a policy", Bucket,
+          201, bucket_name, takes=JsonBody(NewBucketBody, '{"r": 2, "w": 2}', is_required=False)),
+    Route("DELETE", "/v1/buckets/{bucket}", Action.DELETE_BUCKET, BucketRoutes.delete, "Delete an empty bucket", None,
+          204, bucket_name, others={409: ("the bucket has files, or a node is away", None)}),
+    Route("PUT", "/v1/buckets/{bucket}/quota", Action.OPERATE, BucketRoutes.limit, "Limit what a bucket may hold",
           Bucket, 200, bucket_name, takes=JsonBody(Quota, '{"files_max": 100000, "size_bytes_max": 10737418240}')),
-    Route("PUT", "/v1/buckets/{bucket}/lifecycle", Right.ADMIN, BucketRoutes.set_lifecycle,
+    Route("PUT", "/v1/buckets/{bucket}/lifecycle", Action.PUT_LIFECYCLE, BucketRoutes.set_lifecycle,
           "Replace the rules that delete a bucket's files", Bucket, 200, bucket_name,
           takes=JsonBody(Lifecycle, '{"rules": [{"id": "logs", "prefix": "logs/", "expire_days": 30}]}',
                          size_bytes_max=LARGE)),
-    Route("GET", "/v1/buckets", Right.ANY, BucketRoutes.show_all, "Show all buckets, with their policies and sizes",
-          Buckets, query=queries.BucketsQuery),
-    Route("GET", "/v1/buckets/{bucket}", Right.READ, BucketRoutes.show, "Show a bucket's policy and size", Bucket, 200,
-          bucket_name),
+    Route("GET", "/v1/buckets", Action.LIST_BUCKETS, BucketRoutes.show_all,
+          "Show all buckets, with their policies and sizes", Buckets, query=queries.BucketsQuery),
+    Route("GET", "/v1/buckets/{bucket}", Action.READ_BUCKET, BucketRoutes.show, "Show a bucket's policy and size",
+          Bucket, 200, bucket_name),
 ))  # fmt: skip
 
 ARCHIVES = Resource(ArchiveRoutes, (
-    Route("GET", "/v1/archives/{bucket}", Right.READ, ArchiveRoutes.get, "Read several files as a zip archive",
+    Route("GET", "/v1/archives/{bucket}", Action.READ_BUCKET, ArchiveRoutes.get, "Read several files as a zip archive",
           "application/zip", 200, bucket_name, queries.ArchiveQuery),
 ))  # fmt: skip
 
 INSPECTION = Resource(InspectionRoutes, (
-    Route("GET", "/v1/metadata/{bucket}/{path}", Right.READ, InspectionRoutes.metadata,
+    Route("GET", "/v1/metadata/{bucket}/{path}", Action.GET_FILE_METADATA, InspectionRoutes.metadata,
           "Show a file's version and where its data lies", FileMetadata, 200, file_name, queries.MetadataQuery),
-    Route("GET", "/v1/explain/{bucket}/{path}", Right.INSPECT, InspectionRoutes.explain,
+    Route("GET", "/v1/explain/{bucket}/{path}", Action.INSPECT, InspectionRoutes.explain,
           "Explain which node holds what of a file, and what repair does next", Explanation, 200, file_name),
-    Route("GET", "/v1/ring/locate/{bucket}/{path}", Right.INSPECT, InspectionRoutes.locate,
+    Route("GET", "/v1/ring/locate/{bucket}/{path}", Action.INSPECT, InspectionRoutes.locate,
           "List the nodes where a file belongs", Places, 200, file_name),
 ))  # fmt: skip
 
-#: A chunk belongs to files of any bucket, so reading one takes more than the right to inspect.
 CHUNKS = Resource(ChunkRoutes, (
-    Route("GET", _CHUNK, Right.OPERATE, ChunkRoutes.get, "Read a chunk", OCTETS, 200, chunk_id,
+    Route("GET", _CHUNK, Action.GET_CHUNK, ChunkRoutes.get, "Read a chunk", OCTETS, 200, chunk_id,
           headers=(*CONDITIONS, *RANGE), others={**_RANGES, **_NOT_MODIFIED}),
-    Route("HEAD", _CHUNK, Right.OPERATE, ChunkRoutes.get, "Describe a chunk", None, 200, chunk_id, headers=CONDITIONS,
-          others=_NOT_MODIFIED),
+    Route("HEAD", _CHUNK, Action.GET_CHUNK, ChunkRoutes.get, "Describe a chunk", None, 200, chunk_id,
+          headers=CONDITIONS, others=_NOT_MODIFIED),
 ))  # fmt: skip
 
 OWNERS = Resource(OwnerRoutes, (
-    Route("GET", "/v1/ring/owners", Right.ANY, OwnerRoutes.owners, "List the owners of all partitions", RingOwners),
+    Route("GET", "/v1/ring/owners", Action.AUTHENTICATED, OwnerRoutes.owners, "List the owners of all partitions",
+          RingOwners),
 ))  # fmt: skip
 
 RING = Resource(RingRoutes, (
-    Route("GET", "/v1/ring", Right.INSPECT, RingRoutes.show, "Show the ring's members and shares", Ring),
-    Route("GET", "/v1/ring/status", Right.INSPECT, RingRoutes.status, "Show every member, and problems", RingStatus),
-    Route("GET", "/v1/ring/history", Right.INSPECT, RingRoutes.history, "List the rings so far", RingHistory),
-    Route("GET", "/v1/ring/plan", Right.INSPECT, RingRoutes.plan, "Show what the staged changes would take", RingPlan),
-    Route("GET", "/v1/ring/transfers", Right.INSPECT, RingRoutes.transfers, "Show how far a change is", RingTransfers),
-    Route("POST", "/v1/ring/stage", Right.OPERATE, RingRoutes.stage, "Stage a change", RingPlan,
+    Route("GET", "/v1/ring", Action.INSPECT, RingRoutes.show, "Show the ring's members and shares", Ring),
+    Route("GET", "/v1/ring/status", Action.INSPECT, RingRoutes.status, "Show every member, and problems", RingStatus),
+    Route("GET", "/v1/ring/history", Action.INSPECT, RingRoutes.history, "List the rings so far", RingHistory),
+    Route("GET", "/v1/ring/plan", Action.INSPECT, RingRoutes.plan, "Show what the staged changes would take", RingPlan),
+    Route("GET", "/v1/ring/transfers", Action.INSPECT, RingRoutes.transfers, "Show how far a change is", RingTransfers),
+    Route("POST", "/v1/ring/stage", Action.OPERATE, RingRoutes.stage, "Stage a change", RingPlan,
           takes=JsonBody(cast("type[RingChange]", RingChange), '{"kind": "leave", "node": "n3"}',
                          blanks={"by": "", "weight": None, "zone": None, "address": ""})),
-    Route("POST", "/v1/ring/clear", Right.OPERATE, RingRoutes.clear, "Drop all staged changes", RingPlan),
-    Route("POST", "/v1/ring/commit", Right.OPERATE, RingRoutes.commit, "Begin to move to a plan's ring", RingTransfers,
+    Route("POST", "/v1/ring/clear", Action.OPERATE, RingRoutes.clear, "Drop all staged changes", RingPlan),
+    Route("POST", "/v1/ring/commit", Action.OPERATE, RingRoutes.commit, "Begin to move to a plan's ring", RingTransfers,
           takes=JsonBody(RingCommit, '{"hash": "0123456789abcdef"}')),
-    Route("POST", "/v1/ring/cancel", Right.OPERATE, RingRoutes.cancel, "Cancel a change that moves", RingTransfers),
+    Route("POST", "/v1/ring/cancel", Action.OPERATE, RingRoutes.cancel, "Cancel a change that moves", RingTransfers),
 ))  # fmt: skip
 
 TRUST = Resource(TrustRoutes, (
-    Route("POST", "/v1/ring/expel", Right.OPERATE, TrustRoutes.expel, "Refuse a node that has the secret", RingKeys,
+    Route("POST", "/v1/ring/expel", Action.OPERATE, TrustRoutes.expel, "Refuse a node that has the secret", RingKeys,
           takes=JsonBody(ExpelledNode, '{"node": "n3"}')),
-    Route("POST", "/v1/ring/trust", Right.OPERATE, TrustRoutes.trust, "Accept a node's new key", RingKeys,
+    Route("POST", "/v1/ring/trust", Action.OPERATE, TrustRoutes.trust, "Accept a node's new key", RingKeys,
           takes=JsonBody(TrustedNode, '{"node": "n3", "fingerprint": "0123456789abcdef0123456789abcdef"}')),
 ))  # fmt: skip
 
 RECOVERY = Resource(RecoveryRoutes, (
-    Route("POST", "/v1/ring/recovery-plan", Right.OPERATE, RecoveryRoutes.plan, "Show what a recovery may lose",
+    Route("POST", "/v1/ring/recovery-plan", Action.OPERATE, RecoveryRoutes.plan, "Show what a recovery may lose",
           RecoveryPlan, takes=JsonBody(RecoveryNodes, '{"nodes": {"n4": "", "n5": ""}}')),
-    Route("POST", "/v1/ring/recover", Right.OPERATE, RecoveryRoutes.commit, "Build a new ring from the survivors",
+    Route("POST", "/v1/ring/recover", Action.OPERATE, RecoveryRoutes.commit, "Build a new ring from the survivors",
           RecoveryPlan, takes=JsonBody(RecoveryCommit, '{"hash": "0123456789abcdef", "nodes": {"n4": "", "n5": ""}}')),
 ))  # fmt: skip
 
 NODES = Resource(NodeRoutes, (
-    Route("GET", "/healthz", Right.OPEN, NodeRoutes.alive, "Check that the node is alive", Health),
-    Route("GET", "/readyz", Right.OPEN, NodeRoutes.ready, "Check that the node can serve a quorum", Readiness,
+    Route("GET", "/healthz", Action.OPEN, NodeRoutes.alive, "Check that the node is alive", Health),
+    Route("GET", "/readyz", Action.OPEN, NodeRoutes.ready, "Check that the node can serve a quorum", Readiness,
           others={503: ("not ready", Readiness)}),
-    Route("GET", "/metrics", Right.INSPECT, NodeRoutes.metrics, "Read metrics for Prometheus", "text/plain"),
-    Route("GET", "/v1/activity", Right.INSPECT, NodeRoutes.activity, "Show every node's requests of the last hour",
+    Route("GET", "/metrics", Action.INSPECT, NodeRoutes.metrics, "Read metrics for Prometheus", "text/plain"),
+    Route("GET", "/v1/activity", Action.INSPECT, NodeRoutes.activity, "Show every node's requests of the last hour",
           Activity),
-    Route("GET", "/v1/audit", Right.OPERATE, NodeRoutes.audit, "Show the latest changes and refusals at all nodes",
+    Route("GET", "/v1/audit", Action.OPERATE, NodeRoutes.audit, "Show the latest changes and refusals at all nodes",
           AuditEntries),
-    Route("GET", "/v1/cluster", Right.INSPECT, NodeRoutes.cluster, "Show which nodes are up", ClusterView),
-    Route("POST", "/v1/nodes/{node}/drain", Right.OPERATE, NodeRoutes.drain, "Take a node out of service", NodeAction,
+    Route("GET", "/v1/cluster", Action.INSPECT, NodeRoutes.cluster, "Show which nodes are up", ClusterView),
+    Route("POST", "/v1/nodes/{node}/drain", Action.OPERATE, NodeRoutes.drain, "Take a node out of service", NodeAction,
           202, node_name, queries.DrainQuery),
-    Route("POST", "/v1/nodes/{node}/resume", Right.OPERATE, NodeRoutes.resume, "Put a node back into service",
+    Route("POST", "/v1/nodes/{node}/resume", Action.OPERATE, NodeRoutes.resume, "Put a node back into service",
           NodeAction, 202, node_name),
-    Route("POST", "/v1/nodes/{node}/restart", Right.OPERATE, NodeRoutes.restart, "Restart a node", NodeAction, 202,
+    Route("POST", "/v1/nodes/{node}/restart", Action.OPERATE, NodeRoutes.restart, "Restart a node", NodeAction, 202,
           node_name),
-    Route("GET", "/v1/nodes/{node}/restart-check", Right.OPERATE, NodeRoutes.check,
+    Route("GET", "/v1/nodes/{node}/restart-check", Action.OPERATE, NodeRoutes.check,
           "Check that a node would come back from a restart", RestartCheck, 200, node_name),
-    Route("POST", "/v1/ring/throttle", Right.OPERATE, NodeRoutes.throttle, "Limit the rate of transfers on all nodes",
+    Route("POST", "/v1/ring/throttle", Action.OPERATE, NodeRoutes.throttle, "Limit the rate of transfers on all nodes",
           Throttle, query=queries.RateQuery),
 ))  # fmt: skip
 
 JOBS = Resource(JobRoutes, (
-    Route("GET", "/v1/jobs", Right.INSPECT, JobRoutes.show, "List a node's background jobs", Jobs,
+    Route("GET", "/v1/jobs", Action.INSPECT, JobRoutes.show, "List a node's background jobs", Jobs,
           query=queries.JobQuery),
-    Route("POST", "/v1/jobs/{name}/start", Right.OPERATE, JobRoutes.start, "Start a job", JobStatus, 202, job_name,
+    Route("POST", "/v1/jobs/{name}/start", Action.OPERATE, JobRoutes.start, "Start a job", JobStatus, 202, job_name,
           queries.JobQuery),
-    Route("POST", "/v1/jobs/{name}/pause", Right.OPERATE, JobRoutes.pause, "Pause a job", JobStatus, 202, job_name,
+    Route("POST", "/v1/jobs/{name}/pause", Action.OPERATE, JobRoutes.pause, "Pause a job", JobStatus, 202, job_name,
           queries.JobQuery),
-    Route("POST", "/v1/jobs/{name}/resume", Right.OPERATE, JobRoutes.resume, "Resume a job", JobStatus, 202, job_name,
+    Route("POST", "/v1/jobs/{name}/resume", Action.OPERATE, JobRoutes.resume, "Resume a job", JobStatus, 202, job_name,
           queries.JobQuery),
-    Route("POST", "/v1/jobs/{name}/limit", Right.OPERATE, JobRoutes.limit, "Limit a job's rate", JobStatus, 202,
+    Route("POST", "/v1/jobs/{name}/limit", Action.OPERATE, JobRoutes.limit, "Limit a job's rate", JobStatus, 202,
           job_name, queries.JobRateQuery),
-    Route("POST", "/v1/jobs/census/start", Right.OPERATE, JobRoutes.start_census, "Start a census", JobStatus, 202,
+    Route("POST", "/v1/jobs/census/start", Action.OPERATE, JobRoutes.start_census, "Start a census", JobStatus, 202,
           query=queries.CensusQuery),
-    Route("GET", "/v1/census", Right.INSPECT, JobRoutes.census, "Show the counts of the latest census", Census),
-    Route("GET", "/v1/hints", Right.INSPECT, JobRoutes.hints, "List the hints that nodes store for others", Hints),
+    Route("GET", "/v1/census", Action.INSPECT, JobRoutes.census, "Show the counts of the latest census", Census),
+    Route("GET", "/v1/hints", Action.INSPECT, JobRoutes.hints, "List the hints that nodes store for others", Hints),
 ))  # fmt: skip
 
 EVENTS = Resource(EventRoutes, (
-    Route("GET", "/v1/events", Right.ANY, EventRoutes.stream, "Wait for changes, as server-sent events", EVENT_STREAM,
-          query=queries.EventsQuery),
+    Route("GET", "/v1/events", Action.AUTHENTICATED, EventRoutes.stream, "Wait for changes, as server-sent events",
+          EVENT_STREAM, query=queries.EventsQuery),
 ))  # fmt: skip
 
 _KEY = "/v1/keys/{key}"
 KEYS = Resource(KeyRoutes, (
-    Route("GET", "/v1/keys", Right.OPERATE, KeyRoutes.list_all, "List access keys", Keys),
-    Route("POST", "/v1/keys", Right.OPERATE, KeyRoutes.make, "Make or import an access key", MadeKey, 201,
+    Route("GET", "/v1/keys", Action.OPERATE, KeyRoutes.list_all, "List access keys", Keys),
+    Route("POST", "/v1/keys", Action.OPERATE, KeyRoutes.make, "Make or import an access key", MadeKey, 201,
           takes=JsonBody(NewKey, '{"name": "backup", "grants": {"photos": ["read"]}}', size_bytes_max=LARGE)),
-    Route("POST", f"{_KEY}/reissue", Right.OPERATE, KeyRoutes.reissue, "Give an unreadable key a secret again",
+    Route("POST", f"{_KEY}/reissue", Action.OPERATE, KeyRoutes.reissue, "Give an unreadable key a secret again",
           MadeKey, 200, key_id, takes=JsonBody(KeySecret, "{}")),
-    Route("GET", _KEY, Right.OPERATE, KeyRoutes.show, "Show an access key", Key, 200, key_id),
-    Route("DELETE", _KEY, Right.OPERATE, KeyRoutes.revoke, "Revoke an access key", None, 204, key_id),
-    Route("POST", f"{_KEY}/allow", Right.OPERATE, KeyRoutes.allow, "Add rights to an access key", Key, 200, key_id,
+    Route("GET", _KEY, Action.OPERATE, KeyRoutes.show, "Show an access key", Key, 200, key_id),
+    Route("DELETE", _KEY, Action.OPERATE, KeyRoutes.revoke, "Revoke an access key", None, 204, key_id),
+    Route("POST", f"{_KEY}/allow", Action.OPERATE, KeyRoutes.allow, "Add rights to an access key", Key, 200, key_id,
           takes=JsonBody(KeyGrantBody, _GRANT)),
-    Route("POST", f"{_KEY}/deny", Right.OPERATE, KeyRoutes.deny, "Take rights from an access key", Key, 200, key_id,
+    Route("POST", f"{_KEY}/deny", Action.OPERATE, KeyRoutes.deny, "Take rights from an access key", Key, 200, key_id,
           takes=JsonBody(KeyGrantBody, _GRANT)),
-    Route("POST", f"{_KEY}/expire", Right.OPERATE, KeyRoutes.expire, "Set when an access key ends", Key, 200, key_id,
+    Route("POST", f"{_KEY}/expire", Action.OPERATE, KeyRoutes.expire, "Set when an access key ends", Key, 200, key_id,
           takes=JsonBody(KeyExpiry, '{"expires_unix_ms": 1798761600000}')),
 ))  # fmt: skip
 
 _UPLOAD = "/v1/uploads/{upload}"
 UPLOADS = Resource(UploadRoutes, (
-    Route("POST", "/v1/uploads", Right.ANY, UploadRoutes.begin, "Begin an upload in parts", Upload, 201,
+    Route("POST", "/v1/uploads", Action.AUTHENTICATED, UploadRoutes.begin, "Begin an upload in parts", Upload, 201,
           takes=JsonBody(NewUpload, '{"bucket": "photos", "path": "film.mp4", "content_type": "video/mp4"}',
                          size_bytes_max=LARGE)),
-    Route("GET", _UPLOAD, Right.ANY, UploadRoutes.show, "Show an upload and its parts", Upload, 200, upload_id),
-    Route("DELETE", _UPLOAD, Right.ANY, UploadRoutes.abort, "Abort an upload", None, 204, upload_id),
-    Route("PUT", f"{_UPLOAD}/parts/{{number}}", Right.ANY, UploadRoutes.put_part, "Store a part of an upload",
-          UploadPart, 201, part_name, takes=OCTETS, headers=DIGESTS, others=_MISMATCH),
-    Route("POST", f"{_UPLOAD}/complete", Right.ANY, UploadRoutes.complete, "Make the file out of its parts",
+    Route("GET", _UPLOAD, Action.AUTHENTICATED, UploadRoutes.show, "Show an upload and its parts", Upload, 200,
+          upload_id),
+    Route("DELETE", _UPLOAD, Action.AUTHENTICATED, UploadRoutes.abort, "Abort an upload", None, 204, upload_id),
+    Route("PUT", f"{_UPLOAD}/parts/{{number}}", Action.AUTHENTICATED, UploadRoutes.put_part,
+          "Store a part of an upload", UploadPart, 201, part_name, takes=OCTETS, headers=DIGESTS, others=_MISMATCH),
+    Route("POST", f"{_UPLOAD}/complete", Action.AUTHENTICATED, UploadRoutes.complete, "Make the file out of its parts",
           StoredFile, 201, upload_id, headers=(*WRITE_CONDITIONS, *REPEATABLE),
           others={**_CONDITIONAL, **_REUSED}),
-    Route("POST", "/v1/copies", Right.ANY, UploadRoutes.copy, "Copy or move a file", StoredFile, 201,
+    Route("POST", "/v1/copies", Action.AUTHENTICATED, UploadRoutes.copy, "Copy or move a file", StoredFile, 201,
           takes=JsonBody(Copy, '{"from_bucket": "a", "from_path": "x", "to_bucket": "b", "to_path": "y"}',
                          size_bytes_max=LARGE),
           headers=(*WRITE_CONDITIONS, *REPEATABLE), others={**_CONDITIONAL, **_REUSED}),
 ))  # fmt: skip
 
 OUTCOMES = Resource(OutcomeRoutes, (
-    Route("GET", "/v1/outcomes/{request_key}", Right.ANY, OutcomeRoutes.show, "Show what became of a write", Outcome,
-          200, sent_key),
+    Route("GET", "/v1/outcomes/{request_key}", Action.AUTHENTICATED, OutcomeRoutes.show, "Show what became of a write",
+          Outcome, 200, sent_key),
 ))  # fmt: skip
 
 SESSIONS = Resource(SessionRoutes, (
-    Route("GET", "/v1/session", Right.OPEN, SessionRoutes.show, "Show the key that a request is served as", Session,
+    Route("GET", "/v1/session", Action.OPEN, SessionRoutes.show, "Show the key that a request is served as", Session,
           query=queries.SessionQuery),
-    Route("POST", "/v1/session", Right.OPEN, SessionRoutes.log_in, "Begin a session of the console", Session, 201,
+    Route("POST", "/v1/session", Action.OPEN, SessionRoutes.log_in, "Begin a session of the console", Session, 201,
           takes=JsonBody(Login, '{"id": "token", "secret": "SECRET"}')),
-    Route("DELETE", "/v1/session", Right.OPEN, SessionRoutes.log_out, "End a session of the console", None, 204),
-    Route("POST", "/v1/signed-urls", Right.ANY, SessionRoutes.sign, "Sign a URL for a client without a key", SignedUrl,
-          201, takes=JsonBody(UrlToSign, '{"bucket": "photos", "path": "lake.jpg", "lasts_s": 3600}')),
+    Route("DELETE", "/v1/session", Action.OPEN, SessionRoutes.log_out, "End a session of the console", None, 204),
+    Route("POST", "/v1/signed-urls", Action.AUTHENTICATED, SessionRoutes.sign, "Sign a URL for a client without a key",
+          SignedUrl, 201, takes=JsonBody(UrlToSign, '{"bucket": "photos", "path": "lake.jpg", "lasts_s": 3600}')),
 ))  # fmt: skip
 
 DOCUMENT = Resource(lambda services: DocumentRoutes(ROUTES, limits_of(services)), (
-    Route("GET", "/openapi.json", Right.ANY, DocumentRoutes.get, "Read this document", msgspec.Raw),
+    Route("GET", "/openapi.json", Action.AUTHENTICATED, DocumentRoutes.get, "Read this document", msgspec.Raw),
 ))  # fmt: skip
 
 RESOURCES: tuple[Resource[Any], ...] = (

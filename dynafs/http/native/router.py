@@ -3,20 +3,19 @@
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from types import MethodType
 from typing import Any, NamedTuple
+from urllib.parse import unquote
 
 from aiohttp import web
 
-from dynafs.access import Right
-from dynafs.access.rights import IN_BUCKETS
+from dynafs.access import Action
 from dynafs.errors import MethodNotAllowed, NotFound
 from dynafs.http.access.audit import DETAILS
-from dynafs.http.access.bucket_rights import check_right
 from dynafs.http.access.callers import Caller
 from dynafs.http.bodies import json_body, small_body
 from dynafs.http.errors import error_response
 from dynafs.http.fields import check_fields
 from dynafs.http.native.route_table import ALIASES, RESOURCES
-from dynafs.http.routing.parameters import QueryParser, decoded, limits_of
+from dynafs.http.routing.parameters import QueryParser, file_name, limits_of
 from dynafs.http.routing.path_tree import PathTree
 from dynafs.http.routing.route import AnyRoute, Call, JsonBody
 from dynafs.services import Services
@@ -61,8 +60,7 @@ class Router:
         """Return the response. Raises DynafsError. path and query: raw, still percent-encoded."""
         place = self._paths.find(ALIASES.get(path, path))
         operation = None if place is None else place.operations.get(request.method)
-        if not caller.is_unlimited:
-            await self._check_right(caller, place, operation, path)
+        await self._services.authorize(caller.key, *_asked(place, operation, path))
         if place is None:
             raise NotFound("route", path[:200])
         if operation is None:
@@ -80,27 +78,25 @@ class Router:
         """Return whether any route serves a path."""
         return self._paths.find(path) is not None
 
-    async def _check_right(self, caller: Caller, place: _Place | None, operation: _Operation | None, path: str) -> None:
-        """Raise Unauthorized or Forbidden. Only a caller with a key learns which other paths and methods there are."""
-        if operation is not None:
-            right = operation.route.right
-        else:
-            is_open = place is not None and any(one.route.right is Right.OPEN for one in place.operations.values())
-            right = Right.OPEN if is_open else Right.ANY
-        if right is Right.ANY and not caller.is_known:
-            caller.refuse(right)
-        if place is not None and right in IN_BUCKETS:
-            bucket = decoded(path[place.fixed_size :].partition("/")[0], "bucket")
-            await check_right(self._services, caller, right, bucket)
-        else:
-            caller.check(right)
-
     async def _body(self, request: web.BaseRequest, takes: JsonBody[Any]) -> object:
         """Return the decoded JSON body. Raises RequestInvalid, NotSupported, BodyIncomplete, BodyTooSlow."""
         body = await small_body(request, self._settings, takes.size_bytes_max)
         if not body and not takes.is_required:
             body = b"{}"
         return json_body(body, takes.kind, takes.example, takes.blanks)
+
+
+def _asked(place: _Place | None, operation: _Operation | None, path: str) -> tuple[Action, str, str | None]:
+    """Return the action, bucket and path to authorize. Names are validated later, so that a refusal comes first."""
+    if place is None or operation is None:
+        # Only a caller with a key learns which other paths and methods there are.
+        is_open = place is not None and any(one.route.action is Action.OPEN for one in place.operations.values())
+        return Action.OPEN if is_open else Action.AUTHENTICATED, "", None
+    route = operation.route
+    if "{bucket}" not in route.path:
+        return route.action, "", None
+    bucket, _, rest = path[place.fixed_size :].partition("/")
+    return route.action, unquote(bucket), unquote(rest) if route.target is file_name else None
 
 
 def allowed_methods(methods: Iterable[str]) -> str:

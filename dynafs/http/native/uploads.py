@@ -1,31 +1,26 @@
 """Uploads in parts, and copies of files."""
 
 import re
-import time
-from functools import partial
 from typing import Any, NamedTuple
 
-import msgspec
 from aiohttp import web
 from msgspec import UNSET
 
-from dynafs.access import Right
+from dynafs.access import Action
 from dynafs.api.files import StoredFile
+from dynafs.api.headers import SESSION
 from dynafs.api.uploads import Copy, NewUpload, Upload, UploadPart
 from dynafs.causality import Stamp
-from dynafs.contents.assembly import Target
-from dynafs.contents.chunker import UploadPlan
-from dynafs.contents.moves import Attributes, copy_file
 from dynafs.errors import NotFound, RequestInvalid
-from dynafs.files import BucketPolicy, FileName, Version
+from dynafs.files import FileName, Version
 from dynafs.files.content_type import guess_content_type
+from dynafs.gateway import Attributes, BodyInfo, CopySource, Write
 from dynafs.http.access.audit import subject_of
-from dynafs.http.access.bucket_rights import check_right
 from dynafs.http.access.callers import share_of
 from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
-from dynafs.http.fields import write_condition_of
-from dynafs.http.own_writes import sent_token, session_field, wanted_write
+from dynafs.http.native.writes import write_of
+from dynafs.http.own_writes import sent_token, session_field
 from dynafs.http.request_keys import request_key
 from dynafs.http.responses import json_response, stored_file
 from dynafs.http.routing.parameters import NoQuery, decoded
@@ -64,7 +59,7 @@ class UploadRoutes:
     """Takes files in parts, and copies them."""
 
     def __init__(self, services: Services) -> None:
-        self._services, self._uploads = services, services.uploads
+        self._services, self._uploads = services, services.multipart
 
     async def begin(self, call: Call[None, NoQuery, NewUpload]) -> web.StreamResponse:
         """Begin an upload."""
@@ -72,50 +67,41 @@ class UploadRoutes:
         name = FileName.parse(new.bucket, new.path)
         subject_of(call.request).set_file(name)
         content_type = guess_content_type(name.path) if new.content_type is UNSET else new.content_type
-        await check_right(self._services, call.caller, Right.WRITE, name.bucket)
-        policy = await self._services.buckets.find_or_make(name.bucket)
-        session = UploadSession(
-            bucket=name.bucket, path=name.path, content_type=check_content_type(content_type),
-            metadata=check_user_metadata(new.metadata), chunk_size_bytes=policy.chunk_size_bytes,
-            began_unix_ms=int(time.time() * 1000),
-        )  # fmt: skip
-        return json_response(_shown(await self._uploads.begin(session), session, []), 201)
+        await self._services.authorize(call.caller.key, Action.PUT_FILE, name.bucket, name.path)
+        info = BodyInfo(content_type=check_content_type(content_type), metadata=check_user_metadata(new.metadata))
+        new_id, session = await self._uploads.begin(Write(name, creates_bucket=True), info)
+        return json_response(_shown(new_id, session, []), 201)
 
     async def show(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
-        """Show an upload and its parts, so that a client can go on where it was cut off."""
-        session = await self._find(call, call.target)
+        """Show an upload and its parts, so that a client can resume it."""
+        session = await self._find(call, call.target, Action.LIST_PARTS)
         parts = [] if session.result else await self._uploads.parts(call.target)
         return json_response(_shown(call.target, session, parts))
 
     async def put_part(self, call: Call[PartName, NoQuery, None]) -> web.StreamResponse:
         """Store a part, or replace it."""
         services, request, (wanted, number) = self._services, call.request, call.target
-        session = await self._find(call, wanted)
+        session = await self._find(call, wanted, Action.PUT_FILE)
         if session.result:
             raise RequestInvalid("id", "the upload is complete")
         settings = services.settings.http
         pace = Pace(share_of(request), settings)
-        plan = UploadPlan(
-            session.name, services.own_quorum, session.chunk_size_bytes, request.content_length,
-            expected=expected_digests(request.headers), client=pace, has_md5_etag=session.has_md5_etags,
-        )  # fmt: skip
-        version = await self._uploads.put_part(wanted, number, plan, body_of(request, pace))
+        info = BodyInfo(request.content_length, expected=expected_digests(request.headers), client=pace)
+        version = await self._uploads.put_part(wanted, number, session, info, body_of(request, pace))
         return json_response(_part(number, version), 201)
 
     async def complete(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Make the file out of its parts. Asked again, return the same result."""
         token = sent_token(call.request.headers)
-        session = await self._find(call, call.target)
-        # An upload does not bring back a bucket that was deleted after it began.
-        async with self._services.bucket_writes.of(session.bucket, is_new=False) as policy:
-            target = self._target(session.name, policy, call.request)
-            done = await self._uploads.complete(call.target, session, target)
-        fields = session_field(token, target.name, Stamp.parse(done.result), is_available=policy.is_available)
+        session = await self._find(call, call.target, Action.PUT_FILE)
+        write = write_of(self._services, session.name, call.request.headers, request_key(call.request))
+        done, is_available = await self._uploads.complete(call.target, session, write)
+        fields = session_field(token, session.name, Stamp.parse(done.result), is_available=is_available)
         return json_response(_result(done), 201, fields)
 
     async def abort(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Delete an upload and its parts."""
-        await self._find(call, call.target)
+        await self._find(call, call.target, Action.ABORT_UPLOAD)
         await self._uploads.abort(call.target)
         return web.Response(status=204)
 
@@ -128,42 +114,27 @@ class UploadRoutes:
         subject = subject_of(call.request)
         subject.set_file(target)
         subject.source = str(source)
-        await check_right(services, caller, Right.GET, source.bucket)
-        await check_right(services, caller, Right.WRITE, target.bucket)
+        await services.authorize(caller.key, Action.GET_FILE, source.bucket, source.path)
+        await services.authorize(caller.key, Action.PUT_FILE, target.bucket, target.path)
         if wanted.is_move:
-            await check_right(services, caller, Right.WRITE, source.bucket)
+            await services.authorize(caller.key, Action.DELETE_FILE, source.bucket, source.path)
             if source == target:
                 raise RequestInvalid("to_path", "a file cannot be moved onto itself")
-        policy = await services.buckets.find(source.bucket)
-        origin = Target(
-            source, services.buckets.quorum(policy, is_write=wanted.is_move), policy.keeps_both,
-            request=request_key(call.request, wanted, "/source"),
-        )  # fmt: skip
-        write = wanted_write(call.request.headers, source, origin.policy, services.clock.wall_ms())
-        read = None if write is None else partial(services.own_writes.read, source, origin.policy, write)
-        async with services.bucket_writes.of(target.bucket) as policy:
-            place = self._target(target, policy, call.request, wanted)
-            receipt = await copy_file(
-                services.assembly, origin, place, read, _attributes(wanted), is_move=wanted.is_move
-            )
+        headers = call.request.headers
+        origin = CopySource(source, headers.get(SESSION), wanted.is_move, request_key(call.request, wanted, "/source"))
+        write = write_of(services, target, headers, request_key(call.request, wanted))
+        receipt, is_available = await services.gateway.copy(origin, write, _attributes(wanted))
         if wanted.is_move:
             subject.deleted.append(str(source))
-        fields = session_field(token, target, receipt.version.stamp, is_available=policy.is_available)
+        fields = session_field(token, target, receipt.version.stamp, is_available=is_available)
         return json_response(stored_file(target, receipt), 201, fields)
 
-    async def _find(self, call: Call[Any, NoQuery, None], wanted: str) -> UploadSession:
-        """Return an upload if the caller may write its file."""
+    async def _find(self, call: Call[Any, NoQuery, None], wanted: str, action: Action) -> UploadSession:
+        """Return an upload if the caller may take the action on its file."""
         session = await self._uploads.find(wanted)
         subject_of(call.request).set_file(session.name)
-        await check_right(self._services, call.caller, Right.WRITE, session.bucket)
+        await self._services.authorize(call.caller.key, action, session.bucket, session.path)
         return session
-
-    def _target(
-        self, name: FileName, policy: BucketPolicy, request: web.BaseRequest, wanted: msgspec.Struct | None = None
-    ) -> Target:
-        """Return the file that a request writes. policy: of its bucket. wanted: see `request_key`."""
-        condition, quorum = write_condition_of(request.headers), self._services.buckets.quorum(policy, is_write=True)
-        return Target(name, quorum, policy.keeps_both, condition, request_key(request, wanted))
 
 
 def _attributes(wanted: Copy) -> Attributes:

@@ -72,7 +72,7 @@ class WholeFiles:
     """Responds to plain reads of files that are in their records, or that have one chunk."""
 
     def __init__(self, services: Services, api: PlainApi, requests: RequestLog) -> None:
-        self._files, self._settings = services.files, services.settings.http
+        self._files, self._settings = services.gateway, services.settings.http
         self._api, self._requests = api, requests
 
     def take(self, data: bytes) -> Respond | None:

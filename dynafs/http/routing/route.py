@@ -6,7 +6,7 @@ from typing import Any, Generic, NamedTuple, TypeVar
 
 from aiohttp import web
 
-from dynafs.access import Right
+from dynafs.access import Action
 from dynafs.http.access.callers import Caller
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.services import Services
@@ -71,7 +71,7 @@ class Route(Generic[R, T, Q, B]):
     """One method on one path.
 
     path: template; `{path}` matches the rest of a path with all its slashes, any other parameter one segment.
-    right: what an access key needs. handler: method of a resource. returns: struct of the JSON body of a successful
+    action: what is authorized. handler: method of a resource. returns: struct of the JSON body of a successful
     response, or its media type; None when it has no body. status: of a successful response.
     target: parses a path from its first parameter on, still percent-encoded. query: struct with a field for each query
     parameter, see `parameters.QueryParser`. takes: JSON body, or the media type of a body that the handler reads.
@@ -80,7 +80,7 @@ class Route(Generic[R, T, Q, B]):
 
     method: str
     path: str
-    right: Right
+    action: Action
     handler: Callable[[R, Call[T, Q, B]], Awaitable[web.StreamResponse]]
     summary: str
     returns: Any = None

@@ -5,12 +5,12 @@ from collections.abc import Mapping
 
 from aiohttp import web
 
-from dynafs.access import Right
+from dynafs.access import Action
 from dynafs.catalog.bucket_access import listed_for
 from dynafs.catalog.bucket_settings import stored_setting
 from dynafs.catalog.buckets import created_ms
 from dynafs.errors import BucketNotEmpty, NotFound
-from dynafs.http.access.bucket_rights import made_by
+from dynafs.http.access.callers import made_by
 from dynafs.http.s3.authentication import DEFAULT_REGION
 from dynafs.http.s3.call import OWNER, S3Call, iso_time, xml_response
 from dynafs.http.s3.documents import Content, Element
@@ -59,7 +59,7 @@ class BucketOperations:
         region = query.get("bucket-region")
         found: list[tuple[str, int]] = []
         while after is not None and len(found) <= most:
-            page = await services.lister.page("", prefix, "", after, rows, services.own_quorum)
+            page = await services.gateway.list_buckets(prefix, "", after, rows)
             found += [
                 (name, created_ms(version))
                 for name, version in listed_for(key, page.files)
@@ -108,7 +108,7 @@ class BucketOperations:
 
     async def _check_owner(self, call: S3Call) -> None:
         """Raise S3Error unless the caller may do everything in the bucket."""
-        if not await self._services.bucket_access.allows(call.sender.caller.key, Right.ADMIN, call.bucket):
+        if not await call.may(self._services, Action.RECREATE_BUCKET):
             raise S3Error("BucketAlreadyExists", "The requested bucket name is not available. Select another one.")
 
     async def head(self, call: S3Call) -> web.StreamResponse:

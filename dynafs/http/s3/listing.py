@@ -8,13 +8,12 @@ import base64
 import binascii
 import re
 from collections.abc import Callable, Mapping
-from functools import partial
 from typing import Any, NamedTuple
 from urllib.parse import quote
 
 from aiohttp import web
 
-from dynafs.access import Right
+from dynafs.access import Action
 from dynafs.catalog.row_pages import BEHIND
 from dynafs.files import Version
 from dynafs.files.name import PATH_SIZE_BYTES_MAX, common_prefix
@@ -59,11 +58,11 @@ class ListingQuery(NamedTuple):
 
 
 class _Page(NamedTuple):
-    """Entries in their order: files, and common prefixes without a version. describe: see `_describer`."""
+    """Entries in their order: files, and common prefixes without a version. described: {key: XML of `_describe`}."""
 
     entries: list[tuple[str, Version | None]]
     is_truncated: bool
-    describe: Callable[[Version], str]
+    described: Mapping[str, str]
 
     @property
     def last(self) -> str:
@@ -118,28 +117,23 @@ class ListingOperations:
 
     async def _page(self, call: S3Call, query: ListingQuery, after: bytes) -> _Page:
         services = self._services
-        policy = await services.buckets.find(call.bucket)
-        describe = await self._describer(call)
         if not query.keys_max:
-            return _Page([], is_truncated=False, describe=describe)
-        found = await services.lister.page(
-            call.bucket, query.prefix, query.delimiter, after, query.keys_max + 1, services.buckets.quorum(policy)
-        )
+            await services.buckets.find(call.bucket)
+            return _Page([], is_truncated=False, described={})
+        found = await services.gateway.list(call.bucket, query.prefix, query.delimiter, after, query.keys_max + 1)
         entries = sorted([*found.files, *((prefix, None) for prefix in found.prefixes)], key=lambda one: one[0])
-        return _Page(entries[: query.keys_max], is_truncated=len(entries) > query.keys_max, describe=describe)
+        return _Page(entries[: query.keys_max], len(entries) > query.keys_max, await self._describe(call, found.files))
 
-    async def _describer(self, call: S3Call) -> Callable[[Version], str]:
-        """Return what renders the ETag of a file, and its metadata and tags if the caller asks and may read them."""
-        services, caller = self._services, call.sender.caller
-
-        def etag(version: Version) -> str:
-            return f"<ETag>&quot;{shown_etag(services, version)[1:-1]}&quot;</ETag>"
-
-        allows = partial(services.bucket_access.allows, caller.key)
-        if call.parsed.query.get("metadata") != "true" or not await allows(Right.GET, call.bucket):
-            return etag
-        has_tags = caller.is_known and await allows(Right.READ, call.bucket, is_own=True)
-        return lambda version: etag(version) + listed_metadata(version, has_tags=has_tags)
+    async def _describe(self, call: S3Call, files: list[tuple[str, Version]]) -> dict[str, str]:
+        """Render the ETag of each file, and its metadata and tags if the caller asks and may read them."""
+        services = self._services
+        described = {key: f"<ETag>&quot;{shown_etag(services, one)[1:-1]}&quot;</ETag>" for key, one in files}
+        if call.parsed.query.get("metadata") == "true":
+            for key, version in files:
+                if await call.may(services, Action.GET_FILE, key):
+                    has_tags = await call.may(services, Action.GET_FILE_TAGS, key)
+                    described[key] += listed_metadata(version, has_tags=has_tags)
+        return described
 
 
 def _heading(call: S3Call, query: ListingQuery, page: _Page) -> Mapping[str, Any]:
@@ -169,7 +163,7 @@ def _files(element: str, query: ListingQuery, page: _Page, more: str = "", *, ha
     more += f"<Owner>{rendered(OWNER)}</Owner>" if has_owner else ""
     return Markup("".join([
         f"<{element}><Key>{shown(key)}</Key><LastModified>{iso_time(version.modified_ms)}</LastModified>"
-        f"{page.describe(version)}<Size>{version.size_bytes}</Size>{more}"
+        f"{page.described[key]}<Size>{version.size_bytes}</Size>{more}"
         f"<StorageClass>STANDARD</StorageClass></{element}>"
         for key, version in page.entries if version is not None
     ]))  # fmt: skip

@@ -14,7 +14,7 @@ from dynafs.http.s3.errors import error_parts
 from dynafs.http.s3.files.objects import ObjectOperations
 from dynafs.http.s3.minio import API_BUCKET
 from dynafs.http.s3.parsing import OVERRIDES, parse_request
-from dynafs.http.s3.router import authorize, route_of
+from dynafs.http.s3.router import check_request, route_of
 from dynafs.services import Services
 
 #: Of a request that is taken here, unless the limits of the settings are lower.
@@ -50,7 +50,7 @@ class S3Reads:
             return None  # perhaps a probe or a call of MinIO's APIs, which the server tells apart
         sender = await self._authenticator.find(parsed)
         self._exchange.note_use(sender.caller)
-        await authorize(self._services, route_of(parsed), parsed, sender.caller)
+        await check_request(self._services, route_of(parsed), parsed, sender.caller)
         name = FileName.parse(parsed.bucket, parsed.key)
         version, fields = await self._objects.find(name, sender, parsed.query)
         if wants_checksum(parsed.headers):

@@ -1,4 +1,4 @@
-"""The operations of the S3 API: which handler carries out a request, and which right it needs."""
+"""The operations of the S3 API: which handler carries out a request, and which action it is."""
 
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
@@ -6,9 +6,8 @@ from typing import Any, NamedTuple, NoReturn
 
 from aiohttp import web
 
-from dynafs.access import Right
+from dynafs.access import Action
 from dynafs.errors import MethodNotAllowed
-from dynafs.http.access.bucket_rights import check_right
 from dynafs.http.access.callers import Caller
 from dynafs.http.s3.buckets import CONFIGURATIONS, BucketOperations
 from dynafs.http.s3.call import S3Call, check_owner
@@ -36,103 +35,113 @@ Handler = Callable[[Any, S3Call], Awaitable[web.StreamResponse]]
 
 
 class Operation(NamedTuple):
-    """What a method does. name: in Amazon's API. handler: of one of the classes below. needs_key: the right must be
-    that of the caller's key, not one that everyone has."""
+    """What a method does. name: in Amazon's API. handler: of one of the classes below."""
 
     name: str
-    right: Right
+    action: Action
     handler: Handler
-    needs_key: bool = False
 
 
 #: A PUT that names another file as its source. No method of a request contains a space.
 _COPY = "PUT copy"
 #: {method, what the path names, subresource in the query}
 OPERATIONS: Mapping[tuple[str, str, str], Operation] = {
-    ("GET", "service", ""): Operation("ListBuckets", Right.ANY, BucketOperations.list_buckets),
-    ("GET", "bucket", ""): Operation("ListObjects", Right.LIST, ListingOperations.list_objects),
-    ("GET", "bucket", "list-type"): Operation("ListObjectsV2", Right.LIST, ListingOperations.list_objects_v2),
-    ("GET", "bucket", "versions"): Operation("ListObjectVersions", Right.LIST, ListingOperations.list_versions),
-    ("GET", "bucket", "location"): Operation("GetBucketLocation", Right.LIST, BucketOperations.location),
-    ("GET", "bucket", "versioning"): Operation("GetBucketVersioning", Right.LIST, VersioningOperations.show),
-    ("PUT", "bucket", "versioning"): Operation("PutBucketVersioning", Right.ADMIN, VersioningOperations.replace),
-    ("GET", "bucket", "encryption"): Operation(
-        "GetBucketEncryption", Right.READ, EncryptionOperations.show, needs_key=True
+    ("GET", "service", ""): Operation("ListBuckets", Action.LIST_BUCKETS, BucketOperations.list_buckets),
+    ("GET", "bucket", ""): Operation("ListObjects", Action.LIST_FILES, ListingOperations.list_objects),
+    ("GET", "bucket", "list-type"): Operation("ListObjectsV2", Action.LIST_FILES, ListingOperations.list_objects_v2),
+    ("GET", "bucket", "versions"): Operation(
+        "ListObjectVersions", Action.LIST_VERSIONS, ListingOperations.list_versions
     ),
-    ("PUT", "bucket", "encryption"): Operation("PutBucketEncryption", Right.ADMIN, EncryptionOperations.replace),
+    ("GET", "bucket", "location"): Operation("GetBucketLocation", Action.GET_LOCATION, BucketOperations.location),
+    ("GET", "bucket", "versioning"): Operation("GetBucketVersioning", Action.GET_VERSIONING, VersioningOperations.show),
+    ("PUT", "bucket", "versioning"): Operation(
+        "PutBucketVersioning", Action.PUT_VERSIONING, VersioningOperations.replace
+    ),
+    ("GET", "bucket", "encryption"): Operation("GetBucketEncryption", Action.GET_ENCRYPTION, EncryptionOperations.show),
+    ("PUT", "bucket", "encryption"): Operation(
+        "PutBucketEncryption", Action.PUT_ENCRYPTION, EncryptionOperations.replace
+    ),
     ("DELETE", "bucket", "encryption"): Operation(
-        "DeleteBucketEncryption", Right.ADMIN, BucketOperations.remove_configuration
+        "DeleteBucketEncryption", Action.PUT_ENCRYPTION, BucketOperations.remove_configuration
     ),
-    ("GET", "bucket", "acl"): Operation("GetBucketAcl", Right.READ, AclOperations.show_of_bucket, needs_key=True),
-    ("PUT", "bucket", "acl"): Operation("PutBucketAcl", Right.ADMIN, AclOperations.replace_of_bucket, needs_key=True),
-    ("GET", "bucket", "policy"): Operation("GetBucketPolicy", Right.READ, PolicyOperations.show, needs_key=True),
-    ("PUT", "bucket", "policy"): Operation("PutBucketPolicy", Right.ADMIN, PolicyOperations.replace, needs_key=True),
-    ("DELETE", "bucket", "policy"): Operation(
-        "DeleteBucketPolicy", Right.ADMIN, PolicyOperations.remove, needs_key=True
-    ),
+    ("GET", "bucket", "acl"): Operation("GetBucketAcl", Action.GET_BUCKET_ACL, AclOperations.show_of_bucket),
+    ("PUT", "bucket", "acl"): Operation("PutBucketAcl", Action.PUT_BUCKET_ACL, AclOperations.replace_of_bucket),
+    ("GET", "bucket", "policy"): Operation("GetBucketPolicy", Action.GET_POLICY, PolicyOperations.show),
+    ("PUT", "bucket", "policy"): Operation("PutBucketPolicy", Action.PUT_POLICY, PolicyOperations.replace),
+    ("DELETE", "bucket", "policy"): Operation("DeleteBucketPolicy", Action.DELETE_POLICY, PolicyOperations.remove),
     ("GET", "bucket", "policyStatus"): Operation(
-        "GetBucketPolicyStatus", Right.READ, PolicyOperations.show_status, needs_key=True
+        "GetBucketPolicyStatus", Action.GET_POLICY_STATUS, PolicyOperations.show_status
     ),
     ("GET", "bucket", "lifecycle"): Operation(
-        "GetBucketLifecycleConfiguration", Right.READ, LifecycleOperations.show, needs_key=True
+        "GetBucketLifecycleConfiguration", Action.GET_LIFECYCLE, LifecycleOperations.show
     ),
     ("PUT", "bucket", "lifecycle"): Operation(
-        "PutBucketLifecycleConfiguration", Right.ADMIN, LifecycleOperations.replace
+        "PutBucketLifecycleConfiguration", Action.PUT_LIFECYCLE, LifecycleOperations.replace
     ),
-    ("DELETE", "bucket", "lifecycle"): Operation("DeleteBucketLifecycle", Right.ADMIN, LifecycleOperations.remove),
+    ("DELETE", "bucket", "lifecycle"): Operation(
+        "DeleteBucketLifecycle", Action.PUT_LIFECYCLE, LifecycleOperations.remove
+    ),
     ("GET", "bucket", "ownershipControls"): Operation(
-        "GetBucketOwnershipControls", Right.READ, OwnershipOperations.show, needs_key=True
+        "GetBucketOwnershipControls", Action.GET_OWNERSHIP, OwnershipOperations.show
     ),
     ("PUT", "bucket", "ownershipControls"): Operation(
-        "PutBucketOwnershipControls", Right.ADMIN, OwnershipOperations.replace, needs_key=True
+        "PutBucketOwnershipControls", Action.PUT_OWNERSHIP, OwnershipOperations.replace
     ),
     ("DELETE", "bucket", "ownershipControls"): Operation(
-        "DeleteBucketOwnershipControls", Right.ADMIN, OwnershipOperations.remove, needs_key=True
+        "DeleteBucketOwnershipControls", Action.PUT_OWNERSHIP, OwnershipOperations.remove
     ),
     ("GET", "bucket", "publicAccessBlock"): Operation(
-        "GetPublicAccessBlock", Right.READ, BlockOperations.show, needs_key=True
+        "GetPublicAccessBlock", Action.GET_ACCESS_BLOCK, BlockOperations.show
     ),
     ("PUT", "bucket", "publicAccessBlock"): Operation(
-        "PutPublicAccessBlock", Right.ADMIN, BlockOperations.replace, needs_key=True
+        "PutPublicAccessBlock", Action.PUT_ACCESS_BLOCK, BlockOperations.replace
     ),
     ("DELETE", "bucket", "publicAccessBlock"): Operation(
-        "DeletePublicAccessBlock", Right.ADMIN, BlockOperations.remove, needs_key=True
+        "DeletePublicAccessBlock", Action.PUT_ACCESS_BLOCK, BlockOperations.remove
     ),
-    ("HEAD", "bucket", ""): Operation("HeadBucket", Right.LIST, BucketOperations.head),
-    ("PUT", "bucket", ""): Operation("CreateBucket", Right.CREATE, BucketOperations.create),
-    ("DELETE", "bucket", ""): Operation("DeleteBucket", Right.ADMIN, BucketOperations.delete),
-    ("POST", "bucket", "delete"): Operation("DeleteObjects", Right.WRITE, DeletionOperations.delete_many),
-    ("GET", "bucket", "uploads"): Operation("ListMultipartUploads", Right.WRITE, MultipartOperations.list_uploads),
-    ("GET", "object", ""): Operation("GetObject", Right.GET, ObjectOperations.get),
-    ("HEAD", "object", ""): Operation("HeadObject", Right.GET, ObjectOperations.get),
-    ("GET", "object", "attributes"): Operation("GetObjectAttributes", Right.GET, AttributeOperations.attributes),
-    ("PUT", "object", ""): Operation("PutObject", Right.WRITE, ObjectOperations.put),
-    (_COPY, "object", ""): Operation("CopyObject", Right.WRITE, ObjectOperations.copy),
-    ("DELETE", "object", ""): Operation("DeleteObject", Right.WRITE, DeletionOperations.delete),
-    ("GET", "object", "acl"): Operation("GetObjectAcl", Right.READ, AclOperations.show, needs_key=True),
-    ("PUT", "object", "acl"): Operation("PutObjectAcl", Right.WRITE, AclOperations.replace),
-    ("GET", "object", "tagging"): Operation("GetObjectTagging", Right.READ, TaggingOperations.show, needs_key=True),
-    ("PUT", "object", "tagging"): Operation("PutObjectTagging", Right.WRITE, TaggingOperations.replace),
-    ("DELETE", "object", "tagging"): Operation("DeleteObjectTagging", Right.WRITE, TaggingOperations.remove),
-    ("GET", "bucket", "cors"): Operation("GetBucketCors", Right.READ, CorsOperations.show, needs_key=True),
-    ("PUT", "bucket", "cors"): Operation("PutBucketCors", Right.ADMIN, CorsOperations.replace),
-    ("DELETE", "bucket", "cors"): Operation("DeleteBucketCors", Right.ADMIN, CorsOperations.remove),
+    ("HEAD", "bucket", ""): Operation("HeadBucket", Action.LIST_FILES, BucketOperations.head),
+    ("PUT", "bucket", ""): Operation("CreateBucket", Action.CREATE_BUCKET, BucketOperations.create),
+    ("DELETE", "bucket", ""): Operation("DeleteBucket", Action.DELETE_BUCKET, BucketOperations.delete),
+    ("POST", "bucket", "delete"): Operation("DeleteObjects", Action.DELETE_FILE, DeletionOperations.delete_many),
+    ("GET", "bucket", "uploads"): Operation(
+        "ListMultipartUploads", Action.LIST_UPLOADS, MultipartOperations.list_uploads
+    ),
+    ("GET", "object", ""): Operation("GetObject", Action.GET_FILE, ObjectOperations.get),
+    ("HEAD", "object", ""): Operation("HeadObject", Action.GET_FILE, ObjectOperations.get),
+    ("GET", "object", "attributes"): Operation("GetObjectAttributes", Action.GET_FILE, AttributeOperations.attributes),
+    ("PUT", "object", ""): Operation("PutObject", Action.PUT_FILE, ObjectOperations.put),
+    (_COPY, "object", ""): Operation("CopyObject", Action.PUT_FILE, ObjectOperations.copy),
+    ("DELETE", "object", ""): Operation("DeleteObject", Action.DELETE_FILE, DeletionOperations.delete),
+    ("GET", "object", "acl"): Operation("GetObjectAcl", Action.GET_FILE_ACL, AclOperations.show),
+    ("PUT", "object", "acl"): Operation("PutObjectAcl", Action.PUT_FILE_ACL, AclOperations.replace),
+    ("GET", "object", "tagging"): Operation("GetObjectTagging", Action.GET_FILE_TAGS, TaggingOperations.show),
+    ("PUT", "object", "tagging"): Operation("PutObjectTagging", Action.PUT_FILE_TAGS, TaggingOperations.replace),
+    ("DELETE", "object", "tagging"): Operation(
+        "DeleteObjectTagging", Action.DELETE_FILE_TAGS, TaggingOperations.remove
+    ),
+    ("GET", "bucket", "cors"): Operation("GetBucketCors", Action.GET_CORS, CorsOperations.show),
+    ("PUT", "bucket", "cors"): Operation("PutBucketCors", Action.PUT_CORS, CorsOperations.replace),
+    ("DELETE", "bucket", "cors"): Operation("DeleteBucketCors", Action.PUT_CORS, CorsOperations.remove),
     ("GET", "bucket", "tagging"): Operation(
-        "GetBucketTagging", Right.READ, TaggingOperations.show_of_bucket, needs_key=True
+        "GetBucketTagging", Action.GET_BUCKET_TAGS, TaggingOperations.show_of_bucket
     ),
-    ("PUT", "bucket", "tagging"): Operation("PutBucketTagging", Right.ADMIN, TaggingOperations.replace_of_bucket),
-    ("DELETE", "bucket", "tagging"): Operation("DeleteBucketTagging", Right.ADMIN, TaggingOperations.remove_of_bucket),
-    ("POST", "object", "uploads"): Operation("CreateMultipartUpload", Right.WRITE, MultipartOperations.create),
-    ("PUT", "object", "uploadId"): Operation("UploadPart", Right.WRITE, MultipartOperations.put_part),
-    (_COPY, "object", "uploadId"): Operation("UploadPartCopy", Right.WRITE, MultipartOperations.copy_part),
-    ("POST", "object", "uploadId"): Operation("CompleteMultipartUpload", Right.WRITE, MultipartOperations.complete),
-    ("DELETE", "object", "uploadId"): Operation("AbortMultipartUpload", Right.WRITE, MultipartOperations.abort),
-    ("GET", "object", "uploadId"): Operation("ListParts", Right.WRITE, MultipartOperations.list_parts),
+    ("PUT", "bucket", "tagging"): Operation(
+        "PutBucketTagging", Action.PUT_BUCKET_TAGS, TaggingOperations.replace_of_bucket
+    ),
+    ("DELETE", "bucket", "tagging"): Operation(
+        "DeleteBucketTagging", Action.PUT_BUCKET_TAGS, TaggingOperations.remove_of_bucket
+    ),
+    ("POST", "object", "uploads"): Operation("CreateMultipartUpload", Action.PUT_FILE, MultipartOperations.create),
+    ("PUT", "object", "uploadId"): Operation("UploadPart", Action.PUT_FILE, MultipartOperations.put_part),
+    (_COPY, "object", "uploadId"): Operation("UploadPartCopy", Action.PUT_FILE, MultipartOperations.copy_part),
+    ("POST", "object", "uploadId"): Operation("CompleteMultipartUpload", Action.PUT_FILE, MultipartOperations.complete),
+    ("DELETE", "object", "uploadId"): Operation("AbortMultipartUpload", Action.ABORT_UPLOAD, MultipartOperations.abort),
+    ("GET", "object", "uploadId"): Operation("ListParts", Action.LIST_PARTS, MultipartOperations.list_parts),
 }
 #: {method: its operation on every subresource in CONFIGURATIONS, which completes the name}
 _ON_CONFIGURATIONS: Mapping[str, Operation] = {
-    "GET": Operation("GetBucket", Right.READ, BucketOperations.configuration, needs_key=True),
-    "DELETE": Operation("DeleteBucket", Right.ADMIN, BucketOperations.remove_configuration),
+    "GET": Operation("GetBucket", Action.GET_CONFIGURATION, BucketOperations.configuration),
+    "DELETE": Operation("DeleteBucket", Action.PUT_CONFIGURATION, BucketOperations.remove_configuration),
 }
 #: {subresource that is not supported: what to use instead}
 INSTEAD: Mapping[str, str] = {
@@ -160,6 +169,8 @@ _OWN = frozenset(subresource for _, _, subresource in OPERATIONS if subresource)
 _SUBRESOURCES = _OWN | INSTEAD.keys()
 #: Clients send parameters of listings even if they are empty, including those of other stores.
 _LISTINGS = frozenset({"list-type", "versions"})
+#: Actions whose path is the prefix in the query.
+_BY_PREFIX = (Action.LIST_FILES, Action.LIST_VERSIONS, Action.LIST_UPLOADS)
 
 
 class Route(NamedTuple):
@@ -182,18 +193,16 @@ def route_of(request: S3Request) -> Route:
     return Route(kind, subresource, operation)
 
 
-async def authorize(services: Services, route: Route, request: S3Request, caller: Caller) -> Operation:
+async def check_request(services: Services, route: Route, request: S3Request, caller: Caller) -> Operation:
     """Return the operation if the caller may run it, and all that the request asks for is supported. Raises
     DynafsError."""
     kind, subresource, operation = route
     if operation is None and kind == "service":
         _refuse(request.method, kind, subresource)
     # The right comes first: nothing shows whether a file or a bucket exists to callers without it.
-    right = _right_of(request.method, operation)
-    needs_key = operation is not None and operation.needs_key
-    if not caller.is_known and (right is Right.ANY or needs_key):
-        caller.refuse(right)
-    await check_right(services, caller, right, request.bucket, is_own=needs_key)
+    action = _action_of(request.method, operation)
+    path = request.key or (request.query.get("prefix", "") if action in _BY_PREFIX else None)
+    await services.authorize(caller.key, action, request.bucket, path)
     check_owner(request.headers.get("X-Amz-Expected-Bucket-Owner"))
     if operation is None:
         _refuse(request.method, kind, subresource)
@@ -219,7 +228,7 @@ class S3Router:
 
     async def dispatch(self, route: Route, call: S3Call) -> web.StreamResponse:
         """Return the response. Raises DynafsError."""
-        operation = await authorize(self._services, route, call.parsed, call.sender.caller)
+        operation = await check_request(self._services, route, call.parsed, call.sender.caller)
         return await self._handlers[operation.handler](call)
 
 
@@ -232,10 +241,10 @@ def _subresource_in(query: Mapping[str, str]) -> str:
     return "&".join(sorted(set(found)))
 
 
-def _right_of(method: str, operation: Operation | None) -> Right:
+def _action_of(method: str, operation: Operation | None) -> Action:
     if operation is not None:
-        return operation.right
-    return Right.READ if method in ("GET", "HEAD") else Right.WRITE
+        return operation.action
+    return Action.READ_BUCKET if method in ("GET", "HEAD") else Action.PUT_FILE
 
 
 def _refuse(method: str, kind: str, subresource: str) -> NoReturn:

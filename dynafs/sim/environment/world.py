@@ -111,8 +111,9 @@ class SimNode:
         self.membership = Liveness(self.name, register, self.peers.is_up, lambda: self.peers.wire_versions)
         status = SelfStatus(self.clock.wall_ms())
         ground = Ground(
-            self.clock, self.store, self.peers, disk, register, self.membership, status, PeerKeys(register.state)
-        )
+            self.clock, self.store, self.peers, disk, register, self.membership, status, PeerKeys(register.state),
+            chunk_size_bytes=CHUNK_SIZE_BYTES,
+        )  # fmt: skip
         self.services = Services(settings, ground)
         self.peers.start(self.services.gate.handle)
         self.services.start()

@@ -74,9 +74,9 @@ async def old_uploads_are_deleted(stage: Stage) -> None:
 
     async def begin(path: str) -> str:
         target = Target("demo", path)
-        upload_id = await stage.client.ask("n1", partial(begin_upload, target=target, value=path))
+        upload_id, session = await stage.client.ask("n1", partial(begin_upload, target=target, value=path))
         for number in range(1, 4):
-            store = partial(put_part, target=target, upload_id=upload_id, number=number, data=bytes(MIDDLE))
+            store = partial(put_part, session=session, upload_id=upload_id, number=number, data=bytes(MIDDLE))
             await stage.client.ask("n2", store)
         return upload_id
 

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from dynafs.contents.assembly import Target
+from dynafs.contents.publish import Target
 from dynafs.contents.references import ReferenceNotifier
 from dynafs.multipart.upload_sessions import UploadSessions
 from dynafs.quorum import QuorumPolicy, WriteFold

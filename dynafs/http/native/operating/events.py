@@ -5,11 +5,10 @@ import asyncio
 import msgspec
 from aiohttp import web
 
-from dynafs.access import Right
+from dynafs.access import Action
 from dynafs.api.operating.events import Change
 from dynafs.errors import RequestInvalid
 from dynafs.files.name import check_bucket
-from dynafs.http.access.bucket_rights import check_right
 from dynafs.http.native.queries import EventsQuery
 from dynafs.http.responses import EVENT_STREAM
 from dynafs.http.routing.route import Call
@@ -39,11 +38,11 @@ class EventRoutes:
         name = query.node
         if query.watch == "files":
             name = check_bucket(query.bucket)
-            await check_right(self._services, call.caller, Right.READ, name)
+            await self._services.authorize(call.caller.key, Action.READ_BUCKET, name)
         elif query.bucket:
             raise RequestInvalid("bucket", "only goes with watch=files")
         else:
-            call.caller.check(Right.INSPECT)
+            await self._services.authorize(call.caller.key, Action.INSPECT)
         event = b"event: change\ndata: " + msgspec.json.encode(Change(query.watch, name)) + b"\n\n"
         with self._changes.watch(query.watch, name) as watcher:
             fields = {"Content-Type": EVENT_STREAM, "Cache-Control": "no-store", "X-Accel-Buffering": "no"}

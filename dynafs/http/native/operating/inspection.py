@@ -4,13 +4,12 @@ from aiohttp import web
 
 from dynafs.api.files import ChunkCopies, FileMetadata
 from dynafs.api.operating.placement import Place, Places
-from dynafs.errors import NotFound, ReadQuorumLost
 from dynafs.files import FileName
+from dynafs.gateway import QuorumOverride
 from dynafs.http.native.queries import MetadataQuery
 from dynafs.http.responses import file_version, json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call
-from dynafs.quorum import QuorumPolicy
 from dynafs.ring import file_hash, partition_of
 from dynafs.services import Services
 
@@ -20,14 +19,11 @@ class InspectionRoutes:
 
     def __init__(self, services: Services) -> None:
         self._services = services
-        cluster = services.settings.cluster
-        self._default = QuorumPolicy(cluster.n, cluster.r, cluster.w)
 
     async def metadata(self, call: Call[FileName, MetadataQuery, None]) -> web.StreamResponse:
         """Describe a file's newest version, the holders of its record, and the copies of its chunks."""
         services, name, query = self._services, call.target, call.query
-        policy = await services.buckets.find(name.bucket)
-        record = await services.files.read(name, services.buckets.quorum(policy, query.r, None, query.consistency))
+        record = await services.gateway.stat(name, QuorumOverride(query.r, None, query.consistency))
         version = record.files[0]
         manifest, shown = version.manifest, file_version(version)
         total = manifest.layout(version.size_bytes).chunk_count if manifest else 0
@@ -46,12 +42,7 @@ class InspectionRoutes:
 
     async def explain(self, call: Call[FileName, NoQuery, None]) -> web.StreamResponse:
         """Explain which node holds what of a file, and what repair does next, whether or not the file exists."""
-        services, name = self._services, call.target
-        try:
-            policy = services.buckets.quorum(await services.buckets.find(name.bucket))
-        except (NotFound, ReadQuorumLost):
-            policy = self._default
-        return json_response(await services.explainer.explain(name, policy))
+        return json_response(await self._services.explainer.explain(call.target))
 
     async def locate(self, call: Call[FileName, NoQuery, None]) -> web.StreamResponse:
         """List the nodes of a file's preference list, whether or not the file exists."""

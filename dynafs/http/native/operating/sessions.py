@@ -5,12 +5,11 @@ import time
 import msgspec
 from aiohttp import web
 
-from dynafs.access import Credential, Right, sign_url
+from dynafs.access import Action, Credential, sign_url
 from dynafs.api.keys import Login, Session, SignedUrl, UrlToSign
 from dynafs.errors import Unauthorized
 from dynafs.files import FileName
 from dynafs.files.name import check_bucket
-from dynafs.http.access.bucket_rights import check_right
 from dynafs.http.access.callers import Caller, Callers
 from dynafs.http.access.session import end_of_session
 from dynafs.http.native.queries import SessionQuery
@@ -46,8 +45,8 @@ class SessionRoutes:
         """Sign a URL with the caller's key, for a file that it may get or put."""
         caller, wanted = call.caller, call.body
         name = FileName.parse(wanted.bucket, wanted.path)
-        right = Right.GET if wanted.method == "GET" else Right.WRITE
-        await check_right(self._services, caller, right, name.bucket)
+        action = Action.GET_FILE if wanted.method == "GET" else Action.PUT_FILE
+        await self._services.authorize(caller.key, action, name.bucket, name.path)
         if not caller.secret:
             raise Unauthorized("signing a URL takes a key: the URL holds as long as its key")
         expires_s = int(time.time()) + wanted.lasts_s

@@ -26,8 +26,7 @@ class AttributeOperations:
     async def attributes(self, call: S3Call) -> web.StreamResponse:
         """Show those attributes of a file that the client names."""
         check_version_id(call)
-        policy = await self._services.buckets.find(call.bucket)
-        version = await self._services.files.newest(call.name, self._services.buckets.quorum(policy))
+        version = await self._services.gateway.newest(call.name)
         checksum = {element_of(field): value for field, value in checksums_of(version).items()}
         found: dict[str, Content] = {
             "ETag": shown_etag(self._services, version).strip('"'), "Checksum": checksum or None,

@@ -36,7 +36,7 @@ async def copied_checksum(
     ):
         return {field: stored[field]}
     client = Pace(share_of(call.request), services.settings.http)
-    with closing(await services.files.open(source, version, [span], client)) as download:
+    with closing(await services.gateway.open(source, version, [span], client)) as download:
         async for piece in download.pieces():
             checksum.update(bytes(piece.data))
             await asyncio.sleep(0)  # cached chunks arrive without a wait, and a large file must not block the node

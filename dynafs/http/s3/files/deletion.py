@@ -7,13 +7,13 @@ from typing import NamedTuple
 import msgspec
 from aiohttp import web
 
-from dynafs.contents.assembly import Target
-from dynafs.contents.moves import delete_file
+from dynafs.access import Action
 from dynafs.contents.outcomes import RequestKey
 from dynafs.errors import DynafsError, NotFound, PreconditionFailed
 from dynafs.files import FileName, Version
 from dynafs.files.conditions import parse_date
 from dynafs.files.write_condition import WriteCondition
+from dynafs.gateway import Write
 from dynafs.http.access.audit import DETAILS, PATH_SIZE_MAX, subject_of
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, check_version_id, retry_key_of, write_condition_of, xml_response
@@ -76,15 +76,14 @@ class DeletionOperations:
         return ReadyResponse(204, {})
 
     async def _delete(self, name: FileName, wanted: DeleteCondition, request: RequestKey | None = None) -> None:
-        services = self._services
-        policy = await services.buckets.find(name.bucket)
-        quorum, condition = services.buckets.quorum(policy, is_write=True), wanted.condition
+        gateway, condition = self._services.gateway, wanted.condition
         try:
             if wanted.modified is not None or wanted.size_bytes is not None:
-                condition = wanted.only(await services.files.newest(name, services.buckets.quorum(policy)))
-            await delete_file(services.assembly, Target(name, quorum, policy.keeps_both, condition, request))
-        except NotFound:
-            return
+                condition = wanted.only(await gateway.newest(name))
+            await gateway.delete(Write(name, condition, request))
+        except NotFound as error:
+            if error.evidence["what"] == "bucket":
+                raise
         except PreconditionFailed as error:
             if error.evidence["etag"] is not None:
                 raise
@@ -103,6 +102,7 @@ class DeletionOperations:
             key = one.get("Key") or ""
             async with room:
                 try:
+                    await self._services.authorize(call.sender.caller.key, Action.DELETE_FILE, call.bucket, key)
                     if one.get("VersionId") not in (None, "", "null"):
                         raise NotFound("version", str(one.get("VersionId"))[:100])
                     await self._delete(FileName.parse(call.bucket, key), DeleteCondition.by_element(one))

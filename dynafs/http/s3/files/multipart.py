@@ -6,13 +6,12 @@ from collections.abc import Mapping, Sequence
 
 from aiohttp import web
 
-from dynafs.contents.assembly import Target
-from dynafs.contents.chunker import UploadPlan
 from dynafs.errors import NotFound, RangeNotSatisfiable
-from dynafs.files import Version
+from dynafs.files import FileName, Version
 from dynafs.files.conditions import parse_date
 from dynafs.files.ranges import ByteRange
 from dynafs.files.version import CHECKSUM_TYPE_FIELD, checksum_field
+from dynafs.gateway import BodyInfo, Write
 from dynafs.http.fields import Headers
 from dynafs.http.s3.call import (
     OWNER,
@@ -23,9 +22,8 @@ from dynafs.http.s3.call import (
     checksums_of,
     iso_time,
     location_of,
-    retry_key_of,
     source_of,
-    write_condition_of,
+    write_of,
     written,
     xml_response,
 )
@@ -56,7 +54,7 @@ class MultipartOperations:
     """Begins, continues, completes and aborts uploads."""
 
     def __init__(self, services: Services) -> None:
-        self._services, self._uploads = services, services.uploads
+        self._services, self._uploads = services, services.multipart
 
     async def create(self, call: S3Call) -> web.StreamResponse:
         """Begin an upload."""
@@ -65,18 +63,15 @@ class MultipartOperations:
         await check_file_acl(self._services, call.bucket, call.headers)
         attributes = attributes_of(call.headers)
         kind, checksum_fields = _checksum_type(call.headers), _checksum_fields(call.headers)
-        # A bucket that is being deleted waits for this, and then deletes its uploads.
-        async with self._services.bucket_writes.of(name.bucket, is_new=False) as policy:
-            session = UploadSession(
-                bucket=name.bucket, path=name.path, content_type=attributes.content_type or "",
-                metadata={
-                    **(attributes.metadata or {}), **(attributes.header_fields or {}), **kind,
-                    **given_field(call.headers),
-                },
-                chunk_size_bytes=policy.chunk_size_bytes, began_unix_ms=int(time.time() * 1000), has_md5_etags=True,
-                checksum_algorithm=checksum_fields.get("X-Amz-Checksum-Algorithm", "").lower(), is_listed=True,
-            )  # fmt: skip
-            upload_id = await self._uploads.begin(session)
+        metadata = {
+            **(attributes.metadata or {}),
+            **(attributes.header_fields or {}),
+            **kind,
+            **given_field(call.headers),
+        }
+        info = BodyInfo(None, attributes.content_type or "", metadata, has_md5_etag=True)
+        algorithm = checksum_fields.get("X-Amz-Checksum-Algorithm", "").lower()
+        upload_id, session = await self._uploads.begin(Write(name), info, algorithm, is_listed=True)
         return xml_response(
             "InitiateMultipartUploadResult", {"Bucket": name.bucket, "Key": name.path, "UploadId": upload_id},
             headers={
@@ -90,19 +85,15 @@ class MultipartOperations:
         upload_id, session, number = await self._find_for_part(call)
         metadata: dict[str, str] = {}
         body, pace = call.body(self._services, metadata, declared=session.checksum_algorithm)
-        plan = UploadPlan(
-            session.name, self._services.own_quorum, session.chunk_size_bytes, body.size_bytes, metadata=metadata,
-            expected=body.expected, client=pace, has_md5_etag=True,
-        )  # fmt: skip
-        version = await self._uploads.put_part(upload_id, number, plan, body.pieces())
+        info = BodyInfo(body.size_bytes, metadata=metadata, expected=body.expected, client=pace, has_md5_etag=True)
+        version = await self._uploads.put_part(upload_id, number, session, info, body.pieces())
         return web.Response(headers={"ETag": shown_etag(self._services, version), **checksums_of(version)})
 
     async def copy_part(self, call: S3Call) -> web.StreamResponse:
         """Make a part of a range of another file; whole chunks do not move."""
         services, source = self._services, await source_of(call, self._services)
         upload_id, session, number = await self._find_for_part(call)
-        policy = await services.buckets.find(source.bucket)
-        version = await services.files.newest(source, services.buckets.quorum(policy))
+        version = await services.gateway.newest(source)
         check_source(call, version)
         chosen = _copied_range(call.headers.get("X-Amz-Copy-Source-Range"), version.size_bytes)
         algorithm = session.checksum_algorithm if may_checksum_parts(services) else ""
@@ -122,31 +113,27 @@ class MultipartOperations:
         listed = (await call.document(services, "CompleteMultipartUpload", has_checksum=False)).all("Part")
         wanted = _listed_parts(listed)
         _check_same_type(call.headers, session)
-        condition = write_condition_of(call.headers)
-        async with services.bucket_writes.of(name.bucket, is_new=False) as policy:
-            quorum = services.buckets.quorum(policy, is_write=True)
-            target = Target(name, quorum, policy.keeps_both, condition, retry_key_of(call, condition))
-            metadata: dict[str, str] = {}
+        metadata: dict[str, str] = {}
 
-            def describe(parts: Sequence[Version]) -> dict[str, str]:
-                metadata.update(described(parts, session.metadata.get(CHECKSUM_TYPE_FIELD, "")))
-                _check_parts(listed, parts, _checksum_kind(session))
-                _check_whole(call.headers, parts, metadata)
-                return metadata
+        def describe(parts: Sequence[Version]) -> dict[str, str]:
+            metadata.update(described(parts, session.metadata.get(CHECKSUM_TYPE_FIELD, "")))
+            _check_parts(listed, parts, _checksum_kind(session))
+            _check_whole(call.headers, parts, metadata)
+            return metadata
 
-            completion = Completion(wanted, PART_SIZE_BYTES_MIN, describe)
-            done = await written(self._uploads.complete(upload_id, session, target, completion), name)
-            if not metadata:
-                metadata = await self._stored(target, done.etag)
+        completion = Completion(wanted, PART_SIZE_BYTES_MIN, describe)
+        done, _ = await written(self._uploads.complete(upload_id, session, write_of(call), completion), name)
+        if not metadata:
+            metadata = await self._stored(name, done.etag)
         return xml_response("CompleteMultipartUploadResult", {
             "Location": location_of(call.request, call.parsed, name.path), "Bucket": name.bucket, "Key": name.path,
             "ETag": marked_etag(services, done.etag, is_md5=session.has_md5_etags), **checksum_elements(metadata),
         })  # fmt: skip
 
-    async def _stored(self, target: Target, etag: str) -> dict[str, str]:
+    async def _stored(self, name: FileName, etag: str) -> dict[str, str]:
         """Return the metadata of a file that was completed before, none if another client has replaced it."""
         try:
-            version = await self._services.files.newest(target.name, target.policy)
+            version = await self._services.gateway.newest(name)
         except NotFound:
             return {}
         return version.metadata if version.etag == etag else {}
@@ -193,9 +180,7 @@ class MultipartOperations:
         after = OpenUpload(key, upload_id) if key else None
         found, is_truncated = list[OpenUpload](), False
         if most:
-            found, is_truncated = await self._services.open_uploads.page(
-                call.bucket, query.prefix, query.delimiter, after, most
-            )
+            found, is_truncated = await self._uploads.list(call.bucket, query.prefix, query.delimiter, after, most)
         last = found[-1] if is_truncated and found else OpenUpload("", "")
         return xml_response("ListMultipartUploadsResult", {
             "Bucket": call.bucket, "KeyMarker": query.encode(key), "UploadIdMarker": upload_id,

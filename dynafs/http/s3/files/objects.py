@@ -1,24 +1,16 @@
 """Operations on single files: put, get, head, copy."""
 
 import time
-from collections.abc import Awaitable, Callable, Mapping
-from contextlib import suppress
+from collections.abc import Mapping
 from functools import partial
 
 from aiohttp import web
 
-from dynafs.causality import Context
-from dynafs.contents.assembly import Target
-from dynafs.contents.chunker import UploadPlan
-from dynafs.contents.files import SEEN_SIZE_BYTES_MAX
-from dynafs.contents.moves import UNCHANGED, copy_file
-from dynafs.coordinator.forwarding import Receipt
-from dynafs.errors import NotFound, OutcomeUnknown, PreconditionFailed
-from dynafs.files import FileName, Record, Version
+from dynafs.files import FileName, Version
 from dynafs.files.conditions import Validators, needs_contents, select_ranges
-from dynafs.files.manifest import FILE_CHUNKS_MAX
 from dynafs.files.ranges import ByteRange
 from dynafs.files.version import CHECKSUM_TYPE_FIELD, HEADER_FIELDS
+from dynafs.gateway import UNCHANGED, Attributes, BodyInfo, CopySource
 from dynafs.http.download import Sender
 from dynafs.http.fields import Headers
 from dynafs.http.plain.ready import ReadyResponse
@@ -34,10 +26,9 @@ from dynafs.http.s3.call import (
     checksums_of,
     iso_time,
     read_conditions_of,
-    retry_key_of,
     source_of,
     wants_checksum,
-    write_condition_of,
+    write_of,
     written,
     xml_response,
 )
@@ -52,13 +43,10 @@ from dynafs.http.s3.subresources.lifecycle import expiration_of
 from dynafs.http.s3.subresources.tags import COUNT_HEADER, HEADER, given_field, given_tags, tags_of
 from dynafs.http.s3.unsupported import ENCRYPTED, ENCRYPTION, check_write
 from dynafs.multipart.upload_sessions import PARTS_MAX
-from dynafs.quorum import QuorumPolicy
 from dynafs.services import Services
 
 #: Header fields that let a client copy a file onto itself: it asks for another storage class, checksum or encryption.
 _CHANGES = frozenset({"x-amz-storage-class", "x-amz-checksum-algorithm", ENCRYPTION.lower()})
-#: Attempts to change the metadata of a file that other clients write at the same time.
-CHANGE_ATTEMPTS_MAX = 10
 
 
 class ObjectOperations:
@@ -66,7 +54,7 @@ class ObjectOperations:
 
     def __init__(self, services: Services) -> None:
         self._services = services
-        self._sender = Sender(services.files, services.settings.http)
+        self._sender = Sender(services.gateway, services.settings.http)
         self._encrypted = ENCRYPTED if services.settings.s3.has_encrypted_disks else {}
 
     async def put(self, call: S3Call) -> web.StreamResponse:
@@ -74,34 +62,20 @@ class ObjectOperations:
         services, name, headers = self._services, call.name, call.headers
         check_write(headers, services.settings.s3)
         await check_file_acl(services, call.bucket, call.headers)
-        attributes, condition = attributes_of(headers), write_condition_of(headers)
+        attributes, write = attributes_of(headers), write_of(call)
         metadata = {**(attributes.metadata or {}), **(attributes.header_fields or {}), **given_field(headers)}
         body, pace = call.body(services, metadata)
         if body.size_bytes is None and "Transfer-Encoding" not in headers:
             raise S3Error("MissingContentLength", "You must provide the Content-Length HTTP header.")
-        async with services.bucket_writes.of(name.bucket, is_new=False) as policy:
-            if (body.size_bytes or 0) > FILE_CHUNKS_MAX * policy.chunk_size_bytes:
-                raise S3Error("EntityTooLarge", "Your proposed upload exceeds the maximum allowed size")
-            quorum = services.buckets.quorum(policy, is_write=True)
-            seen = await self._seen(name, quorum) if policy.keeps_both else None
-            plan = UploadPlan(
-                name, quorum, policy.chunk_size_bytes, body.size_bytes, attributes.content_type or "", metadata,
-                body.expected, policy.keeps_both, seen, pace, condition, retry_key_of(call, condition),
-                has_md5_etag=True,
-            )  # fmt: skip
-            receipt = await written(services.uploader.upload(plan, body.pieces()), name)
+        info = BodyInfo(
+            body.size_bytes, attributes.content_type or "", metadata, body.expected, pace, has_md5_etag=True
+        )
+        receipt, _ = await written(services.gateway.put(write, info, body.pieces()), name)
         version = receipt.version
         expiration = await expiration_of(services, name, version.modified_ms)
         return ReadyResponse(
             200, {"ETag": shown_etag(services, version), **checksums_of(version), **self._encrypted, **expiration}
         )
-
-    async def _seen(self, name: FileName, quorum: QuorumPolicy) -> Context:
-        """Return the versions that a write replaces, in a bucket that keeps concurrent ones: those that there are."""
-        try:
-            return (await self._services.files.read(name, quorum)).shown_context(SEEN_SIZE_BYTES_MAX)
-        except NotFound:
-            return {}
 
     async def get(self, call: S3Call) -> web.StreamResponse:
         """Send a file, or a range of it, or only its header fields."""
@@ -134,8 +108,7 @@ class ObjectOperations:
     ) -> tuple[Version, dict[str, str]]:
         """Return a file's newest version, and the fields of a response with all of it but its length and checksum."""
         services = self._services
-        policy = await services.buckets.find(name.bucket)
-        version = await services.files.newest(name, services.buckets.quorum(policy))
+        version = (await services.gateway.stat(name)).files[0]
         fields = self._fields(version, sender, query)
         return version, fields | await expiration_of(services, name, version.modified_ms)
 
@@ -178,33 +151,15 @@ class ObjectOperations:
                 "This copy request is illegal because it is trying to copy an object to itself without changing the "
                 "object's metadata, storage class, website redirect location or encryption attributes.",
             )
-        policy = await services.buckets.find(source.bucket)
-        origin = Target(source, services.buckets.quorum(policy), policy.keeps_both)
-        algorithm, checksum = headers.get("X-Amz-Checksum-Algorithm", "").lower(), dict[str, str]()
-
-        async def read() -> Record:
-            record = await services.files.read(source, origin.policy)
-            found = record.files[0]
-            check_source(call, found)
-            if algorithm:
-                # Computed here because each attempt may copy another version.
-                whole = ByteRange(0, found.size_bytes)
-                checksum.update(await copied_checksum(call, services, source, found, whole, algorithm))
-                checksum[CHECKSUM_TYPE_FIELD] = "FULL_OBJECT"
-            return record
-
-        condition = write_condition_of(headers)
-        async with services.bucket_writes.of(name.bucket, is_new=False) as policy:
-            quorum = services.buckets.quorum(policy, is_write=True)
-            target = Target(
-                name, quorum, policy.keeps_both, condition, retry_key_of(call, condition, headers["X-Amz-Copy-Source"])
-            )
-            attributes = attributes_of(headers) if directive == "REPLACE" else UNCHANGED
-            if has_new_tags:
-                attributes = attributes._replace(tags=given_tags(headers))
-            copy = partial(copy_file, services.assembly, origin, target, read, attributes._replace(checksum=checksum))
-            is_change = source == name and condition is None
-            receipt = await written(_changed(copy) if is_change else copy(), name)
+        write = write_of(call, headers["X-Amz-Copy-Source"])
+        given = attributes_of(headers) if directive == "REPLACE" else UNCHANGED
+        if has_new_tags:
+            given = given._replace(tags=given_tags(headers))
+        attributes = partial(self._copy_attributes, call, source, given)
+        if source == name and write.condition is None:
+            receipt, _ = await written(services.gateway.amend(name, attributes), name)
+        else:
+            receipt, _ = await written(services.gateway.copy(CopySource(source), write, attributes), name)
         version = receipt.version
         return xml_response(
             "CopyObjectResult", {
@@ -214,14 +169,15 @@ class ObjectOperations:
             headers=await expiration_of(services, name, version.modified_ms),
         )  # fmt: skip
 
-
-async def _changed(copy: Callable[[], Awaitable[Receipt]]) -> Receipt:
-    """Copy a file onto itself. That replaces exactly the version that was read, so it has to begin again when another
-    client was faster."""
-    for _ in range(CHANGE_ATTEMPTS_MAX - 1):
-        with suppress(PreconditionFailed, OutcomeUnknown):
-            return await copy()
-    return await copy()
+    async def _copy_attributes(self, call: S3Call, source: FileName, given: Attributes, version: Version) -> Attributes:
+        """Return the attributes of a copy of this version. Raises PreconditionFailed if it is not to be copied."""
+        check_source(call, version)
+        algorithm = call.headers.get("X-Amz-Checksum-Algorithm", "").lower()
+        if not algorithm:
+            return given
+        whole = ByteRange(0, version.size_bytes)
+        checksum = await copied_checksum(call, self._services, source, version, whole, algorithm)
+        return given._replace(checksum={**checksum, CHECKSUM_TYPE_FIELD: "FULL_OBJECT"})
 
 
 def _tagging_directive(headers: Headers) -> str:

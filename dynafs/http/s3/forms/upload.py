@@ -8,14 +8,13 @@ from urllib.parse import quote, urlencode
 from aiohttp import web
 from multidict import CIMultiDict
 
-from dynafs.access import Right
-from dynafs.contents.chunker import UploadPlan
+from dynafs.access import Action
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.errors import NotSupported
 from dynafs.files import FileName, Version
 from dynafs.files.version import TAGS_FIELD
+from dynafs.gateway import BodyInfo, Replaces, Write
 from dynafs.http.access.audit import DETAILS, subject_of
-from dynafs.http.access.bucket_rights import check_right
 from dynafs.http.access.callers import Caller, Callers, share_of
 from dynafs.http.connections.pace import Pace
 from dynafs.http.exchange import Exchange
@@ -75,7 +74,7 @@ class FormUploads:
         claim = FormClaim.of(fields)
         caller = await self._caller_of(claim)
         self._exchange.admit(request, caller)
-        await check_right(self._services, caller, Right.WRITE, parsed.bucket)
+        await self._services.authorize(caller.key, Action.PUT_FILE, parsed.bucket, fields.get("key"))
         policy = ANY_FORM
         if claim is not None:
             policy = Policy.of(claim.policy)
@@ -106,13 +105,9 @@ class FormUploads:
         await check_file_acl(services, name.bucket, headers)
         attributes, condition = attributes_of(headers), write_condition_of(headers)
         metadata = {**(attributes.metadata or {}), **(attributes.header_fields or {}), **_tags_in(headers)}
-        async with services.bucket_writes.of(name.bucket, is_new=False) as policy:
-            plan = UploadPlan(
-                name, services.buckets.quorum(policy, is_write=True), policy.chunk_size_bytes,
-                content_type=attributes.content_type or "",
-                metadata=metadata, keeps_both=policy.keeps_both, client=pace, condition=condition, has_md5_etag=True,
-            )  # fmt: skip
-            return await written(services.uploader.upload(plan, checked(contents, headers, metadata)), name)
+        write = Write(name, condition, replaces=Replaces.CURRENT)
+        info = BodyInfo(None, attributes.content_type or "", metadata, client=pace, has_md5_etag=True)
+        return (await written(services.gateway.put(write, info, checked(contents, headers, metadata)), name)).receipt
 
 
 async def sized(contents: AsyncIterator[bytes], policy: Policy) -> AsyncIterator[bytes]:

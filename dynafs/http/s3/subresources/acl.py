@@ -61,8 +61,7 @@ class AclOperations:
     async def show(self, call: S3Call) -> web.StreamResponse:
         """Show the owner of a file, and whether everyone may read it."""
         check_version_id(call)
-        policy = await self._services.buckets.find(call.bucket)
-        await self._services.files.newest(call.name, self._services.buckets.quorum(policy))
+        await self._services.gateway.newest(call.name)
         return _acl(["READ"] * (Right.GET in await self._services.public_access.rights(call.bucket)))
 
     async def replace(self, call: S3Call) -> web.StreamResponse:
@@ -71,8 +70,7 @@ class AclOperations:
         _check_is_given(call.headers, body)
         check_version_id(call)
         await check_file_acl(self._services, call.bucket, call.headers, body)
-        policy = await self._services.buckets.find(call.bucket)
-        await self._services.files.newest(call.name, self._services.buckets.quorum(policy))
+        await self._services.gateway.newest(call.name)
         return web.Response()
 
 

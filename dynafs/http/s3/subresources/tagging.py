@@ -2,9 +2,8 @@
 
 from aiohttp import web
 
-from dynafs.contents.assembly import Target
-from dynafs.contents.moves import Attributes, copy_file
 from dynafs.errors import OutcomeUnknown, PreconditionFailed
+from dynafs.gateway import Attributes
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, check_version_id, xml_response
 from dynafs.http.s3.errors import S3Error
@@ -20,8 +19,6 @@ from dynafs.services import Services
 
 #: The bucket's setting with its tags.
 SETTING = "tags"
-#: Times that new tags are tried while other clients write the same file.
-ATTEMPTS_MAX = 10
 
 
 class TaggingOperations:
@@ -33,8 +30,7 @@ class TaggingOperations:
     async def show(self, call: S3Call) -> web.StreamResponse:
         """Show the tags of a file."""
         check_version_id(call)
-        policy = await self._services.buckets.find(call.bucket)
-        version = await self._services.files.newest(call.name, self._services.buckets.quorum(policy))
+        version = await self._services.gateway.newest(call.name)
         return xml_response("Tagging", tag_set(tags_of(version)))
 
     async def replace(self, call: S3Call) -> web.StreamResponse:
@@ -48,22 +44,13 @@ class TaggingOperations:
         return ReadyResponse(204, {})
 
     async def _store(self, call: S3Call, tags: str) -> None:
-        """Store tags with the contents that the file has, whatever other clients store meanwhile. In an available
-        bucket, the later of two changes wins. Raises S3Error."""
+        """Store tags with the contents that the file has, whatever other clients store meanwhile. In a
+        last-writer-wins bucket, the later of two changes wins. Raises S3Error."""
         check_version_id(call)
-        services, name = self._services, call.name
-        async with services.bucket_writes.of(name.bucket, is_new=False) as policy:
-            source = Target(name, services.buckets.quorum(policy), policy.keeps_both)
-            target = source._replace(policy=services.buckets.quorum(policy, is_write=True))
-            for _ in range(ATTEMPTS_MAX):
-                try:
-                    await copy_file(
-                        services.assembly, source, target, attributes=Attributes(tags=tags, keeps_date=True)
-                    )
-                except (PreconditionFailed, OutcomeUnknown):
-                    continue
-                return
-        raise S3Error("OperationAborted", "other clients write this file; try again")
+        try:
+            await self._services.gateway.amend(call.name, Attributes(tags=tags, keeps_date=True))
+        except (PreconditionFailed, OutcomeUnknown):
+            raise S3Error("OperationAborted", "other clients write this file; try again") from None
 
     async def show_of_bucket(self, call: S3Call) -> web.StreamResponse:
         """Show the tags of a bucket."""

@@ -1,0 +1,72 @@
+"""Actions: what a request does, whichever API it came through, and which right that takes."""
+
+from enum import Enum, unique
+
+from dynafs.access.rights import Right
+
+_OWN_KEY = True
+
+
+@unique
+class Action(Enum):
+    """permission: its name in Amazon's policies, or one of ours where S3 has no such action. needs_key: the right must
+    be that of the caller's own key, not one that everyone has."""
+
+    GET_FILE = "s3:GetObject", Right.GET
+    GET_FILE_METADATA = "s3:GetObject", Right.READ
+    PUT_FILE = "s3:PutObject", Right.WRITE
+    DELETE_FILE = "s3:DeleteObject", Right.WRITE
+    GET_FILE_ACL = "s3:GetObjectAcl", Right.READ, _OWN_KEY
+    PUT_FILE_ACL = "s3:PutObjectAcl", Right.WRITE
+    GET_FILE_TAGS = "s3:GetObjectTagging", Right.READ, _OWN_KEY
+    PUT_FILE_TAGS = "s3:PutObjectTagging", Right.WRITE
+    DELETE_FILE_TAGS = "s3:DeleteObjectTagging", Right.WRITE
+    LIST_PARTS = "s3:ListMultipartUploadParts", Right.WRITE
+    ABORT_UPLOAD = "s3:AbortMultipartUpload", Right.WRITE
+
+    LIST_FILES = "s3:ListBucket", Right.LIST
+    LIST_VERSIONS = "s3:ListBucketVersions", Right.LIST
+    LIST_UPLOADS = "s3:ListBucketMultipartUploads", Right.WRITE
+    #: Its size, its change events, or an archive of it.
+    READ_BUCKET = "s3:ListBucket", Right.READ
+
+    LIST_BUCKETS = "s3:ListAllMyBuckets", Right.ANY, _OWN_KEY
+    CREATE_BUCKET = "s3:CreateBucket", Right.CREATE
+    #: Creating a bucket that exists succeeds only for its owner.
+    RECREATE_BUCKET = "s3:CreateBucket", Right.ADMIN
+    DELETE_BUCKET = "s3:DeleteBucket", Right.ADMIN
+    GET_LOCATION = "s3:GetBucketLocation", Right.LIST
+    GET_VERSIONING = "s3:GetBucketVersioning", Right.LIST
+    PUT_VERSIONING = "s3:PutBucketVersioning", Right.ADMIN
+    GET_BUCKET_ACL = "s3:GetBucketAcl", Right.READ, _OWN_KEY
+    PUT_BUCKET_ACL = "s3:PutBucketAcl", Right.ADMIN, _OWN_KEY
+    GET_POLICY = "s3:GetBucketPolicy", Right.READ, _OWN_KEY
+    GET_POLICY_STATUS = "s3:GetBucketPolicyStatus", Right.READ, _OWN_KEY
+    PUT_POLICY = "s3:PutBucketPolicy", Right.ADMIN, _OWN_KEY
+    DELETE_POLICY = "s3:DeleteBucketPolicy", Right.ADMIN, _OWN_KEY
+    GET_LIFECYCLE = "s3:GetLifecycleConfiguration", Right.READ, _OWN_KEY
+    PUT_LIFECYCLE = "s3:PutLifecycleConfiguration", Right.ADMIN
+    GET_OWNERSHIP = "s3:GetBucketOwnershipControls", Right.READ, _OWN_KEY
+    PUT_OWNERSHIP = "s3:PutBucketOwnershipControls", Right.ADMIN, _OWN_KEY
+    GET_ACCESS_BLOCK = "s3:GetBucketPublicAccessBlock", Right.READ, _OWN_KEY
+    PUT_ACCESS_BLOCK = "s3:PutBucketPublicAccessBlock", Right.ADMIN, _OWN_KEY
+    GET_ENCRYPTION = "s3:GetEncryptionConfiguration", Right.READ, _OWN_KEY
+    PUT_ENCRYPTION = "s3:PutEncryptionConfiguration", Right.ADMIN
+    GET_CORS = "s3:GetBucketCORS", Right.READ, _OWN_KEY
+    PUT_CORS = "s3:PutBucketCORS", Right.ADMIN
+    GET_BUCKET_TAGS = "s3:GetBucketTagging", Right.READ, _OWN_KEY
+    PUT_BUCKET_TAGS = "s3:PutBucketTagging", Right.ADMIN
+    #: Of S3 features that are always off, such as websites.
+    GET_CONFIGURATION = "dynafs:GetBucketConfiguration", Right.READ, _OWN_KEY
+    PUT_CONFIGURATION = "dynafs:PutBucketConfiguration", Right.ADMIN
+
+    #: A chunk may belong to files of any bucket, so reading one takes more than the right to inspect.
+    GET_CHUNK = "dynafs:GetChunk", Right.OPERATE
+    INSPECT = "dynafs:Inspect", Right.INSPECT
+    OPERATE = "dynafs:Operate", Right.OPERATE
+    #: Any valid key. The handler authorizes the files that the body or an upload id names.
+    AUTHENTICATED = "dynafs:Authenticated", Right.ANY, _OWN_KEY
+    OPEN = "dynafs:Open", Right.OPEN
+
+    def __init__(self, permission: str, right: Right, needs_key: bool = False) -> None:  # noqa: FBT001, FBT002
+        self.permission, self.right, self.needs_key = permission, right, needs_key

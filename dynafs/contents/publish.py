@@ -1,0 +1,111 @@
+"""The commit sequence of every write to a file: idempotency, quota, commit, and cleanup of unused chunks."""
+
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import NamedTuple
+
+from dynafs.catalog.quotas import Quotas
+from dynafs.causality import Context
+from dynafs.contents.files import FileReader
+from dynafs.contents.outcomes import Outcomes, RequestKey
+from dynafs.coordinator.commit import UNSTAMPED, Committer
+from dynafs.coordinator.forwarding import Receipt
+from dynafs.errors import DynafsError, KeyReused, PreconditionFailed, QuotaExceeded, RequestUnderWay, WriteQuorumLost
+from dynafs.files import FileName, Version, VersionKind
+from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
+from dynafs.files.write_condition import WriteCondition
+from dynafs.ports import Clock
+from dynafs.quorum import QuorumPolicy
+
+
+class Target(NamedTuple):
+    """The file that gets a new version.
+
+    keeps_both: whether its bucket keeps concurrent versions. condition: on the file that is replaced. request: the
+    idempotency key. replaces: context of the versions to replace in a keep-both bucket; with None, a new version
+    replaces nothing and a delete everything. is_renamed: another name of this bucket is deleted for it, so the bucket
+    does not grow.
+    """
+
+    name: FileName
+    policy: QuorumPolicy
+    keeps_both: bool = False
+    condition: WriteCondition | None = None
+    request: RequestKey | None = None
+    replaces: Context | None = None
+    is_renamed: bool = False
+
+
+class Publisher:
+    """Makes new versions and deletes visible. One per node."""
+
+    def __init__(
+        self, committer: Committer, files: FileReader, outcomes: Outcomes, quotas: Quotas, clock: Clock
+    ) -> None:
+        self._committer, self._files, self._outcomes = committer, files, outcomes
+        self._quotas, self._clock = quotas, clock
+
+    async def precheck(self, target: Target, size_bytes: int) -> None:
+        """Refuse a write that cannot succeed, before the client sends its body. Raises QuotaExceeded,
+        PreconditionFailed, NotSupported, QuorumError."""
+        if target.request is not None:
+            return  # a retry must not be refused because of what its first attempt wrote
+        await self._check_quota(target, size_bytes)
+        if target.condition is not None:
+            await self._committer.check_condition(target.name.key, target.condition, target.policy)
+
+    async def publish(
+        self,
+        target: Target,
+        draft: Version,
+        release: Callable[[], None] | None = None,
+        context: Awaitable[Context] | None = None,
+    ) -> Receipt:
+        """Commit a draft as the newest version of the target. A retry gets the receipt of its first attempt.
+
+        release: frees the draft's chunks; called only if it is certain that no node has the draft. context: see
+        `Committer.begin_context`. Raises QuotaExceeded, and what `Committer.commit`, `Committer.commit_if` and
+        `Outcomes.write_once` raise.
+        """
+        try:
+            if target.request is None:
+                return await self._commit(target, draft, context)
+            commit = partial(self._commit, target, draft, context)
+            receipt = await self._outcomes.write_once(target.request, target.name, draft, commit)
+        except DynafsError as error:
+            if release is not None and _is_not_written(error):
+                release()
+            raise
+        if release is not None and receipt.version.upload_id != draft.upload_id:
+            release()
+        return receipt
+
+    async def delete(self, target: Target) -> Receipt:
+        """Write a tombstone over a file, whatever the quota. Raises NotFound, and otherwise like `publish`."""
+        if target.request is None:
+            return await self._delete(target)
+        tombstone = Version(UNSTAMPED, VersionKind.TOMBSTONE, self._clock.random_bytes(UPLOAD_ID_SIZE_BYTES))
+        delete = partial(self._delete, target, tombstone.upload_id)
+        return await self._outcomes.write_once(target.request, target.name, tombstone, delete)
+
+    async def _commit(self, target: Target, draft: Version, context: Awaitable[Context] | None) -> Receipt:
+        if not target.is_renamed:
+            await self._check_quota(target, draft.size_bytes)
+        if target.condition is not None:
+            return await self._committer.commit_if(target.name.key, draft, target.condition, target.policy)
+        return await self._committer.commit(target.name.key, draft, target.policy, context, seen=target.replaces)
+
+    async def _delete(self, target: Target, upload_id: bytes = b"") -> Receipt:
+        if target.condition is not None:
+            return await self._files.delete_if(target.name, target.policy, target.condition, upload_id)
+        return await self._files.delete(target.name, target.policy, target.replaces, upload_id)
+
+    def _check_quota(self, target: Target, size_bytes: int) -> Awaitable[None]:
+        replaced = (target.replaces or {}) if target.keeps_both else None
+        return self._quotas.check(target.name, size_bytes, target.policy, replaced)
+
+
+def _is_not_written(error: DynafsError) -> bool:
+    if isinstance(error, WriteQuorumLost):
+        return error.evidence["outcome"] == "not_written"
+    return isinstance(error, PreconditionFailed | KeyReused | QuotaExceeded | RequestUnderWay)

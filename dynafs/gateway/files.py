@@ -1,0 +1,118 @@
+"""The file service: stat, open, list, put, copy and delete."""
+
+from collections.abc import AsyncIterator, Awaitable, Sequence
+from contextlib import suppress
+from functools import partial
+
+from dynafs.admission.reservation import Client, Reservation
+from dynafs.catalog.buckets import Buckets
+from dynafs.catalog.listing import Listing, ListingReader
+from dynafs.contents.assembly import AssemblyServices
+from dynafs.contents.chunker import BodyInfo
+from dynafs.contents.download import Download
+from dynafs.contents.moves import CopyAttributes, copy_file
+from dynafs.contents.own_writes import OwnWriteReader, wanted_write
+from dynafs.contents.upload import Uploader
+from dynafs.coordinator.chunks import ChunkBytes
+from dynafs.errors import OutcomeUnknown, PreconditionFailed
+from dynafs.files import FileName, Record, Version
+from dynafs.gateway.planner import Planner
+from dynafs.gateway.requests import NO_OVERRIDE, CopySource, QuorumOverride, Write, Written
+
+#: Attempts to change the attributes of a file that other clients write at the same time.
+AMEND_ATTEMPTS_MAX = 10
+
+
+class FileGateway:
+    """Reads and writes clients' files. Calls raise NotFound for a missing bucket, PolicyRefused for a quorum that the
+    bucket does not allow, and QuorumError; writes also raise BucketClosing."""
+
+    def __init__(
+        self,
+        buckets: Buckets,
+        planner: Planner,
+        uploader: Uploader,
+        assembly: AssemblyServices,
+        own_writes: OwnWriteReader,
+        lister: ListingReader,
+    ) -> None:
+        self._buckets, self._planner, self._uploader, self._assembly = buckets, planner, uploader, assembly
+        self._files, self._own_writes, self._lister = assembly.files, own_writes, lister
+
+    async def stat(self, name: FileName, override: QuorumOverride = NO_OVERRIDE, session: str | None = None) -> Record:
+        """Return a file's record; its `files` are the newest version and any siblings.
+
+        session: the client's session token, whose write of the file the record must include. Raises NotFound,
+        SessionBehind.
+        """
+        r, w, consistency = override
+        quorum = self._buckets.quorum(await self._buckets.find(name.bucket), r, w, consistency)
+        if session is not None and quorum.is_available:
+            own_write = wanted_write(session, name, self._assembly.clock.wall_ms())
+            if own_write is not None:
+                return await self._own_writes.read(name, quorum, own_write)
+        return await self._files.read(name, quorum)
+
+    async def newest(self, name: FileName) -> Version:
+        """Return a file's newest version, for APIs that cannot show siblings. Raises NotFound."""
+        return (await self.stat(name)).files[0]
+
+    def open(
+        self, name: FileName, version: Version, ranges: Sequence[tuple[int, int]], client: Client | None = None
+    ) -> Awaitable[Download]:
+        """Start a download; see `FileReader.open`."""
+        return self._files.open(name, version, ranges, client)
+
+    def read_whole(
+        self, name: FileName, version: Version, client: Client
+    ) -> Awaitable[tuple[ChunkBytes, Reservation] | None]:
+        """Read a version of one chunk, for the fast path; see `FileReader.read_whole`."""
+        return self._files.read_whole(name, version, client)
+
+    async def list(
+        self, bucket: str, prefix: str, delimiter: str, after: bytes, limit: int, override: QuorumOverride = NO_OVERRIDE
+    ) -> Listing:
+        """Return up to `limit` files and common prefixes after a position."""
+        quorum = self._buckets.quorum(await self._buckets.find(bucket), *override)
+        return await self._lister.page(bucket, prefix, delimiter, after, limit, quorum)
+
+    async def list_buckets(self, prefix: str, delimiter: str, after: bytes, limit: int) -> Listing:
+        """Return the records of up to `limit` buckets after a position."""
+        return await self._lister.page("", prefix, delimiter, after, limit, self._buckets.quorum(self._buckets.default))
+
+    async def put(self, write: Write, body: BodyInfo, source: AsyncIterator[bytes] | bytes) -> Written:
+        """Store a file. source: its contents; as bytes only up to the inline limit. Raises what `Planner.plan` and
+        `Uploader.upload` raise."""
+        planner, uploader = self._planner, self._uploader
+        async with planner.guard(write) as policy:
+            plan = planner.plan(await planner.target(write, policy), policy, body)
+            storing = uploader.store(plan, source) if isinstance(source, bytes) else uploader.upload(plan, source)
+            return Written(await storing, policy.is_available)
+
+    async def copy(self, source: CopySource, write: Write, attributes: CopyAttributes) -> Written:
+        """Copy or move a file without moving its chunks. Raises what `copy_file` raises."""
+        # Before the guard, so that a copy from a missing bucket does not create the target's.
+        origin = await self._planner.target(
+            Write(source.name, request=source.request), await self._buckets.find(source.name.bucket)
+        )
+        read = partial(self.stat, source.name, write.quorum, source.session)
+        async with self._planner.guard(write) as policy:
+            target = await self._planner.target(write, policy)
+            receipt = await copy_file(self._assembly, origin, target, read, attributes, is_move=source.is_moved)
+            return Written(receipt, policy.is_available)
+
+    async def amend(self, name: FileName, attributes: CopyAttributes) -> Written:
+        """Change the attributes of a file, and retry if another client replaces it meanwhile. Raises the last attempt's
+        PreconditionFailed or OutcomeUnknown, and otherwise like `copy`."""
+        attempt = partial(self.copy, CopySource(name), Write(name), attributes)
+        for _ in range(AMEND_ATTEMPTS_MAX - 1):
+            with suppress(PreconditionFailed, OutcomeUnknown):
+                return await attempt()
+        return await attempt()
+
+    async def delete(self, write: Write) -> Written:
+        """Delete a file. Raises what `Publisher.delete` raises."""
+        # No guard: a tombstone in a deleted bucket loses nothing.
+        policy = await self._buckets.find(write.name.bucket)
+        receipt = await self._assembly.publisher.delete(await self._planner.target(write, policy))
+        return Written(receipt, policy.is_available)

@@ -1,0 +1,50 @@
+"""Turns a client's write into a plan, by the policy of its bucket."""
+
+from dynafs.catalog.bucket_writes import BucketWrite, BucketWrites
+from dynafs.causality import Context
+from dynafs.contents.chunker import BodyInfo, UploadPlan
+from dynafs.contents.files import SEEN_SIZE_BYTES_MAX
+from dynafs.contents.publish import Target
+from dynafs.coordinator.records import ReplicatedRecords
+from dynafs.errors import RequestInvalid
+from dynafs.files import BucketPolicy, FileName
+from dynafs.files.manifest import FILE_CHUNKS_MAX
+from dynafs.gateway.requests import Replaces, Write
+from dynafs.quorum import QuorumPolicy
+
+
+class Planner:
+    """Decides how files are stored."""
+
+    def __init__(self, writes: BucketWrites, records: ReplicatedRecords, chunk_size_bytes: int | None) -> None:
+        """chunk_size_bytes: overrides that of every bucket."""
+        self._writes, self._buckets = writes, writes.buckets
+        self._records, self._chunk_size_bytes = records, chunk_size_bytes
+
+    def guard(self, write: Write) -> BucketWrite:
+        """Return a context in which the bucket of a write cannot be deleted. Its value is the bucket's policy."""
+        return self._writes.of(write.name.bucket, is_new=write.creates_bucket)
+
+    async def target(self, write: Write, policy: BucketPolicy) -> Target:
+        """Return the target of a write in a bucket of this policy. Raises PolicyRefused, ReadQuorumLost."""
+        name, condition, request, replaces, (r, w, consistency), _ = write
+        quorum = self._buckets.quorum(policy, r, w, consistency, is_write=True)
+        if replaces is Replaces.CURRENT:
+            replaces = await self._current(name, quorum) if policy.keeps_both else None
+        return Target(name, quorum, policy.keeps_both, condition, request, replaces)
+
+    def plan(self, target: Target, policy: BucketPolicy, body: BodyInfo) -> UploadPlan:
+        """Return the plan of an upload. Raises RequestInvalid, with `size_bytes_max`, if the file is too large."""
+        chunk_size_bytes = self.chunk_size_bytes(policy)
+        limit = FILE_CHUNKS_MAX * chunk_size_bytes
+        if (body.size_bytes or 0) > limit:
+            message = f"a file of {body.size_bytes} bytes is too large; the limit in this bucket is {limit}"
+            raise RequestInvalid("Content-Length", message, size_bytes_max=limit)
+        return UploadPlan(target, chunk_size_bytes, body)
+
+    def chunk_size_bytes(self, policy: BucketPolicy) -> int:
+        """Return the chunk size of new files in a bucket of this policy."""
+        return self._chunk_size_bytes or policy.chunk_size_bytes
+
+    async def _current(self, name: FileName, quorum: QuorumPolicy) -> Context:
+        return (await self._records.read(name.key, quorum)).shown_context(SEEN_SIZE_BYTES_MAX)

@@ -1,0 +1,61 @@
+"""What a client asks for, in terms that all APIs share."""
+
+from enum import Enum, auto
+from typing import NamedTuple
+
+from dynafs.causality import Context
+from dynafs.contents.outcomes import RequestKey
+from dynafs.coordinator.forwarding import Receipt
+from dynafs.files import FileName
+from dynafs.files.write_condition import WriteCondition
+
+
+class QuorumOverride(NamedTuple):
+    """What one request wants instead of its bucket's values; None keeps a value."""
+
+    r: int | None = None
+    w: int | None = None
+    consistency: str | None = None
+
+
+NO_OVERRIDE = QuorumOverride()
+
+
+class Replaces(Enum):
+    """What a write replaces if its API cannot carry a context."""
+
+    CURRENT = auto()
+    """The versions that exist when the write begins. One that is stored meanwhile stays as a sibling."""
+
+
+class Write(NamedTuple):
+    """A write or a delete of one file.
+
+    request: the idempotency key. replaces: in a keep-both bucket, the versions of a context that the client has read,
+    or the current ones; with None, a write adds a sibling and a delete removes all versions. creates_bucket: a missing
+    bucket is created with the default policy.
+    """
+
+    name: FileName
+    condition: WriteCondition | None = None
+    request: RequestKey | None = None
+    replaces: Context | Replaces | None = None
+    quorum: QuorumOverride = NO_OVERRIDE
+    creates_bucket: bool = False
+
+
+class CopySource(NamedTuple):
+    """The file that a copy reads. session: see `FileGateway.stat`. is_moved: it is deleted after the copy. request: the
+    idempotency key of that delete."""
+
+    name: FileName
+    session: str | None = None
+    is_moved: bool = False
+    request: RequestKey | None = None
+
+
+class Written(NamedTuple):
+    """A confirmed write. is_available: its bucket is, so the client needs a session token to be sure to read it."""
+
+    receipt: Receipt
+    is_available: bool

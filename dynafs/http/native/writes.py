@@ -1,0 +1,28 @@
+"""What the header fields of a native request say about a write."""
+
+from dynafs.admission.reservation import Client
+from dynafs.contents.outcomes import RequestKey
+from dynafs.files import FileName
+from dynafs.gateway import BodyInfo, QuorumOverride, Write
+from dynafs.gateway.requests import NO_OVERRIDE
+from dynafs.http.fields import Headers, write_condition_of
+from dynafs.http.native.queries import QuorumQuery
+from dynafs.http.routing.parameters import context_of
+from dynafs.http.upload_headers import content_type_of, expected_digests, metadata_of
+from dynafs.services import Services
+
+
+def write_of(
+    services: Services, name: FileName, headers: Headers, request: RequestKey | None, query: QuorumQuery | None = None
+) -> Write:
+    """Return the write that a request or a part of a form asks for. Raises RequestInvalid."""
+    quorum = NO_OVERRIDE if query is None else QuorumOverride(query.r, query.w, query.consistency)
+    seen = context_of(headers, services.context_tokens, name)
+    return Write(name, write_condition_of(headers), request, seen, quorum, creates_bucket=True)
+
+
+def body_info_of(name: FileName, headers: Headers, size_bytes: int | None, client: Client) -> BodyInfo:
+    """Return what a request or a part of a form says about its body. Raises RequestInvalid."""
+    return BodyInfo(
+        size_bytes, content_type_of(headers, name.path), metadata_of(headers), expected_digests(headers), client
+    )
