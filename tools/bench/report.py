@@ -2,7 +2,7 @@
 
 import statistics
 
-from tools.bench.cases import Result, unit
+from tools.bench.cases import LARGE_CASES, Result, unit
 
 Rounds = dict[str, dict[str, list[Result]]]
 #: {case: {target: medians}}
@@ -40,9 +40,13 @@ def table(rounds: Rounds, names: list[str]) -> str:
             compared = ["", ""]
             if name != first:
                 compared = [f"{ratio(rounds, case, first, name, field):.2f}" for field in ("rate", "cpu_ms")]
+            # A large case is a single request per round, which has no tail.
+            tail = ["", ""] if case in LARGE_CASES else [f"{one.p99_ms:.2f}", f"{one.p999_ms:.2f}"]
             figures = [
                 f"{one.rate:.1f} {unit(case)}",
-                *(f"{value:.2f}" for value in one[1:5]),
+                f"{one.p50_ms:.2f}",
+                *tail,
+                f"{one.cpu_ms:.2f}",
                 str(one.failed),
                 *compared,
             ]
