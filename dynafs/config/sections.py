@@ -228,7 +228,7 @@ class LimitSettings(Section, frozen=True):
     listing_rows_max: Count = 1000
     """Maximum number of rows in one listing page."""
     multipart_files_max: Count = 1000
-    """Maximum number of files in one multipart upload."""
+    """Maximum number of files in one form (multipart/form-data) of the native API."""
     peer_calls_max: Count = 1024
     """Maximum number of concurrent calls on one connection to a peer."""
 
