@@ -1,10 +1,12 @@
 """Files and folders as fsspec describes them: a dict for each."""
 
+import errno
 from collections.abc import Iterator
 from typing import Any, Protocol
 
 from dynafs.causality import Stamp
 from dynafs.errors import AnswerUnexpected
+from dynafs.filesystem.os_errors import os_error
 
 Entry = dict[str, Any]
 
@@ -46,6 +48,13 @@ def file_entry(path: str, found: Described) -> Entry:
 def folder_entry(path: str) -> Entry:
     """Return the entry of a folder or bucket."""
     return {"name": path, "size": 0, "type": "directory"}
+
+
+def of_file(entry: Entry) -> Entry:
+    """Return an entry if it is that of a file. Raises IsADirectoryError."""
+    if entry["type"] != "file":
+        raise os_error(errno.EISDIR, entry["name"])
+    return entry
 
 
 def folders_between(top: str, path: str) -> Iterator[str]:

@@ -2,27 +2,31 @@
 
 import errno
 import os
+import posixpath
 from asyncio import to_thread
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from itertools import count
-from pathlib import Path
 from secrets import token_hex
 from typing import Any
 
 from fsspec.asyn import AsyncFileSystem, sync_wrapper
 from fsspec.callbacks import DEFAULT_CALLBACK, Callback
+from fsspec.implementations.local import make_path_posix
+from fsspec.utils import isfilelike
 
 from dynafs.api.keys import UrlToSign
-from dynafs.client import DynafsClient, Prefix
+from dynafs.client import DynafsClient, LocalSource, Prefix, open_source
 from dynafs.client.destination import open_destination
 from dynafs.client.requests.retries import for_each
 from dynafs.config import HttpSettings
+from dynafs.config.user_files import user_path
 from dynafs.errors import RangeNotSatisfiable, ServerRefused
-from dynafs.filesystem.entries import Entry, file_entry, folder_entry, folders_between, split
+from dynafs.filesystem.entries import Entry, file_entry, folder_entry, folders_between, of_file, split
 from dynafs.filesystem.file import DynafsFile
-from dynafs.filesystem.os_errors import os_errors
+from dynafs.filesystem.os_errors import os_error, os_errors
+from dynafs.filesystem.part_writer import Deferred, PartWriter
 from dynafs.filesystem.session import Session
 
 #: Where a node listens by default.
@@ -62,7 +66,7 @@ class DynafsFileSystem(AsyncFileSystem):  # type: ignore[misc]
 
         entry = await self.session.run(path, find)
         if entry is None:
-            raise _missing(path)
+            raise os_error(errno.ENOENT, path)
         return entry
 
     async def _ls(self, path: str, detail: bool = True, prefix: str = "", **_: Any) -> list[Any]:
@@ -101,8 +105,8 @@ class DynafsFileSystem(AsyncFileSystem):  # type: ignore[misc]
         bucket, name = split(path)
         prefix, is_detailed = options.get("prefix", ""), options.get("detail", False)
         if maxdepth is not None or not bucket:
-            narrowed = {"prefix": prefix} if maxdepth == 1 else {}
-            return await super()._find(path, maxdepth, withdirs, detail=is_detailed, **narrowed)
+            options["prefix"] = prefix if maxdepth == 1 else ""
+            return await super()._find(path, maxdepth, withdirs, **options)
 
         async def entries(client: DynafsClient) -> dict[str, Entry]:
             files, folders = dict[str, Entry](), dict[str, Entry]()
@@ -131,8 +135,16 @@ class DynafsFileSystem(AsyncFileSystem):  # type: ignore[misc]
         """start, end: as in a slice. version: stamp of the version to read. Raises OSError with ESTALE when it has been
         replaced."""
         path = self._strip_protocol(path)
-        if (start or 0) < 0 or (end or 0) < 0:
-            start, end, _step = slice(start, end).indices((await self._info(path))["size"])
+        if not split(path)[1]:
+            raise os_error(errno.EISDIR, path)
+        while (start or 0) < 0 or (end or 0) < 0:
+            entry = of_file(await self._info(path))
+            first, stop, _step = slice(start, end).indices(entry["size"])
+            try:
+                return await self._cat_file(path, first, stop, version or entry["version"])
+            except OSError as error:
+                if version or error.errno != errno.ESTALE:  # else the offsets were those of a replaced version
+                    raise
         start = start or 0
         if end is not None and end <= start:
             return b""
@@ -155,36 +167,69 @@ class DynafsFileSystem(AsyncFileSystem):  # type: ignore[misc]
 
     async def _pipe_file(self, path: str, value: bytes, mode: str = "overwrite", **_: Any) -> None:
         """mode: "create" stores the file only if there is none. Raises FileExistsError."""
-        path, is_new = self._strip_protocol(path), mode == "create"
-        # With a key, an attempt whose response was lost does not make the next one fail.
-        key, data = token_hex(16) if is_new else None, bytes(value)
-        await self.session.run(path, lambda client: client.put(*split(path), data, is_new=is_new, request_key=key))
+        writer = PartWriter(self.session, self._strip_protocol(path), is_new=mode == "create")
+        await (self._defer(writer, bytes(value)) if self._defers else writer.put_whole(bytes(value)))
 
     async def _put_file(
         self, lpath: str, rpath: str, mode: str = "overwrite", callback: Callback = DEFAULT_CALLBACK, **_: Any
     ) -> None:
         """mode: see `_pipe_file`."""
-        local, path = Path(lpath), self._strip_protocol(rpath)
+        local, path, is_new = user_path(lpath), self._strip_protocol(rpath), mode == "create"
         if await to_thread(local.is_dir):
             return
         callback.set_size((await to_thread(local.stat)).st_size)
-        client = await self.session.open(path)
-        with os_errors(path):
-            await client.upload(
-                *split(path), local, is_new=mode == "create", on_progress=callback.relative_update
-            )  # fmt: skip
-
-    async def _get_file(self, rpath: str, lpath: str, callback: Callback = DEFAULT_CALLBACK, **_: Any) -> None:
-        """The local file appears when it is complete."""
-        local, path = Path(lpath), self._strip_protocol(rpath)
-        if await to_thread(local.is_dir):
+        if self._defers:
+            with open_source(local) as source:
+                await self._defer(PartWriter(self.session, path, is_new=is_new), source, callback)
             return
         client = await self.session.open(path)
-        if callback is not DEFAULT_CALLBACK:
-            callback.set_size((await self._info(path))["size"])
         with os_errors(path):
+            await client.upload(*split(path), local, is_new=is_new, on_progress=callback.relative_update)
+
+    @property
+    def _defers(self) -> bool:
+        """Whether uploads wait for a transaction. Its commit blocks, which the caller's own event loop cannot."""
+        return bool(self._intrans) and not self.asynchronous
+
+    async def _defer(
+        self, writer: PartWriter, source: bytes | LocalSource, callback: Callback = DEFAULT_CALLBACK
+    ) -> None:
+        await writer.send_all(source, callback.relative_update)
+        self.transaction.files.append(Deferred(self.loop, writer))
+
+    async def _get(self, rpath: Any, lpath: Any, *arguments: Any, **options: Any) -> Any:
+        """Tell `_get_file` which part of a local path the caller chose; the rest comes from the bucket."""
+        root = None if isinstance(lpath, list) else make_path_posix(lpath).rstrip("/")
+        return await super()._get(rpath, lpath, *arguments, root=root, **options)
+
+    async def _get_file(
+        self, rpath: str, lpath: Any = None, callback: Callback = DEFAULT_CALLBACK, outfile: Any = None,
+        root: str | None = None, **_: Any,
+    ) -> None:  # fmt: skip
+        """The local file appears when it is complete. outfile: an open file to write instead. root: see `_get`."""
+        path = self._strip_protocol(rpath)
+        if outfile is not None or isfilelike(lpath):
+            await self._download(path, (lpath if outfile is None else outfile).write, callback)
+            return
+        odd = set() if root is None else {"", ".", ".."}.intersection(lpath.removeprefix(root).split("/")[1:])
+        if ".." in odd or (odd and await self._isfile(posixpath.normpath(path))):
+            raise ValueError(f"{path!r} would take the local name of another file; download it on its own")
+        local = user_path(lpath)
+        await to_thread(local.parent.mkdir, parents=True, exist_ok=True)
+        try:
             async with open_destination(local) as file:
-                await client.download(*split(path), file.write, on_progress=callback.relative_update)
+                await self._download(path, file.write, callback)
+        except (FileNotFoundError, IsADirectoryError):
+            if not await self._isdir(path):
+                raise
+            await to_thread(local.mkdir, exist_ok=True)
+
+    async def _download(self, path: str, write: Callable[[bytes], object], callback: Callback) -> None:
+        if callback is not DEFAULT_CALLBACK or not split(path)[1]:
+            callback.set_size(of_file(await self._info(path))["size"])
+        client = await self.session.open(path)
+        with os_errors(path):
+            await client.download(*split(path), write, on_progress=callback.relative_update)
 
     async def _cp_file(self, path1: str, path2: str, planned: list[tuple[str, str]] | None = None, **_: Any) -> None:
         """The contents stay where they are: both files refer to them. planned: gets the names instead of a copy."""
@@ -201,6 +246,21 @@ class DynafsFileSystem(AsyncFileSystem):  # type: ignore[misc]
             # fsspec copies a folder by its files, and asks for the folder itself, too.
             if not await self._isdir(source):
                 raise
+            await self._copy_marker(source, target)
+
+    async def _copy_marker(self, source: str, target: str) -> None:
+        """Copy the marker of a folder, if it has one. A bucket needs none."""
+        if split(target)[1]:
+            with suppress(FileNotFoundError):
+                await self.session.run(source, lambda client: client.copy(*split(f"{source}/"), *split(f"{target}/")))
+
+    async def _delete_marker(self, path: str) -> None:
+        with suppress(FileNotFoundError):
+            await self.session.run(path, lambda client: client.delete(*split(f"{path}/")))
+
+    async def _mv_file(self, path1: str, path2: str) -> None:
+        """fsspec would copy, then delete: a file that is moved onto itself would be lost."""
+        await self._mv([path1], [path2])
 
     async def _mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **_: Any) -> None:
         """Move files one by one. fsspec copies all, then deletes what is at `path1`: also copies that lie there, and
@@ -208,7 +268,7 @@ class DynafsFileSystem(AsyncFileSystem):  # type: ignore[misc]
         planned: list[tuple[str, str]] = []
         await self._copy(path1, path2, recursive=recursive, maxdepth=maxdepth, on_error="raise", planned=planned)
         if not planned:
-            raise IsADirectoryError(errno.EISDIR, os.strerror(errno.EISDIR), path1)
+            raise os_error(errno.EISDIR, path1)
         sources = {source for source, _ in planned}
         for new in [target for _, target in planned]:
             if not sources.isdisjoint([new, *folders_between("", new)]):
@@ -223,9 +283,8 @@ class DynafsFileSystem(AsyncFileSystem):  # type: ignore[misc]
             except FileNotFoundError:
                 if not recursive:
                     raise
-                with suppress(FileNotFoundError):  # the empty file that marks a folder
-                    bucket, name = split(source)
-                    await self.session.run(source, lambda client: client.delete(bucket, f"{name}/"))
+                await self._copy_marker(source, target)
+                await self._delete_marker(source)
 
         await for_each([names for names in planned if split(names[0])[1]], move, DELETES_AT_ONCE)
 
@@ -254,15 +313,21 @@ class DynafsFileSystem(AsyncFileSystem):  # type: ignore[misc]
         maxdepth: int | None = None,
         **_: Any,
     ) -> None:
-        """Buckets are deleted after the files in them."""
+        """Buckets are deleted after the files in them. batch_size: deletes at the same time; -1 leaves it to dynafs."""
+        at_once = batch_size or self.batch_size or -1
+        if at_once < -1:
+            raise ValueError(f"batch_size must be positive or -1, not {at_once}")
         paths = await self._expand_path(path, recursive=recursive, maxdepth=maxdepth)
         files = [one for one in paths if split(one)[1]]
+        folders = {posixpath.dirname(one) for one in files} if recursive else set()
 
         async def delete(file: str) -> None:
             with suppress(*[FileNotFoundError] if recursive else []):  # folders
                 await self._rm_file(file)
+                if file in folders:  # a file of the same name may have hidden the marker
+                    await self._delete_marker(file)
 
-        await for_each(files, delete, batch_size or self.batch_size or DELETES_AT_ONCE)
+        await for_each(files, delete, DELETES_AT_ONCE if at_once == -1 else at_once)
         for bucket in set(paths) - set(files):
             await self._rmdir(bucket)
 
@@ -270,35 +335,40 @@ class DynafsFileSystem(AsyncFileSystem):  # type: ignore[misc]
         """Make a bucket. Raises FileExistsError. Folders in it need not be made."""
         path = self._strip_protocol(path)
         bucket, name = split(path)
-        if name:
-            return
-        if await self._exists(path):
-            raise FileExistsError(errno.EEXIST, os.strerror(errno.EEXIST), path)
-        await self.session.run(path, lambda client: client.make_bucket(bucket))
+        if await (self._isfile(path) if name else self._exists(path)):
+            raise os_error(errno.EEXIST, path)
+        if not name:
+            await self.session.run(path, lambda client: client.make_bucket(bucket))
 
     async def _makedirs(self, path: str, exist_ok: bool = False) -> None:
-        with suppress(*[FileExistsError] if exist_ok else []):
+        is_bucket = not split(self._strip_protocol(path))[1]
+        with suppress(*[FileExistsError] if exist_ok and is_bucket else []):
             await self._mkdir(path)
 
     async def _rmdir(self, path: str) -> None:
-        """Delete an empty bucket. Folders end with their last file."""
+        """Delete an empty bucket, or the marker of an empty folder. Other folders end with their last file."""
         path = self._strip_protocol(path)
         bucket, name = split(path)
         if not name:
             await self.session.run(path, lambda client: client.delete_bucket(bucket))
+            return
+        with suppress(FileNotFoundError):
+            if inside := await self._ls(path, detail=False):
+                raise os_error(errno.ENOTDIR if inside == [path] else errno.ENOTEMPTY, path)
+            await self._delete_marker(path)
 
     async def _sign(self, path: str, expiration: int = 100, **_: Any) -> str:
         """Return a URL with which anyone can read the file for `expiration` seconds."""
         path = self._strip_protocol(path)
         bucket, name = split(path)
         wanted = UrlToSign(bucket=bucket, path=name, lasts_s=expiration)
-        return self.url + (await self.session.run(path, lambda client: client.sign_url(wanted))).url
+        return self.url.rstrip("/") + (await self.session.run(path, lambda client: client.sign_url(wanted))).url
 
     mv, rmdir, sign = sync_wrapper(_mv), sync_wrapper(_rmdir), sync_wrapper(_sign)
 
     def modified(self, path: str) -> datetime:
         """Return when a file was written."""
-        return datetime.fromtimestamp(self.info(path)["mtime"], UTC)
+        return datetime.fromtimestamp(of_file(self.info(path))["mtime"], UTC)
 
     async def aclose(self) -> None:
         """Close the connections. Only programs that use `asynchronous=True` need this."""
@@ -307,9 +377,5 @@ class DynafsFileSystem(AsyncFileSystem):  # type: ignore[misc]
     def _open(self, path: str, mode: str = "rb", **options: Any) -> DynafsFile:
         """Modes: rb, wb, and xb for a file that must not exist."""
         if mode == "xb" and self.exists(path):
-            raise FileExistsError(errno.EEXIST, os.strerror(errno.EEXIST), path)
+            raise os_error(errno.EEXIST, path)
         return DynafsFile(self, path, mode, **options)
-
-
-def _missing(path: str) -> FileNotFoundError:
-    return FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), path)

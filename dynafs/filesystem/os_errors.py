@@ -1,6 +1,7 @@
 """Errors of the cluster as those that Python programs expect of files."""
 
 import errno
+import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -28,6 +29,11 @@ def os_errors(path: str) -> Iterator[None]:
         yield
     except DynafsError as error:
         raise OSError(_number_of(error), error.message, path) from error
+
+
+def os_error(number: int, path: str) -> OSError:
+    """Return the subclass of OSError for an errno, with its standard message."""
+    return OSError(number, os.strerror(number), path)
 
 
 def _number_of(error: DynafsError) -> int:
