@@ -90,11 +90,13 @@ class Siblings(Result, frozen=True):
 
 
 class ChunkCopies(Result, frozen=True):
-    """One chunk of a file. copies: {owner: "present", "missing", "quarantined", or the code of an error}."""
+    """One chunk of a file. copies: {owner: "present", "missing", "quarantined", or the code of an error}.
+    size_bytes: null from nodes of earlier releases."""
 
     index: Count
     id: str
     copies: dict[str, str]
+    size_bytes: Count | None = None
 
 
 class FileMetadata(Result, frozen=True):

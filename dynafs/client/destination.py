@@ -113,8 +113,8 @@ def draft(path: Path, *, follows_link: bool = True) -> Iterator[Destination]:
         place = path.resolve() if _stat(path) is not None else _link_target(path)
     else:
         place = path.parent.resolve() / path.name
-    found = _stat(place)
-    if found is not None and not os.access(place, os.W_OK, effective_ids=True):
+    found = place.stat() if place.is_file() else None
+    if found is not None and not place.is_symlink() and not os.access(place, os.W_OK, effective_ids=True):
         raise PermissionError(errno.EACCES, os.strerror(errno.EACCES), str(path))
     directory = os.open(place.parent, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
     name = f".{token_hex(8)}.part"
@@ -171,8 +171,8 @@ def _take_mode(descriptor: int, found: os.stat_result | None) -> None:
 
 
 def _replace(name: str, directory: int, place: Path) -> None:
-    """Rename the draft to its final path, unless something other than a regular file is there by now."""
-    found = _stat(place)
+    """Rename the draft to its final path, unless something other than a regular file or link is there by now."""
+    found = None if place.is_symlink() else _stat(place)
     if found is not None and not stat.S_ISREG(found.st_mode):
         raise OSError(errno.EEXIST, "it is no longer a regular file", str(place))
     try:

@@ -64,6 +64,13 @@ class Layout:
             not self.runs or self.runs[-1][0] == 1 or self.runs[-1][1] % self.chunk_size_bytes == 0
         )
 
+    def size_of(self, number: int) -> int:
+        """Return the size of a chunk in bytes. Requires 0 <= number < chunk_count."""
+        run = bisect_right(self._numbers, number) - 1
+        part_size = self.runs[run][1]
+        index = (number - self._numbers[run]) % self._chunks_in(part_size)
+        return min(self.chunk_size_bytes, part_size - index * self.chunk_size_bytes)
+
     def spans(self, start: int, stop: int) -> Iterator[Span]:
         """Yield the spans that make up bytes start to stop (exclusive), in order.
 

@@ -7,12 +7,15 @@ from pathlib import Path
 
 import pytest
 
+from dynafs.api.uploads import NewUpload
 from dynafs.cli.files import checksums, comparison
 from dynafs.client import DynafsClient
+from dynafs.client.body import Body
 from tests.cli.in_process import dynafs
 from tests.cli.test_folders import FILES, _own_home, files_in, make_folder, names
+from tests.s3.conftest import TOKEN, own, start_s3
 
-__all__ = ["_own_home"]
+__all__ = ["_own_home", "own", "start_s3"]
 
 
 async def test_only_differences_move(cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -151,3 +154,92 @@ async def test_file_takes_the_place_of_empty_folders(cluster, tmp_path: Path) ->
         await client.put("demo", "a", b"file")
     assert (await dynafs("sync", "--delete", "demo", here, url=url))[0] == 0
     assert files_in(here) == {"a": b"file"}
+
+
+async def changes(*arguments: object, url: str) -> dict[str, list[str]]:
+    """Run a command that must succeed, and return what it changed."""
+    code, out, err = await dynafs(*arguments, "--json", url=url)
+    assert code == 0, err
+    return {kind: found for kind in ("added", "replaced", "deleted") if (found := json.loads(out)[kind])}
+
+
+@pytest.mark.parametrize("sizes", [[2], [(5 << 20) + 7, 100_000]])
+async def test_s3_multipart_upload_is_compared_by_contents(own, tmp_path: Path, sizes: list[int]) -> None:
+    (server, s3), parts = own, [os.urandom(size) for size in sizes]
+    url, upload, sent = server.cluster.url(), {"Bucket": "own", "Key": "here/k"}, []
+    upload["UploadId"] = (await s3.create_multipart_upload(**upload, Metadata={"a": "1"}))["UploadId"]
+    for number, part in enumerate(parts, 1):
+        stored = await s3.upload_part(**upload, PartNumber=number, Body=part)
+        sent.append({"PartNumber": number, "ETag": stored["ETag"]})
+    await s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": sent})
+    data = b"".join(parts)
+    here = make_folder(tmp_path / "here", {"k": data})
+    assert (await dynafs("cp", "-r", "own/here", "copy", "--token", TOKEN, url=url))[0] == 0
+    for command in (("sync", here, "own/here"), ("put", "-r", here, "copy"), ("get", "-r", "own/here", tmp_path)):
+        assert await changes(*command, "--token", TOKEN, url=url) == {}
+    assert (await s3.head_object(Bucket="own", Key="here/k"))["Metadata"] == {"a": "1"}
+    (here / "k").write_bytes(data[:-1] + bytes([data[-1] ^ 1]))
+    assert await changes("sync", here, "own/here", "--token", TOKEN, url=url) == {"replaced": ["k"]}
+
+
+async def test_uneven_parts_are_compared_beyond_one_page_of_chunks(make_cluster, tmp_path: Path) -> None:
+    node, parts = make_cluster(count=1, n=1, r=1, w=1), [os.urandom(100_000), bytes(1025 << 16)]
+    await node.launch("n1")
+    url, here = node.url(), make_folder(tmp_path / "here", {"k": b"".join(parts)})
+    assert (await dynafs("mb", "demo", "--chunk-size", "64K", url=url))[0] == 0
+    async with DynafsClient(url) as client:
+        upload = await client.begin_upload(NewUpload(bucket="demo", path="k"))
+        for number, part in enumerate(parts, 1):
+            await client.put_part(upload.id, number, Body(part, lambda _: None).pieces, len(part))
+        await client.complete_upload(upload.id)
+    assert await changes("sync", "demo", here, url=url) == {}
+    (here / "k").write_bytes(b"".join(parts)[:-1] + b"x")
+    assert await changes("sync", "-n", here, "demo", url=url) == {"replaced": ["k"]}
+
+
+async def test_one_download_leaves_every_link_right(cluster, tmp_path: Path) -> None:
+    cases = {
+        "target-deleted": ({"latest": "v1"}, {"latest": b"1"}),
+        "target-replaced": ({"latest": "v1"}, {"latest": b"1", "v1": b"2"}),
+        "target-becomes-folder": ({"latest": "v1"}, {"latest": b"1", "v1/x": b"2"}),
+        "chain-cut": ({"latest": "mid", "mid": "v1"}, {"latest": b"1", "v1": b"1"}),
+        "folder-link-becomes-file": ({"now": "d", "latest": "now/k"}, {"now": b"2", "latest": b"1", "d/k": b"1"}),
+        "folder-link-becomes-folder": ({"now": "d"}, {"now/k": b"2", "d/k": b"1"}),
+        "dangling": ({"d/gone": "none", "loop": "loop", "x": "none"}, {"d": b"2", "loop": b"3", "x/k": b"4"}),
+        "untouched": ({"latest": "v1"}, {"latest": b"1", "v1": b"1"}),
+    }
+    for bucket, (links, files) in cases.items():
+        here = make_folder(tmp_path / bucket, {"v1": b"1", "d/k": b"1"})
+        for name, target in links.items():
+            (here / name).symlink_to(target)
+        async with DynafsClient(cluster.url()) as client:
+            for name, contents in files.items():
+                await client.put(bucket, name, contents)
+        planned = await changes("sync", "--delete", "-n", bucket, here, url=cluster.url())
+        assert await changes("sync", "--delete", bucket, here, url=cluster.url()) == planned
+        assert files_in(here) == files, bucket
+    assert (tmp_path / "untouched/latest").is_symlink()
+
+
+async def test_folder_markers_follow_local_folders(cluster, tmp_path: Path) -> None:
+    url, here = cluster.url(), tmp_path / "here"
+    async with DynafsClient(url) as client:
+        for name in ("", "empty/", "file/", "link/", "old/", "old/k", "stays"):
+            await client.put("demo", f"x/{name}", b"")
+    assert await changes("sync", "-n", "demo/x", here, url=url) == {"added": ["old/k", "stays"]}
+    assert not here.exists()
+    await changes("sync", "demo/x", here, url=url)
+    assert await changes("sync", "--delete", here, "demo/x", url=url) == {}
+    (here / "old/k").unlink()
+    for name in ("old", "file", "link"):
+        (here / name).rmdir()
+    (here / "file").touch()
+    (here / "link").symlink_to("empty")
+    assert await changes("sync", here, "demo/x", url=url) == {"added": ["file"]}
+    assert await changes("sync", "--delete", here, "demo/x", url=url) == {"deleted": ["file/", "old/", "old/k"]}
+    assert await names(url, "demo") == ["x/", "x/empty/", "x/file", "x/link/", "x/stays"]
+    (here / "empty/extra").touch()
+    assert await changes("sync", "--delete", "demo/x", here, url=url) == {"deleted": ["empty/extra"]}
+    await changes("get", "-r", "demo/x/empty", tmp_path, url=url)
+    assert ((here / "empty").is_dir(), (tmp_path / "empty").is_dir()) == (True, True)
+    assert (await dynafs("sync", "--delete", "demo/x/empty", here, url=url))[0] == 1

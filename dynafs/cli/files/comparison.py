@@ -2,14 +2,17 @@
 
 import asyncio
 from collections.abc import Collection, Mapping
-from typing import NamedTuple
+from pathlib import Path
+from typing import IO, NamedTuple
+
+from blake3 import blake3
 
 from dynafs.api.files import ListedFile
 from dynafs.cli.files.checksums import Checksums
 from dynafs.cli.files.local_tree import LocalFile
 from dynafs.client import DynafsClient
 from dynafs.client.digest import etag_of_file
-from dynafs.client.requests.retries import for_each
+from dynafs.client.requests.retries import asks_for_patience, for_each, with_retries
 from dynafs.errors import ServerRefused
 from dynafs.files.policy import CHUNK_SIZE_BYTES_MIN, BucketPolicy
 from dynafs.files.version import ETAG_DIGEST
@@ -30,14 +33,19 @@ class Folder(NamedTuple):
 
 
 async def list_folder(client: DynafsClient, folder: Folder, under: Collection[str] = ("",)) -> dict[str, ListedFile]:
-    """Return the files of a folder by their names in it, without markers of empty folders. under: only names that begin
-    with one of these."""
+    """Return the files of a folder by their names in it, folder markers included. under: only names that begin with
+    one of these."""
     found: dict[str, ListedFile] = {}
     for start in under:
         async for file in client.list(folder.bucket, folder.prefix + start):
-            if isinstance(file, ListedFile) and not file.path.endswith("/"):
+            if isinstance(file, ListedFile):
                 found[file.path[len(folder.prefix) :]] = file
     return found
+
+
+def is_marker(name: str) -> bool:
+    """Return whether a name from `list_folder` is a folder marker. That of the folder itself has the empty name."""
+    return not name or name.endswith("/")
 
 
 async def policy_of(client: DynafsClient, bucket: str) -> BucketPolicy | None:
@@ -51,7 +59,7 @@ async def policy_of(client: DynafsClient, bucket: str) -> BucketPolicy | None:
 
 
 class Comparison:
-    """Compares files by size and ETag. Reads a local file only when its checksum is unknown."""
+    """Compares files by size and checksum. Reads a local file only when its checksum is unknown."""
 
     def __init__(self, client: DynafsClient, folder: Folder, policy: BucketPolicy, checksums: Checksums) -> None:
         self._client, self._folder, self._checksums = client, folder, checksums
@@ -67,9 +75,13 @@ class Comparison:
 
         async def look(name: str) -> None:
             try:
-                is_equal = await self._has_etag_of(name, local[name], remote[name])
+                is_equal = await with_retries(lambda: self._is_equal(local[name], remote[name]), asks_for_patience)
             except OSError:
                 return  # the transfer reports it
+            except ServerRefused as error:
+                if error.status not in (403, 404):
+                    raise
+                return  # deleted since the listing, or the key may only list and write
             if is_equal:
                 self._checksums.keep(name, local[name].state, remote[name].etag)
                 equal.add(name)
@@ -77,8 +89,11 @@ class Comparison:
         await for_each(doubtful, look, READS_AT_ONCE)
         return equal
 
-    async def _has_etag_of(self, name: str, file: LocalFile, other: ListedFile) -> bool:
+    async def _is_equal(self, file: LocalFile, other: ListedFile) -> bool:
         etag = other.etag
+        if "-" in etag:  # of a multipart upload: it depends on part sizes that we do not know
+            with await asyncio.to_thread(Path(file.path).open, "rb") as opened:
+                return await self._has_chunks_of(opened, other)
         if ETAG_DIGEST in other.headers:
             return await asyncio.to_thread(etag_of_file, file.path, None) == etag
         if await asyncio.to_thread(etag_of_file, file.path, self._chunk_size_bytes) == etag:
@@ -86,8 +101,32 @@ class Comparison:
         if file.size_bytes <= CHUNK_SIZE_BYTES_MIN:
             return False
         # A copy from another bucket has the chunks that it had there.
-        stored = await self._client.stat(self._folder.bucket, self._folder.prefix + name)
+        stored = await self._client.stat(self._folder.bucket, other.path)
         size_bytes = stored.chunk_size_bytes or self._chunk_size_bytes
         return size_bytes != self._chunk_size_bytes and (
             await asyncio.to_thread(etag_of_file, file.path, size_bytes) == etag
         )
+
+    async def _has_chunks_of(self, opened: IO[bytes], other: ListedFile) -> bool:
+        """Compare by the hashes of the stored chunks, which needs no download."""
+        first: int | None = 0
+        while first is not None:
+            page = await self._client.stat(self._folder.bucket, other.path, first)
+            if page.version != other.version:
+                return False
+            if not page.chunks or page.chunks[0].size_bytes is None:  # an inline file, or a node of an earlier release
+                return await self._has_bytes_of(opened, other)
+            for chunk in page.chunks:
+                if blake3(await asyncio.to_thread(opened.read, chunk.size_bytes or 0)).hexdigest() != chunk.id:
+                    return False
+            first = page.next
+        return True
+
+    async def _has_bytes_of(self, opened: IO[bytes], other: ListedFile) -> bool:
+        async with self._client.open(
+            self._folder.bucket, other.path, start=opened.tell(), version=other.version
+        ) as stored:
+            async for piece in stored.pieces():
+                if await asyncio.to_thread(opened.read, len(piece)) != piece:
+                    return False
+        return True

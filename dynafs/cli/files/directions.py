@@ -1,24 +1,26 @@
 """The two directions of `mirror`: from a local folder to a bucket, and back."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
 from dynafs.api.files import ListedFile
 from dynafs.cli.files.bulk import Progress
 from dynafs.cli.files.checksums import Checksums, checksums_of
-from dynafs.cli.files.comparison import Comparison, Folder, list_folder, policy_of
+from dynafs.cli.files.comparison import Comparison, Folder, is_marker, list_folder, policy_of
 from dynafs.cli.files.local_tree import (
     LocalFile,
     LocalTree,
+    links_through,
     name_problem,
     place_in,
     remove_empty_folders,
     scan_if_there,
     state_of,
 )
-from dynafs.cli.files.mirror import Findings, Report, Wish, mirror, siblings_of
+from dynafs.cli.files.mirror import Findings, Report, Wish, in_the_way, mirror, siblings_of
 from dynafs.cli.files.upload import upload_file
+from dynafs.cli.output import message_of
 from dynafs.cli.terminal import err
 from dynafs.client import DynafsClient
 from dynafs.client.destination import draft
@@ -66,7 +68,11 @@ class Down:
 
     has_folders = True
 
-    def __init__(self, client: DynafsClient, folder: Folder, root: Path, checksums: Checksums) -> None:
+    def __init__(
+        self, client: DynafsClient, folder: Folder, root: Path, checksums: Checksums, markers: Collection[str]
+    ) -> None:
+        """markers: names of the folder markers in the bucket."""
+        self._marked = {root / name for name in markers}
         self._client, self._folder, self._root, self._checksums = client, folder, root, checksums
 
     async def transfer(self, name: str, on_progress: Progress) -> None:
@@ -86,7 +92,7 @@ class Down:
         place.unlink()
         with suppress(OSError):  # a folder with other files stays
             for folder in place.parents:
-                if folder == self._root:
+                if folder == self._root or folder in self._marked:
                     break
                 folder.rmdir()
 
@@ -107,8 +113,8 @@ async def upload_tree(
         apart = {name: reason for name, reason in siblings_of(remote).items() if name in local.files}
         found = Findings(
             source={name: file.size_bytes for name, file in local.files.items()},
-            target=[name for name in remote if not local.protects(name)], equal=equal.difference(apart),
-            skipped=local.skipped, failed=local.failed | apart,
+            target={name for name in remote if name not in local.folders and not local.protects(name)},
+            equal=equal.difference(apart), skipped=local.skipped, failed=local.failed | apart,
         )  # fmt: skip
         return await mirror(Up(client, folder, local.files, checksums, seen), found, wish)
     finally:
@@ -118,19 +124,49 @@ async def upload_tree(
 async def download_tree(client: DynafsClient, folder: Folder, root: Path, wish: Wish) -> tuple[Report, int]:
     """Download what differs to a local folder. Raises NotFound when the bucket has no files there."""
     policy = (await client.bucket(folder.bucket)).policy
-    remote = await list_folder(client, folder)
-    if not remote:
+    listed = await list_folder(client, folder)
+    remote = {name: file for name, file in listed.items() if not is_marker(name)}
+    markers = {name: file for name, file in listed.items() if is_marker(name)}
+    if not (remote if wish.deletes else listed):
         raise NotFound("folder", str(folder))
     local = scan_if_there(root)
     checksums = checksums_of([root])
     try:
         with err.waiting(f"comparing with {folder}"):
             equal = await Comparison(client, folder, policy, checksums).equal_names(local.files, remote)
-        failed = siblings_of(remote) | {name: reason for name in remote if (reason := name_problem(name))}
-        found = Findings(
-            source={name: file.size_bytes for name, file in remote.items()}, target=local.files, skipped={},
-            equal=equal.difference(failed), failed=failed,
-        )  # fmt: skip
-        return await mirror(Down(client, folder, root, checksums), found, wish)
+        found = _plan_download(root, local, remote, equal, wish)
+        report, code = await mirror(Down(client, folder, root, checksums, markers), found, wish)
+        report.skipped.update(_make_folders(root, markers, wish))
+        return report, code
     finally:
         checksums.save()
+
+
+def _plan_download(
+    root: Path, local: LocalTree, remote: Mapping[str, ListedFile], equal: set[str], wish: Wish
+) -> Findings:
+    """Return what a download has to do. equal: names whose files are equal before it."""
+    failed = siblings_of(remote) | {name: reason for name in remote if (reason := name_problem(name))}
+    target = {*local.files, *(local.links & remote.keys()), *in_the_way(local.links, remote)}
+    changing = (target if wish.deletes else target & remote.keys()).difference(equal, failed)
+    # A link that is equal now would dangle or change with what it leads to, so it becomes a file of its own.
+    affected = links_through(root, equal & local.links, changing)
+    return Findings(
+        source={name: file.size_bytes for name, file in remote.items()}, target=target,
+        equal=equal.difference(failed, affected), failed=failed,
+        skipped={name: reason for name, reason in local.skipped.items() if wish.deletes and name not in target},
+    )  # fmt: skip
+
+
+def _make_folders(root: Path, markers: Mapping[str, ListedFile], wish: Wish) -> dict[str, str]:
+    """Create the folders of markers, so that syncing back keeps them. Return {name: reason} of what is skipped."""
+    skipped = {}
+    for name, marker in markers.items():
+        if marker.size_bytes:
+            skipped[name or "./"] = "a name that ends in / is a folder here; download its contents with `dynafs get`"
+        if not wish.is_dry_run:
+            try:
+                (place_in(root, name[:-1]) if name else root).mkdir(parents=True, exist_ok=True)
+            except OSError as error:
+                skipped[name or "./"] = message_of(error)
+    return skipped

@@ -10,6 +10,8 @@ import errno
 import os
 import re
 import stat
+from collections.abc import Iterable, Iterator
+from collections.abc import Set as AbstractSet
 from pathlib import Path
 from typing import NamedTuple
 
@@ -35,11 +37,14 @@ class LocalTree(NamedTuple):
     """The files of a folder by name, with / between folders.
 
     skipped: {name: reason} of what is left out on purpose. failed: {name: reason} of what cannot be read or named.
+    folders: names that end in /. links: names of the symbolic links that stay inside, whatever they lead to.
     """
 
     files: dict[str, LocalFile]
     skipped: dict[str, str]
     failed: dict[str, str]
+    folders: AbstractSet[str] = frozenset()
+    links: AbstractSet[str] = frozenset()
 
     def protects(self, name: str) -> bool:
         """Return whether a name is that of something left out, or in a folder that is."""
@@ -51,9 +56,10 @@ class LocalTree(NamedTuple):
 def scan(root: Path, under: str = "") -> LocalTree:
     """Return the files of a folder. under: goes before all names. Raises OSError when it cannot be read at all."""
     tree, top = LocalTree({}, {}, {}), os.path.realpath(root)
-    folders = [""]
+    folders, seen, links = [""], set[str](), set[str]()
     while folders:
         folder = folders.pop()
+        seen.add(under + folder)
         try:
             with os.scandir(os.path.join(root, folder)) as entries:  # noqa: PTH118
                 for entry in entries:
@@ -61,11 +67,13 @@ def scan(root: Path, under: str = "") -> LocalTree:
                         folders.append(f"{folder}{entry.name}/")
                     elif not _DRAFT.fullmatch(entry.name):
                         _add(tree, top, f"{under}{folder}{entry.name}", entry)
+                        if entry.is_symlink() and _is_inside(os.path.realpath(entry.path), top):
+                            links.add(f"{under}{folder}{entry.name}")
         except OSError as error:
             if not folder:
                 raise
             tree.failed[f"{under}{folder}".removesuffix("/")] = (error.strerror or str(error)).lower()
-    return tree
+    return tree._replace(folders=seen, links=links)
 
 
 def scan_if_there(root: Path) -> LocalTree:
@@ -88,6 +96,21 @@ def _add(tree: LocalTree, top: str, name: str, entry: os.DirEntry[str]) -> None:
             tree.skipped[name] = "not a regular file"
         else:
             tree.files[name] = LocalFile(entry.path, (found.st_size, found.st_mtime_ns, found.st_ctime_ns))
+
+
+def links_through(root: Path, links: Iterable[str], names: Iterable[str]) -> set[str]:
+    """Return the links that lead to or through one of these names. links: none that is part of a loop."""
+    top = root.resolve()
+    places = {top / name for name in names}
+    return {link for link in links if not places.isdisjoint(_hops(top / link))}
+
+
+def _hops(path: Path) -> Iterator[Path]:
+    """Yield every folder, link and file that is passed when a path is opened."""
+    for part in (path, *path.parents):
+        yield (place := part.parent.resolve() / part.name)
+        if place.is_symlink():
+            yield from _hops(place.parent / place.readlink())
 
 
 def state_of(path: str) -> tuple[int, int, int]:

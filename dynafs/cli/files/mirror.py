@@ -78,7 +78,7 @@ async def mirror(direction: Direction, found: Findings, wish: Wish) -> tuple[Rep
     for name, reason in found.failed.items():
         complain(f"{name}: {reason}")
     if not wish.is_dry_run:
-        first = _in_the_way(deletes, changes) if direction.has_folders and not failed else []
+        first = in_the_way(deletes, changes) if direction.has_folders and not failed else []
         outcome = await run_steps("delete", [Step(name, 0, _deletion(direction, name)) for name in first])
         failed, code = failed | _reasons(outcome), max(code, outcome.code)
         steps = [Step(name, found.source[name], _transfer(direction, name)) for name in changes]
@@ -94,14 +94,14 @@ async def mirror(direction: Direction, found: Findings, wish: Wish) -> tuple[Rep
     replaced = [name for name in done if name in found.target]
     report = Report(
         is_dry_run=wish.is_dry_run, deleted=[name for name in deletes if name not in failed],
-        replaced=replaced, added=[name for name in done if name not in replaced],
+        replaced=replaced, added=[name for name in done if name not in found.target],
         unchanged=len(found.equal), size_bytes=sum(found.source[name] for name in done), skipped=found.skipped,
         failed=failed,
     )  # fmt: skip
     return report, code
 
 
-def _in_the_way(deletes: list[str], changes: list[str]) -> list[str]:
+def in_the_way(deletes: Collection[str], changes: Collection[str]) -> list[str]:
     """Return the files where a change needs a folder, and those in a folder where a change needs a file."""
     files, folders = set(changes), {folder for name in changes for folder in folders_of(name)}
     return [name for name in deletes if name in folders or not files.isdisjoint(folders_of(name))]

@@ -5,6 +5,7 @@ from aiohttp import web
 from dynafs.api.files import ChunkCopies, FileMetadata
 from dynafs.api.operating.placement import Place, Places
 from dynafs.files import FileName
+from dynafs.files.layout import Layout
 from dynafs.gateway import QuorumOverride
 from dynafs.http.native.queries import MetadataQuery
 from dynafs.http.responses import file_version, json_response
@@ -26,11 +27,14 @@ class InspectionRoutes:
         record = await services.gateway.stat(name, QuorumOverride(query.r, None, query.consistency))
         version = record.files[0]
         manifest, shown = version.manifest, file_version(version)
-        total = manifest.layout(version.size_bytes).chunk_count if manifest else 0
+        layout = manifest.layout(version.size_bytes) if manifest else Layout(1, ())
+        total = layout.chunk_count
         first = min(query.first, total)
         stop = min(total, first + query.limit)
         found = await services.inspector.whereabouts(await services.files.chunk_ids(name, version, first, stop))
-        chunks = [ChunkCopies(first + i, one.chunk_id.hex(), one.copies) for i, one in enumerate(found)]
+        chunks = [
+            ChunkCopies(i, one.chunk_id.hex(), one.copies, layout.size_of(i)) for i, one in enumerate(found, first)
+        ]
         return json_response(FileMetadata(
             name.bucket, name.path, shown.version, shown.kind, shown.size_bytes, shown.etag, shown.content_type,
             shown.modified_unix_ms, shown.metadata, shown.headers,
