@@ -34,6 +34,8 @@ def _expanded(field: str, path: str, problems: Problems) -> str:
         if not any(Path(path).iterdir()):
             return str(Path(path).expanduser())
     found = expand_home(path)
+    if field == "audit.path" and os.path.lexists(Path(path).parent) and not os.path.lexists(Path(found).parent):
+        return path  # the log was rotated away, and the node does not create its directory
     if found == path and "/" in path and not os.path.lexists(path):
         problems.add(field, f"found no home directory for {excerpt(path)}; use an absolute path")
     return found

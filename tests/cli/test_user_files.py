@@ -141,3 +141,9 @@ async def test_json_file_as_a_request_body(cluster, session) -> None:
         assert (response.status, "UTF-16" in await response.text()) == (400, True)
     async with session.put(url, data=codecs.BOM_UTF8 + text.encode(), headers=headers) as response:
         assert response.status == 201
+
+
+def test_rotated_audit_log_stays_in_its_folder_named_tilde(home: Path) -> None:
+    (home / "node.toml").write_text(SETTINGS.replace("~/audit.log", "~/data/audit.log"))
+    make_folder(Path("~/data"), {"audit.log.1": b""})
+    assert load_settings(home / "node.toml", {}).audit.path == "~/data/audit.log"
