@@ -2,6 +2,8 @@
 
 import asyncio
 
+import aiohttp
+
 from dynafs.http.s3.documents import parse
 from tests.s3.raw_requests import Raw, signed
 from tests.support.ports import free_port
@@ -44,6 +46,15 @@ async def test_extensions_are_refused_and_change_nothing(two_buckets):
     statuses = {str(one): (await signed("v4", *one).send(server.url)).status for one in REFUSED}
     assert statuses == dict.fromkeys(statuses, 501)
     assert (await s3.get_object(Bucket="aaa", Key="k"))["Body"] == b"aaa"
+
+
+async def test_a_fan_out_form_is_refused(own):
+    server, s3 = own
+    await s3.put_bucket_acl(Bucket="own", ACL="public-read-write")
+    form = aiohttp.FormData({"key": "k", "x-minio-fanout-list": '{"key": "other"}'})
+    form.add_field("file", b"hi", filename="f")
+    async with aiohttp.request("POST", f"{server.url}/own", data=form) as response:
+        assert response.status == 501
 
 
 async def test_watch_is_refused_however_it_is_signed(two_buckets):
