@@ -2,13 +2,13 @@
 
 import re
 from base64 import b64decode
-from codecs import BOM_UTF8
 from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
 import msgspec
 
+from dynafs.config.user_files import without_bom
 from dynafs.http.s3.errors import S3Error
 
 #: Fields that need no condition: the signature, what is signed, and what is sent.
@@ -55,7 +55,7 @@ class Policy(NamedTuple):
     def of(cls, text: str) -> "Policy":
         """Return the policy in the field of this name. text: base64 of JSON. Raises S3Error."""
         try:
-            found = msgspec.json.decode(b64decode(text, validate=True).removeprefix(BOM_UTF8), type=_Document)
+            found = msgspec.json.decode(without_bom(b64decode(text, validate=True)), type=_Document)
         except (msgspec.DecodeError, ValueError, RecursionError) as error:
             raise _invalid(f"Invalid JSON: {error}") from None
         sizes = (0, SIZE_BYTES_MAX)

@@ -7,7 +7,6 @@ A policy is a way to write down a right of the anonymous key, see `catalog.publi
 clients compare it with their own.
 """
 
-from codecs import BOM_UTF8
 from collections.abc import Collection, Sequence
 from typing import NoReturn
 
@@ -16,6 +15,7 @@ from aiohttp import web
 
 from dynafs.access import BucketRight, Right
 from dynafs.access.rights import given_by
+from dynafs.config.user_files import without_bom
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.errors import S3Error
@@ -61,7 +61,11 @@ class PolicyOperations:
     async def replace(self, call: S3Call) -> web.StreamResponse:
         """Let everyone read or list the files of a bucket."""
         await self._services.buckets.find(call.bucket)
-        text = (await call.body(self._services)[0].whole(self._services.seats)).removeprefix(BOM_UTF8)
+        body = await call.body(self._services)[0].whole(self._services.seats)
+        try:
+            text = without_bom(body)
+        except ValueError as error:
+            raise S3Error("MalformedPolicy", f"the policy cannot be read: {error}") from None
         await set_public_rights(self._services, call, (public_right(text, call.bucket),), text.decode())
         return ReadyResponse(204, {})
 
