@@ -106,10 +106,17 @@ def draw_plan(seed: int) -> Plan:
     clients = _draw_assemblies(seed, _draw_conditions(seed, drawn, available), available)
     w_min = min(w for _, w in buckets.values())
     faults = _draw_rollbacks(seed, _draw_faults(rng, names, duration_s, w_min), names, duration_s, w_min)
+    if any(fault.kind not in PASSING for fault in faults):
+        clients = tuple(_without_single_copies(steps) for steps in clients)
     options, changes = _draw_changes(options, names, duration_s)
     guests, aging = _draw_guests(seed, names, duration_s)
     buckets |= dict.fromkeys(guests, (options.r, options.w))
     return Plan(options, buckets, (*clients, *guests.values()), faults, available, changes, aging)
+
+
+def _without_single_copies(steps: Sequence[Step]) -> tuple[Step, ...]:
+    """Use the bucket's W where a request lowers it to 1: such a write need not survive the loss of a disk."""
+    return tuple(msgspec.structs.replace(step, w=None) if step.w == 1 else step for step in steps)
 
 
 def _draw_conditions(
