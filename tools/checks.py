@@ -10,6 +10,9 @@ ROOT = Path(__file__).resolve().parents[1]
 BIN = Path(sys.executable).parent
 #: The tools that have complete type annotations. New ones belong here.
 TYPED_TOOLS = (
+    "tools/clients/programs/mc.py",
+    "tools/clients/programs/pgbackrest.py",
+    "tools/clients/programs/terraform_aws.py",
     "tools/dependencies.py",
     "tools/faults/quick_rekey",
     "tools/reference/surface.py",

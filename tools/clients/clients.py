@@ -6,11 +6,12 @@ http, https     each client stores, lists, reads, copies and deletes the same fi
                 in dynafs/docs/clients
 other, own      each client goes on while a node is killed and restarted: one that it does not use, and its own
 
-Clients are modules in tools/clients/programs, listed in PROGRAMS. Those from PyPI and npm are installed for the test;
-those of the operating system are left out if they are missing, unless they are named.
+Clients are modules in tools/clients/programs, listed in PROGRAMS. Those from PyPI, npm and conda-forge are installed
+for the test; those of the operating system are left out if they are missing, unless they are named.
 """
 
 import argparse
+import compileall
 import itertools
 import signal
 import sys
@@ -31,14 +32,20 @@ from tools.clients.programs import (
     docker_registry,
     file_systems,
     libraries,
+    mc,
+    pgbackrest,
     proxy,
     restic,
     terraform,
+    terraform_aws,
 )
 from tools.clients.shell import ClientFailed, Shell, blocks
 
 #: Each has a tuple CLIENTS.
-PROGRAMS = (command_lines, restic, libraries, data_tools, docker_registry, terraform, file_systems, proxy)
+PROGRAMS = (
+    command_lines, mc, restic, pgbackrest, libraries, data_tools, docker_registry, terraform, terraform_aws,
+    file_systems, proxy,
+)  # fmt: skip
 CLIENTS: Mapping[str, Client] = {client.name: client for module in PROGRAMS for client in module.CLIENTS}
 #: The node that clients use.
 OWN_NODE = 1
@@ -47,6 +54,8 @@ PARTS: Mapping[str, int] = {"http": 0, "https": 0, "other": 3, "own": OWN_NODE}
 RESTARTS = 2
 #: Examples in dynafs/docs/clients/README.md: for own certificates, and for nodes that restart.
 TRUST, RETRIES = 0, 1
+#: Clients talk to the cluster alone: no instance metadata, no update checks by Terraform and mc.
+OFFLINE: Mapping[str, str] = {"AWS_EC2_METADATA_DISABLED": "true", "CHECKPOINT_DISABLE": "1", "MC_UPDATE": "off"}
 
 
 def environment_of(cluster: DevCluster, home: Path, path: str) -> dict[str, str]:
@@ -56,7 +65,7 @@ def environment_of(cluster: DevCluster, home: Path, path: str) -> dict[str, str]
     found = {**cluster.exports, "DYNAFS_URL": cluster.urls[OWN_NODE]}
     if "AWS_CA_BUNDLE" in found:
         found |= exports_in_documentation(TRUST, found)
-    return {"PATH": f"{home}/bin:{path}", "HOME": str(home), "LANG": "C.UTF-8", **found}
+    return {"PATH": f"{home}/bin:{path}", "HOME": str(home), "LANG": "C.UTF-8", **OFFLINE, **found}
 
 
 def exports_in_documentation(number: int, known: Mapping[str, str]) -> dict[str, str]:
@@ -122,6 +131,8 @@ def repeat(place: Place, restarted: int) -> int:
             place.client.test(shell.renamed(shell.name, retries))
         shell.remove_buckets()
         count += restarts.count
+        if count >= RESTARTS:
+            break
     return count
 
 
@@ -151,6 +162,8 @@ def main() -> int:
         parser.error(f"no client {unknown[0]!r}; there are {', '.join(CLIENTS)}")
     # An exception ends the cluster, too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))
+    # Where Python may not write bytecode, every restart of a node would compile the package again.
+    compileall.compile_dir(Path(__file__).parents[2] / "dynafs", quiet=1)
     paths, failed = dict[str, str](), 0
     with tempfile.TemporaryDirectory() as work:
         for name in chosen.names or CLIENTS:
@@ -160,7 +173,10 @@ def main() -> int:
                 failed += bool(chosen.names)
                 print(f"{name:16}left out: {error}", flush=True)
         for part in chosen.only or PARTS:
-            failed += run(part, paths, Path(work) / f"part-{part}")
+            if taking_part := {name: path for name, path in paths.items() if part in (CLIENTS[name].parts or PARTS)}:
+                failed += run(part, taking_part, Path(work) / f"part-{part}")
+            elif chosen.only:
+                print(f"none of these clients has the part {part}", flush=True)
     return min(1, failed)
 
 

@@ -53,9 +53,15 @@ S5CMD = Commands(
 
 
 def test_aws(aws: Shell) -> None:
-    """The matrix, and what the page shows."""
+    """The matrix, what the page shows, and a sync that compares exact times."""
     test_of(AWS)(aws)
     aws.check_link(aws.run_page("aws"))
+    aws("dynafs", "put", "photos/cat.jpg", "photos/2026/native.jpg")
+    download = ("aws", "s3", "sync", "--exact-timestamps", "s3://photos/2026/", "back")
+    aws(*download)
+    aws.check_same("photos", "back")
+    if "download:" in (output := aws(*download)):
+        raise ClientFailed(f"a second sync fetched files again: {output}")
 
 
 def test_older_aws(aws: Shell) -> None:

@@ -36,6 +36,8 @@ def test_obstore(shell: Shell) -> None:
 def test_dynafs(shell: Shell) -> None:
     """The files of all clients, and those suites of fsspec that take too long for the test suite."""
     DYNAFS.test(shell)
+    if "AWS_CA_BUNDLE" in shell.environment:
+        return  # the suites start their own node without TLS, so they would only run a second time
     shell(sys.executable, "-m", "pytest", "--quiet", f"--rootdir={ROOT}", str(ROOT / "tests/filesystem/edge_cases.py"))
 
 

@@ -17,10 +17,8 @@ resource "terraform_data" "slow" {
 """
 
 
-def test(shell: Shell) -> None:
+def test(terraform: Shell) -> None:
     """Apply the page's configuration, run two at the same time, and use another workspace."""
-    # Otherwise it asks its maker for newer versions.
-    terraform = shell.renamed(shell.name, {"CHECKPOINT_DISABLE": "1"})
     terraform.run_page("terraform", before="touch busy")
     (terraform.work / "slow.tf").write_text(SLOW_CHANGE)
     apply = ("terraform", "apply", "-auto-approve", "-no-color", "-input=false")

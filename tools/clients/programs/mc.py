@@ -1,0 +1,84 @@
+"""MinIO's command line client, which sends checksums in trailers and uses MinIO's extensions of S3."""
+
+import base64
+import hashlib
+import json
+from collections.abc import Mapping
+
+from tools.clients.client import Client
+from tools.clients.matrix import SIZES, Commands, endurance_of, test_of
+from tools.clients.shell import ClientFailed, Shell, blocks
+
+MC = Commands(
+    make="mc mb dynafs/{bucket}",
+    put="mc cp {file} dynafs/{bucket}/{key}",
+    get="mc cp dynafs/{bucket}/{key} {file}",
+    put_folder="mc mirror {folder} dynafs/{bucket}/tree",
+    get_folder="mc mirror dynafs/{bucket}/copy {folder}",
+    copy_folder="mc mirror dynafs/{bucket}/tree dynafs/{bucket}/copy",
+    show="mc ls --recursive dynafs/{bucket}",
+    clear="mc rm --recursive --force dynafs/{bucket}",
+    remove="mc rb dynafs/{bucket}",
+)
+ALGORITHMS = ("CRC32", "CRC32C", "CRC64NVME", "SHA1", "SHA256")
+#: {command: what mc reports after a 501}
+UNSUPPORTED: Mapping[str, str] = {
+    "watch dynafs/photos": "`Watch` is not supported",
+    "watch --events put --suffix .jpg dynafs/photos": "`Watch` is not supported",
+    "admin user list dynafs": "NotImplemented",
+    "quota info dynafs/photos": "NotImplemented",
+}
+
+
+def test(mc: Shell) -> None:
+    """The page, what only mc asks for, and the matrix."""
+    mc.run_page("mc")
+    for option, pattern in (("--tags", "animal=cat"), ("--metadata", "X-Amz-Meta-Camera=x100")):
+        if (found := mc("mc", "find", "dynafs/photos", option, pattern).split()) != ["dynafs/photos/best.jpg"]:
+            raise ClientFailed(f"mc find {option} found {found}")
+    if ".jpg" in (output := mc("mc", "mirror", "--overwrite", "photos", "dynafs/photos/2026")):
+        raise ClientFailed(f"a second mirror copied files again: {output}")
+    _check_checksums(mc)
+    _check_refusals(mc)
+    test_of(MC)(mc)
+
+
+def endure(mc: Shell) -> None:
+    """The folders of the matrix, with the alias of the page."""
+    mc("bash", "-euc", blocks("mc", "sh")[0])
+    endurance_of(MC)(mc)
+
+
+def _check_checksums(mc: Shell) -> None:
+    """Upload with each algorithm, in one request and as a multipart upload."""
+    for algorithm in ALGORITHMS:
+        for size in (1, SIZES[-1]):
+            file, target = f"tree/{size}", f"dynafs/photos/{algorithm}/{size}"
+            mc("mc", "cp", "--checksum", algorithm, file, target)
+            if algorithm not in _checksums(mc, target):
+                raise ClientFailed(f"{target} has no {algorithm}")
+            back = mc.new_folder()
+            mc("mc", "cp", target, back)
+            mc.check_same(file, f"{back}/{size}")
+    wanted = base64.b64encode(hashlib.sha256((mc.work / "tree/1").read_bytes()).digest()).decode()
+    if (found := _checksums(mc, "dynafs/photos/SHA256/1")["SHA256"]) != wanted:
+        raise ClientFailed(f"the SHA256 is {found}, not {wanted}")
+
+
+def _checksums(mc: Shell, target: str) -> dict[str, str]:
+    return dict(json.loads(mc("mc", "stat", "--json", target)).get("checksum", {}))
+
+
+def _check_refusals(mc: Shell) -> None:
+    """What dynafs lacks must be named as such, not as a wrong signature or a missing bucket."""
+    for command, wanted in UNSUPPORTED.items():
+        # The exit code says nothing: that of `mc watch` is 0 after an error.
+        try:
+            output = mc("mc", "--json", *command.split())
+        except ClientFailed as error:
+            output = str(error)
+        if wanted not in output:
+            raise ClientFailed(f"mc {command} did not report {wanted}: {output}")
+
+
+CLIENTS = (Client("mc", test, endure, is_patient=False, conda=("minio-client>=2025.8",)),)
