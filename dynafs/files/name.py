@@ -121,11 +121,12 @@ def quote_path(path: str) -> str:
     """Return a file's path for a URL.
 
     Browsers, curl and proxies resolve the segments `.` and `..`, even if percent-encoded, and would request another
-    file. Encoding the slashes of such a path makes it a single segment.
+    file. Proxies also merge repeated slashes. Encoding the slashes of such a path makes it a single segment.
     """
     if path in (".", ".."):
         return path.replace(".", "%2E")
-    return quote(path, safe="/" if {".", ".."}.isdisjoint(path.split("/")) else "")
+    is_stable = "//" not in f"/{path}" and {".", ".."}.isdisjoint(path.split("/"))
+    return quote(path, safe="/" if is_stable else "")
 
 
 def folders_of(path: str) -> list[str]:

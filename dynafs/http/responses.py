@@ -12,6 +12,7 @@ from dynafs.api.files import FileVersion, ListedFile, Sibling, Siblings, StoredF
 from dynafs.api.headers import CHUNK_SIZE, CONTEXT, METADATA_PREFIX, VERSION
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.files import FileName, Record, Version
+from dynafs.files.name import quote_path
 from dynafs.files.version import HIDDEN_FIELDS, RESPONSE_FIELDS
 
 EVENT_STREAM = "text/event-stream"
@@ -112,4 +113,4 @@ def stored_file(name: FileName, receipt: Receipt) -> StoredFile:
 
 def file_url(name: FileName) -> str:
     """Return the path under which a file is served."""
-    return f"/v1/files/{quote(name.bucket)}/{quote(name.path)}"
+    return f"/v1/files/{name.bucket}/{quote_path(name.path)}"
