@@ -72,6 +72,7 @@ FOUND_BY = {
     "listed-by-one-owner": "bucket-deleted-while-written",
     "upload-completed-twice": "upload-completed-again",
     "copy-without-references": "copy-while-the-ring-changes",
+    "overwrite-adds-a-sibling": "overwrite-without-a-context",
     "replaced-file-expires": "old-files-replaced-while-deleted",
     "expired-by-unchecked-clock": "clock-ahead-deletes-nothing",
     "parts-deleted-before-upload": "upload-aborted-while-completed",

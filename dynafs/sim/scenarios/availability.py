@@ -1,12 +1,16 @@
 """Available buckets: writes succeed while owners are down, and no accepted write is lost."""
 
 import asyncio
+from collections.abc import AsyncIterator
 from typing import Literal
 
 from dynafs.causality.stamp import COUNTER_BITS, hybrid_time
-from dynafs.files import BucketPolicy, FileName, Record
+from dynafs.coordinator.forwarding import Receipt
+from dynafs.files import BucketPolicy, FileName, Record, Version
+from dynafs.gateway import Attributes, BodyInfo, Replaces, Write
 from dynafs.ring import file_hash
 from dynafs.ring.change import Change
+from dynafs.services import Services
 from dynafs.sim.checks.checkers import AvailableKept, Converged, TombstonesGone, held_by_owners, holds
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.options import WorldOptions
@@ -162,6 +166,40 @@ async def fallback_stands_in_again_and_again(stage: Stage) -> None:
         expect(not stage.world.nodes[gateway].store.read_record(_key(target)), "a fallback does not deliver its hints")
         actors |= {actor for record in _records(stage, target) for actor in record.context}
     expect(len(actors) == 1, f"one node wrote as {sorted(actors)}")
+
+
+@scenario()
+async def overwrite_without_a_context(stage: Stage) -> None:
+    """In a keep-both bucket, a client overwrites a file as S3 does, and changes the attributes of another. Each
+    replaces the version that was there, and keeps one that a second client stores meanwhile."""
+    await _make(stage, "both", "keep-both")
+    other = SimClient(stage.world, stage.history, "other client")
+
+    async def overwrite(services: Services) -> Receipt:
+        async def body() -> AsyncIterator[bytes]:
+            await asyncio.sleep(2.0)
+            yield stage.history.new_body("new f", 200)
+
+        write = Write(FileName("both", "f"), replaces=Replaces.CURRENT)
+        return (await services.gateway.put(write, BodyInfo(metadata={"value": "new f"}), body())).receipt
+
+    async def amend(services: Services) -> Receipt:
+        async def attributes(_: Version) -> Attributes:
+            await asyncio.sleep(2.0)
+            return Attributes(metadata={"value": "new g", "origin": "old g"})
+
+        return (await services.gateway.amend(FileName("both", "g"), attributes)).receipt
+
+    for path, work in (("f", overwrite), ("g", amend)):
+        target = Target("both", path, w=3)
+        expect(await stage.client.put("n1", target, f"old {path}", 200), "a write fails")
+        await stage.client.get("n1", target)  # tells the checker which version may be replaced
+        slow = asyncio.create_task(stage.client.write("n1", target, f"new {path}", work))
+        await asyncio.sleep(1.0)
+        expect(await other.put("n2", target, f"concurrent {path}", 200) and await slow, "a write fails")
+        await asyncio.sleep(1.0)
+        left = {one.metadata["value"] for record in _records(stage, target) for one in record.files}
+        expect(left == {f"new {path}", f"concurrent {path}"}, f"the file has the versions {sorted(left)}")
 
 
 def _key(target: Target) -> bytes:

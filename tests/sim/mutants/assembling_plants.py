@@ -1,10 +1,13 @@
-"""Bugs in files that are made of stored chunks: uploads in parts, and copies."""
+"""Bugs in multipart uploads, copies and overwrites."""
 
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from dynafs.causality import Context
 from dynafs.contents.publish import Target
 from dynafs.contents.references import ReferenceNotifier
+from dynafs.files import FileName
+from dynafs.gateway.planner import Planner
 from dynafs.multipart.upload_sessions import UploadSessions
 from dynafs.quorum import QuorumPolicy, WriteFold
 
@@ -21,7 +24,13 @@ async def _refer_to_nothing(
     return {}
 
 
+async def _replace_nothing(self: Planner, name: FileName, quorum: QuorumPolicy) -> Context:
+    """Overwrite a file without reading which versions it has."""
+    return {}
+
+
 ASSEMBLING_PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     "upload-completed-twice": [(UploadSessions, "_once", _write_again)],
     "copy-without-references": [(ReferenceNotifier, "unconfirmed", _refer_to_nothing)],
+    "overwrite-adds-a-sibling": [(Planner, "_current", _replace_nothing)],
 }
