@@ -4,8 +4,12 @@ import json
 
 import pytest
 import pytest_asyncio
+from aiohttp import ClientSession
+from yarl import URL
 
 from dynafs.api.headers import CONTEXT
+from dynafs.files.manifest import FILE_CHUNKS_MAX
+from tests.contract.deployment import CHUNK_SIZE_BYTES
 from tests.contract.write_requests import ALL, NATIVE, WITH_CONTENTS, Attempt, Refused, native, s3_tagging
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
@@ -134,3 +138,13 @@ async def test_write_takes_the_right_and_is_audited(write, attempt, deployment, 
     assert (denied["key"], denied["status"], denied["error"]) == (reader.key_id, 403, "forbidden")
     assert (done["key"], done["status"] // 100) == (writer.key_id, 2)
     assert done["path"] == attempt.url or done["file"] == attempt.path
+
+
+async def test_too_large_a_file_is_refused_before_its_body(attempt, writer) -> None:
+    limit = FILE_CHUNKS_MAX * CHUNK_SIZE_BYTES
+    huge = {"data": b"x", "headers": {"Content-Length": str(limit + 1)}, "expect100": True}
+    async with writer.http.put(attempt.url, **huge) as response:
+        assert (response.status, str(limit) in await response.text()) == (400, True)
+    link = URL(writer.s3.boto.generate_presigned_url("put_object", attempt.named), encoded=True)
+    async with ClientSession() as browser, browser.put(link, **huge) as response:
+        assert (response.status, "EntityTooLarge" in await response.text()) == (400, True)
