@@ -33,7 +33,7 @@ class Write(NamedTuple):
 
     request: the idempotency key. replaces: in a keep-both bucket, the versions of a context that the client has read,
     or the current ones; with None, a write adds a sibling and a delete removes all versions. creates_bucket: a missing
-    bucket is created with the default policy.
+    bucket is created with the default policy, except by a delete or a multipart completion.
     """
 
     name: FileName
