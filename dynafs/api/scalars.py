@@ -41,9 +41,7 @@ NodeName = Annotated[str, Meta(extra_json_schema={"pattern": rf"^(?!\.{{1,2}}$){
 #: A failure domain.
 Zone = Annotated[str, Meta(extra_json_schema={"format": "label", "minLength": 1, "maxLength": LABEL_LENGTH_MAX})]
 #: HOST:PORT or [IPv6]:PORT; empty: unknown.
-Address = Annotated[
-    str, Meta(extra_json_schema={"maxLength": HOST_LENGTH_MAX, "pattern": f"^(({_HOST}|\\[({_IPV6})\\]):({_PORT}))?$"})
-]
+Address = Annotated[str, Meta(extra_json_schema={"maxLength": HOST_LENGTH_MAX, "pattern": _ADDRESS})]
 #: A node's share of the data, relative to others.
 Weight = Annotated[float, Meta(extra_json_schema={"minimum": WEIGHT_MIN, "maximum": WEIGHT_MAX})]
 #: 0: no limit but the job's own.

@@ -2,6 +2,8 @@
 
 from collections.abc import Mapping
 
+from dynafs.api.headers import REQUEST_ID
+
 #: Responses are data: no page of another site may embed them, and no browser guesses that they are something else.
 COMMON_HEADERS = {
     "Server": "dynafs",
@@ -15,5 +17,5 @@ def completed(fields: Mapping[str, str], request_id: str) -> dict[str, str]:
     """Return the header fields of a response of the native API with those that all of them have."""
     return {
         "Content-Security-Policy": DEFAULT_CONTENT_SECURITY_POLICY, **fields, **COMMON_HEADERS,
-        "X-Request-Id": request_id,
+        REQUEST_ID: request_id,
     }  # fmt: skip

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 from aiohttp import EMPTY_PAYLOAD, HttpVersion10, HttpVersion11, web
 from multidict import CIMultiDict
 
+from dynafs.api.headers import REQUEST_ID
 from dynafs.http.common_fields import COMMON_HEADERS, DEFAULT_CONTENT_SECURITY_POLICY, completed
 from dynafs.http.fields import items_of
 
@@ -93,6 +94,6 @@ class ClientRequest(web.BaseRequest):
         """Add the headers that every response has. aiohttp calls this before it sends the headers of a response."""
         headers = response.headers
         headers.update(_COMMON)
-        headers["X-Request-Id"] = self.request_id
+        headers[REQUEST_ID] = self.request_id
         if "Content-Security-Policy" not in headers:
             headers["Content-Security-Policy"] = DEFAULT_CONTENT_SECURITY_POLICY

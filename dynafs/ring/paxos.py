@@ -65,7 +65,6 @@ class Proposal:
     has_abstention: bool = False
     _promised: set[str] = field(default_factory=set)
     _agreed: set[str] = field(default_factory=set)
-    _refused: set[str] = field(default_factory=set)
     _highest: Ballot = NO_BALLOT
     #: the greatest ballot seen; the next attempt must use a greater one
     seen: Ballot = NO_BALLOT
@@ -81,7 +80,6 @@ class Proposal:
             return
         self.seen = max(self.seen, acceptor.promised)
         if acceptor.promised != self.ballot:
-            self._refused.add(node)
             return
         if not self.is_promised:
             self._promised.add(node)
@@ -95,12 +93,6 @@ class Proposal:
         self.seen = max(self.seen, acceptor.promised)
         if acceptor.accepted == self.ballot:
             self._agreed.add(node)
-        else:
-            self._refused.add(node)
-
-    def add_failure(self, node: str) -> None:
-        """Count a voter that did not reply."""
-        self._refused.add(node)
 
     @property
     def is_promised(self) -> bool:
@@ -111,11 +103,6 @@ class Proposal:
     def is_decided(self) -> bool:
         """Whether a quorum has accepted `value`. This is final."""
         return self._is_quorum(self._agreed)
-
-    @property
-    def is_hopeless(self) -> bool:
-        """Whether this attempt can no longer reach a quorum, because of rejections and failures."""
-        return not self._is_quorum(set(self.voters) - self._refused)
 
     def _is_quorum(self, nodes: set[str]) -> bool:
         return nodes.issuperset(self.voters) if self.is_unanimous else self._is_majority(nodes)

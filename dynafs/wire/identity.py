@@ -5,8 +5,6 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey,
 
 from dynafs.errors import RemoteProtocolError
 
-PRIVATE_KEY_SIZE_BYTES = 32
-
 
 class Identity:
     """One node's key."""

@@ -108,8 +108,8 @@ def test_voters_of_another_version_or_ring_do_not_count() -> None:
     assert proposal.is_own
 
 
-def test_earlier_value_is_taken_over_and_hopeless_attempts_end() -> None:
-    """A value that a majority may have accepted is proposed again; an attempt without a majority gives up."""
+def test_earlier_value_is_taken_over_and_a_refusal_raises_the_ballot() -> None:
+    """A value that a majority may have accepted is proposed again; a retry exceeds the ballots it has seen."""
     first = Acceptor(5).on_prepare(Ballot(1, "b")).on_accept(Ballot(1, "b"), b"earlier")
     proposal = Proposal(5, Ballot(2, "a"), ("a", "b", "c"), b"mine")
     proposal.add_promise("a", Acceptor(5).on_prepare(proposal.ballot))
@@ -117,8 +117,7 @@ def test_earlier_value_is_taken_over_and_hopeless_attempts_end() -> None:
     assert (proposal.value, proposal.is_own) == (b"earlier", False)
     refused = Proposal(5, Ballot(1, "a"), ("a", "b", "c"), b"mine")
     refused.add_promise("b", Acceptor(5).on_prepare(Ballot(7, "b")))
-    refused.add_failure("c")
-    assert refused.is_hopeless
+    assert not refused.is_promised
     assert next_ballot("a", refused.seen) == Ballot(8, "a")
 
 

@@ -16,6 +16,7 @@ from aiohttp import EMPTY_PAYLOAD, StreamReader, web
 from aiohttp.http import RawRequestMessage
 from aiohttp.http_exceptions import HttpProcessingError, LineTooLong
 
+from dynafs.api.headers import REQUEST_ID
 from dynafs.config import HttpSettings
 from dynafs.errors import DynafsError, HeadersTooLarge, Overloaded, RequestMalformed, TargetTooLong
 from dynafs.http.common_fields import COMMON_HEADERS, DEFAULT_CONTENT_SECURITY_POLICY
@@ -114,7 +115,7 @@ class ClientConnection(web.RequestHandler):
         status, own_fields, body = self._rendered(error)
         fields = {
             **own_fields, **COMMON_HEADERS, "Content-Security-Policy": DEFAULT_CONTENT_SECURITY_POLICY,
-            "X-Request-Id": self._next_id(), "Date": formatdate(usegmt=True), "Content-Length": str(len(body)),
+            REQUEST_ID: self._next_id(), "Date": formatdate(usegmt=True), "Content-Length": str(len(body)),
             "Connection": "close",
         }  # fmt: skip
         head = f"HTTP/1.1 {status} {HTTPStatus(status).phrase}\r\n" + "".join(

@@ -8,9 +8,6 @@ import structlog
 
 from dynafs.sim.environment.loop import current_life
 
-#: Log events kept for a run, the newest ones.
-EVENTS_MAX = 2000
-
 
 class Trace:
     """Records all observable events. Equal hashes mean equal runs."""
