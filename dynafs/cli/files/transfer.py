@@ -25,6 +25,10 @@ from dynafs.files.content_type import guess_content_type
 
 STANDARD_INPUT = ("-", "/dev/stdin")
 
+FilesArgument = Annotated[
+    list[str], typer.Argument(metavar="FILE", help="Local files, FIFOs or devices; - for standard input.")
+]
+
 
 class Terms(NamedTuple):
     """What an upload in one request takes beside its file; see `DynafsClient.put`."""
@@ -56,9 +60,7 @@ def add_transfer_commands(app: typer.Typer) -> None:
 
 
 def put(
-    sources: Annotated[
-        list[str], typer.Argument(metavar="FILE", help="Local files, FIFOs or devices; - for standard input.")
-    ],
+    sources: FilesArgument,
     target: Annotated[
         str, typer.Argument(metavar="BUCKET/PATH", help="Name in the cluster. If it ends in /, files keep their names.")
     ],
