@@ -7,7 +7,8 @@ from tests.s3.conftest import refusal
 from tests.s3.raw_requests import signed
 
 MINIMUM = "TransitionDefaultMinimumObjectSize"
-RULES = [{"ID": "old", "Status": "Enabled", "Filter": {"Prefix": "a/"}, "Expiration": {"Days": 3}}]
+SCOPES = [{"Filter": {"Prefix": "a/"}}, {"Filter": {"Prefix": ""}}, {"Filter": {}}, {"Prefix": ""}]
+RULES = [{"ID": str(at), "Status": "Enabled", "Expiration": {"Days": 3}, **scope} for at, scope in enumerate(SCOPES)]
 
 
 def encryption(algorithm):

@@ -8,13 +8,30 @@ from dynafs.files.lifecycle import SETTING, Lifecycle
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.errors import S3Error
-from dynafs.http.s3.subresources.lifecycle_rules import abort_fields, expiration_field, rules_in, shown
+from dynafs.http.s3.subresources.lifecycle_rules import (
+    abort_fields,
+    empty_filters_in,
+    expiration_field,
+    rules_in,
+    shown,
+)
 from dynafs.services import Services
 
-#: It has no effect without transitions, but Terraform waits until it reads back the value that it has sent.
-MINIMUM_HEADER, MINIMUM_SETTING = "X-Amz-Transition-Default-Minimum-Object-Size", "transition-minimum"
+MINIMUM_HEADER = "X-Amz-Transition-Default-Minimum-Object-Size"
 DEFAULT_MINIMUM = "all_storage_classes_128K"
 MINIMUMS = (DEFAULT_MINIMUM, "varies_by_storage_class")
+#: The bucket's setting with its `Notation`. It is apart from the rules, in which older nodes refuse unknown fields.
+NOTATION_SETTING = "lifecycle_notation"
+
+
+class Notation(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Details of a configuration that have no effect. Terraform polls until it reads them back as it has sent them.
+
+    minimum: see `MINIMUM_HEADER`. empty_filters: the IDs of rules whose Filter has no Prefix, not even an empty one.
+    """
+
+    minimum: str = DEFAULT_MINIMUM
+    empty_filters: tuple[str, ...] = ()
 
 
 class LifecycleOperations:
@@ -29,20 +46,22 @@ class LifecycleOperations:
         found = Lifecycle.of(settings)
         if not found.rules:
             raise S3Error("NoSuchLifecycleConfiguration", "The lifecycle configuration does not exist")
-        minimum = msgspec.json.decode(settings[MINIMUM_SETTING]) if MINIMUM_SETTING in settings else DEFAULT_MINIMUM
-        rules = [shown(rule) for rule in found.rules]
-        return xml_response("LifecycleConfiguration", {"Rule": rules}, headers={MINIMUM_HEADER: minimum})
+        notation = msgspec.json.decode(settings.get(NOTATION_SETTING, "{}"), type=Notation)
+        rules = [shown(rule, has_empty_filter=rule.id in notation.empty_filters) for rule in found.rules]
+        return xml_response("LifecycleConfiguration", {"Rule": rules}, headers={MINIMUM_HEADER: notation.minimum})
 
     async def replace(self, call: S3Call) -> web.StreamResponse:
         """Replace the rules of a bucket."""
         await self._services.buckets.find(call.bucket)
-        rules = rules_in(await call.document(self._services, "LifecycleConfiguration"))
+        document = await call.document(self._services, "LifecycleConfiguration")
+        rules = rules_in(document)
         minimum = call.headers.get(MINIMUM_HEADER) or DEFAULT_MINIMUM
         if minimum not in MINIMUMS:
             raise S3Error("InvalidArgument", f"{MINIMUM_HEADER} is {' or '.join(MINIMUMS)}")
         await self._services.lifecycle.set(call.bucket, rules)
-        stored = "" if minimum == DEFAULT_MINIMUM else msgspec.json.encode(minimum).decode()
-        await self._services.bucket_settings.change(call.bucket, MINIMUM_SETTING, stored)
+        notation = Notation(minimum, empty_filters_in(document, rules))
+        stored = "" if notation == Notation() else msgspec.json.encode(notation).decode()
+        await self._services.bucket_settings.change(call.bucket, NOTATION_SETTING, stored)
         return web.Response(headers={MINIMUM_HEADER: minimum})
 
     async def remove(self, call: S3Call) -> web.StreamResponse:

@@ -48,6 +48,12 @@ def rules_in(document: Element) -> Lifecycle:
     return found
 
 
+def empty_filters_in(document: Element, found: Lifecycle) -> tuple[str, ...]:
+    """Return the IDs of the rules whose Filter is empty. found: the rules in this document."""
+    pairs = zip(found.rules, document.all("Rule"), strict=True)
+    return tuple(rule.id for rule, element in pairs for one in element.all("Filter") if not one.children)
+
+
 def _rule_in(element: Element, rule_id: str) -> LifecycleRule:
     _check_names(element, _RULE)
     status, filters, prefixes = element.get("Status"), element.all("Filter"), element.all("Prefix")
@@ -113,13 +119,14 @@ def _date_in(element: Element) -> date | None:
     return found.date()
 
 
-def shown(rule: LifecycleRule) -> Mapping[str, Content]:
+def shown(rule: LifecycleRule, *, has_empty_filter: bool = False) -> Mapping[str, Content]:
     """Return a rule as its client wrote it."""
     expiration = {"Days": rule.expire_days, "Date": None if rule.expire_on is None else f"{rule.expire_on}T00:00:00Z"}
     has_expiration = any(value is not None for value in expiration.values())
     abort = None if rule.abort_uploads_days is None else {"DaysAfterInitiation": rule.abort_uploads_days}
+    prefix = None if has_empty_filter and not rule.prefix else rule.prefix
     return {
-        "ID": rule.id, **({"Filter": {"Prefix": rule.prefix}} if rule.is_filter else {"Prefix": rule.prefix}),
+        "ID": rule.id, **({"Filter": {"Prefix": prefix}} if rule.is_filter else {"Prefix": rule.prefix}),
         "Status": "Enabled" if rule.is_enabled else "Disabled", "Expiration": expiration if has_expiration else None,
         "AbortIncompleteMultipartUpload": abort,
     }  # fmt: skip
