@@ -1,5 +1,6 @@
 """`python -m dynafs` is the `dynafs` command."""
 
+import gc
 import signal
 
 
@@ -10,6 +11,8 @@ def run() -> None:
         signal.signal(signal.SIGINT, signal.SIG_DFL)
     from dynafs.cli.main import run as run_loaded  # noqa: PLC0415
 
+    # Otherwise the garbage collector searches all loaded modules at exit, which a short command notices.
+    gc.freeze()
     run_loaded()
 
 

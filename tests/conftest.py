@@ -11,6 +11,7 @@ import structlog
 from aiohttp import ClientSession
 from hypothesis import settings as hypothesis_settings
 
+from dynafs.system import tame_garbage_collector
 from tests.support.disks import box, posix_box
 from tests.support.local_cluster import SECRET, LocalCluster
 from tests.support.ports import free_port
@@ -35,6 +36,11 @@ def run_seed(config: pytest.Config) -> int:
 def pytest_sessionstart(session: pytest.Session) -> None:
     if session.config.getoption("hypothesis_seed") is None:
         hypothesis.core.global_force_seed = run_seed(session.config)
+
+
+def pytest_collection_finish() -> None:
+    """Collect garbage as a node does: each full collection would otherwise search thousands of collected tests."""
+    tame_garbage_collector()
 
 
 def pytest_terminal_summary(terminalreporter, exitstatus: int, config: pytest.Config) -> None:

@@ -10,12 +10,12 @@ from typer.testing import CliRunner
 from dynafs.cli.main import app
 
 
-async def dynafs(*arguments: object, url: str = "") -> tuple[int, str, str]:
+async def dynafs(*arguments: object, url: str = "", data: bytes | None = None) -> tuple[int, str, str]:
     """Run the command; return exit code, standard output, standard error."""
     environment = {"DYNAFS_URL": url, "COLUMNS": "200"}
     # Not in this thread: the command has an event loop of its own, while the nodes run in this one.
     with structlog.testing.capture_logs():  # which the nodes would write to standard output, too
-        found = await asyncio.to_thread(CliRunner().invoke, app, list(map(str, arguments)), env=environment)
+        found = await asyncio.to_thread(CliRunner().invoke, app, list(map(str, arguments)), data, env=environment)
     if found.exception is not None and not isinstance(found.exception, SystemExit):
         raise found.exception
     return found.exit_code, found.stdout_bytes.decode(errors="replace"), found.stderr_bytes.decode(errors="replace")

@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from tests.cli.test_commands import dynafs
+from tests.cli.in_process import dynafs
 from tests.support.ports import free_port
 
 #: (arguments of `ring stage`, its exit code, a part of its error)

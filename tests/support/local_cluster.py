@@ -80,6 +80,7 @@ class LocalCluster:
                         seen = await response.json()
                     if all(seen["is_up"][other] for other in self.nodes) and (seen["is_refilled"] or not is_majority):
                         break
+                    await asyncio.sleep(0.005)
 
     async def stop(self, *names: str) -> None:
         for name in names or tuple(self.nodes):
