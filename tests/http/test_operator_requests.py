@@ -74,7 +74,7 @@ BAD_POLICIES = [
     (b'{"chunk_size_bytes": true}', "chunk_size_bytes"),
     (b'{"r": 3, "r": 2}', "r"),
     (b'{"w": 2, "r": 2, "w": 2}', "w"),
-    (b'\xef\xbb\xbf{"r": 2}', "body"),
+    (b'\xef\xbb\xbf{"zz": 2}', "zz"),  # the byte order mark is skipped
     ('{"r": 2}'.encode("utf-16"), "body"),
 ]
 

@@ -299,10 +299,10 @@ async def test_completion_under_way_is_named(cluster, session, bucket, monkeypat
         async with session.post(f"{cluster.url(node)}/v1/uploads/{upload['id']}/complete") as response:
             return response.status, await response.json()
 
-    async def commit_slowly(key: bytes, *rest: object) -> object:
+    async def commit_slowly(key: bytes, *rest: object, **named: object) -> object:
         if key == FileName("films", "a").key:
             refusals.append(await complete("n2"))
-        return await commit(key, *rest)
+        return await commit(key, *rest, **named)
 
     monkeypatch.setattr(committer, "commit", commit_slowly)
     assert (await complete("n1"))[0] == 201
