@@ -32,6 +32,7 @@ from dynafs.services import Ground, Services
 from dynafs.storage import open_store_in
 from dynafs.storage.directory import GENERATION_SIZE_BYTES, KEY_SIZE_BYTES, DataDirectory
 from dynafs.storage.index.stored import decode_stored
+from dynafs.storage.mounts import check_mounts
 from dynafs.system import SystemClock, keep_freed_memory
 from dynafs.wire.handshake import WIRE_VERSION, Hello
 from dynafs.wire.handshake_messages import Refusal
@@ -89,6 +90,7 @@ class Node:
         keep_freed_memory()
         descriptor_max = take_descriptors(settings)
         new_generation = clock.random_bytes(GENERATION_SIZE_BYTES).hex()
+        check_mounts(Path(settings.node.data_dir), settings.storage)
         check_index_is_replaceable(settings)
         directory = DataDirectory(Path(settings.node.data_dir), settings.cluster.id, name, new_generation)
         identity = Identity(directory.node_key(clock.random_bytes(KEY_SIZE_BYTES)))

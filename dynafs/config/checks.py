@@ -121,8 +121,11 @@ def _check_addresses(settings: Settings, problems: Problems) -> None:
             _check_callable(field, address, problems)
     if twice := _repeated(member.address.lower() for member in cluster.members):
         problems.add("cluster.members", f"two members have the same address: {', '.join(map(excerpt, twice))}")
-    if settings.s3.listen in (http.listen, http.shared_listen) and settings.s3.listen:
-        problems.add("s3.listen", "must differ from the addresses of http: paths mean something else there")
+    for field, address in _s3_addresses(settings):
+        if address and address in (http.listen, http.shared_listen):
+            problems.add(field, "must differ from the addresses of http: paths mean something else there")
+    if settings.s3.listen and settings.s3.shared_listen == settings.s3.listen:
+        problems.add("s3.shared_listen", "must differ from s3.listen, which belongs to this node alone")
     if http.shared_listen == http.listen:
         problems.add("http.shared_listen", "must differ from http.listen, which belongs to this node alone")
     peers = node.listen or next((m.address for m in cluster.members if m.node == node.name), "")
@@ -137,11 +140,15 @@ def _check_callable(field: str, address: str, problems: Problems) -> None:
         problems.add(field, f"others cannot connect to {address}; name the node's host; only listen can be {address}")
 
 
+def _s3_addresses(settings: Settings) -> tuple[tuple[str, str], ...]:
+    return ("s3.listen", settings.s3.listen), ("s3.shared_listen", settings.s3.shared_listen)
+
+
 def _optional_addresses(settings: Settings) -> tuple[tuple[str, str], ...]:
     node, http = settings.node, settings.http
     return (
         ("node.listen", node.listen), ("http.shared_listen", http.shared_listen), ("http.advertise", http.advertise),
-        ("s3.listen", settings.s3.listen),
+        *_s3_addresses(settings),
     )  # fmt: skip
 
 
@@ -178,7 +185,7 @@ def _check_access(settings: Settings, problems: Problems) -> None:
     if http.insecure:
         return
     for field, address in (
-        ("http.listen", http.listen), ("http.shared_listen", http.shared_listen), ("s3.listen", settings.s3.listen),
+        ("http.listen", http.listen), ("http.shared_listen", http.shared_listen), *_s3_addresses(settings),
     ):  # fmt: skip
         if is_address(address) and not is_loopback(address):
             if not http.token:

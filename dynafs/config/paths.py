@@ -14,6 +14,7 @@ from dynafs.ring.names import excerpt
 #: (section, field)
 PATHS = (
     ("node", "data_dir"), ("http", "tls_certificate"), ("http", "tls_key"), ("audit", "path"),
+    ("storage", "index_dir"),
     *((section, f"{field}_file") for section, field in SECRETS.values()),
 )  # fmt: skip
 

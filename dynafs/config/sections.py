@@ -186,6 +186,8 @@ class S3Settings(Section, frozen=True):
     has_encrypted_disks: bool = False
     """The disks of all nodes are encrypted: accept files for which clients ask for encryption by the server (AES256),
     instead of refusing them."""
+    shared_listen: str = ""
+    """HOST:PORT that several nodes on one machine share, like http.shared_listen; with or without `listen`."""
 
 
 class StorageSettings(Section, frozen=True):
@@ -206,6 +208,14 @@ class StorageSettings(Section, frozen=True):
     """Size of RocksDB's block cache."""
     write_buffer_size_bytes: Annotated[int, Meta(ge=64 * KIB, le=1 << 40)] = 32 * MIB
     """Total size of RocksDB's memory tables."""
+    index_dir: str = ""
+    """Directory for the index, for example on a faster device; one node per directory. Empty: node.data_dir. After a
+    change, run `dynafs storage move-index`."""
+    require_mount: bool = False
+    """Refuse to start unless node.data_dir and index_dir are each a mount point, or directly inside one, other than
+    the root file system."""
+    checkpoint_interval_s: Annotated[float, Meta(ge=0, le=3650 * DAY_S)] = 3600.0
+    """How often the index is copied while the cluster keeps a single copy of each file. 0: never."""
 
 
 class LimitSettings(Section, frozen=True):

@@ -55,6 +55,10 @@ class Progress(Protocol):
         """Store a new generation of the data directory. Raises StoreError."""
         ...
 
+    async def raise_format(self, number: int) -> None:
+        """Durably raise the directory format, so that versions that would misread the data refuse to open it."""
+        ...
+
     async def set_aside(self) -> None:
         """Preserve the current records and chunks for the operator. Raises StoreError."""
         ...

@@ -18,6 +18,7 @@ operator, are tightened at start.
 import fcntl
 import os
 import stat
+import threading
 from contextlib import ExitStack
 from pathlib import Path
 from types import TracebackType
@@ -35,7 +36,9 @@ IDENTITY_FILE, LOCK_FILE, KEY_FILE = "dynafs.json", "LOCK", "node.key"
 BALLAST_FILE, RING_FILE = "ballast", "ring"
 POSITION_FILE, ASIDE_PREFIX = "position", "aside-"
 KEY_SIZE_BYTES = 32
-DIRECTORY_FORMAT = 1
+#: The format of a new directory, and the highest one that this version reads. A directory gets format 2 with the first
+#: feature that 0.1.0 would misread; until then its node can be downgraded.
+FIRST_FORMAT, DIRECTORY_FORMAT = 1, 2
 GENERATION_SIZE_BYTES = 4
 PRIVATE_DIRECTORY, OTHERS = 0o700, 0o077
 #: Entries that a data directory can contain, besides old indexes; lost+found appears on a file system of its own.
@@ -119,6 +122,7 @@ class DataDirectory:
         """Open or create the directory. Raises StoreRefused if it cannot be used."""
         self.path = path
         self._opened = ExitStack()
+        self._identity_lock = threading.Lock()
         try:
             _make_durably(path)
             _make_durably(self.segments_path)
@@ -197,7 +201,7 @@ class DataDirectory:
     def _load_identity(self, cluster: str, node: str, new_generation: str) -> None:
         identity = read_identity(self.path, cluster, node)
         if identity is None:
-            self._keep(Identity(DIRECTORY_FORMAT, cluster, node, new_generation))
+            self._keep(Identity(FIRST_FORMAT, cluster, node, new_generation))
             return
         if not self.index_path.exists():
             # The records were lost with the index, so the node no longer stores everything that it has acknowledged.
@@ -207,11 +211,18 @@ class DataDirectory:
 
     def renew(self, generation: str) -> None:
         """Start a new generation, because the node no longer stores everything that it has acknowledged."""
-        self._keep(msgspec.structs.replace(self.identity, generation=generation))
+        with self._identity_lock:
+            self._keep(msgspec.structs.replace(self.identity, generation=generation))
+
+    def raise_format(self, number: int) -> None:
+        """Store a format, unless the current one is as high. Raises OSError."""
+        with self._identity_lock:
+            if self.identity.format < number:
+                self._keep(msgspec.structs.replace(self.identity, format=number))
 
     def _keep(self, identity: Identity) -> None:
-        self.identity = identity
         write_durably(self.path / IDENTITY_FILE, msgspec.json.format(msgspec.json.encode(identity)))
+        self.identity = identity
 
     def close(self) -> None:
         """Release the lock."""

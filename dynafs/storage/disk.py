@@ -259,6 +259,15 @@ class DiskRoot(Protocol):
         """Store a new generation. Raises StoreError."""
         ...
 
+    @property
+    def format(self) -> int:
+        """The durable format of the directory."""
+        ...
+
+    def raise_format(self, number: int) -> None:
+        """Store a directory format, unless the current one is as high. Raises StoreError."""
+        ...
+
     def release_index(self, *, is_damaged: bool) -> None:
         """Release the files that the index was opened from, or set them aside if they are damaged."""
         ...

@@ -72,6 +72,18 @@ class PosixRoot:
         except OSError as error:
             raise translate(error, "store a new generation") from error
 
+    @property
+    def format(self) -> int:
+        """The durable format of the directory."""
+        return self._directory.identity.format
+
+    def raise_format(self, number: int) -> None:
+        """Store a directory format, unless the current one is as high. Raises StoreError."""
+        try:
+            self._directory.raise_format(number)
+        except OSError as error:
+            raise translate(error, "raise the format of the data directory") from error
+
     def release_index(self, *, is_damaged: bool) -> None:
         """Delete the files that `hold_index` has linked, or set them aside if they are damaged."""
         held = self._directory.path / HELD_INDEX

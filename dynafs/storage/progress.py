@@ -77,6 +77,12 @@ class DiskProgress:
         self.check_in_place()
         await self._disk.read(self._root.renew, generation)
 
+    async def raise_format(self, number: int) -> None:
+        """Durably raise the directory format, so that versions that would misread the data refuse to open it."""
+        if self._root.format < number:
+            self.check_in_place()
+            await self._disk.read(self._root.raise_format, number)
+
     async def set_aside(self) -> None:
         """Preserve the current records and chunks for the operator. Raises StoreError."""
         self.check_in_place()

@@ -170,6 +170,13 @@ class _Root:
     def renew(self, generation: str) -> None:
         self._platter.generation = generation
 
+    @property
+    def format(self) -> int:
+        return self._platter.format
+
+    def raise_format(self, number: int) -> None:
+        self._platter.format = max(self.format, number)
+
     def release_index(self, *, is_damaged: bool) -> None:
         """Do nothing: the index of a platter has no files."""
 

@@ -1,0 +1,24 @@
+"""`storage.require_mount`: without it, an unmounted disk looks lost and is refilled onto the root file system."""
+
+import os
+from pathlib import Path
+
+from dynafs.config import StorageSettings
+from dynafs.errors import StoreRefused
+
+
+def check_mounts(data_dir: Path, settings: StorageSettings) -> None:
+    """Raise StoreRefused if a disk that the settings require is not mounted. Changes nothing."""
+    if not settings.require_mount:
+        return
+    for path in filter(None, (data_dir, settings.index_dir)):
+        real = Path(os.path.realpath(path))
+        if not _is_disk(real) and not _is_disk(real.parent):
+            raise StoreRefused(
+                f"no disk is mounted at {real} or {real.parent}, and storage.require_mount is set; mount the disk"
+            )
+
+
+def _is_disk(path: Path) -> bool:
+    # A sandbox, such as systemd's, bind-mounts directories of the root file system.
+    return os.path.ismount(path) and path.stat().st_dev != Path("/").stat().st_dev
