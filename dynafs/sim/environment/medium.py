@@ -35,6 +35,7 @@ class Platter:
         self.doubt: Doubt | None = None
         #: the records of each time that the store was set aside
         self.aside: list[dict[bytes, bytes]] = []
+        self.format = 1
 
     def snapshot(self) -> "Platter":
         """Return a copy as a power cut at this moment would leave it."""
