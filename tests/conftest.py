@@ -28,6 +28,16 @@ hypothesis_settings.load_profile("dynafs")
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--thorough", action="store_true", help="Run the simulator and the model with more seeds.")
+
+
+@pytest.fixture
+def effort(pytestconfig: pytest.Config) -> int:
+    """Return the factor by which a randomized test multiplies its seeds."""
+    return 3 if pytestconfig.getoption("thorough") else 1
+
+
 def run_seed(config: pytest.Config) -> int:
     """Return the one seed behind the order of tests, the `rng` fixture and Hypothesis."""
     return config.getoption("randomly_seed", 0)
@@ -81,6 +91,9 @@ async def session() -> AsyncIterator[ClientSession]:
 def _logs_as_at_first() -> None:
     """Undo the log settings of an earlier test or simulation, which may drop debug events."""
     structlog.reset_defaults()
+    # The default renderer takes most of a second to draw one traceback.
+    renderer = structlog.dev.ConsoleRenderer(colors=False, exception_formatter=structlog.dev.plain_traceback)
+    structlog.configure(processors=[*structlog.get_config()["processors"][:-1], renderer])
 
 
 @pytest.fixture

@@ -29,9 +29,9 @@ def test_file_is_readable(path: Path) -> None:
     for node in ast.walk(tree):
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
             assert node.end_lineno - node.lineno <= FUNCTION_LINES_MAX, node.name
-            if not node.name.startswith("_") and not _is_nested(node, tree):
+            if not node.name.startswith("_") and not ast.get_docstring(node):
                 assert (
-                    ast.get_docstring(node)
+                    _is_nested(node, tree)
                     or node.name in ("size_bytes", "room", "is_full", "show", "emit")
                     or (_in_private_class(node, tree))
                 ), f"{node.name} has no docstring"

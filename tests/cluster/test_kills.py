@@ -180,6 +180,8 @@ async def test_no_acknowledged_file_is_lost_when_all_nodes_are_killed_under_load
                         await asyncio.sleep(0.01)
 
             clients = [asyncio.create_task(client(i)) for i in range(6)]
+            while len(acknowledged) < 6 * (round_number + 1):
+                await asyncio.sleep(0.05)
             await asyncio.sleep(rng.uniform(0.3, 1.0))
             await running.kill(*running.names)
             stopped = True

@@ -30,9 +30,9 @@ OF_RING = ("old-ring-accepted", "switched-before-pulled")
 
 
 @pytest.mark.parametrize("is_moving", [False, True], ids=["one ring", "ring changes"])
-def test_no_history_breaks_the_register(is_moving: bool) -> None:
+def test_no_history_breaks_the_register(is_moving: bool, effort: int) -> None:
     """Some order explains what the clients of each run saw. `tools/dev model --minutes 10` runs more."""
-    for seed in range(1500):
+    for seed in range(500 * effort):
         history = Run(seed, is_moving=is_moving).history()
         assert is_linearizable(history), f"tools/dev model --seed {seed}{' --ring' * is_moving}"
 

@@ -82,19 +82,19 @@ LONG = frozenset({"nearly-full-cluster-grows", "disks-replaced-one-after-the-oth
 
 
 @pytest.mark.parametrize("name", SCENARIOS)
-def test_scenario_holds(name: str) -> None:
-    """The script and all checkers pass under three seeds; under one, if a seed takes many seconds."""
-    for seed in range(1 if name in LONG else 3):
+def test_scenario_holds(name: str, effort: int) -> None:
+    """The script and all checkers pass."""
+    for seed in range(1 if name in LONG else effort):
         outcome = run_scenario(name, seed)
         assert not outcome.failure, f"tools/dev sim --scenario {name} --seed {seed} --trace: {outcome.failure}"
 
 
 @pytest.mark.timeout(900)
-def test_random_plans_hold() -> None:
-    """Twenty seeds pass; `tools/dev sim --seeds 2000` runs more."""
-    found = sweep(range(20))
+def test_random_plans_hold(effort: int) -> None:
+    """A few seeds pass; `tools/dev sim --seeds 2000` runs more."""
+    found = sweep(range(8 * effort))
     assert found.failed is None, f"tools/dev sim --seed {found.failed[0]} --trace: {found.failed[1].failure}"
-    assert found.seeds == 20
+    assert found.seeds == 8 * effort
     print(f"{found.speed:.0f} virtual seconds a second on each core")
 
 
