@@ -26,7 +26,7 @@ NEW = CodeVersions("", wire=3, apart_max=1, formats={"data directory": 1, "recor
         ({"formats": {"record": 1}}, ""),
         ({"wire": 1}, "wire version 1, this checkout 3"),
         ({"wire": 2, "apart_max": 0}, "up to 0 apart"),
-        ({"formats": {"data directory": 3}}, "stores format 3 of a data directory; this checkout reads up to 2"),
+        ({"formats": {"data directory": 2}}, "stores format 2 of a data directory; this checkout reads up to 1"),
         ({"formats": {"record": 3}}, "stores format 3 of a record"),
         ({"formats": {"journal": 1}}, "stores format 1 of a journal"),
     ],
