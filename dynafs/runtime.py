@@ -3,7 +3,9 @@
 import asyncio
 import signal
 import socket
+from collections.abc import Awaitable, Callable
 from pathlib import Path
+from typing import Any
 
 import msgspec
 
@@ -14,6 +16,7 @@ from dynafs.node import Node
 from dynafs.observe.events import get_logger
 from dynafs.observe.supervision import on_loop_failure
 from dynafs.ring.names import NODE_RULE, excerpt, is_node_name
+from dynafs.services import Services
 from dynafs.storage.directory import name_in
 from dynafs.system import tame_garbage_collector
 
@@ -34,12 +37,20 @@ def named(settings: Settings) -> Settings:
     return msgspec.structs.replace(settings, node=msgspec.structs.replace(settings.node, name=name))
 
 
-async def serve(settings: Settings, stopped: asyncio.Event, check_restart: RestartChecker | None = None) -> bool:
-    """Run a node until `stopped` is set or an operator orders a restart; return whether it should start again."""
+async def serve(
+    settings: Settings,
+    stopped: asyncio.Event,
+    check_restart: RestartChecker | None = None,
+    on_started: Callable[[Services], Awaitable[None]] | None = None,
+) -> bool:
+    """Run a node until `stopped` is set or an operator orders a restart; return whether it should start again.
+
+    on_started: runs in the background once the node listens.
+    """
     asyncio.get_running_loop().set_exception_handler(on_loop_failure)
     restarted = asyncio.Event()
     node = Node(settings, restart=restarted.set, check_restart=check_restart)
-    waits = [asyncio.create_task(event.wait()) for event in (stopped, restarted)]
+    waits: list[asyncio.Future[Any]] = [asyncio.create_task(event.wait()) for event in (stopped, restarted)]
     starting = asyncio.create_task(node.start())
     try:
         # A node that is still looking for its cluster can be stopped, too.
@@ -51,8 +62,10 @@ async def serve(settings: Settings, stopped: asyncio.Event, check_restart: Resta
         await starting
         if (certificate := node.http.certificate) is not None:
             asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, certificate.refresh)
+        if on_started is not None:
+            waits.append(asyncio.ensure_future(on_started(node.services)))
         tame_garbage_collector()
-        await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.wait(waits[:2], return_when=asyncio.FIRST_COMPLETED)
         if restarted.is_set():
             log.info("node.restarting")
         await node.services.maintenance.finish(settings.timeouts.drain_s)

@@ -1,11 +1,13 @@
 """`dynafs attach`: a Python prompt inside a running node on this machine."""
 
+import os
 import sys
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from dynafs.cli.options import data_directory
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, fail
 from dynafs.cli.terminal import print_text, shown
 from dynafs.config.user_files import expand_home, user_path
@@ -22,11 +24,15 @@ def add_attach_command(app: typer.Typer) -> None:
 
 
 def attach(
+    context: typer.Context,
     node: Annotated[
-        str, typer.Argument(metavar="NODE", help="Name of a node of `dynafs dev`, or the data directory of any node.")
-    ],
+        str, typer.Argument(metavar="[NODE]", help="Name of a node of `dynafs dev`, or the data directory of any node.")
+    ] = "",
     data: Annotated[
-        Path, typer.Option("--data", metavar="DIRECTORY", parser=user_path, help="The --data of `dynafs dev`.")
+        Path,
+        typer.Option(
+            "--data", metavar="DIRECTORY", parser=user_path, help="The --data of `dynafs dev` or `dynafs serve`."
+        ),
     ] = Path(".dynafs"),
 ) -> None:
     """Open a Python prompt inside a running node.
@@ -35,6 +41,10 @@ def attach(
     """
     from dynafs.attach import Console, socket_path  # noqa: PLC0415  # see `main`
 
+    if not node:
+        if (directory := data_directory(context, os.environ)) is None:
+            fail("name a NODE or its data directory", EXIT_USAGE)
+        node = str(directory.absolute())
     is_terminal = sys.stdin.isatty()
     if is_terminal:
         # Gives `input` a history. It changes terminal settings, so it is imported only here.

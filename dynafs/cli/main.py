@@ -18,6 +18,7 @@ from dynafs.cli.files.listing import add_file_commands
 from dynafs.cli.files.sync import add_sync_command
 from dynafs.cli.files.transfer import add_transfer_commands
 from dynafs.cli.lock import add_lock_command
+from dynafs.cli.nodes.commands import config_app, credentials, serve
 from dynafs.cli.operating.buckets import add_bucket_commands
 from dynafs.cli.operating.census import add_census_command
 from dynafs.cli.operating.explain import add_explain_command
@@ -27,7 +28,7 @@ from dynafs.cli.operating.lifecycle import add_lifecycle_command
 from dynafs.cli.operating.maintenance import cluster_app, node_app
 from dynafs.cli.operating.ring import ring_app
 from dynafs.cli.operating.storage import storage_app
-from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption, shared_options
+from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption, directory_path, shared_options
 from dynafs.cli.output import EXIT_USAGE, fail, message_of
 from dynafs.config.user_files import user_path
 from dynafs.errors import DynafsError
@@ -54,8 +55,17 @@ def root(
     token: TokenOption = "",
     ca: CaOption = "",
     as_json: JsonOption = False,
-) -> None:
+    data: Annotated[
+        Path | None,
+        typer.Option(
+            "--data", metavar="DIRECTORY", parser=directory_path,
+            help="Take URL, token and CA from the data directory of a node on this machine. Or DYNAFS_DATA.",
+        ),
+    ] = None,
+) -> None:  # fmt: skip
     """Accept the shared options before any command."""
+    if data is not None and context.invoked_subcommand == "dev":
+        fail("put --data after dev", EXIT_USAGE)
     shared_options(context, url, token, ca, as_json)
 
 
@@ -98,35 +108,8 @@ def dev(
     raise typer.Exit(code)
 
 
-@app.command()
-def serve(
-    config: Annotated[
-        Path,
-        typer.Option(
-            "--config", metavar="FILE", parser=user_path, help="Settings file; configs/node.toml is an example."
-        ),
-    ],
-    insecure: Annotated[
-        bool, typer.Option("--insecure", help="Allow a public address without a token or without TLS.")
-    ] = False,
-    check: Annotated[
-        bool,
-        typer.Option("--check", help="Only check settings, data directory and peers; safe beside the running node."),
-    ] = False,
-    as_json: JsonOption = False,
-) -> None:
-    """Run one node in the foreground."""
-    from dynafs.cli.nodes.serving import run_node  # noqa: PLC0415
-    from dynafs.cli.nodes.start_check import run_check  # noqa: PLC0415
-
-    if check:
-        run_check(config, is_insecure=insecure, as_json=as_json)
-    elif as_json:
-        fail("dynafs serve has no option --json without --check; log.format sets the format of the log", EXIT_USAGE)
-    else:
-        run_node(config, is_insecure=insecure)
-
-
+app.command()(serve)
+app.command()(credentials)
 # After `dev` and `serve`, so that `--help` lists these first.
 add_transfer_commands(app)
 add_sync_command(app)
@@ -141,6 +124,7 @@ add_census_command(app)
 add_explain_command(app)
 add_job_commands(app)
 add_attach_command(app)
+app.add_typer(config_app, name="config", help="Check the settings of a node.")
 app.add_typer(ring_app, name="ring", help="Show and change which nodes own which data.")
 app.add_typer(key_app, name="key", help="Make and change access keys.")
 app.add_typer(node_app, name="node", help="Take a node out of service, and back.")

@@ -4,12 +4,17 @@ People write them where they come to mind, so they may stand before or after any
 `dynafs --url URL ring status`, `dynafs ring status --url URL`. The last one counts.
 """
 
+import os
+from collections.abc import Mapping
+from pathlib import Path
 from typing import Annotated, Any, TypeVar
 
 import typer
 
-from dynafs.cli.output import EXIT_USAGE, fail
+from dynafs.cli.output import EXIT_USAGE, fail, message_of
+from dynafs.config.endpoint import MANAGED_FOLDER, Endpoint, read_endpoint
 from dynafs.config.user_files import read_text, user_path
+from dynafs.errors import ConfigError
 
 DEFAULT_URL = "http://127.0.0.1:8080"
 
@@ -20,19 +25,64 @@ def _inherited(context: typer.Context, parameter: typer.CallbackParam, value: T)
     """Return the value that was given nearest to the end of the command line, else `value`: from the environment, or
     the default."""
     name = parameter.name or ""
-    if _is_given(context, name):
-        return value
-    # Of click, which typer carries under different names in different versions.
-    above: Any = context.parent
-    while above is not None and not _is_given(above, name):
-        above = above.parent
-    found: T = value if above is None else above.params[name]
+    giver = _giver(context, name)
+    found: T = value if giver in (None, context) else giver.params[name]
     return found
+
+
+def _giver(context: Any, name: str) -> Any:
+    """Return the last part of the command that was given a parameter, or None.
+
+    Contexts are those of click, which typer carries under different names in different versions.
+    """
+    while context is not None and not is_given(context, name):
+        context = context.parent
+    return context
+
+
+def directory_path(text: str) -> Path:
+    """Parse --data. An unset shell variable must not stand for the working directory."""
+    if not text:
+        raise typer.BadParameter("name a directory")
+    return user_path(text)
+
+
+def data_directory(context: typer.Context, environment: Mapping[str, str]) -> Path | None:
+    """Return the directory in --data, else in DYNAFS_DATA."""
+    giver = _giver(context, "data")
+    path = environment.get("DYNAFS_DATA") if giver is None else giver.params["data"]
+    return user_path(path) if path else None
+
+
+def _local_node(context: typer.Context) -> Endpoint | None:
+    """Return the node that --data or DYNAFS_DATA names; None if there is a URL, which must not get its token."""
+    data = data_directory(context, os.environ)
+    if data is None or hasattr(context.command, "commands") or _giver(context, "url"):
+        return None
+    if not _giver(context, "data"):
+        # The image sets DYNAFS_DATA also for nodes with a settings file, and for use as a client.
+        is_unmanaged = os.path.lexists(data) and not os.path.lexists(data / MANAGED_FOLDER)
+        if is_unmanaged or os.environ.get("DYNAFS_URL"):
+            return None
+    return read_endpoint(data)
+
+
+def _connection(context: typer.Context, parameter: typer.CallbackParam, value: str) -> str:
+    """Return the URL, token or CA: from the command line, --data, its variable or DYNAFS_DATA, in this order."""
+    name, found = parameter.name or "", _inherited(context, parameter, value)
+    if _giver(context, name) or (os.environ.get(f"DYNAFS_{name.upper()}") and not _giver(context, "data")):
+        return found
+    try:
+        if (node := _local_node(context)) is None:
+            return found
+        return (node.token(os.environ) if name == "token" else getattr(node, name)) or found
+    except (ConfigError, OSError) as error:
+        fail(message_of(error), EXIT_USAGE)
 
 
 def _token(context: typer.Context, parameter: typer.CallbackParam, value: str) -> str:
     """Return the token; @FILE stands for what is in a file."""
-    found = _inherited(context, parameter, value)
+    found = _connection(context, parameter, value)
     if not found.startswith("@"):
         return found
     try:
@@ -41,7 +91,8 @@ def _token(context: typer.Context, parameter: typer.CallbackParam, value: str) -
         raise typer.BadParameter(f"{found[1:]} cannot be read: {error.strerror}") from None
 
 
-def _is_given(context: Any, name: str) -> bool:
+def is_given(context: Any, name: str) -> bool:
+    """Return whether a parameter is on the command line."""
     source = context.get_parameter_source(name)
     return source is not None and source.name == "COMMANDLINE"
 
@@ -49,7 +100,7 @@ def _is_given(context: Any, name: str) -> bool:
 UrlOption = Annotated[
     str,
     typer.Option(
-        "--url", metavar="URL", envvar="DYNAFS_URL", help="URL of any node of the cluster.", callback=_inherited
+        "--url", metavar="URL", envvar="DYNAFS_URL", help="URL of any node of the cluster.", callback=_connection
     ),
 ]
 TokenOption = Annotated[
@@ -71,7 +122,7 @@ CaOption = Annotated[
         envvar="DYNAFS_CA",
         help="PEM file of the authority that signed the nodes' TLS certificates; default: those of this machine.",
         show_default=False,
-        callback=_inherited,
+        callback=_connection,
     ),
 ]
 IfMatchOption = Annotated[
@@ -94,5 +145,5 @@ def shared_options(
     below = getattr(context.command, "commands", {}).get(name)
     known = {parameter.name for parameter in below.params} if below is not None else set(given)
     for option in given:
-        if _is_given(context, option) and option not in known:
+        if is_given(context, option) and option not in known:
             fail(f"{context.command_path} {name} has no option --{option.removeprefix('as_')}", EXIT_USAGE)

@@ -163,7 +163,10 @@ def _check_cluster(settings: Settings, problems: Problems) -> None:
     if twice := _repeated(names):
         problems.add("cluster.members", f"two members have the same node name: {', '.join(map(excerpt, twice))}")
     if not names and not cluster.seeds:
-        problems.add("cluster.members", "list the nodes of a new cluster, or set cluster.seeds to join an existing one")
+        problems.add(
+            "cluster.members",
+            "list the nodes of a new cluster, or set cluster.seeds to join one, or cluster.n = 1 for a single node",
+        )
     if names and cluster.n > len(names):
         problems.add("cluster.n", f"{cluster.n} copies need {cluster.n} members, {len(names)} are listed")
     if cluster.partitions & (cluster.partitions - 1):
@@ -194,11 +197,11 @@ def _check_access(settings: Settings, problems: Problems) -> None:
                     f"{address} can be reached from other machines; set http.token (or DYNAFS_HTTP_TOKEN), listen on "
                     "127.0.0.1, or start with --insecure",
                 )
-            if not http.tls_certificate:
+            if not http.tls_certificate and not http.allow_plain:
                 problems.add(
                     "http.tls_certificate",
                     f"is missing: others on the way to {address} can read keys and files; set it and http.tls_key, "
-                    "listen on 127.0.0.1 behind a TLS proxy, or start with --insecure",
+                    "use --plain-http (http.allow_plain) behind a TLS proxy, or start with --insecure",
                 )
 
 

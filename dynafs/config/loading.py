@@ -10,6 +10,8 @@ from typing import Annotated, Any, Literal, get_args, get_origin
 import msgspec
 
 from dynafs.config.checks import check_sections
+from dynafs.config.defaults import with_defaults
+from dynafs.config.overrides import Tables, merged
 from dynafs.config.paths import with_expanded_paths
 from dynafs.config.problems import Problems
 from dynafs.config.secret_files import fill_secrets
@@ -29,12 +31,24 @@ def load_settings(path: Path, environment: Mapping[str, str], *, is_insecure: bo
 
     Raises ConfigError, which lists all problems.
     """
-    path, problems = user_path(path), Problems()
-    raw = with_expanded_paths(_read(path), problems)
-    if is_insecure and isinstance(http := raw.setdefault("http", {}), dict):
-        http["insecure"] = True
-    fill_secrets(raw, path, environment, problems)
+    raw = merged(read_tables(path), {"http": {"insecure": True}} if is_insecure else {})
+    return settings_from(raw, path, environment, Problems())
+
+
+def settings_from(tables: Tables, source: Path, environment: Mapping[str, str], problems: Problems) -> Settings:
+    """Return the checked settings, with their secrets. source: the settings file. problems: found so far.
+
+    Raises ConfigError, which lists all problems.
+    """
+    raw = with_expanded_paths(merged(tables), problems)
+    fill_secrets(raw, user_path(source), environment, problems)
     return _parsed(raw, problems)
+
+
+def draft_settings(raw: Mapping[str, object]) -> Settings:
+    """Return unchecked settings, from which to derive defaults. A value of a wrong type counts as missing."""
+    settings: Settings = _section(Settings, raw, "", Problems())
+    return settings
 
 
 def parse_settings(raw: Mapping[str, object]) -> Settings:
@@ -44,14 +58,15 @@ def parse_settings(raw: Mapping[str, object]) -> Settings:
 
 
 def _parsed(raw: Mapping[str, object], problems: Problems) -> Settings:
-    settings: Settings = _section(Settings, raw, "", problems)
+    settings: Settings = _section(Settings, with_defaults(raw, draft_settings(raw)), "", problems)
     check_sections(settings, problems)
     problems.raise_if_any()
     return settings
 
 
-def _read(path: Path) -> dict[str, Any]:
+def read_tables(path: Path) -> Tables:
     """Return the tables of a file. Raises ConfigError."""
+    path = user_path(path)
     try:
         with path.open("rb") as file:
             data = file.read(FILE_SIZE_BYTES_MAX + 1)

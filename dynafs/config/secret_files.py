@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from dynafs.config.problems import Problems
-from dynafs.config.user_files import decode_text
+from dynafs.config.user_files import decode_text, user_path
 
 #: {environment variable: (section, field) that it overrides}. Each field has another one, `FIELD_file`.
 SECRETS = {
@@ -41,6 +41,14 @@ def fill_secrets(raw: dict[str, Any], source: Path, environment: Mapping[str, st
     http = raw.get("http")
     if isinstance(http, dict) and http.get("tls_key") and isinstance(http["tls_key"], str):
         _check_private("http.tls_key", Path(http["tls_key"]), problems)
+
+
+def secret_in(environment: Mapping[str, str], variable: str, problems: Problems) -> str:
+    """Return the value of a variable, or the contents of the file that VARIABLE_FILE names; "" if neither is set."""
+    value, file = environment.get(variable, ""), environment.get(f"{variable}_FILE")
+    if value and file:
+        problems.add(variable, f"set either this or {variable}_FILE")
+    return _read(f"{variable}_FILE", user_path(file), problems) if file else value
 
 
 def _read(field: str, path: Path, problems: Problems) -> str:

@@ -64,7 +64,7 @@ class NodeSettings(Section, frozen=True):
     """Failure domain of a joining node, unless the operator specifies another one."""
     gossip_port: Annotated[int, Meta(ge=0, le=PORT_MAX)] = 0
     """TCP and UDP port for gossip, on the host of `listen`. 0: any free port; set one if there is a firewall between
-    nodes."""
+    nodes. Default with --data, or for a single node without cluster.members: the peer port plus 100."""
     one_round_writes: bool = True
     """Replace files in one round of requests to their owners where that is safe, instead of two."""
 
@@ -87,13 +87,16 @@ class ClusterSettings(Section, frozen=True):
     partitions: Annotated[int, Meta(ge=1, le=PARTITION_COUNT_MAX)] = 1024
     """Slices of the hash space: a power of two up to 65536. Fixed for the lifetime of the cluster."""
     members: tuple[MemberSettings, ...] = ()
-    """The first nodes of a new cluster, in the same order everywhere. Later nodes join with `dynafs ring stage`."""
+    """The first nodes of a new cluster, in the same order everywhere. Later nodes join with `dynafs ring stage`.
+    Default with n = 1 and no seeds: this node alone."""
     seeds: tuple[str, ...] = ()
     """HOST:PORT of some nodes, from which a joining node gets the members and n, r, w and partitions of the cluster."""
     r: Copies = 2
-    """Owners that a read needs, unless the bucket has its own value. r + w must be greater than n."""
+    """Owners that a read needs, unless the bucket has its own value. r + w must be greater than n. Default: a
+    majority of n."""
     w: Copies = 2
-    """Owners that must store a write before it is acknowledged, unless the bucket has its own value."""
+    """Owners that must store a write before it is acknowledged, unless the bucket has its own value. Default: a
+    majority of n."""
     chunk_size_bytes: Annotated[int, Meta(ge=CHUNK_SIZE_BYTES_MIN, le=CHUNK_SIZE_BYTES_MAX)] = MIB
     """Size of a chunk in new buckets: a power of two from 64 KiB to 16 MiB."""
     inline_limit_bytes: Annotated[int, Meta(ge=0, le=64 * KIB)] = 64 * KIB
@@ -171,6 +174,8 @@ class HttpSettings(Section, frozen=True):
     """Requests per second with one access key to this node, on average over 10 s; 0: no limit. http.token is exempt."""
     bytes_per_s_per_key_max: Rate = 0
     """Bytes per second that are sent and received with one access key, as above."""
+    allow_plain: bool = False
+    """Serve a public address without TLS, because a TLS proxy is in front of it. A token stays required."""
 
 
 class S3Settings(Section, frozen=True):

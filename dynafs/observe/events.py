@@ -16,6 +16,9 @@ LIBRARY_MESSAGE_SIZE_MAX = 2000
 CATALOGUE = {
     "node.shut_out": "a member with a newer ring refuses this node's key, so the node stops serving",
     "node.started": "the node is listening",
+    "node.login": "the node's addresses, and the command that prints its credentials",
+    "node.not_provisioned": "the first access key or a first bucket was not created as asked",
+    "node.variable_ignored": "an environment variable looks like a misspelled setting",
     "node.stopped": "the node has closed its data directory",
     "node.disk_lost": "this node had another data directory before; it rejects reads until it has refilled its disk",
     "node.rolled_back": "this node's disk has gone back in time; it rejects reads until it has refilled it",

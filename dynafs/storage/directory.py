@@ -7,6 +7,8 @@
     attach.sock    prompt for operators, while the node runs
     ballast        disk space that the node releases when the disk is full
     ring           copy of the ring for offline commands
+    managed/       secrets and identity of a node that runs with --data
+    settings.toml  optional, the operator's settings for such a node
     index/         RocksDB
     segments/      chunk bytes
     aside-*/       what a rollback has removed, kept for the operator
@@ -26,6 +28,7 @@ from typing import Self
 
 import msgspec
 
+from dynafs.config.endpoint import MANAGED_FOLDER
 from dynafs.errors import StoreRefused
 from dynafs.observe.events import get_logger
 from dynafs.storage.position_file import PositionFile
@@ -35,6 +38,7 @@ log = get_logger()
 IDENTITY_FILE, LOCK_FILE, KEY_FILE = "dynafs.json", "LOCK", "node.key"
 BALLAST_FILE, RING_FILE = "ballast", "ring"
 POSITION_FILE, ASIDE_PREFIX = "position", "aside-"
+SETTINGS_FILE = "settings.toml"
 KEY_SIZE_BYTES = 32
 #: The format of a new directory, and the highest one that this version reads. A directory gets format 2 with the first
 #: feature that 0.1.0 would misread; until then its node can be downgraded.
@@ -44,7 +48,7 @@ PRIVATE_DIRECTORY, OTHERS = 0o700, 0o077
 #: Entries that a data directory can contain, besides old indexes; lost+found appears on a file system of its own.
 OUR_ENTRIES = frozenset(
     {LOCK_FILE, IDENTITY_FILE, KEY_FILE, "audit.log", "dynafs.new", "attach.sock", "index", "segments", "lost+found"}
-    | {BALLAST_FILE, RING_FILE}
+    | {MANAGED_FOLDER, SETTINGS_FILE, BALLAST_FILE, RING_FILE}
 )
 
 
@@ -124,8 +128,8 @@ class DataDirectory:
         self._opened = ExitStack()
         self._identity_lock = threading.Lock()
         try:
-            _make_durably(path)
-            _make_durably(self.segments_path)
+            make_durably(path)
+            make_durably(self.segments_path)
             self._tighten_permissions()
             self._lock_fd = os.open(path / LOCK_FILE, os.O_CREAT | os.O_RDWR | os.O_CLOEXEC, 0o600)
         except OSError as error:
@@ -244,7 +248,7 @@ def _is_ours(name: str) -> bool:
     return name in (*OUR_ENTRIES, POSITION_FILE) or name.startswith((ASIDE_PREFIX, "index.aside-", "audit.log."))
 
 
-def _make_durably(path: Path) -> None:
+def make_durably(path: Path) -> None:
     """Create a private directory and its missing parents, and sync the new entries."""
     missing = [one for one in (path, *path.parents) if not one.exists()]
     path.mkdir(mode=PRIVATE_DIRECTORY, parents=True, exist_ok=True)

@@ -15,6 +15,7 @@ import msgspec
 
 from dynafs.api.operating.nodes import RestartCheck
 from dynafs.cli.nodes.interpreter import own_command, own_environment
+from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.start_check import StartCheck, listening_addresses
 from dynafs.config import Settings, split_address
 from dynafs.operations.restart_check import CHECK_TIMEOUT_S
@@ -43,9 +44,9 @@ print(json.dumps(found))
 class InstalledVersion:
     """The installation that a node started from, as it is now."""
 
-    def __init__(self, config: Path, settings: Settings, *, is_insecure: bool) -> None:
+    def __init__(self, launch: Launch, settings: Settings) -> None:
         """settings: those that the node runs with."""
-        self._config, self._is_insecure, self._node = config, is_insecure, settings.node.name
+        self._launch, self._node = launch, settings.node.name
         self._data_dir = str(Path(settings.node.data_dir).resolve())
         self._ports = {split_address(address)[1] for address in listening_addresses(settings)}
         self._one_at_a_time = asyncio.Lock()
@@ -65,10 +66,12 @@ class InstalledVersion:
         try:
             return await _result_of(*own_command(*sys.argv[1:], "--check", "--json"))
         except ChildProcessError as error:
-            if "--check" not in str(error):
+            # 0.1.0 could not start with any other option either.
+            has_new_options = self._launch.data is not None or self._launch.assignments
+            if has_new_options or "--check" not in str(error):
                 raise
-        insecure = "1" if self._is_insecure else ""
-        return await _result_of(sys.executable, "-P", "-c", _CHECK_OF_0_1_0, str(self._config), insecure)
+        insecure = "1" if self._launch.is_insecure else ""
+        return await _result_of(sys.executable, "-P", "-c", _CHECK_OF_0_1_0, str(self._launch.config), insecure)
 
     def _conflicts(self, found: StartCheck, members: Collection[str]) -> list[str]:
         """Return the problems that only show by comparison with the running node."""

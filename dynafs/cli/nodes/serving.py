@@ -4,36 +4,47 @@ import asyncio
 import os
 import signal
 import sys
+from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 import uvloop
 
 from dynafs.cli.nodes.installed import InstalledVersion
 from dynafs.cli.nodes.interpreter import own_command, own_environment
+from dynafs.cli.nodes.launch import Launch
+from dynafs.cli.nodes.login import greeting, login_command
+from dynafs.cli.nodes.managed import ManagedDirectory
+from dynafs.cli.nodes.provisioning import provision, provisions_of
 from dynafs.cli.output import EXIT_USAGE, fail, message_of
-from dynafs.config import Settings, load_settings
+from dynafs.cli.terminal import print_text
+from dynafs.config import Settings
+from dynafs.config.endpoint import endpoint_of
 from dynafs.errors import ConfigError, DynafsError
 from dynafs.membership.gossip import route_logs
 from dynafs.observe.events import configure_logs, get_logger
 from dynafs.observe.lossy_stream import ignore_stderr_failures
-from dynafs.runtime import named
 from dynafs.runtime import serve as serve_node
+from dynafs.services import Services
 
 
 def run_node(config: Path, *, is_insecure: bool) -> None:
+    """Run a node from a settings file; see `run_launch`."""
+    run_launch(Launch(config, is_insecure=is_insecure))
+
+
+def run_launch(launch: Launch) -> None:
     """Run a node until it stops; start it again if it asks for that. Exit with an error if it cannot run."""
-    settings = _load_or_exit(config, is_insecure=is_insecure)
-    try:
-        settings = named(settings)
-    except DynafsError as error:
-        fail(error.message, EXIT_USAGE)
+    settings = _prepare_or_exit(launch)
     # Other users of the machine must not read what a node writes.
     os.umask(0o077)
     ignore_stderr_failures()
     configure_logs(settings.log.level, settings.log.format, node=settings.node.name)
     route_logs()
+    for warning in launch.warnings():
+        get_logger().warning("node.variable_ignored", reason=warning)
     try:
-        if uvloop.run(_serve(settings, InstalledVersion(config, settings, is_insecure=is_insecure))):
+        if uvloop.run(_serve(settings, launch)):
             # The process stays the same, so a supervisor does not notice. An updated package starts with its new code.
             os.execve(sys.executable, own_command(*sys.argv[1:]), own_environment())  # noqa: S606
     except DynafsError as error:
@@ -44,18 +55,34 @@ def run_node(config: Path, *, is_insecure: bool) -> None:
         fail(message_of(error), EXIT_USAGE)
 
 
-def _load_or_exit(config: Path, *, is_insecure: bool = False) -> Settings:
+def _prepare_or_exit(launch: Launch) -> Settings:
     """Return the settings; print all problems and exit if there are any."""
     try:
-        return load_settings(config, os.environ, is_insecure=is_insecure)
+        return launch.prepare()
     except ConfigError as error:
-        fail(f"invalid settings in {config}:", EXIT_USAGE, error.problems)
+        fail(f"invalid settings in {launch.source}:", EXIT_USAGE, error.problems)
+    except (DynafsError, OSError) as error:
+        fail(message_of(error), EXIT_USAGE)
 
 
-async def _serve(settings: Settings, installed: InstalledVersion) -> bool:
+async def _serve(settings: Settings, launch: Launch) -> bool:
     """Run a node until it stops; return whether to start it again."""
     stopped = asyncio.Event()
     loop = asyncio.get_running_loop()
     for one in (signal.SIGINT, signal.SIGTERM):
         loop.add_signal_handler(one, stopped.set)
-    return await serve_node(settings, stopped, installed.check)
+    on_started = None if launch.data is None else partial(_welcome, ManagedDirectory(launch.data))
+    return await serve_node(settings, stopped, InstalledVersion(launch, settings).check, on_started)
+
+
+async def _welcome(managed: ManagedDirectory, services: Services) -> None:
+    """Create the first key and buckets, then show how to log in."""
+    try:
+        await provision(services, managed, provisions_of(managed, os.environ))
+    except (DynafsError, OSError) as error:
+        get_logger().error("node.not_provisioned", reason=message_of(error))
+    endpoint = endpoint_of(services.settings)
+    get_logger().info("node.login", console=endpoint.url, s3=endpoint.s3_url, credentials=login_command(managed.data))
+    if os.isatty(1):
+        with suppress(OSError):
+            print_text(f"\n{greeting(endpoint, managed.data)}\n")

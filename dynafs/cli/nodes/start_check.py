@@ -1,20 +1,20 @@
-"""`dynafs serve --check`: whether this version would start with a settings file and rejoin its cluster.
+"""`dynafs config check` and `dynafs serve --check`: whether this version would start, and rejoin its cluster.
 
 The check writes nothing and takes no lock, so it can run beside the node that it would replace.
 """
 
 import asyncio
 import errno
-import os
 import socket
 from pathlib import Path
 
 import msgspec
 
 from dynafs import __version__
+from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.output import EXIT_USAGE, fail, message_of
 from dynafs.cli.terminal import err, out, print_json
-from dynafs.config import Settings, load_settings, split_address
+from dynafs.config import Settings, split_address
 from dynafs.errors import ConfigError, DynafsError, PeerTimeout, PeerUnreachable
 from dynafs.http import take_descriptors
 from dynafs.http.connections.certificate import ServerCertificate
@@ -22,7 +22,6 @@ from dynafs.node import ring_of
 from dynafs.observe.events import configure_logs
 from dynafs.peers.asking import ask_at
 from dynafs.peers.credentials import Credentials
-from dynafs.runtime import named
 from dynafs.storage.directory import KEY_FILE, read_identity, read_node_key
 from dynafs.system import SystemClock
 from dynafs.wire.handshake import WIRE_VERSION, Hello
@@ -47,12 +46,13 @@ class StartCheck(msgspec.Struct):
     addresses_in_use: list[str] = []
 
 
-def run_check(config: Path, *, is_insecure: bool, as_json: bool) -> None:
+def run_check(launch: Launch, *, with_peers: bool, as_json: bool) -> None:
     """Print the result of the check; exit with an error if it found problems."""
     configure_logs("error", "auto")
     found = StartCheck(__version__, WIRE_VERSION)
     try:
-        _check(named(load_settings(config, os.environ, is_insecure=is_insecure)), found)
+        found.warnings += launch.warnings()
+        _check(launch.settings(), found, with_peers=with_peers)
     except ConfigError as error:
         found.problems += error.problems
     except (DynafsError, OSError) as error:
@@ -62,9 +62,9 @@ def run_check(config: Path, *, is_insecure: bool, as_json: bool) -> None:
     for warning in [*found.warnings, *(f"{member} does not answer" for member in found.unreached)]:
         err.warn(warning)
     if found.problems:
-        fail(f"dynafs {__version__} cannot run with {config}:", EXIT_USAGE, found.problems)
+        fail(f"dynafs {__version__} cannot run with {launch.source}:", EXIT_USAGE, found.problems)
     if not as_json:
-        out.say(f"dynafs {__version__} can run with {config}")
+        out.say(f"dynafs {__version__} can run with {launch.source}")
 
 
 def listening_addresses(settings: Settings) -> list[str]:
@@ -72,7 +72,7 @@ def listening_addresses(settings: Settings) -> list[str]:
     return [address for address in (settings.peer_listen, settings.http.listen, settings.s3.listen) if address]
 
 
-def _check(settings: Settings, found: StartCheck) -> None:
+def _check(settings: Settings, found: StartCheck, *, with_peers: bool) -> None:
     take_descriptors(settings)
     ServerCertificate.of(settings.http)
     for address in listening_addresses(settings):
@@ -81,7 +81,10 @@ def _check(settings: Settings, found: StartCheck) -> None:
     found.data_dir = str(path.resolve())
     if settings.node.data_dir.startswith("~"):
         found.warnings.append(f"node.data_dir is {found.data_dir}, not in a home directory; set it to that path")
-    if read_identity(path, settings.cluster.id, settings.node.name) is None:
+    identity = read_identity(path, settings.cluster.id, settings.node.name)
+    if not with_peers:
+        return
+    if identity is None:
         found.warnings.append(f"{path} holds no data, so the node would start empty; peers were not contacted")
     elif not (path / KEY_FILE).exists():
         found.warnings.append(

@@ -1,6 +1,5 @@
 """`dynafs storage`: repair or export the data directories of stopped nodes."""
 
-import os
 from collections import Counter
 from pathlib import Path
 from secrets import token_hex
@@ -8,9 +7,9 @@ from typing import Annotated
 
 import typer
 
+from dynafs.cli.nodes.commands import ConfigOption, DataOption, SetOption, launch_of
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, fail, human_size, message_of
 from dynafs.cli.terminal import err, out
-from dynafs.config import load_settings
 from dynafs.config.user_files import user_path
 from dynafs.errors import DynafsError
 
@@ -24,9 +23,10 @@ def storage() -> None:
 
 @storage_app.command("rebuild-index")
 def rebuild(
-    config: Annotated[
-        Path, typer.Option("--config", metavar="FILE", parser=user_path, help="Settings file of the node.")
-    ],
+    context: typer.Context,
+    data: DataOption = None,
+    config: ConfigOption = None,
+    assignments: SetOption = None,
     from_scratch: Annotated[
         bool,
         typer.Option("--from-scratch", help="Move an unreadable index aside. Its records are lost on this node."),
@@ -36,12 +36,11 @@ def rebuild(
     """Check the index, repair it if no record is lost by that, and index the segment files again."""
     # Only here, see `main`.
     from dynafs.membership.stored_ring import check_index_is_replaceable, is_single_copy  # noqa: PLC0415
-    from dynafs.runtime import named  # noqa: PLC0415
     from dynafs.storage.directory import IDENTITY_FILE, DataDirectory  # noqa: PLC0415
     from dynafs.storage.offline_repair import rebuild_index, restore_index, set_index_aside  # noqa: PLC0415
 
     try:
-        settings = named(load_settings(config, os.environ, is_insecure=True))
+        settings = launch_of(context, data, config, assignments, insecure=True).settings()
         path = Path(settings.node.data_dir)
         if not (path / IDENTITY_FILE).exists():
             fail(f"{path} is not a data directory: check node.data_dir, and that its disk is mounted", EXIT_USAGE)

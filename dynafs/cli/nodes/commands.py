@@ -1,0 +1,135 @@
+"""`dynafs serve`, `dynafs config check` and `dynafs credentials`. They import a node's code late; see `main`."""
+
+import os
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from dynafs.cli.options import JsonOption, data_directory, directory_path, is_given, shared_options
+from dynafs.cli.output import EXIT_USAGE, fail
+from dynafs.config.defaults import PORT_OFFSET_MAX
+from dynafs.config.user_files import user_path
+
+if TYPE_CHECKING:
+    from dynafs.cli.nodes.launch import Launch
+
+config_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shared_options)
+
+ConfigOption = Annotated[
+    Path | None,
+    typer.Option("--config", metavar="FILE", parser=user_path, help="Settings file; with --data, it may be partial."),
+]
+DataOption = Annotated[
+    Path | None,
+    typer.Option(
+        "--data", metavar="DIRECTORY", parser=directory_path,
+        help="Directory for the node's data and secrets. Default without --config: DYNAFS_DATA.",
+    ),
+]  # fmt: skip
+InsecureOption = Annotated[
+    bool, typer.Option("--insecure", help="Allow a public address without a token or without TLS.")
+]
+PlainOption = Annotated[
+    bool, typer.Option("--plain-http", help="Allow a public address without TLS, for a TLS proxy; keys stay required.")
+]
+NameOption = Annotated[str, typer.Option("--name", metavar="NAME", help="Name of a new node; default: the host name.")]
+ListenOption = Annotated[
+    str,
+    typer.Option("--listen", metavar="HOST", envvar="DYNAFS_LISTEN", help="With --data: host of HTTP and S3."),
+]
+OffsetOption = Annotated[
+    int,
+    typer.Option(
+        "--port-offset", metavar="N", envvar="DYNAFS_PORT_OFFSET", min=0, max=PORT_OFFSET_MAX,
+        help="With --data: add N to the ports 8080 (HTTP), 8480 (S3), 7400 (peers) and 7500 (gossip).",
+    ),
+]  # fmt: skip
+SetOption = Annotated[
+    list[str] | None, typer.Option("--set", metavar="SECTION.FIELD=VALUE", help="Override a setting; repeatable.")
+]
+
+
+def launch_of(
+    context: typer.Context, data: Path | None, config: Path | None, assignments: list[str] | None = None,
+    name: str = "", listen: str = "", port_offset: int = 0, plain_http: bool = False, insecure: bool = False,
+) -> "Launch":  # fmt: skip
+    """Return the launch for a command's options; exit if they do not fit together."""
+    from dynafs.cli.nodes.launch import Launch  # noqa: PLC0415
+
+    # The image sets DYNAFS_DATA, which must not affect a node that runs from a settings file.
+    data = data or data_directory(context, {} if config else os.environ)
+    if data is None and config is None:
+        fail("use --data DIRECTORY, or --config FILE for a node with a settings file", EXIT_USAGE)
+    for option in ("listen", "port_offset"):
+        if data is None and is_given(context, option):
+            fail(f"--{option.replace('_', '-')} needs --data; use --set to override a settings file", EXIT_USAGE)
+    shorthands = [*([f"node.name={name}"] if name else []), *(["http.allow_plain=true"] if plain_http else [])]
+    return Launch(config, data, insecure, (*(assignments or ()), *shorthands), listen, port_offset)
+
+
+def serve(
+    context: typer.Context,
+    data: DataOption = None,
+    config: ConfigOption = None,
+    name: NameOption = "",
+    listen: ListenOption = "",
+    port_offset: OffsetOption = 0,
+    assignments: SetOption = None,
+    plain_http: PlainOption = False,
+    insecure: InsecureOption = False,
+    check: Annotated[
+        bool,
+        typer.Option("--check", help="Only check settings, data directory and peers; safe beside the running node."),
+    ] = False,
+    as_json: JsonOption = False,
+) -> None:
+    """Run one node in the foreground.
+
+    With --data it needs no settings file: it creates its secrets, and serves the console and S3 on 127.0.0.1.
+    """
+    from dynafs.cli.nodes.serving import run_launch  # noqa: PLC0415
+    from dynafs.cli.nodes.start_check import run_check  # noqa: PLC0415
+
+    launch = launch_of(context, data, config, assignments, name, listen, port_offset, plain_http, insecure)
+    if check:
+        run_check(launch, with_peers=True, as_json=as_json)
+    elif as_json:
+        fail("dynafs serve has no option --json without --check; log.format sets the format of the log", EXIT_USAGE)
+    else:
+        run_launch(launch)
+
+
+@config_app.command("check")
+def check_config(
+    context: typer.Context,
+    file: Annotated[Path | None, typer.Argument(metavar="[FILE]", parser=user_path, help="Same as --config.")] = None,
+    data: DataOption = None,
+    config: ConfigOption = None,
+    name: NameOption = "",
+    listen: ListenOption = "",
+    port_offset: OffsetOption = 0,
+    assignments: SetOption = None,
+    plain_http: PlainOption = False,
+    insecure: InsecureOption = False,
+    as_json: JsonOption = False,
+) -> None:
+    """Check that `dynafs serve` would accept these options, settings and variables on this machine.
+
+    It writes nothing and contacts no other node; `dynafs serve --check` also tries the peers.
+    """
+    from dynafs.cli.nodes.start_check import run_check  # noqa: PLC0415
+
+    if file and config:
+        fail("name the settings file once: as FILE or with --config", EXIT_USAGE)
+    launch = launch_of(context, data, file or config, assignments, name, listen, port_offset, plain_http, insecure)
+    run_check(launch, with_peers=False, as_json=as_json)
+
+
+def credentials(context: typer.Context, data: DataOption = None, as_json: JsonOption = False) -> None:
+    """Print the addresses and secrets of a node on this machine, as commands for a shell."""
+    from dynafs.cli.nodes.login import print_credentials  # noqa: PLC0415
+
+    if (data := data_directory(context, os.environ)) is None:
+        fail("use --data DIRECTORY, as for dynafs serve", EXIT_USAGE)
+    print_credentials(data, as_json=as_json)

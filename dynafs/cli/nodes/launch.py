@@ -1,0 +1,159 @@
+"""From the options of `dynafs serve` to the settings of a node. Starts, checks and offline commands all use this.
+
+With `--config` alone, the file has all settings. With `--data`, each of these overrides the ones before it: defaults,
+what the directory remembers, a settings file, environment variables, options.
+"""
+
+import os
+import re
+import secrets
+import socket
+from pathlib import Path
+from typing import NamedTuple
+
+import msgspec
+
+from dynafs.cli.nodes.managed import ACCESS_KEY_FILE, KEPT_FILE, SECRET_FILE, TOKEN_FILE, ManagedDirectory
+from dynafs.cli.nodes.provisioning import Provisions, new_access_key
+from dynafs.config import Settings, joined, split_address
+from dynafs.config.defaults import HTTP_PORT, LOOPBACK, PEER_PORT, S3_PORT, gossip_port_for, own_address
+from dynafs.config.endpoint import ENDPOINT_FILE, endpoint_of
+from dynafs.config.loading import draft_settings, read_tables, settings_from
+from dynafs.config.overrides import Tables, from_assignments, from_environment, merged, misspelled_variables
+from dynafs.config.problems import Problems
+from dynafs.config.secret_files import SECRETS
+from dynafs.config.user_files import user_path
+from dynafs.errors import ConfigError
+from dynafs.ring.names import is_address
+from dynafs.runtime import named
+from dynafs.storage.directory import SETTINGS_FILE, name_in, read_identity
+from dynafs.storage.mounts import check_mounts
+
+#: {variable that supplies a secret: the file in which it is generated otherwise}
+GENERATED = {"DYNAFS_CLUSTER_SECRET": SECRET_FILE, "DYNAFS_HTTP_TOKEN": TOKEN_FILE}
+
+
+class _Plan(NamedTuple):
+    """The settings of a managed node, and what it has to write before it starts. secrets: {file: text}."""
+
+    settings: Settings
+    kept: Tables
+    secrets: dict[str, str]
+
+
+class Launch(msgspec.Struct, frozen=True):
+    """The options that say how a node starts; `config` or `data` is set. Methods raise DynafsError and OSError."""
+
+    config: Path | None = None
+    data: Path | None = None
+    is_insecure: bool = False
+    #: SECTION.FIELD=VALUE
+    assignments: tuple[str, ...] = ()
+    #: host of HTTP and S3
+    listen: str = ""
+    port_offset: int = 0
+
+    @property
+    def source(self) -> str:
+        """Where the settings come from, for messages."""
+        return str(self.config or self.data)
+
+    def warnings(self) -> list[str]:
+        """Return likely mistakes that do not prevent a start."""
+        return [] if self.data is None else misspelled_variables(os.environ)
+
+    def settings(self) -> Settings:
+        """Return the validated settings without writing anything. Secrets that do not exist yet are placeholders."""
+        if self.data is not None:
+            return self._plan(ManagedDirectory(self.data)).settings
+        assert self.config is not None
+        problems = Problems()
+        tables = merged(read_tables(self.config), self._options(problems))
+        return named(settings_from(tables, self.config, os.environ, problems))
+
+    def prepare(self) -> Settings:
+        """Return the settings to start with. Once they are valid, store a managed node's new secrets and identity."""
+        settings = self.settings()
+        if self.data is None:
+            return settings
+        check_mounts(self.data, settings.storage)
+        read_identity(self.data, settings.cluster.id, settings.node.name)
+        managed = ManagedDirectory(self.data)
+        with managed.locked():
+            plan = self._plan(managed)
+            for name, text in plan.secrets.items():
+                managed.write(name, text)
+            managed.write_json(KEPT_FILE, plan.kept)
+            managed.write_json(ENDPOINT_FILE, endpoint_of(plan.settings))
+        return plan.settings
+
+    def _options(self, problems: Problems) -> Tables:
+        return from_assignments([*self.assignments, *(["http.insecure=true"] if self.is_insecure else [])], problems)
+
+    def _plan(self, managed: ManagedDirectory) -> _Plan:
+        problems, file = Problems(), self.config or managed.data / SETTINGS_FILE
+        in_file = read_tables(file) if self.config or os.path.lexists(file) else {}
+        given = merged(in_file, from_environment(os.environ), self._options(problems))
+        kept = self._identity(managed, given)
+        tables = self._tables(managed, kept, given, problems)
+        environment, new = dict(os.environ), dict[str, str]()
+        for variable, name in GENERATED.items():
+            section, field = SECRETS[variable]
+            table = getattr(draft_settings(tables), section)
+            if environment.get(variable) or getattr(table, field) or getattr(table, f"{field}_file"):
+                continue
+            tables = merged(tables, {section: {f"{field}_file": str(managed.path / name)}})
+            if not os.path.lexists(managed.path / name):
+                environment[variable] = new[name] = secrets.token_hex(32)
+                # A node that ran from a settings file may never have had a token.
+                if managed.has_data and (name == SECRET_FILE or managed.kept()):
+                    problems.add(
+                        f"{section}.{field}",
+                        f"{managed.data} holds data, but {managed.path / name} is missing; restore it, or set "
+                        f"{variable} or {variable}_FILE",
+                    )
+        is_founding = "members" in kept["cluster"] and not managed.has_data
+        if Provisions.of(os.environ, problems).key is None and is_founding:
+            new[ACCESS_KEY_FILE] = new_access_key()
+        return _Plan(settings_from(tables, file, environment, problems), kept, new)
+
+    def _identity(self, managed: ManagedDirectory, given: Tables) -> Tables:
+        """Return the settings to remember: those that the data depends on, and that a new host name must not change."""
+        kept = merged({"cluster": {}}, managed.kept())
+        if not managed.has_data and kept["cluster"].pop("members", None):
+            kept["cluster"].pop("n", None)  # an interrupted first start has not founded a cluster
+        host = re.sub(r"[^a-zA-Z0-9_-]", "-", socket.gethostname().partition(".")[0])[:60] or "node"
+        draft = draft_settings(merged({} if managed.has_data else {"node": {"zone": host}}, kept, given))
+        node, cluster = draft.node, draft.cluster
+        name = node.name or name_in(managed.data) or (f"{host}-{self.port_offset}" if self.port_offset else host)
+        kept = merged(kept, {"node": {"name": name, "zone": node.zone}, "cluster": {"id": cluster.id}})
+        if cluster.members or cluster.seeds or (managed.has_data and cluster.n == 1):
+            return kept
+        if managed.has_data:
+            advice = f"add the --config or variables that it was created with, or restore {managed.path}"
+            raise ConfigError([f"{managed.data} holds data, but not the settings of its cluster; {advice}"])
+        founding = {"n": 1, "partitions": cluster.partitions, "members": [{"node": name, "zone": node.zone}]}
+        return merged(kept, {"cluster": founding})
+
+    def _tables(self, managed: ManagedDirectory, kept: Tables, given: Tables, problems: Problems) -> Tables:
+        """Return all settings except generated secrets."""
+        name, offset = kept["node"]["name"], self.port_offset
+        draft = draft_settings(merged(kept, given))
+        if draft.node.data_dir and user_path(draft.node.data_dir).resolve() != managed.data.resolve():
+            problems.add("node.data_dir", f"is {draft.node.data_dir}, but --data is {managed.data}")
+        listed = next((member.address for member in draft.cluster.members if member.node == name), "")
+        peers = draft.node.listen or listed or joined(LOOPBACK, PEER_PORT + offset)
+        defaults = {
+            "node": {"listen": peers, "gossip_port": gossip_port_for(peers)},
+            "http": {"listen": joined(LOOPBACK, HTTP_PORT + offset)},
+            "s3": {"listen": joined(LOOPBACK, S3_PORT + offset)},
+        }
+        tables = merged(defaults, kept, given, {"node": {"name": name, "data_dir": str(managed.data)}})
+        draft = draft_settings(tables)
+        for section, address in (("http", draft.http.listen), ("s3", draft.s3.listen)):
+            if self.listen and is_address(address):
+                tables = merged(tables, {section: {"listen": joined(self.listen, split_address(address)[1])}})
+        if "members" in kept["cluster"] and not listed:
+            members = [{**member, "address": own_address(draft.node)} for member in kept["cluster"]["members"]]
+            tables = merged(tables, {"cluster": {"members": members}})
+        return tables

@@ -1,0 +1,57 @@
+"""How to log in to a managed node.
+
+The node itself never prints a secret, even to a terminal: `docker run -t` provides one and still logs all output.
+"""
+
+import os
+import shlex
+from pathlib import Path
+
+from dynafs.cli.nodes.managed import ManagedDirectory
+from dynafs.cli.nodes.provisioning import provisions_of
+from dynafs.cli.output import EXIT_USAGE, fail, message_of
+from dynafs.cli.terminal import print_json, print_text, shown
+from dynafs.config.endpoint import Endpoint, read_endpoint
+from dynafs.errors import DynafsError
+
+
+def login_command(data: Path) -> str:
+    """Return the command that shows a node's credentials."""
+    return shlex.join(["dynafs", "credentials", "--data", str(data.absolute())])
+
+
+def greeting(endpoint: Endpoint, data: Path) -> str:
+    """Return what a person needs to know once the node runs."""
+    rows = {
+        "Console": f"{endpoint.url}/",
+        "S3": endpoint.s3_url,
+        "Log in": login_command(data),
+        "Commands": shlex.join(["dynafs", "--data", str(data.absolute()), "ls"]),
+    }
+    return "".join(f"  {label:<10}{shown(text)}\n" for label, text in rows.items() if text)
+
+
+def print_credentials(data: Path, *, as_json: bool) -> None:
+    """Print the variables for dynafs and S3 clients; exit with an error if they cannot be read."""
+    try:
+        endpoint = read_endpoint(data)
+        token, key = endpoint.token(os.environ), provisions_of(ManagedDirectory(data), os.environ).key
+    except (DynafsError, OSError) as error:
+        fail(message_of(error), EXIT_USAGE)
+    variables = {"DYNAFS_URL": endpoint.url, "DYNAFS_TOKEN": token, "DYNAFS_CA": endpoint.ca}
+    if endpoint.s3_url:
+        variables |= {"AWS_ENDPOINT_URL": endpoint.s3_url, "AWS_CA_BUNDLE": endpoint.ca}
+        variables |= dict.fromkeys(("AWS_REGION", "AWS_DEFAULT_REGION"), "us-east-1")
+    if key is not None:
+        variables |= {"AWS_ACCESS_KEY_ID": key.key_id, "AWS_SECRET_ACCESS_KEY": key.secret}
+    variables = {name: value for name, value in variables.items() if value}
+    if as_json:
+        print_json(variables)
+        return
+    lines = [f"export {name}={shlex.quote(value)}" for name, value in variables.items()]
+    lines.append(
+        f'# Console: log in with the id "token" and {"DYNAFS_TOKEN" if token else "http.token"} as the secret.'
+    )
+    if key is None:
+        lines.append("# S3: use an existing access key, or make one with: dynafs key create")
+    print_text("\n".join(lines) + "\n")

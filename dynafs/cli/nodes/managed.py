@@ -1,0 +1,82 @@
+"""What `dynafs serve --data DIR` keeps in DIR/managed instead of a settings file.
+
+settings.json      what the first start decided: name, zone, and founding member or seeds
+cluster-secret     unless the operator supplies it
+http-token         likewise
+access-key         the first access key as ID.SECRET, likewise
+provisioned.json   the first keys and buckets that have been created
+endpoint.json      see `config.endpoint`
+"""
+
+import fcntl
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any, TypeVar
+
+import msgspec
+
+from dynafs.config.endpoint import MANAGED_FOLDER
+from dynafs.config.overrides import Tables, merged
+from dynafs.errors import StoreRefused
+from dynafs.storage.directory import IDENTITY_FILE, is_in_use, make_durably, write_durably
+
+KEPT_FILE, SECRET_FILE, TOKEN_FILE = "settings.json", "cluster-secret", "http-token"
+ACCESS_KEY_FILE, PROVISIONED_FILE = "access-key", "provisioned.json"
+
+T = TypeVar("T")
+
+
+class ManagedDirectory:
+    """The managed files of one data directory. Methods raise StoreRefused and OSError."""
+
+    def __init__(self, data: Path) -> None:
+        """Nothing is created before `locked`."""
+        self.data, self.path = data, data / MANAGED_FOLDER
+
+    @property
+    def has_data(self) -> bool:
+        """Whether a node has opened the data directory before."""
+        return (self.data / IDENTITY_FILE).exists()
+
+    @contextmanager
+    def locked(self) -> Iterator[None]:
+        """Create the directory and keep other starts out, which would otherwise mix their secrets with this one's."""
+        make_durably(self.data)
+        fd = os.open(self.data, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        try:
+            fcntl.flock(fd, fcntl.LOCK_EX)
+            if is_in_use(self.data):
+                raise StoreRefused(f"data directory {self.data} is in use by another process")
+            make_durably(self.path)
+            yield
+        finally:
+            os.close(fd)
+
+    def kept(self) -> Tables:
+        """Return the remembered settings."""
+        return self.read_json(KEPT_FILE, dict[str, dict[str, Any]]) or {}
+
+    def keep(self, tables: Tables) -> None:
+        """Remember these settings in addition."""
+        self.write_json(KEPT_FILE, merged(self.kept(), tables))
+
+    def read_json(self, name: str, kind: type[T]) -> T | None:
+        """Return the contents of a file, None if it does not exist."""
+        try:
+            return msgspec.json.decode((self.path / name).read_bytes(), type=kind)
+        except FileNotFoundError:
+            return None
+        except (UnicodeDecodeError, msgspec.DecodeError) as error:
+            raise StoreRefused(f"{self.path / name} is damaged: {error}; restore it from a backup") from None
+
+    def write_json(self, name: str, value: object) -> None:
+        """Replace a JSON file; see `write`."""
+        self.write(name, msgspec.json.format(msgspec.json.encode(value)).decode())
+
+    def write(self, name: str, text: str) -> None:
+        """Replace a private file atomically. An unchanged one is not written, so that a node starts on a full disk."""
+        path, data = self.path / name, f"{text}\n".encode()
+        if not path.exists() or path.read_bytes() != data:
+            write_durably(path, data)

@@ -1,0 +1,50 @@
+"""The standard ports, and the defaults that depend on other settings."""
+
+import socket
+from collections.abc import Mapping
+from typing import Any
+
+from dynafs.config.addresses import is_unspecified, joined, split_address
+from dynafs.config.overrides import Tables, merged
+from dynafs.config.sections import NodeSettings, Settings
+from dynafs.ring.names import is_address
+
+LOOPBACK = "127.0.0.1"
+HTTP_PORT, S3_PORT, PEER_PORT, GOSSIP_PORT = 8080, 8480, 7400, 7500
+#: A higher offset would put one node's peer port on another node's gossip port.
+PORT_OFFSET_MAX = GOSSIP_PORT - PEER_PORT - 1
+
+
+def with_defaults(raw: Mapping[str, Any], given: Settings) -> Tables:
+    """Return the tables with the settings that follow from others. given: the same tables, not validated yet."""
+    cluster = raw.get("cluster")
+    if not isinstance(cluster, Mapping):
+        return dict(raw)
+    n = given.cluster.n
+    if "r" in cluster or "w" in cluster:
+        # Not below 2, which 0.1.0 used for the omitted one.
+        quorum = min(n, max(2, n + 1 - (given.cluster.r if "r" in cluster else given.cluster.w)))
+    else:
+        quorum = n // 2 + 1
+    tables = merged({"cluster": {"r": quorum, "w": quorum}} if n >= 1 else {}, raw)
+    if n != 1 or given.cluster.members or given.cluster.seeds:
+        return tables
+    name, address = given.node.name or "n1", own_address(given.node)
+    member = {"node": name, "address": address, "zone": given.node.zone}
+    gossip = {"node": {"gossip_port": gossip_port_for(address)}}
+    return merged(gossip, tables, {"node": {"name": name}, "cluster": {"members": [member]}})
+
+
+def own_address(node: NodeSettings) -> str:
+    """Return the address at which peers reach a node that no member list names."""
+    if not is_address(node.listen):
+        return joined(LOOPBACK, PEER_PORT)
+    if is_unspecified(node.listen):
+        return joined(socket.gethostname(), split_address(node.listen)[1])
+    return node.listen
+
+
+def gossip_port_for(peer_address: str) -> int:
+    """Return the fixed gossip port that belongs to a peer address."""
+    port = split_address(peer_address)[1] if is_address(peer_address) else PEER_PORT
+    return port + GOSSIP_PORT - PEER_PORT

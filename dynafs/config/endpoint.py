@@ -1,0 +1,66 @@
+"""How commands on the same machine reach a node that runs with `--data`. The node records it at every start."""
+
+from collections.abc import Mapping
+from pathlib import Path
+
+import msgspec
+
+from dynafs.config.addresses import is_unspecified, joined, split_address
+from dynafs.config.defaults import LOOPBACK
+from dynafs.config.sections import Settings
+from dynafs.config.user_files import read_text
+from dynafs.errors import ConfigError
+
+MANAGED_FOLDER, ENDPOINT_FILE = "managed", "endpoint.json"
+
+
+class Endpoint(msgspec.Struct, frozen=True):
+    """Paths are relative to the data directory if they are inside it, because a volume has another path on its host.
+
+    token_file: empty if the token is not in a file of its own. ca: the certificate to trust, empty without TLS.
+    """
+
+    url: str
+    s3_url: str = ""
+    token_file: str = ""
+    ca: str = ""
+
+    def token(self, environment: Mapping[str, str]) -> str:
+        """Return the node's http.token, empty if it is unknown here. Raises OSError."""
+        if self.token_file:
+            return read_text(Path(self.token_file)).strip()
+        return environment.get("DYNAFS_HTTP_TOKEN", "")
+
+
+def endpoint_of(settings: Settings) -> Endpoint:
+    """Return the endpoint of a node with these settings."""
+    http, data = settings.http, Path(settings.node.data_dir).absolute()
+    scheme = "https" if http.tls_certificate else "http"
+
+    def url(address: str) -> str:
+        host, port = split_address(address)
+        if is_unspecified(address):
+            host = "::1" if ":" in host else LOOPBACK
+        return f"{scheme}://{joined(host, port)}"
+
+    def portable(file: str) -> str:
+        path = Path(file).absolute()
+        return file and str(path.relative_to(data) if path.is_relative_to(data) else path)
+
+    s3 = settings.s3.listen
+    return Endpoint(url(http.listen), s3 and url(s3), portable(http.token_file), portable(http.tls_certificate))
+
+
+def read_endpoint(data: Path) -> Endpoint:
+    """Return the endpoint with absolute paths. Raises ConfigError."""
+    path = data / MANAGED_FOLDER / ENDPOINT_FILE
+    try:
+        found = msgspec.json.decode(path.read_bytes(), type=Endpoint)
+    except FileNotFoundError:
+        raise ConfigError([f"no node has run with `dynafs serve --data {data}`"]) from None
+    except OSError as error:
+        raise ConfigError([f"{path} cannot be read: {error.strerror}; run this as the node's user"]) from None
+    except (UnicodeDecodeError, msgspec.DecodeError) as error:
+        raise ConfigError([f"{path} is damaged: {error}; restart the node to rewrite it"]) from None
+    token_file, ca = (file and str(data.absolute() / file) for file in (found.token_file, found.ca))
+    return msgspec.structs.replace(found, token_file=token_file, ca=ca)
