@@ -13,6 +13,8 @@ from typing import NamedTuple
 from dynafs.errors import PreconditionFailed
 from dynafs.files.ranges import ByteRange, parse_ranges
 
+#: What the S3 API appends to an ETag that is not an MD5.
+NOT_MD5 = "-0"
 _DAYS, _LONG_DAYS = (
     "Mon|Tue|Wed|Thu|Fri|Sat|Sun",
     "Monday|Tuesday|Wednesday|Thursday|Friday|Saturday|Sunday",
@@ -92,6 +94,11 @@ def allows_range(if_range: str | None, current: Validators, now_s: float) -> boo
         return if_range == f'"{current.etag}"'
     date_s = parse_date(if_range, now_s)
     return date_s is not None and date_s == current.modified_s and now_s >= date_s + 1
+
+
+def unmarked(header: str | None) -> str | None:
+    """Return a conditional header without `NOT_MD5` in its ETags, so that an ETag from one API works in the other."""
+    return header and header.replace(f'{NOT_MD5}"', '"')
 
 
 def names_etag(header: str, etag: str, *, weak: bool) -> bool:

@@ -14,7 +14,7 @@ from aiohttp import HttpVersion, HttpVersion11, web
 from multidict import CIMultiDict, CIMultiDictProxy
 
 from dynafs.errors import BodyIncomplete, NotSupported, RequestInvalid
-from dynafs.files.conditions import Conditions
+from dynafs.files.conditions import Conditions, unmarked
 from dynafs.files.write_condition import WriteCondition
 
 Headers = CIMultiDictProxy[str] | CIMultiDict[str]
@@ -64,8 +64,9 @@ def conditions_of(headers: Headers) -> Conditions | None:
     if _CONDITIONS.isdisjoint([name.lower() for name in headers]):
         return None
     return Conditions(
-        joined(headers, "If-Match"), joined(headers, "If-Unmodified-Since"), joined(headers, "If-None-Match"),
-        joined(headers, "If-Modified-Since"), headers.get("If-Range"), headers.get("Range"),
+        unmarked(joined(headers, "If-Match")), joined(headers, "If-Unmodified-Since"),
+        unmarked(joined(headers, "If-None-Match")), joined(headers, "If-Modified-Since"),
+        unmarked(headers.get("If-Range")), headers.get("Range"),
     )  # fmt: skip
 
 
@@ -73,7 +74,7 @@ def write_condition_of(headers: Headers) -> WriteCondition | None:
     """Return the condition of a write, None if there is none. Raises RequestInvalid for one that is malformed."""
     if "If-Match" not in headers and "If-None-Match" not in headers:
         return None
-    condition = WriteCondition(joined(headers, "If-Match"), joined(headers, "If-None-Match"))
+    condition = WriteCondition(unmarked(joined(headers, "If-Match")), unmarked(joined(headers, "If-None-Match")))
     condition.check()
     return condition
 

@@ -9,6 +9,7 @@ import pytest
 
 from dynafs.client import DynafsClient
 from dynafs.node import Node
+from tests.cli.in_process import dynafs
 from tests.s3.conftest import TOKEN, S3Cluster, refusal
 from tests.s3.raw_requests import signed
 from tests.support.ports import free_port
@@ -137,3 +138,24 @@ async def test_the_location_of_a_key_with_dot_segments_resolves_to_that_key(own)
 
     for location in (posted, completed["Location"]):
         assert unquote(urljoin(server.url, urlsplit(location).path)) == f"{server.url}/own/a/../b"
+
+
+async def test_native_conditions_take_an_etag_from_s3(own):
+    server, s3 = own
+    await put_natively(server)
+    tag = (await s3.head_object(**FILE))["ETag"]
+    code, _, err = await dynafs(
+        "rm", "-n", "own/k", "--if-match", tag[1:-1], "--token", TOKEN, url=server.cluster.url()
+    )
+    assert code == 0, err
+    async with aiohttp.ClientSession(server.cluster.url(), headers={"Authorization": f"Bearer {TOKEN}"}) as native:
+        for method, headers, status in (
+            ("GET", {"If-Match": tag}, 200),
+            ("GET", {"If-None-Match": f'"other", W/{tag}'}, 304),
+            ("GET", {"If-Range": tag, "Range": "bytes=1-"}, 206),
+            ("PUT", {"If-None-Match": tag}, 412),
+            ("PUT", {"If-Match": tag}, 201),
+            ("DELETE", {"If-Match": tag}, 412),
+        ):
+            async with native.request(method, "/v1/files/own/k", headers=headers) as response:
+                assert response.status == status, (method, headers)

@@ -19,7 +19,7 @@ from dynafs.client.requests.retries import asks_for_patience, delete_with_retrie
 from dynafs.client.terms import write_terms
 from dynafs.errors import NotFound, PreconditionFailed
 from dynafs.files import FileName
-from dynafs.files.conditions import names_etag
+from dynafs.files.conditions import names_etag, unmarked
 
 FolderArgument = Annotated[str, typer.Argument(metavar="BUCKET[/PREFIX]", help="A bucket, or a folder in it.")]
 RecursiveOption = Annotated[
@@ -103,7 +103,8 @@ def rm(
 async def _check_deletion(client: DynafsClient, name: FileName, if_match: str | None) -> None:
     """Raise DynafsError if the file is missing or has another ETag."""
     etag = (await client.stat(name.bucket, name.path)).etag
-    if if_match is not None and not names_etag(write_terms(if_match)["If-Match"], etag, weak=False):
+    wanted = unmarked(write_terms(if_match).get("If-Match"))
+    if wanted is not None and not names_etag(wanted, etag, weak=False):
         raise PreconditionFailed("If-Match", etag)
 
 

@@ -8,10 +8,10 @@ is removed from requests. No multipart upload has zero parts, so the suffix is n
 import re
 
 from dynafs.files import Version
+from dynafs.files.conditions import NOT_MD5, unmarked
 from dynafs.files.version import ETAG_DIGEST
 from dynafs.services import Services
 
-NOT_MD5 = "-0"
 #: Older nodes would fail a condition with the suffix, and a load balancer may send the next request to one of them.
 SUFFIX_SINCE = 5
 _BARE_TAG = re.compile(r'[^"*,\s]+')
@@ -45,4 +45,4 @@ def stored_condition(given: str | None) -> str | None:
     """Return the value of a conditional header in terms of stored ETags. A single ETag may lack its quotes."""
     if given is None:
         return None
-    return f'"{stored_etag(given)}"' if _BARE_TAG.fullmatch(given.strip()) else given.replace(f'{NOT_MD5}"', '"')
+    return f'"{stored_etag(given)}"' if _BARE_TAG.fullmatch(given.strip()) else unmarked(given)
