@@ -125,3 +125,8 @@ async def test_buckets_may_have_the_names_of_probes(two_buckets):
         await s3.put_bucket_acl(Bucket=bucket, ACL="public-read")
     assert (await unsigned(server.url, "/minio/health/live")).body == b"mine"
     assert b"<Key>health/live</Key>" in (await unsigned(server.url, "/readyz")).body
+
+
+async def test_a_link_to_a_file_may_have_a_field_named_events(two_buckets):
+    server, _ = two_buckets
+    assert (await signed("v4", "GET", "/aaa/k?events=2").send(server.url)).body == b"aaa"

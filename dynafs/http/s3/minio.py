@@ -18,20 +18,21 @@ from dynafs.services import Services
 API_BUCKET = "minio"
 _API_PATH = re.compile(r"/minio/((admin|kms|metrics)/v[0-9]+|(v2|prometheus)/metrics)(/|$)")
 #: {query field that selects an operation of MinIO: the error message}
-_OPERATIONS: Mapping[str, str] = {
+_BUCKET_OPERATIONS: Mapping[str, str] = {
     "events": "watching for events is not supported; list the bucket from time to time",
-    "lambdaArn": "object lambdas are not supported; transform the file in the client",
     "replication-metrics": "replication is not supported; copy the bucket with `rclone sync`",
 }
+_FILE_OPERATIONS = {"lambdaArn": "object lambdas are not supported; transform the file in the client"}
 _ELEMENT_NAME = re.compile(r"[A-Za-z0-9._-]+")
 
 
 async def check_is_s3(services: Services, request: S3Request) -> None:
     """Raise S3Error for a request to another API of MinIO. These are authenticated in other ways, so this comes before
     the signature check."""
+    operations = _FILE_OPERATIONS if request.key else _BUCKET_OPERATIONS
     for name in request.query:
-        if name in _OPERATIONS:
-            raise S3Error("NotImplemented", _OPERATIONS[name])
+        if name in operations:
+            raise S3Error("NotImplemented", operations[name])
     if request.method == "POST" and not request.bucket:
         raise S3Error("NotImplemented", "STS and IAM are not supported; create access keys with `dynafs key create`")
     if not request.is_virtual_hosted and _API_PATH.match(request.path) and not await _names_file(services, request):

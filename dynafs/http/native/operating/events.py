@@ -15,7 +15,6 @@ from dynafs.http.routing.route import Call
 from dynafs.operations.changes import Watcher
 from dynafs.services import Services
 
-#: Type of the body (HTML standard, section 9.2).
 #: Seconds after which an idle stream sends a comment, so that proxies keep it open and lost clients are noticed.
 HEARTBEAT_S = 15.0
 #: A stream ends after this time, and the client connects again: its key may have been revoked.
