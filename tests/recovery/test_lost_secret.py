@@ -29,7 +29,7 @@ async def test_unreadable_keys_are_named_and_reissued(tmp_path):
             assert f"{key_id} cannot be opened" in listed
 
         arguments = ("key", "reissue", kept, "--secret-stdin", "--url", cluster.url("n1"))
-        code, output = await command(*arguments, answer=keys[0]["secret"] + "\n")
+        code, output = await command(*arguments, answer="\N{BYTE ORDER MARK}" + keys[0]["secret"] + "\r\n")
         assert (code, keys[0]["secret"] in output) == (0, False), output
         keys[1] = json.loads(await run(cluster, f"key reissue {replaced} --json"))
         assert "works" in await run(cluster, f"key reissue {kept}", code=1)

@@ -138,7 +138,10 @@ async def _put_one(client: DynafsClient, source: str, target: str, terms: Terms)
 def _opened(source: str) -> Iterator[LocalSource]:
     if not source:
         fail("'': no such file or directory", EXIT_USAGE)
-    with open_standard_input() if source in STANDARD_INPUT else open_source(Path(source)) as opened:
+    path = Path(source)
+    if str(path).startswith("~"):  # Path has dropped the ./ that keeps it from being expanded
+        path = path.absolute()
+    with open_standard_input() if source in STANDARD_INPUT else open_source(path) as opened:
         yield opened
 
 
