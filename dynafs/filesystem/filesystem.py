@@ -4,6 +4,7 @@ import errno
 import os
 import posixpath
 from asyncio import to_thread
+from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
@@ -199,7 +200,7 @@ class DynafsFileSystem(AsyncFileSystem):  # type: ignore[misc]
 
     async def _get(self, rpath: Any, lpath: Any, *arguments: Any, **options: Any) -> Any:
         """Tell `_get_file` which part of a local path the caller chose; the rest comes from the bucket."""
-        root = None if isinstance(lpath, list) else make_path_posix(lpath).rstrip("/")
+        root = make_path_posix(lpath).rstrip("/") if isinstance(lpath, str | os.PathLike) else None
         return await super()._get(rpath, lpath, *arguments, root=root, **options)
 
     async def _get_file(
@@ -220,9 +221,14 @@ class DynafsFileSystem(AsyncFileSystem):  # type: ignore[misc]
             async with open_destination(local) as file:
                 await self._download(path, file.write, callback)
         except (FileNotFoundError, IsADirectoryError):
-            if not await self._isdir(path):
+            if not await self._stands_for_folder(path):
                 raise
             await to_thread(local.mkdir, exist_ok=True)
+
+    async def _stands_for_folder(self, path: str) -> bool:
+        """Some tools mark a folder by an empty file without a trailing slash. Raises FileNotFoundError."""
+        entry = await self._info(path)
+        return entry["type"] != "file" or (not entry["size"] and await self._ls(path, detail=False) != [path])
 
     async def _download(self, path: str, write: Callable[[bytes], object], callback: Callback) -> None:
         if callback is not DEFAULT_CALLBACK or not split(path)[1]:
@@ -269,8 +275,10 @@ class DynafsFileSystem(AsyncFileSystem):  # type: ignore[misc]
         await self._copy(path1, path2, recursive=recursive, maxdepth=maxdepth, on_error="raise", planned=planned)
         if not planned:
             raise os_error(errno.EISDIR, path1)
-        sources = {source for source, _ in planned}
-        for new in [target for _, target in planned]:
+        sources, counts = {source for source, _ in planned}, Counter(new for _, new in set(planned))
+        for old, new in planned:
+            if counts[new] > 1 and not await self._isdir(old):
+                raise OSError(errno.EINVAL, "several files would be moved to the same name", new)
             if not sources.isdisjoint([new, *folders_between("", new)]):
                 raise OSError(errno.EINVAL, "a file or folder cannot be moved onto or into itself", new)
 
@@ -341,8 +349,9 @@ class DynafsFileSystem(AsyncFileSystem):  # type: ignore[misc]
             await self.session.run(path, lambda client: client.make_bucket(bucket))
 
     async def _makedirs(self, path: str, exist_ok: bool = False) -> None:
-        is_bucket = not split(self._strip_protocol(path))[1]
-        with suppress(*[FileExistsError] if exist_ok and is_bucket else []):
+        if exist_ok and split(self._strip_protocol(path))[1]:
+            return  # fsspec asks before each write, and a file does not stand in the way of names below it
+        with suppress(*[FileExistsError] if exist_ok else []):
             await self._mkdir(path)
 
     async def _rmdir(self, path: str) -> None:
@@ -355,6 +364,8 @@ class DynafsFileSystem(AsyncFileSystem):  # type: ignore[misc]
         with suppress(FileNotFoundError):
             if inside := await self._ls(path, detail=False):
                 raise os_error(errno.ENOTDIR if inside == [path] else errno.ENOTEMPTY, path)
+            if (await self.session.run(path, lambda client: client.describe(bucket, f"{name}/"))).size_bytes:
+                raise os_error(errno.ENOTEMPTY, path)
             await self._delete_marker(path)
 
     async def _sign(self, path: str, expiration: int = 100, **_: Any) -> str:

@@ -6,15 +6,17 @@ import os
 import pickle
 from contextlib import suppress
 
+import fsspec
 import pytest
 from fsspec.asyn import sync
 
 from dynafs.client.part_upload import PART_SIZE_BYTES
+from tests.support.fsspec_coroutines import mv_file
 
 
-def mark(fs, folder: str) -> None:
+def mark(fs, folder: str, body: bytes = b"") -> None:
     """Store a folder marker, as S3 clients do."""
-    sync(fs.loop, fs.session.run, folder, lambda client: client.put(*f"{folder}/".split("/", 1), b""))
+    sync(fs.loop, fs.session.run, folder, lambda client: client.put(*f"{folder}/".split("/", 1), body))
 
 
 def test_pickled_or_sized_reader_keeps_to_its_version(fs, folder: str) -> None:
@@ -97,7 +99,7 @@ def test_folder_is_no_file(fs, folder: str, tmp_path) -> None:
         with pytest.raises(IsADirectoryError):
             method(*arguments)
     with pytest.raises(FileExistsError):
-        fs.makedirs(f"{folder}/x", exist_ok=True)
+        fs.makedirs(f"{folder}/x")
 
 
 def test_local_side_of_single_transfers(fs, folder: str, tmp_path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -118,3 +120,62 @@ def test_odd_name_never_takes_the_place_of_another_file(fs, folder: str, tmp_pat
     with pytest.raises(ValueError, match="local name"):
         fs.get(folder, str(tmp_path / "all"), recursive=True)
     assert b"odd" not in [one.read_bytes() for one in tmp_path.glob("all/b")]
+
+
+def test_write_below_a_file(fs, url: str, folder: str) -> None:
+    """`fsspec.open` calls `makedirs` for the parent first."""
+    fs.pipe_file(f"{folder}/table", b"")
+    with fsspec.open(f"dynafs://{folder}/table/part", "wb", url=url) as file:
+        file.write(b"rows")
+    assert fs.cat_file(f"{folder}/table/part") == b"rows"
+
+
+def test_download_skips_only_an_empty_file_with_the_name_of_a_folder(fs, folder: str, tmp_path) -> None:
+    fs.pipe({f"{folder}/table": b"", f"{folder}/table/part": b"rows"})
+    fs.get(f"{folder}/", str(tmp_path), recursive=True)
+    assert (tmp_path / "table/part").read_bytes() == b"rows"
+    fs.pipe_file(f"{folder}/table", b"data")
+    with pytest.raises(IsADirectoryError):
+        fs.get(f"{folder}/", str(tmp_path), recursive=True)
+
+
+def test_download_to_a_tuple_of_paths(fs, folder: str, tmp_path) -> None:
+    fs.pipe({f"{folder}/a": b"a", f"{folder}/b": b"b"})
+    fs.get(f"{folder}/*", (f"{tmp_path}/x", f"{tmp_path}/y"))
+    assert [(tmp_path / name).read_bytes() for name in "xy"] == [b"a", b"b"]
+
+
+def test_two_files_are_not_moved_to_one_name(fs, folder: str) -> None:
+    files = {f"{folder}/a/x": b"a", f"{folder}/b/x": b"b"}
+    fs.pipe(files)
+    with pytest.raises(OSError, match="same name"):
+        fs.mv([*files], f"{folder}/all/")
+    assert fs.cat(fs.find(folder)) == files
+
+
+def test_file_survives_a_move_onto_itself(fs, folder: str) -> None:
+    fs.pipe_file(f"{folder}/a", b"a")
+    with pytest.raises(OSError, match="itself"):
+        mv_file(fs, f"{folder}/a", f"dynafs://{folder}/a")
+    mv_file(fs, f"{folder}/a", f"{folder}/b")
+    assert fs.cat(f"{folder}/*") == {f"{folder}/b": b"a"}
+
+
+def test_rmdir_keeps_a_marker_with_contents(fs, folder: str) -> None:
+    mark(fs, folder, b"data")
+    with pytest.raises(OSError, match="not empty"):
+        fs.rmdir(folder)
+    assert fs.exists(folder)
+
+
+def test_suffix_range_of_a_file_that_is_replaced_meanwhile(fs, folder: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    fs.pipe_file(folder, b"old end")
+
+    async def replace_afterwards(path, action):
+        monkeypatch.undo()
+        found = await fs.session.run(path, action)
+        await fs.session.run(path, lambda client: client.put(*folder.split("/", 1), b"a longer file, new END"))
+        return found
+
+    monkeypatch.setattr(fs.session, "run", replace_afterwards)
+    assert fs.cat_file(folder, start=-3) == b"END"
