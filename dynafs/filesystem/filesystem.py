@@ -1,33 +1,30 @@
-"""DynafsFileSystem: what fsspec asks of a filesystem, by requests of the client."""
+"""DynafsFileSystem: adds the connection, and the methods that change files, to those in `reading`."""
 
 import errno
 import os
 import posixpath
 from asyncio import to_thread
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
-from datetime import UTC, datetime
 from itertools import count
 from secrets import token_hex
 from typing import Any
 
-from fsspec.asyn import AsyncFileSystem, sync_wrapper
+from fsspec.asyn import sync_wrapper
 from fsspec.callbacks import DEFAULT_CALLBACK, Callback
-from fsspec.implementations.local import make_path_posix
-from fsspec.utils import isfilelike
 
 from dynafs.api.keys import UrlToSign
-from dynafs.client import DynafsClient, LocalSource, Prefix, open_source
-from dynafs.client.destination import open_destination
+from dynafs.client import DynafsClient, LocalSource, open_source
 from dynafs.client.requests.retries import for_each
 from dynafs.config import HttpSettings
 from dynafs.config.user_files import user_path
-from dynafs.errors import RangeNotSatisfiable, ServerRefused
-from dynafs.filesystem.entries import Entry, file_entry, folder_entry, folders_between, of_file, split
+from dynafs.errors import ServerRefused
+from dynafs.filesystem.entries import folders_between, split
 from dynafs.filesystem.file import DynafsFile
 from dynafs.filesystem.os_errors import os_error, os_errors
 from dynafs.filesystem.part_writer import Deferred, PartWriter
+from dynafs.filesystem.reading import ReadingFileSystem
 from dynafs.filesystem.session import Session
 
 #: Where a node listens by default.
@@ -36,7 +33,7 @@ DEFAULT_URL = f"http://{HttpSettings().listen}"
 DELETES_AT_ONCE = 32
 
 
-class DynafsFileSystem(AsyncFileSystem):  # type: ignore[misc]
+class DynafsFileSystem(ReadingFileSystem):
     """Files of a cluster by their paths BUCKET/NAME. Methods raise OSError and its subclasses."""
 
     protocol = "dynafs"
@@ -49,122 +46,6 @@ class DynafsFileSystem(AsyncFileSystem):  # type: ignore[misc]
         self.url = url or found("DYNAFS_URL") or DEFAULT_URL
         token = found("DYNAFS_TOKEN", "") if token is None else token
         self.session = Session(DynafsClient(self.url, token, ca=found("DYNAFS_CA", "") if ca is None else ca))
-
-    async def _info(self, path: str, **_: Any) -> Entry:
-        path = self._strip_protocol(path)
-        bucket, name = split(path)
-        if not bucket:
-            return folder_entry("")
-
-        async def find(client: DynafsClient) -> Entry | None:
-            try:
-                if name:
-                    return file_entry(path, await client.describe(bucket, name))
-            except ServerRefused as error:
-                if error.status != 404:
-                    raise
-            return folder_entry(path) if await client.has_files(bucket, name and f"{name}/") or not name else None
-
-        entry = await self.session.run(path, find)
-        if entry is None:
-            raise os_error(errno.ENOENT, path)
-        return entry
-
-    async def _ls(self, path: str, detail: bool = True, prefix: str = "", **_: Any) -> list[Any]:
-        """prefix: only entries whose names begin with it."""
-        path = self._strip_protocol(path)
-        bucket, name = split(path)
-
-        async def entries(client: DynafsClient) -> list[Entry]:
-            if not bucket:
-                return [folder_entry(one) async for one in client.buckets() if one.startswith(prefix)]
-            listed = client.list(bucket, (name and f"{name}/") + prefix, "/")
-            return [
-                folder_entry(f"{bucket}/{one.prefix[:-1]}")
-                if isinstance(one, Prefix)
-                else file_entry(f"{bucket}/{one.path}", one)
-                async for one in listed
-                if isinstance(one, Prefix) or not one.path.endswith("/")
-            ]
-
-        found = await self.session.run(path, entries)
-        if not found and not prefix:
-            entry = await self._info(path)
-            found = [entry] if entry["type"] == "file" else []
-        found.sort(key=lambda entry: str(entry["name"]))
-        return found if detail else [entry["name"] for entry in found]
-
-    async def _find(
-        self,
-        path: str,
-        maxdepth: int | None = None,
-        withdirs: bool = False,
-        **options: Any,
-    ) -> Any:
-        """Without `maxdepth`, this takes one listing instead of one for each folder."""
-        path = self._strip_protocol(path)
-        bucket, name = split(path)
-        prefix, is_detailed = options.get("prefix", ""), options.get("detail", False)
-        if maxdepth is not None or not bucket:
-            options["prefix"] = prefix if maxdepth == 1 else ""
-            return await super()._find(path, maxdepth, withdirs, **options)
-
-        async def entries(client: DynafsClient) -> dict[str, Entry]:
-            files, folders = dict[str, Entry](), dict[str, Entry]()
-            async for one in client.list(bucket, (name and f"{name}/") + prefix):
-                if isinstance(one, Prefix):  # none was requested
-                    continue
-                full = f"{bucket}/{one.path}"
-                if not full.endswith("/"):
-                    files[full] = file_entry(full, one)
-                for folder in folders_between(path, full) if withdirs else ():
-                    if folder in folders:
-                        break
-                    folders[folder] = folder_entry(folder)
-            return folders | files
-
-        found = dict[str, Entry]()
-        with suppress(FileNotFoundError):  # there is no such bucket
-            found = await self.session.run(path, entries)
-        if not found and not prefix and await self._isfile(path):
-            found = {path: await self._info(path)}
-        return dict(sorted(found.items())) if is_detailed else sorted(found)
-
-    async def _cat_file(
-        self, path: str, start: int | None = None, end: int | None = None, version: str = "", **_: Any
-    ) -> bytes:
-        """start, end: as in a slice. version: stamp of the version to read. Raises OSError with ESTALE when it has been
-        replaced."""
-        path = self._strip_protocol(path)
-        if not split(path)[1]:
-            raise os_error(errno.EISDIR, path)
-        while (start or 0) < 0 or (end or 0) < 0:
-            entry = of_file(await self._info(path))
-            first, stop, _step = slice(start, end).indices(entry["size"])
-            try:
-                return await self._cat_file(path, first, stop, version or entry["version"])
-            except OSError as error:
-                if version or error.errno != errno.ESTALE:  # else the offsets were those of a replaced version
-                    raise
-        start = start or 0
-        if end is not None and end <= start:
-            return b""
-
-        async def read(client: DynafsClient) -> bytes:
-            try:
-                async with client.open(*split(path), start=start, stop=end, version=version) as file:
-                    return b"".join([piece async for piece in file.pieces()])
-            except ServerRefused as error:
-                if error.remote_code != RangeNotSatisfiable.code:
-                    raise
-                return b""
-
-        try:
-            return await self.session.run(path, read)
-        except FileNotFoundError as error:
-            if not version:
-                raise
-            raise OSError(errno.ESTALE, "the file was replaced or deleted after it was opened", path) from error
 
     async def _pipe_file(self, path: str, value: bytes, mode: str = "overwrite", **_: Any) -> None:
         """mode: "create" stores the file only if there is none. Raises FileExistsError."""
@@ -197,45 +78,6 @@ class DynafsFileSystem(AsyncFileSystem):  # type: ignore[misc]
     ) -> None:
         await writer.send_all(source, callback.relative_update)
         self.transaction.files.append(Deferred(self.loop, writer))
-
-    async def _get(self, rpath: Any, lpath: Any, *arguments: Any, **options: Any) -> Any:
-        """Tell `_get_file` which part of a local path the caller chose; the rest comes from the bucket."""
-        root = make_path_posix(lpath).rstrip("/") if isinstance(lpath, str | os.PathLike) else None
-        return await super()._get(rpath, lpath, *arguments, root=root, **options)
-
-    async def _get_file(
-        self, rpath: str, lpath: Any = None, callback: Callback = DEFAULT_CALLBACK, outfile: Any = None,
-        root: str | None = None, **_: Any,
-    ) -> None:  # fmt: skip
-        """The local file appears when it is complete. outfile: an open file to write instead. root: see `_get`."""
-        path = self._strip_protocol(rpath)
-        if outfile is not None or isfilelike(lpath):
-            await self._download(path, (lpath if outfile is None else outfile).write, callback)
-            return
-        odd = set() if root is None else {"", ".", ".."}.intersection(lpath.removeprefix(root).split("/")[1:])
-        if ".." in odd or (odd and await self._isfile(posixpath.normpath(path))):
-            raise ValueError(f"{path!r} would take the local name of another file; download it on its own")
-        local = user_path(lpath)
-        await to_thread(local.parent.mkdir, parents=True, exist_ok=True)
-        try:
-            async with open_destination(local) as file:
-                await self._download(path, file.write, callback)
-        except (FileNotFoundError, IsADirectoryError):
-            if not await self._stands_for_folder(path):
-                raise
-            await to_thread(local.mkdir, exist_ok=True)
-
-    async def _stands_for_folder(self, path: str) -> bool:
-        """Some tools mark a folder by an empty file without a trailing slash. Raises FileNotFoundError."""
-        entry = await self._info(path)
-        return entry["type"] != "file" or (not entry["size"] and await self._ls(path, detail=False) != [path])
-
-    async def _download(self, path: str, write: Callable[[bytes], object], callback: Callback) -> None:
-        if callback is not DEFAULT_CALLBACK or not split(path)[1]:
-            callback.set_size(of_file(await self._info(path))["size"])
-        client = await self.session.open(path)
-        with os_errors(path):
-            await client.download(*split(path), write, on_progress=callback.relative_update)
 
     async def _cp_file(self, path1: str, path2: str, planned: list[tuple[str, str]] | None = None, **_: Any) -> None:
         """The contents stay where they are: both files refer to them. planned: gets the names instead of a copy."""
@@ -376,10 +218,6 @@ class DynafsFileSystem(AsyncFileSystem):  # type: ignore[misc]
         return self.url.rstrip("/") + (await self.session.run(path, lambda client: client.sign_url(wanted))).url
 
     mv, rmdir, sign = sync_wrapper(_mv), sync_wrapper(_rmdir), sync_wrapper(_sign)
-
-    def modified(self, path: str) -> datetime:
-        """Return when a file was written."""
-        return datetime.fromtimestamp(of_file(self.info(path))["mtime"], UTC)
 
     async def aclose(self) -> None:
         """Close the connections. Only programs that use `asynchronous=True` need this."""
