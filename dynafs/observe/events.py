@@ -43,6 +43,7 @@ CATALOGUE = {
     "http.answered": "a client request was answered (debug)",
     "http.failed": "a client request failed with an internal error",
     "http.refused": "a client sent bytes that are not HTTP or break a limit; at most one line a second per address",
+    "http.share_failed": "the node cannot listen on a shared port; it keeps trying",
     "audit.failed": "the audit log cannot be written; its lines wait in memory, up to a limit",
     "certificate.loaded": "the TLS certificate for clients was loaded, or replaced after its files changed",
     "certificate.refused": "changed files of the TLS certificate cannot be used; the node continues with the old one",

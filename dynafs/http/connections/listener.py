@@ -1,6 +1,7 @@
 """Listens for clients of one API, with or without TLS, and makes connections and requests of its kind."""
 
 import asyncio
+import socket
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any
@@ -12,11 +13,18 @@ from dynafs.http.connections.certificate import ServerCertificate
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.connection_events import ConnectionEvents
 from dynafs.http.connections.connection_limits import ConnectionLimits
+from dynafs.http.connections.shared_port import SharedPort
 from dynafs.http.connections.tls_listener import TlsListener
 from dynafs.http.request import ClientRequest
 from dynafs.http.request_log import RequestLog
+from dynafs.observe.events import get_logger
+from dynafs.observe.supervision import supervised
 from dynafs.peers.accepting import stop_accepting
 
+log = get_logger()
+
+#: How often a shared port follows the node's readiness.
+SHARE_CHECK_S = 0.25
 READ_BUFFER_SIZE_BYTES = 256 << 10
 #: After an error the node reads the rest of a body for this long, so that the client gets the response and no reset.
 LINGER_S = 5.0
@@ -66,6 +74,9 @@ class Listener:
         self._server = _Server(handler, make_request, connect)
         self._runner = web.ServerRunner(self._server, shutdown_timeout=shutdown_s)
         self._plain: list[asyncio.Server] = []
+        self._shared: tuple[SharedPort, Callable[[], bool], asyncio.Task[None]] | None = None
+        self._share_error = ""
+        self._adopting: set[asyncio.Task[None]] = set()
         self._tls = None if certificate is None else TlsListener(self._server, certificate, handshake_timeout_s)
 
     async def start(self) -> None:
@@ -73,17 +84,57 @@ class Listener:
         self._server.open()
         await self._runner.setup()
 
-    async def listen(self, address: str, *, is_shared: bool = False) -> int:
-        """Listen on HOST:PORT; return the port. is_shared: together with other nodes of this machine."""
+    async def listen(self, address: str) -> int:
+        """Listen on HOST:PORT; return the port."""
         host, port = split_address(address)
         if self._tls is not None:
-            return await self._tls.listen(host, port, is_shared=is_shared)
+            return await self._tls.listen(host, port)
         loop = asyncio.get_running_loop()
-        self._plain.append(await loop.create_server(self._server, host, port, backlog=1024, reuse_port=is_shared))
+        self._plain.append(await loop.create_server(self._server, host, port, backlog=1024))
         return int(self._plain[-1].sockets[-1].getsockname()[1])
+
+    def share(self, address: str, is_ready: Callable[[], bool]) -> None:
+        """Serve HOST:PORT together with other nodes of this machine. Raises OSError."""
+        port = SharedPort(address, self._adopt if self._tls is None else self._tls.adopt)
+        self._shared = port, is_ready, supervised("shared port", self._keep_sharing)
+        self.follow_readiness()
+
+    def follow_readiness(self) -> None:
+        """Join or leave the shared port now, if there is one."""
+        if self._shared is None:
+            return
+        port, is_ready, _ = self._shared
+        try:
+            port.update(is_ready=is_ready())
+            self._share_error = ""
+        except OSError as error:
+            if str(error) != self._share_error:
+                log.warning("http.share_failed", error=str(error))
+            self._share_error = str(error)
+
+    async def _keep_sharing(self) -> None:
+        while True:
+            await asyncio.sleep(SHARE_CHECK_S)
+            self.follow_readiness()
+
+    def _adopt(self, accepted: socket.socket, _address: str) -> None:
+        task = asyncio.create_task(self._connect(accepted))
+        self._adopting.add(task)
+        task.add_done_callback(self._adopting.discard)
+
+    async def _connect(self, accepted: socket.socket) -> None:
+        try:
+            await asyncio.get_running_loop().connect_accepted_socket(self._server, accepted)
+        except OSError:
+            accepted.close()
 
     async def close(self) -> None:
         """Stop listening, and give requests under way time to finish."""
+        if self._shared is not None:
+            (port, _, task), self._shared = self._shared, None
+            task.cancel()
+            port.close()
+            await asyncio.gather(task, *self._adopting, return_exceptions=True)
         if self._tls is not None:
             await self._tls.close()
         while self._plain:

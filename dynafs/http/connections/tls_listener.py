@@ -29,16 +29,13 @@ class TlsListener:
         self._sockets: list[socket.socket] = []
         self._tasks: set[asyncio.Task[None]] = set()
 
-    async def listen(self, host: str, port: int, *, is_shared: bool = False) -> int:
-        """Listen on a host's addresses; return the port. is_shared: other processes listen there as well.
-
-        Raises OSError.
-        """
+    async def listen(self, host: str, port: int) -> int:
+        """Listen on a host's addresses; return the port. Raises OSError."""
         found = await asyncio.get_running_loop().getaddrinfo(
             host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE
         )
         for family, address in dict.fromkeys((one[0], one[4]) for one in found):
-            opened = socket.create_server(address, family=family, backlog=BACKLOG_COUNT, reuse_port=is_shared)
+            opened = socket.create_server(address, family=family, backlog=BACKLOG_COUNT)
             opened.settimeout(0)
             self._sockets.append(opened)
             self._begin(self._accept(opened))
@@ -57,7 +54,11 @@ class TlsListener:
             except OSError:
                 await asyncio.sleep(ACCEPT_PAUSE_S)
                 continue
-            self._begin(self._encrypt(accepted, str(peer[0])))
+            self.adopt(accepted, str(peer[0]))
+
+    def adopt(self, accepted: socket.socket, address: str) -> None:
+        """Take over an accepted connection. address: the client's host."""
+        self._begin(self._encrypt(accepted, address))
 
     async def _encrypt(self, accepted: socket.socket, address: str) -> None:
         """Shake hands with a client; then its connection goes on by itself."""

@@ -1,6 +1,6 @@
 """The listener of the S3 API."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
 from http import HTTPStatus
@@ -84,10 +84,17 @@ class S3Server:
             services.settings.timeouts.shutdown_s,
         )  # fmt: skip
 
-    async def start(self) -> None:
-        """Listen."""
+    async def start(self, is_ready: Callable[[], bool]) -> None:
+        """Listen. is_ready: whether the node should take clients from a shared port."""
         await self._listener.start()
-        await self._listener.listen(self._settings.listen)
+        if self._settings.listen:
+            await self._listener.listen(self._settings.listen)
+        if self._settings.shared_listen:
+            self._listener.share(self._settings.shared_listen, is_ready)
+
+    def follow_readiness(self) -> None:
+        """Join or leave the shared port now, if there is one."""
+        self._listener.follow_readiness()
 
     async def _handle(self, request: web.BaseRequest) -> web.StreamResponse:
         return await self._exchange.respond(request, self._answer, _refuse)
