@@ -22,6 +22,7 @@ from dynafs.sim.scenarios import (
     ring,
     rollback,
     trees,
+    zones,
 )
 from dynafs.sim.scenarios.stage import SCENARIOS, run_scenario
 
@@ -45,4 +46,5 @@ __all__ = [
     "rollback",
     "run_scenario",
     "trees",
+    "zones",
 ]
