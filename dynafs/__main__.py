@@ -2,6 +2,7 @@
 
 import gc
 import signal
+import sys
 
 
 def run() -> None:
@@ -9,6 +10,9 @@ def run() -> None:
     # Loading the rest of the program takes a while; Ctrl-C during that time ends the process without a traceback.
     if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
         signal.signal(signal.SIGINT, signal.SIG_DFL)
+    if sys.argv[1:2] == ["serve"]:
+        # Before the imports, so that a reload that races with the start does not stop the node.
+        signal.signal(signal.SIGHUP, signal.SIG_IGN)
     from dynafs.cli.main import run as run_loaded  # noqa: PLC0415
 
     # Otherwise the garbage collector searches all loaded modules at exit, which a short command notices.

@@ -76,6 +76,8 @@ class Node:
             self.ring = ring_of(settings)
             self._ring_digest = self.ring.digest
         self.http_port = 0
+        #: whether the start waits for a seed to answer
+        self.is_seeking = False
 
     async def start(self) -> None:
         """Open the store, listen for peers and clients. Raises DynafsError or OSError, leaving nothing open."""
@@ -162,7 +164,9 @@ class Node:
         kept = self.store.fact(FOUNDING_FACT)
         if kept is None:
             log.info("node.seeking", seeds=self.settings.cluster.seeds)
+            self.is_seeking = True
             introduction, state = await find_cluster(self.settings.cluster.seeds, self._ask_at)
+            self.is_seeking = False
             founding = ClusterParameters(
                 introduction.n, introduction.r, introduction.w, introduction.partitions, introduction.ring_digest
             )

@@ -3,7 +3,8 @@
 import asyncio
 import signal
 import socket
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +15,7 @@ from dynafs.errors import ConfigError
 from dynafs.membership.self_status import RestartChecker
 from dynafs.node import Node
 from dynafs.observe.events import get_logger
+from dynafs.observe.service_manager import report_end, report_status
 from dynafs.observe.supervision import on_loop_failure
 from dynafs.ring.names import NODE_RULE, excerpt, is_node_name
 from dynafs.services import Services
@@ -51,6 +53,7 @@ async def serve(
     restarted = asyncio.Event()
     node = Node(settings, restart=restarted.set, check_restart=check_restart)
     waits: list[asyncio.Future[Any]] = [asyncio.create_task(event.wait()) for event in (stopped, restarted)]
+    reporting = asyncio.create_task(report_status(lambda: _status_of(node, starting)))
     starting = asyncio.create_task(node.start())
     try:
         # A node that is still looking for its cluster can be stopped, too.
@@ -60,17 +63,39 @@ async def serve(
             await asyncio.gather(starting, return_exceptions=True)
             return False
         await starting
-        if (certificate := node.http.certificate) is not None:
-            asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, certificate.refresh)
         if on_started is not None:
             waits.append(asyncio.ensure_future(on_started(node.services)))
         tame_garbage_collector()
-        await asyncio.wait(waits[:2], return_when=asyncio.FIRST_COMPLETED)
+        certificate = node.http.certificate
+        with nullcontext() if certificate is None else _on_sighup(certificate.refresh):
+            await asyncio.wait(waits[:2], return_when=asyncio.FIRST_COMPLETED)
+        reporting.cancel()
+        report_end(is_restart=not stopped.is_set())
         if restarted.is_set():
             log.info("node.restarting")
         await node.services.maintenance.finish(settings.timeouts.drain_s)
     finally:
-        for wait in waits:
+        for wait in (*waits, reporting):
             wait.cancel()
         await node.stop()
     return restarted.is_set() and not stopped.is_set()
+
+
+def _status_of(node: Node, starting: "asyncio.Task[None]") -> str:
+    """Return the status line for a service manager, empty unless the node runs or waits for others."""
+    if not starting.done():
+        return "waiting for a seed" if node.is_seeking else ""
+    if starting.cancelled() or starting.exception() is not None:
+        return ""
+    return node.services.readiness() if node.services.cluster.is_member else "waiting to be staged"
+
+
+@contextmanager
+def _on_sighup(callback: Callable[[], object]) -> Iterator[None]:
+    # Removing a handler of the event loop would restore the default action, which ends the process.
+    loop = asyncio.get_running_loop()
+    before = signal.signal(signal.SIGHUP, lambda *_: loop.call_soon_threadsafe(callback))
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGHUP, before)

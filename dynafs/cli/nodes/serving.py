@@ -35,6 +35,8 @@ def run_node(config: Path, *, is_insecure: bool) -> None:
 
 def run_launch(launch: Launch) -> None:
     """Run a node until it stops; start it again if it asks for that. Exit with an error if it cannot run."""
+    # Unlike a handler, this lasts through the exec of a restart.
+    signal.signal(signal.SIGHUP, signal.SIG_IGN)
     settings = _prepare_or_exit(launch)
     # Other users of the machine must not read what a node writes.
     os.umask(0o077)

@@ -1,0 +1,48 @@
+"""Notifications for systemd's `Type=notify`; see sd_notify(3). Nothing is sent without NOTIFY_SOCKET.
+
+READY=1 means that the node has done all it can do alone. Waiting for a quorum would make the start timeout kill a node
+whose peers are merely late; the status line and `/readyz` tell whether it serves.
+"""
+
+import asyncio
+import os
+import socket
+import time
+from collections.abc import Callable
+from contextlib import suppress
+
+#: Opening the store may have to index a whole disk again.
+START_S_MAX = 7 * 86_400
+STATUS_EVERY_S = 0.25
+
+
+async def report_status(status: Callable[[], str]) -> None:
+    """Report the start and each change of the status, until cancelled. status: empty while the node starts."""
+    if not os.environ.get("NOTIFY_SOCKET"):
+        return
+    _notify(f"EXTEND_TIMEOUT_USEC={START_S_MAX * 1_000_000}", "STATUS=opening the data directory")
+    is_started, reported = False, ""
+    while True:
+        if (current := status()) not in ("", reported):
+            is_started = is_started or _notify("READY=1")
+            if is_started and _notify(f"STATUS={current}"):
+                reported = current
+        await asyncio.sleep(STATUS_EVERY_S)
+
+
+def report_end(*, is_restart: bool) -> None:
+    """Report a shutdown. A restart in place counts as a reload: after STOPPING=1, systemd would kill the process."""
+    if is_restart:
+        _notify("RELOADING=1", f"MONOTONIC_USEC={time.monotonic_ns() // 1000}", "STATUS=restarting")
+    else:
+        _notify("STOPPING=1", "STATUS=stopping")
+
+
+def _notify(*lines: str) -> bool:
+    """Return whether the message was sent."""
+    if address := os.environ.get("NOTIFY_SOCKET"):
+        target = "\0" + address[1:] if address.startswith("@") else address
+        with suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:
+            sender.sendto("\n".join(lines).encode(), socket.MSG_DONTWAIT, target)
+            return True
+    return False
