@@ -16,6 +16,7 @@ from dynafs.membership import Discovery, DiskHistory, Gossip, Liveness, RingRegi
 from dynafs.membership.discovery import ClusterParameters, find_cluster
 from dynafs.membership.disk_history import STATE_FACT, first_state
 from dynafs.membership.gossip import GossipObserver, NodeInfo
+from dynafs.membership.own_address import OwnAddress
 from dynafs.membership.peer_keys import PeerKeys
 from dynafs.membership.ring_register import STATE_FACT as RING_FACT
 from dynafs.membership.self_status import RestartChecker
@@ -121,11 +122,13 @@ class Node:
         self._on_members(self.services.addresses)
         self.listener = PeerListener(
             credentials, settings.timeouts, self.keys.guard(self.services.gate.handle), self._on_peer_seen,
-            settings.limits.receive_bytes,
+            settings.limits.receive_bytes, self.services.join_tokens.answer,
         )  # fmt: skip
         await self.listener.start(settings.peer_listen)
         self.services.start()
         self.discovery.start(settings.cluster.seeds, self._ask_at, self._on_members)
+        if settings.node.advertise:
+            self.own_address = OwnAddress(name, settings.node.advertise, self.services.consensus)
         self.http = HttpServer(self.services, descriptor_max)
         self.http_port = await self.http.start()
         self.prompt = Prompt(Path(settings.node.data_dir), self._names)
@@ -150,7 +153,7 @@ class Node:
         disk = DiskHistory(self.store, generation)
         register = RingRegister(RingState.first(self.ring), self.store, self.clock, disk)
         membership = Liveness(node.name, register, self.pool.is_up, lambda: self.pool.wire_versions)
-        _, port = split_address(self.settings.peer_listen)
+        _, port = split_address(node.advertise or self.settings.peer_listen)
         info = NodeInfo(port=str(port), zone=node.zone, wire=str(self._wire_version))
         observer = GossipObserver(self.pool.hurry, self._on_gossip, membership.avoid)
         self.gossip = Gossip(node.name, cluster.id, self._secrets, register.state.keys.gossip_salt, info, observer)
@@ -198,8 +201,7 @@ class Node:
 
         Peers may take a node on a new port for another node until the old entry has expired.
         """
-        hosts = {member.node: split_address(member.address)[0] for member in self.settings.cluster.members}
-        member_host = hosts.get(self.settings.node.name, "")
+        member_host = split_address(address)[0] if (address := self.settings.peer_address) else ""
         if port := self.settings.node.gossip_port:
             await self.gossip.start(host, port, member_host, **self._info())
             return
@@ -301,7 +303,7 @@ class Node:
 
     async def stop(self) -> None:
         """Finish running requests and close everything. Safe after a failed start."""
-        for part in ("prompt", "http", "discovery", "gossip", "listener", "services", "pool", "store"):
+        for part in ("prompt", "http", "own_address", "discovery", "gossip", "listener", "services", "pool", "store"):
             service = getattr(self, part, None)
             if service is not None:
                 await service.close()

@@ -65,6 +65,7 @@ from dynafs.operations.census import Census
 from dynafs.operations.changes import Changes
 from dynafs.operations.copies import CopyInspector
 from dynafs.operations.explain import Explainer
+from dynafs.operations.join_tokens import JoinTokens
 from dynafs.operations.maintenance import Maintenance
 from dynafs.operations.newcomers import Newcomers
 from dynafs.operations.node_reports import ActivitySurvey, AuditSurvey, KeyUsage, NodeJobs
@@ -295,6 +296,10 @@ class Services:
             lambda: [node for node in self.cluster.others if node not in keys.with_secret], self._use_new_secret
         )
         self.newcomers = Newcomers(self.cluster, self._ground.gossip, jobs)
+        self.join_tokens = JoinTokens(
+            self.settings, self.cluster, store, clock, self.newcomers, self.trust, lambda: self.addresses,
+            lambda: self.disk.generation,
+        )  # fmt: skip
         self.recovery = RingRecovery(
             self.cluster, self.register, self.consensus, self.disk, self.surveyor, policies, self.newcomers, self.trust,
             self._ground.connect,
@@ -330,7 +335,8 @@ class Services:
     @property
     def addresses(self) -> dict[str, str]:
         """{node: HOST:PORT for its peers}, from the settings, else from the ring."""
-        return self.cluster.view.addresses | {member.node: member.address for member in self.settings.cluster.members}
+        node, listed = self.settings.node, {member.node: member.address for member in self.settings.cluster.members}
+        return self.cluster.view.addresses | listed | ({node.name: node.advertise} if node.advertise else {})
 
     def _on_ring_learned(self, before: RingState, state: RingState) -> None:
         self.rebalancer.job.run_soon()

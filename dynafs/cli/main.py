@@ -23,6 +23,7 @@ from dynafs.cli.operating.buckets import add_bucket_commands
 from dynafs.cli.operating.census import add_census_command
 from dynafs.cli.operating.explain import add_explain_command
 from dynafs.cli.operating.jobs import add_job_commands
+from dynafs.cli.operating.join_token import join_token
 from dynafs.cli.operating.keys import add_share_command, key_app
 from dynafs.cli.operating.lifecycle import add_lifecycle_command
 from dynafs.cli.operating.maintenance import cluster_app, node_app
@@ -111,6 +112,7 @@ def dev(
 app.command()(serve)
 app.command()(credentials)
 # After `dev` and `serve`, so that `--help` lists these first.
+app.command()(join_token)
 add_transfer_commands(app)
 add_sync_command(app)
 add_file_commands(app)

@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 
 from dynafs.api.operating.jobs import Census, Hints, Jobs, JobStatus
+from dynafs.api.operating.join_tokens import LIFETIME_S, IssuedJoinToken, NewJoinToken
 from dynafs.api.operating.nodes import NodeAction, RestartCheck, Throttle
 from dynafs.api.operating.placement import Explanation, Places
 from dynafs.api.operating.ring import Ring, RingHistory, RingPlan, RingStatus, RingTransfers
@@ -53,6 +54,11 @@ class OperatorCalls(Connection):
     async def trust_node(self, node: str, fingerprint: str) -> RingKeys:
         """Make the cluster accept the key that a node presents, by its fingerprint; return all keys."""
         return await self.json("POST", "/v1/ring/trust", RingKeys, data=encoded(TrustedNode(node, fingerprint)))
+
+    async def issue_join_token(self, lasts_s: int = LIFETIME_S, replaces: str | None = None) -> IssuedJoinToken:
+        """Return a single-use token for `dynafs serve --join`. replaces: a member that lost its disk."""
+        body = encoded(NewJoinToken(lasts_s, replaces))
+        return await self.json("POST", "/v1/join-tokens", IssuedJoinToken, data=body, statuses=(201,))
 
     async def recovery_plan(self, nodes: Mapping[str, str]) -> RecoveryPlan:
         """Return what a recovery of the ring would do. nodes: {new node: HOST:PORT, or empty to look it up}."""

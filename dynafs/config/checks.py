@@ -68,7 +68,11 @@ def _check_names(settings: Settings, problems: Problems) -> None:
     for number, member in enumerate(cluster.members, 1):
         problems.check(f"cluster.members {number}.node", checked_node, member.node)
         problems.check(f"cluster.members {number}.zone", checked_label, member.zone)
-    named = (("http.allowed_hosts", settings.http.allowed_hosts), ("s3.domains", settings.s3.domains))
+    named = (
+        ("http.allowed_hosts", settings.http.allowed_hosts),
+        ("s3.domains", settings.s3.domains),
+        ("http.tls_names", settings.http.tls_names),
+    )
     for field, hosts in named:
         for host in hosts:
             bare = f"[{host}]" if ":" in host and not host.startswith("[") else host
@@ -117,7 +121,9 @@ def _check_addresses(settings: Settings, problems: Problems) -> None:
     addresses |= {f"cluster.seeds {number}": seed for number, seed in enumerate(cluster.seeds, 1)}
     addresses |= {field: value for field, value in _optional_addresses(settings) if value}
     for field, address in addresses.items():
-        if problems.check(field, checked_address, address) and field.startswith(("cluster.", "http.advertise")):
+        if problems.check(field, checked_address, address) and field.startswith(
+            ("cluster.", "http.advertise", "node.advertise")
+        ):
             _check_callable(field, address, problems)
     if twice := _repeated(member.address.lower() for member in cluster.members):
         problems.add("cluster.members", f"two members have the same address: {', '.join(map(excerpt, twice))}")
@@ -147,6 +153,7 @@ def _s3_addresses(settings: Settings) -> tuple[tuple[str, str], ...]:
 def _optional_addresses(settings: Settings) -> tuple[tuple[str, str], ...]:
     node, http = settings.node, settings.http
     return (
+        ("node.advertise", node.advertise),
         ("node.listen", node.listen), ("http.shared_listen", http.shared_listen), ("http.advertise", http.advertise),
         *_s3_addresses(settings),
     )  # fmt: skip
@@ -197,7 +204,7 @@ def _check_access(settings: Settings, problems: Problems) -> None:
                     f"{address} can be reached from other machines; set http.token (or DYNAFS_HTTP_TOKEN), listen on "
                     "127.0.0.1, or start with --insecure",
                 )
-            if not http.tls_certificate and not http.allow_plain:
+            if not http.has_tls and not http.allow_plain:
                 problems.add(
                     "http.tls_certificate",
                     f"is missing: others on the way to {address} can read keys and files; set it and http.tls_key, "

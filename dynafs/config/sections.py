@@ -60,6 +60,9 @@ class NodeSettings(Section, frozen=True):
     """Directory for all data of the node, created if missing. One node per directory."""
     listen: str = ""
     """HOST:PORT to listen on for peers. Default: the address in cluster.members. Required for a joining node."""
+    advertise: str = ""
+    """HOST:PORT at which peers reach this node. The node keeps it up to date in the ring, and puts it into join tokens.
+    Default: its address in cluster.members, or the one it was staged with."""
     zone: str = "default"
     """Failure domain of a joining node, unless the operator specifies another one."""
     gossip_port: Annotated[int, Meta(ge=0, le=PORT_MAX)] = 0
@@ -134,6 +137,11 @@ class HttpSettings(Section, frozen=True):
     changes. Empty: HTTP without TLS."""
     tls_key: str = ""
     """PEM file with the private key of the certificate, without a password."""
+    tls_auto: bool = False
+    """Without tls_certificate: serve HTTPS with a certificate from the cluster's own authority, which the node issues
+    and renews itself. Clients trust ca.pem in the data directory."""
+    tls_names: tuple[str, ...] = ()
+    """Further host names and IP addresses for the certificate of tls_auto, such as that of a load balancer."""
     token: str = ""
     """Bearer token that clients must send. Or DYNAFS_HTTP_TOKEN in the environment."""
     token_file: str = ""
@@ -176,6 +184,11 @@ class HttpSettings(Section, frozen=True):
     """Bytes per second that are sent and received with one access key, as above."""
     allow_plain: bool = False
     """Serve a public address without TLS, because a TLS proxy is in front of it. A token stays required."""
+
+    @property
+    def has_tls(self) -> bool:
+        """Whether clients connect with HTTPS."""
+        return bool(self.tls_certificate) or self.tls_auto
 
 
 class S3Settings(Section, frozen=True):
@@ -349,6 +362,11 @@ class Settings(Section, frozen=True):
     def peer_listen(self) -> str:
         """HOST:PORT to listen on for peers."""
         return self.node.listen or self.me.address
+
+    @property
+    def peer_address(self) -> str:
+        """HOST:PORT at which peers reach this node, empty if the settings do not say."""
+        return self.node.advertise or next((m.address for m in self.cluster.members if m.node == self.node.name), "")
 
     @property
     def bucket_policy(self) -> BucketPolicy:

@@ -89,6 +89,7 @@ from dynafs.errors.requests import (
 from dynafs.errors.ring import (
     ChangeRefused,
     GossipFailed,
+    JoinRefused,
     NewcomerHoldsRecords,
     NodesApart,
     NotApproved,
@@ -141,6 +142,7 @@ __all__ = [
     "GossipFailed",
     "HeadersTooLarge",
     "HintsFull",
+    "JoinRefused",
     "KeyExists",
     "KeyReused",
     "LocalProtocolError",

@@ -58,6 +58,12 @@ class PlanOutdated(RingError):
     code = "plan_outdated"
 
 
+class JoinRefused(RingError):
+    """A join token cannot be issued, or is expired, used, mistyped or from another cluster."""
+
+    code = "join_refused"
+
+
 class NotApproved(RingError):
     """The node is no member. Orders need one, and so does every request once a node was expelled."""
 

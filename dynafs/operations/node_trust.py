@@ -98,16 +98,20 @@ class NodeTrust:
 
     async def trust(self, node: str, wanted: str) -> None:
         """Accept the key with this fingerprint for a node. Raises ChangeRefused if the node presents another one,
-        RingUndecided.
-
-        If the ring cannot decide without the refused member, this node admits it provisionally, so that it can vote.
-        """
+        RingUndecided."""
         checked_node(node)
         keys = {key for found in (self._keys.refused, self._keys.accepted) if (key := found.get(node))}
         key = next((one for one in keys if fingerprint(one) == wanted), None)
         if key is None:
             presented = ", ".join(map(fingerprint, keys)) or "none yet; start it first"
             raise ChangeRefused(f"trust {node}", f"it presents another key: {presented}")
+        await self.trust_key(node, key)
+
+    async def trust_key(self, node: str, key: bytes) -> None:
+        """Pin another key for a node. Raises RingUndecided.
+
+        If the ring cannot decide without the refused member, this node admits it provisionally, so that it can vote.
+        """
 
         def step(state: RingState) -> RingState:
             return state.trusting(node, key)

@@ -2,13 +2,15 @@
 
 import asyncio
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
+from typing import Any
 
 from dynafs.config import TimeoutSettings, split_address
 from dynafs.errors import DynafsError, RemoteProtocolError
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.observe.pace import EventPace
+from dynafs.observe.supervision import reporting
 from dynafs.peers.accepting import stop_accepting
 from dynafs.peers.connection import FramedConnection
 from dynafs.peers.credentials import Credentials
@@ -19,7 +21,7 @@ from dynafs.peers.sweeper import Sweeper
 from dynafs.ports import RequestHandler
 from dynafs.wire.frames import Frame, FrameKind
 from dynafs.wire.handshake import ListenerHandshake
-from dynafs.wire.handshake_messages import HandshakeMessage, Refusal
+from dynafs.wire.handshake_messages import Exchange, HandshakeMessage, JoinRequest, Refusal
 from dynafs.wire.handshake_v3 import PlainListener
 
 log = get_logger()
@@ -28,6 +30,9 @@ log = get_logger()
 SILENCE_FACTOR = 5
 #: Share of the time for a handshake that a caller may have to wait because others at its address were refused.
 PAUSE_SHARE = 0.25
+
+#: Returns the reply to a node with a join token. Raises RemoteProtocolError at once for any other caller.
+JoinHandler = Callable[[JoinRequest], Coroutine[Any, Any, Exchange]]
 
 
 class ListenerConnection(FramedConnection):
@@ -46,6 +51,7 @@ class ListenerConnection(FramedConnection):
         self._is_gated, self._is_reading = False, True
         #: unsent bytes at the last sweep
         self._unsent_bytes = 0
+        self._is_joining = False
 
     @property
     def _host(self) -> str:
@@ -93,6 +99,11 @@ class ListenerConnection(FramedConnection):
     def on_handshake(self, message: HandshakeMessage) -> None:
         """Answer the caller's part of the handshake."""
         listener = self._listener
+        if self._is_joining:
+            raise RemoteProtocolError("a message after a join request")
+        if isinstance(message, JoinRequest) and self._handshake is None and listener.on_join is not None:
+            self._answer_join(listener.on_join(message))
+            return
         if self._handshake is None:
             self._handshake = listener.credentials.answering(message, " ".join(reversed(self.loopback_ends())))
         handshake = self._handshake
@@ -109,6 +120,19 @@ class ListenerConnection(FramedConnection):
             listener.strangers.discard(self)
             listener.strangers.note_proof(self._host)
             listener.on_peer_seen(self.peer, split_address(self.address)[0])
+
+    def _answer_join(self, reply: Coroutine[Any, Any, Exchange]) -> None:
+        """Send one reply and close. The caller never becomes a peer on this connection."""
+
+        async def answer() -> None:
+            with reporting("join"):
+                self.send_handshake([await reply])
+            self.close()
+
+        self._is_joining, self.due_s = True, math.inf
+        task = self._loop.create_task(answer())
+        self._listener.joins.add(task)
+        task.add_done_callback(self._listener.joins.discard)
 
     def on_frame(self, frame: Frame) -> None:
         """Serve a request, drop a cancelled one, answer a ping."""
@@ -201,9 +225,12 @@ class PeerListener:
         handler: RequestHandler,
         on_peer_seen: Callable[[str, str], None],
         receive_bytes_max: int,
+        on_join: JoinHandler | None = None,
     ) -> None:
         """on_peer_seen: called with each proved caller and the IP address it called from."""
-        self.credentials = credentials
+        self.credentials, self.on_join = credentials, on_join
+        #: running answers to join requests; they finish even if the caller is gone
+        self.joins: set[asyncio.Task[None]] = set()
         self.timeouts, self.handler, self.on_peer_seen = timeouts, handler, on_peer_seen
         self.gate = ReceiveGate(receive_bytes_max)
         self.strangers: Strangers[ListenerConnection] = Strangers(PAUSE_SHARE * timeouts.connect_s)
@@ -234,5 +261,6 @@ class PeerListener:
             await stop_accepting(self._server)
         for connection in list(self.connections):
             connection.abort()
+        await asyncio.gather(*self.joins)
         if self._server is not None:
             await self._server.wait_closed()

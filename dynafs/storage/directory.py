@@ -3,6 +3,8 @@
     LOCK           locked by the running node
     dynafs.json    format, cluster, node, generation
     node.key       private key by which the node proves its name to its peers
+    ca.pem         certificate of the cluster's own authority, for clients; ca-key.pem also has its key
+    tls.pem        the node's certificate from that authority, with its key
     position       how far the index has got
     attach.sock    prompt for operators, while the node runs
     ballast        disk space that the node releases when the disk is full
@@ -39,6 +41,7 @@ IDENTITY_FILE, LOCK_FILE, KEY_FILE = "dynafs.json", "LOCK", "node.key"
 BALLAST_FILE, RING_FILE = "ballast", "ring"
 POSITION_FILE, ASIDE_PREFIX = "position", "aside-"
 SETTINGS_FILE = "settings.toml"
+CA_FILE, CA_KEY_FILE, CERTIFICATE_FILE = "ca.pem", "ca-key.pem", "tls.pem"
 KEY_SIZE_BYTES = 32
 #: The format of a new directory, and the highest one that this version reads. A directory gets format 2 with the first
 #: feature that 0.1.0 would misread; until then its node can be downgraded.
@@ -49,6 +52,7 @@ PRIVATE_DIRECTORY, OTHERS = 0o700, 0o077
 OUR_ENTRIES = frozenset(
     {LOCK_FILE, IDENTITY_FILE, KEY_FILE, "audit.log", "dynafs.new", "attach.sock", "index", "segments", "lost+found"}
     | {MANAGED_FOLDER, SETTINGS_FILE, BALLAST_FILE, RING_FILE}
+    | {CA_FILE, CA_KEY_FILE, CERTIFICATE_FILE}
 )
 
 

@@ -45,7 +45,14 @@ class Refusal(msgspec.Struct, frozen=True, array_like=True, tag=True):
     signature: bytes = b""
 
 
-HandshakeMessage = Exchange | PlainHello | Proof | Welcome | Refusal
+class JoinRequest(msgspec.Struct, frozen=True, array_like=True, tag=True):
+    """Sent instead of a handshake by a node that has only a join token, see `join`. Since wire version 5."""
+
+    token_id: bytes
+    data: bytes
+
+
+HandshakeMessage = Exchange | PlainHello | Proof | Welcome | Refusal | JoinRequest
 _decoder: msgspec.msgpack.Decoder[HandshakeMessage] = msgspec.msgpack.Decoder(HandshakeMessage)
 
 

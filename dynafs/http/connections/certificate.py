@@ -7,7 +7,8 @@ from pathlib import Path
 
 from cryptography import x509
 
-from dynafs.config import HttpSettings
+from dynafs.certificates.stored import AutoCertificate
+from dynafs.config import HttpSettings, Settings
 from dynafs.config.user_files import read_text
 from dynafs.errors import ConfigError
 from dynafs.observe import metrics
@@ -33,9 +34,17 @@ class ServerCertificate:
             return None
         return cls(Path(settings.tls_certificate), Path(settings.tls_key))
 
-    def __init__(self, certificate: Path, key: Path) -> None:
-        """Load the files. Raises ConfigError."""
-        self._certificate, self._key = certificate, key
+    @classmethod
+    def for_node(cls, settings: Settings) -> "ServerCertificate | None":
+        """Like `of`, but issue a certificate if the settings ask for that. Raises DynafsError, OSError."""
+        if settings.http.tls_certificate or not settings.http.tls_auto:
+            return cls.of(settings.http)
+        auto = AutoCertificate(settings, datetime.now(UTC))
+        return cls(auto.path, auto.path, auto)
+
+    def __init__(self, certificate: Path, key: Path, auto: AutoCertificate | None = None) -> None:
+        """Load the files. auto: renews them. Raises ConfigError."""
+        self._certificate, self._key, self._auto = certificate, key, auto
         self._looked_at_s = time.monotonic()
         self._state = self._file_state()
         #: of all connections, at their beginning
@@ -45,6 +54,8 @@ class ServerCertificate:
     def refresh(self) -> None:
         """Load the files if they changed."""
         self._looked_at_s = time.monotonic()
+        if self._auto is not None:
+            self._auto.renew(datetime.now(UTC))
         state = self._file_state()
         if state == self._state:
             return

@@ -27,6 +27,7 @@ from dynafs.api.keys import (
 from dynafs.api.operating.activity import Activity
 from dynafs.api.operating.audit import AuditEntries
 from dynafs.api.operating.jobs import Census, Hints, Jobs, JobStatus
+from dynafs.api.operating.join_tokens import IssuedJoinToken, NewJoinToken
 from dynafs.api.operating.nodes import ClusterView, Health, NodeAction, Readiness, RestartCheck, Throttle
 from dynafs.api.operating.placement import Explanation, Places
 from dynafs.api.operating.ring import Ring, RingHistory, RingOwners, RingPlan, RingStatus, RingTransfers
@@ -48,6 +49,7 @@ from dynafs.http.native.openapi import DocumentRoutes
 from dynafs.http.native.operating.events import EventRoutes
 from dynafs.http.native.operating.inspection import InspectionRoutes
 from dynafs.http.native.operating.jobs import JobRoutes, job_name
+from dynafs.http.native.operating.joining import JoinRoutes
 from dynafs.http.native.operating.keys import KeyRoutes, key_id
 from dynafs.http.native.operating.nodes import NodeRoutes, node_name
 from dynafs.http.native.operating.owners import OwnerRoutes
@@ -162,6 +164,11 @@ TRUST = Resource(TrustRoutes, (
           takes=JsonBody(TrustedNode, '{"node": "n3", "fingerprint": "0123456789abcdef0123456789abcdef"}')),
 ))  # fmt: skip
 
+JOINING = Resource(JoinRoutes, (
+    Route("POST", "/v1/join-tokens", Action.OPERATE, JoinRoutes.issue, "Issue a join token; needs http.token",
+          IssuedJoinToken, 201, takes=JsonBody(NewJoinToken, '{"lasts_s": 3600}', is_required=False)),
+))  # fmt: skip
+
 RECOVERY = Resource(RecoveryRoutes, (
     Route("POST", "/v1/ring/recovery-plan", Action.OPERATE, RecoveryRoutes.plan, "Show what a recovery may lose",
           RecoveryPlan, takes=JsonBody(RecoveryNodes, '{"nodes": {"n4": "", "n5": ""}}')),
@@ -270,7 +277,7 @@ DOCUMENT = Resource(lambda services: DocumentRoutes(ROUTES, limits_of(services))
 
 RESOURCES: tuple[Resource[Any], ...] = (
     FILES, FORMS, BUCKETS, ARCHIVES, INSPECTION, CHUNKS, OWNERS, RING, TRUST, RECOVERY, NODES, JOBS, EVENTS, KEYS,
-    UPLOADS, OUTCOMES, SESSIONS, DOCUMENT,
+    JOINING, UPLOADS, OUTCOMES, SESSIONS, DOCUMENT,
 )  # fmt: skip
 #: {path: the path that it is another spelling of}
 ALIASES = {"/v1/files/": "/v1/files"}

@@ -1,0 +1,25 @@
+"""Join tokens."""
+
+from typing import Annotated
+
+import msgspec
+
+from dynafs.api.result import Result
+from dynafs.api.scalars import Count, NodeName
+
+LIFETIME_S, LIFETIME_S_MAX = 3600, 7 * 86_400
+
+
+class NewJoinToken(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """replaces: a member that lost its disk, and whose place the new node takes; null for an additional node."""
+
+    lasts_s: Annotated[int, msgspec.Meta(ge=1, le=LIFETIME_S_MAX)] = LIFETIME_S
+    replaces: NodeName | None = None
+
+
+class IssuedJoinToken(Result, frozen=True):
+    """token: for `dynafs serve --join`, shown only once. address: HOST:PORT that the new node must be able to reach."""
+
+    token: str
+    address: str
+    expires_unix_ms: Count

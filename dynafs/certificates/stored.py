@@ -1,0 +1,81 @@
+"""The cluster's authority and a node's certificate, as files in its data directory."""
+
+import socket
+from datetime import datetime, timedelta
+from pathlib import Path
+
+from cryptography import x509
+
+from dynafs.certificates.authority import LOOPBACK_HOSTS, KeyPair, alternative_names, issue, new_authority
+from dynafs.config import Settings, split_address
+from dynafs.config.addresses import is_unspecified
+from dynafs.errors import StoreRefused
+from dynafs.observe.events import get_logger
+from dynafs.storage.directory import CA_FILE, CA_KEY_FILE, CERTIFICATE_FILE, write_durably
+
+log = get_logger()
+
+RENEW_BEFORE = timedelta(days=120)
+RETRY_AFTER = timedelta(minutes=10)
+
+
+def authority_in(directory: Path, now: datetime) -> KeyPair:
+    """Return the authority of a data directory; create it on first use. Raises StoreRefused, OSError."""
+    private, public = directory / CA_KEY_FILE, directory / CA_FILE
+    # A new authority in place of a lost one would lock out all clients.
+    if not private.exists() and not public.exists():
+        write_durably(private, new_authority(now).pem)
+    try:
+        authority = KeyPair.from_pem(private.read_bytes())
+    except (FileNotFoundError, ValueError, TypeError):
+        raise StoreRefused(
+            f"{private} is missing or damaged; copy it from another node or a backup, or delete both it and {CA_FILE} "
+            "to create a new certificate authority"
+        ) from None
+    if not public.exists() or public.read_bytes() != authority.certificate_pem:
+        write_durably(public, authority.certificate_pem)
+    return authority
+
+
+class AutoCertificate:
+    """The certificate of a node with `http.tls_auto`."""
+
+    def __init__(self, settings: Settings, now: datetime) -> None:
+        """Issue a certificate unless the stored one fits the settings. Raises StoreRefused, OSError."""
+        directory = Path(settings.node.data_dir)
+        #: PEM file with both the key and the certificate
+        self.path = directory / CERTIFICATE_FILE
+        self._authority, self._hosts = authority_in(directory, now), _hosts_of(settings)
+        self._due = self._stored_due(now)
+        self.renew(now)
+
+    def renew(self, now: datetime) -> None:
+        """Replace the certificate if it is due. A full disk leaves the old one in use."""
+        if now < self._due:
+            return
+        pair = issue(self._authority, self._hosts, now)
+        try:
+            write_durably(self.path, pair.pem)
+        except OSError as error:
+            self._due = now + RETRY_AFTER
+            log.warning("certificate.renewal_failed", path=str(self.path), reason=error.strerror)
+        else:
+            self._due = pair.certificate.not_valid_after_utc - RENEW_BEFORE
+
+    def _stored_due(self, now: datetime) -> datetime:
+        try:
+            stored = KeyPair.from_pem(self.path.read_bytes()).certificate
+            names = stored.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+        except (FileNotFoundError, ValueError, TypeError, x509.ExtensionNotFound):
+            return now
+        fits = stored.issuer == self._authority.certificate.subject and names == alternative_names(self._hosts)
+        return stored.not_valid_after_utc - RENEW_BEFORE if fits and stored.not_valid_before_utc <= now else now
+
+
+def _hosts_of(settings: Settings) -> list[str]:
+    """Return the names and addresses that clients may use for a node."""
+    http, s3 = settings.http, settings.s3
+    addresses = (settings.peer_address, http.advertise, http.listen, http.shared_listen, s3.listen, s3.shared_listen)
+    hosts = {split_address(address)[0] for address in addresses if address and not is_unspecified(address)}
+    hosts |= {*LOOPBACK_HOSTS, socket.gethostname(), *http.tls_names, *s3.domains, *(f"*.{one}" for one in s3.domains)}
+    return sorted(host.lower() for host in hosts if host and host.isascii())

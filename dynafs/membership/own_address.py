@@ -1,0 +1,40 @@
+"""Keeps `node.advertise` in the ring, where peers find it even if their seeds are gone."""
+
+import asyncio
+from contextlib import suppress
+from dataclasses import replace
+
+from dynafs.errors import DynafsError
+from dynafs.membership.ring_consensus import RingConsensus
+from dynafs.observe.supervision import supervised
+from dynafs.ring.transition import RingState, Step
+
+INTERVAL_S = 1.0
+
+
+class OwnAddress:
+    """Proposes this node's address whenever the ring has another one."""
+
+    def __init__(self, me: str, address: str, consensus: RingConsensus) -> None:
+        self._me, self._address, self._consensus = me, address, consensus
+        self._task = supervised("publication of the address", self._run)
+
+    async def _run(self) -> None:
+        while True:
+            if (state := self._corrected(self._consensus.state)) is not None:
+                with suppress(DynafsError):  # no majority yet, or another proposal won
+                    await self._consensus.propose(state)
+            await asyncio.sleep(INTERVAL_S)
+
+    def _corrected(self, state: RingState) -> RingState | None:
+        members = state.ring.members
+        is_outdated = any(one.node == self._me and one.address != self._address for one in members)
+        if state.step is not Step.STABLE or not is_outdated:
+            return None
+        members = tuple(replace(one, address=self._address) if one.node == self._me else one for one in members)
+        return replace(state.renewed(), ring=replace(state.ring, members=members))
+
+    async def close(self) -> None:
+        """Stop proposing."""
+        self._task.cancel()
+        await asyncio.gather(self._task, return_exceptions=True)
