@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from dynafs.config import HttpSettings, split_address
 from dynafs.errors import OriginRefused, RequestInvalid
+from dynafs.http.forwarded import forwarded_part
 
 #: No host name is longer (RFC 1035 section 2.3.4); with a port and brackets this is ample.
 AUTHORITY_SIZE_MAX = 300
@@ -91,7 +92,7 @@ class Gatekeeper:
             _refuse_foreign_site(site, method, headers)
             if headers.get("Sec-Fetch-Dest") in RUN_BY_PAGES:
                 raise OriginRefused("stored files are neither scripts nor styles of a page (Sec-Fetch-Dest)")
-        if (origin := headers.get("Origin")) is not None and not _is_same_origin(origin, host or ""):
+        if (origin := headers.get("Origin")) is not None and not self._is_own_page(origin, host, headers):
             raise OriginRefused(
                 f"requests of foreign pages are refused (Origin {origin[:200]}, Host {(host or '')[:200]})"
             )
@@ -99,6 +100,12 @@ class Gatekeeper:
             # A page on an attacker's domain can point that domain at this node; the Host header gives it away. An IP
             # address proves that no domain was involved, and browsers never leave the header out.
             raise OriginRefused(f"unknown host {host[:200]!r}; add it to http.allowed_hosts")
+
+    def _is_own_page(self, origin: str, host: str | None, headers: Mapping[str, str]) -> bool:
+        # A foreign page cannot send X-Forwarded-Host: its preflight is refused. Without a token, only Host is checked
+        # against the node's names, so only Host counts.
+        hosts = (host or "", forwarded_part(headers, "Host") if self._needs_key else "")
+        return any(_is_same_origin(origin, one) for one in hosts)
 
     def _is_own(self, host: str) -> bool:
         authority = authority_of(host)

@@ -17,6 +17,7 @@ from multidict import CIMultiDict
 from dynafs.errors import NameInvalid
 from dynafs.http.access.origins import authority_of, origin_form
 from dynafs.http.fields import TOKEN, Headers, check_single
+from dynafs.http.forwarded import forwarded_part
 from dynafs.http.routing.parameters import decoded
 from dynafs.http.s3.errors import S3Error
 
@@ -185,7 +186,7 @@ def _forwarded_hosts(headers: Headers) -> list[str]:
     """Return the host that the client used according to the first proxy, without and with the forwarded port."""
     if "X-Forwarded-Host" not in headers:
         return []
-    host, port = (headers.get(f"X-Forwarded-{part}", "").partition(",")[0].strip() for part in ("Host", "Port"))
+    host, port = (forwarded_part(headers, part) for part in ("Host", "Port"))
     return [host, f"{host}:{port}"] if port else [host]
 
 

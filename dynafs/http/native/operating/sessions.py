@@ -12,6 +12,7 @@ from dynafs.files import FileName
 from dynafs.files.name import check_bucket
 from dynafs.http.access.callers import Caller, Callers
 from dynafs.http.access.session import end_of_session
+from dynafs.http.forwarded import uses_tls
 from dynafs.http.native.queries import SessionQuery
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
@@ -34,12 +35,12 @@ class SessionRoutes:
     async def log_in(self, call: Call[None, NoQuery, Login]) -> web.StreamResponse:
         """Begin a session with a key."""
         caller = await self._callers.log_in(Credential(call.body.id, call.body.secret))
-        cookie = self._callers.session_cookie(caller, is_secure=call.request.secure)
+        cookie = self._callers.session_cookie(caller, is_secure=_is_secure(call.request))
         return json_response(self._shown(caller), 201, {"Set-Cookie": cookie})
 
     async def log_out(self, call: PlainCall) -> web.StreamResponse:
         """End the session of this browser."""
-        return web.Response(status=204, headers={"Set-Cookie": end_of_session(is_secure=call.request.secure)})
+        return web.Response(status=204, headers={"Set-Cookie": end_of_session(is_secure=_is_secure(call.request))})
 
     async def sign(self, call: Call[None, NoQuery, UrlToSign]) -> web.StreamResponse:
         """Sign a URL with the caller's key, for a file that it may get or put."""
@@ -56,3 +57,8 @@ class SessionRoutes:
     def _shown(self, caller: Caller) -> Session:
         key, needs_key = caller.key, self._callers.needs_key
         return Session(key.id, key.name, needs_key, key.expires_unix_ms, key.grants, key.rights)
+
+
+def _is_secure(request: web.BaseRequest) -> bool:
+    # Origin keeps the cookie secure behind a proxy that does not set X-Forwarded-Proto.
+    return uses_tls(request) or request.headers.get("Origin", "").startswith("https://")

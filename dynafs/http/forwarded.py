@@ -1,0 +1,18 @@
+"""What a reverse proxy says about the request that it forwards.
+
+Any client can send these headers, so they may only shape the response to that client.
+"""
+
+from collections.abc import Mapping
+
+from aiohttp import web
+
+
+def forwarded_part(headers: Mapping[str, str], part: str) -> str:
+    """Return X-Forwarded-PART according to the first proxy; empty if there is none."""
+    return headers.get(f"X-Forwarded-{part}", "").partition(",")[0].strip()
+
+
+def uses_tls(request: web.BaseRequest) -> bool:
+    """Return whether the client connected with TLS, to this node or to a proxy."""
+    return request.secure or forwarded_part(request.headers, "Proto").lower() == "https"
