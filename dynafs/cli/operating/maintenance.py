@@ -126,8 +126,12 @@ def restart(
 
 async def _restart(client: DynafsClient, node: str, timeout_s: float) -> None:
     """Restart one node and wait until all data has all its copies, within the timeout. Raises DynafsError."""
-    before, wait = _member(await client.ring_status(), node), _Wait(client, node, timeout_s)
-    await client.act_on_node(node, "drain", for_restart=True)
+    status = await client.ring_status()
+    before, wait = _member(status, node), _Wait(client, node, timeout_s)
+    if len(status.nodes) == 1:
+        err.warn(f"{node} is the only node: requests fail until it is back")
+    else:
+        await client.act_on_node(node, "drain", for_restart=True)
     await client.act_on_node(node, "restart")
     await wait.until(lambda: _is_back(client, before), "is not back (see its log)")
     await wait.until(wait.is_whole, "is back, but the copies are not counted yet")
