@@ -19,11 +19,17 @@ COPY --from=build /wheels /wheels
 RUN python -m pip install --no-cache-dir --no-index --find-links /wheels "dynafs[s3]" && rm -r /wheels
 USER dynafs
 VOLUME /data
-EXPOSE 8080 8480 7400
+# HTTP, S3, peers, gossip.
+EXPOSE 8080 8480 7400 7500 7500/udp
 STOPSIGNAL SIGTERM
-# The certificate is not verified: the check stays inside the container.
-ENV DYNAFS_HEALTH_URL=http://127.0.0.1:8080/healthz
+# `serve --config FILE` ignores both.
+ENV DYNAFS_DATA=/data DYNAFS_LISTEN=0.0.0.0
+# Probes DYNAFS_HEALTH_URL, else the address that the node has recorded, else the default one. The certificate is not
+# verified: the check stays inside the container.
 HEALTHCHECK --interval=2s --timeout=2s --start-period=10s --retries=5 \
-    CMD ["python", "-c", "import os, ssl, urllib.request as u; u.urlopen(os.environ['DYNAFS_HEALTH_URL'], timeout=2, context=ssl._create_unverified_context())"]
+    CMD ["python", "-c", "import json, os, ssl, urllib.request as u; \
+file = os.environ['DYNAFS_DATA'] + '/managed/endpoint.json'; \
+node = json.load(open(file))['url'] if os.path.exists(file) else 'http://127.0.0.1:8080'; \
+u.urlopen(os.environ.get('DYNAFS_HEALTH_URL') or node + '/healthz', timeout=2, context=ssl._create_unverified_context())"]
 ENTRYPOINT ["dynafs"]
-CMD ["--help"]
+CMD ["serve"]

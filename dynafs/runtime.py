@@ -47,11 +47,12 @@ async def serve(
 ) -> bool:
     """Run a node until `stopped` is set or an operator orders a restart; return whether it should start again.
 
-    on_started: runs in the background once the node listens.
+    on_started: runs in the background once the node listens; the node is not ready before it ends.
     """
     asyncio.get_running_loop().set_exception_handler(on_loop_failure)
     restarted = asyncio.Event()
     node = Node(settings, restart=restarted.set, check_restart=check_restart)
+    node.status.is_starting = on_started is not None
     waits: list[asyncio.Future[Any]] = [asyncio.create_task(event.wait()) for event in (stopped, restarted)]
     reporting = asyncio.create_task(report_status(lambda: _status_of(node, starting)))
     starting = asyncio.create_task(node.start())
@@ -64,7 +65,7 @@ async def serve(
             return False
         await starting
         if on_started is not None:
-            waits.append(asyncio.ensure_future(on_started(node.services)))
+            waits.append(asyncio.create_task(_finish_start(node, on_started)))
         tame_garbage_collector()
         certificate = node.http.certificate
         with nullcontext() if certificate is None else _on_sighup(certificate.refresh):
@@ -99,3 +100,10 @@ def _on_sighup(callback: Callable[[], object]) -> Iterator[None]:
         yield
     finally:
         signal.signal(signal.SIGHUP, before)
+
+
+async def _finish_start(node: Node, on_started: Callable[[Services], Awaitable[None]]) -> None:
+    try:
+        await on_started(node.services)
+    finally:
+        node.status.is_starting = False

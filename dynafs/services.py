@@ -366,7 +366,9 @@ class Services:
             return "refilling"
         if self.maintenance.is_draining:
             return "draining"
-        return "ready" if self.has_quorum() else "no quorum"
+        if not self.has_quorum():
+            return "no quorum"
+        return "starting" if self.status.is_starting else "ready"
 
     def has_room(self) -> bool:
         """Whether this node's disk takes new contents."""

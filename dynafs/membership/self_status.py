@@ -20,6 +20,8 @@ class SelfStatus:
         """started_ms: milliseconds since 1970 by this node's clock."""
         self.started_ms, self.restart, self.check_restart = started_ms, restart, check_restart
         self._http, self._is_draining = "", False
+        #: the node listens, but is still creating its first key and buckets
+        self.is_starting = False
 
     @property
     def http(self) -> str:

@@ -8,8 +8,10 @@ import typer
 
 from dynafs.cli.options import JsonOption, data_directory, directory_path, is_given, shared_options
 from dynafs.cli.output import EXIT_USAGE, fail
+from dynafs.config import joined
 from dynafs.config.defaults import PORT_OFFSET_MAX
 from dynafs.config.user_files import user_path
+from dynafs.ring.names import excerpt, is_address
 
 if TYPE_CHECKING:
     from dynafs.cli.nodes.launch import Launch
@@ -64,6 +66,8 @@ def launch_of(
     for option in ("listen", "port_offset"):
         if data is None and is_given(context, option):
             fail(f"--{option.replace('_', '-')} needs --data; use --set to override a settings file", EXIT_USAGE)
+    if (listen := listen.strip("[]")) and not is_address(joined(listen, 1)):
+        fail(f"--listen: use a host without a port, not {excerpt(listen)}; --port-offset changes ports", EXIT_USAGE)
     shorthands = [*([f"node.name={name}"] if name else []), *(["http.allow_plain=true"] if plain_http else [])]
     return Launch(config, data, insecure, (*(assignments or ()), *shorthands), listen, port_offset)
 

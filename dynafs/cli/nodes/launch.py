@@ -112,8 +112,11 @@ class Launch(msgspec.Struct, frozen=True):
                         f"{managed.data} holds data, but {managed.path / name} is missing; restore it, or set "
                         f"{variable} or {variable}_FILE",
                     )
+                elif name == SECRET_FILE and (table.seeds or len(table.members) > 1):
+                    problems.add("cluster.secret", f"all nodes need the same one; set {variable} or {variable}_FILE")
+        has_key = (managed.path / ACCESS_KEY_FILE).exists()
         is_founding = "members" in kept["cluster"] and not managed.has_data
-        if Provisions.of(os.environ, problems).key is None and is_founding:
+        if Provisions.of(os.environ, problems).key is None and is_founding and not has_key:
             new[ACCESS_KEY_FILE] = new_access_key()
         return _Plan(settings_from(tables, file, environment, problems), kept, new)
 

@@ -50,7 +50,7 @@ def print_credentials(data: Path, *, as_json: bool) -> None:
         return
     lines = [f"export {name}={shlex.quote(value)}" for name, value in variables.items()]
     lines.append(
-        f'# Console: log in with the id "token" and {"DYNAFS_TOKEN" if token else "http.token"} as the secret.'
+        f'# Console: log in with the key "token" and {"DYNAFS_TOKEN" if token else "http.token"} as the secret.'
     )
     if key is None:
         lines.append("# S3: use an existing access key, or make one with: dynafs key create")

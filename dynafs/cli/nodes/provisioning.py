@@ -48,7 +48,7 @@ class Provisions(NamedTuple):
 
 def new_access_key() -> str:
     """Return a first access key as ID.SECRET."""
-    return f"admin.{secrets.token_hex(20)}"
+    return f"admin.{secrets.token_hex(30)}"
 
 
 def provisions_of(managed: ManagedDirectory, environment: Mapping[str, str]) -> Provisions:
