@@ -19,6 +19,7 @@ from dynafs.membership.gossip import GossipObserver, NodeInfo
 from dynafs.membership.own_address import OwnAddress
 from dynafs.membership.peer_keys import PeerKeys
 from dynafs.membership.ring_register import STATE_FACT as RING_FACT
+from dynafs.membership.ring_register import store_ring_state
 from dynafs.membership.self_status import RestartChecker
 from dynafs.membership.stored_ring import check_index_is_replaceable, write_ring_file
 from dynafs.observe.events import get_logger
@@ -174,7 +175,7 @@ class Node:
                 introduction.n, introduction.r, introduction.w, introduction.partitions, introduction.ring_digest
             )
             if self.store.fact(RING_FACT) is None:
-                await self.store.put_fact(RING_FACT, state)
+                await store_ring_state(self.store, decode_ring_state(state))
             await self.store.put_fact(FOUNDING_FACT, msgspec.msgpack.encode(founding))
         else:
             founding = decode_stored("founding", msgspec.msgpack.Decoder(ClusterParameters).decode, kept)

@@ -75,7 +75,6 @@ from dynafs.operations.restart_check import RestartChecks
 from dynafs.operations.ring_recovery import RingRecovery
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Clock, Peers, Store
-from dynafs.quorum import QuorumPolicy
 from dynafs.rebalance.partition_pull import PartitionPull
 from dynafs.rebalance.policy_survey import PolicySurvey
 from dynafs.rebalance.promise_settlement import PromiseSettlement
@@ -189,7 +188,7 @@ class Services:
             cluster.inline_limit_bytes, limits.upload_chunks_in_flight, renew_after_s,
         )  # fmt: skip
         #: quorum of the cluster's own records
-        self.own_quorum = QuorumPolicy(cluster.n, cluster.r, cluster.w)
+        self.own_quorum = self.buckets.own_quorum
         self.outcomes = Outcomes(
             self.records, self.committer, self.buckets.quorum_of, clock, self.own_quorum, settings.timeouts.request_s
         )
@@ -272,7 +271,7 @@ class Services:
         self.inspector = CopyInspector(self.cluster)
         self.explainer = Explainer(self.cluster, self.buckets, self.files, self.inspector)
         self.census = Census(self.cluster, self.files, clock, jobs)
-        policies = PolicySurvey(self.lister, self.buckets)
+        policies = self.policies = PolicySurvey(self.lister, self.buckets)
         puller = PartitionPull(jobs, self.cluster, store, self._merge, self.chunks, self.files)
         promises = PromiseSettlement(self.cluster, store, self._promises, self._decider, self.buckets.quorum_of)
         self.rebalancer = Rebalancer(
@@ -313,7 +312,7 @@ class Services:
 
     def start(self) -> None:
         """Start background work; peers can be called now."""
-        if self.settings.cluster.n > 1:
+        if self.cluster.view.reading_ring.n > 1:
             self.gate.hold_own_reads()
         self.rollbacks.start()
         self.refill.start()
@@ -351,10 +350,9 @@ class Services:
         for the current ring, and enough owners of every partition are up. without: nodes that do not count."""
         if not self.disk.is_serving or not self.rebalancer.has_asked or self.register.refusal is not None:
             return False
-        needed = max(self.settings.cluster.r, self.settings.cluster.w)
         view = self.cluster.view
         up = {node for node in (self.cluster.me, *self.disk.checked_by) if self.cluster.is_up(node)} - set(without)
-        return all(sum(node in up for node in owners) >= needed for owners in view.owner_sets)
+        return all(len(up & owners) >= self.own_quorum.at(len(owners)).needed for owners in view.owner_sets)
 
     def readiness(self) -> str:
         """Return "ready" if this node should get requests, else the reason why not."""

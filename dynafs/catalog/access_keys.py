@@ -39,7 +39,7 @@ from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
 from dynafs.files.write_condition import IF_ABSENT, WriteCondition
 from dynafs.jobs.tasks import SharedTasks
 from dynafs.ports import Clock
-from dynafs.quorum import QuorumPolicy
+from dynafs.quorum import ANY_COPY, QuorumPolicy
 
 #: Seconds for which a node uses a key without reading its record again.
 LIFETIME_S = 5.0
@@ -136,7 +136,7 @@ class AccessKeys:
         except ReadQuorumLost:
             # A partitioned node accepts any copy of a key, as in available buckets. Without a copy, the error is the
             # lost quorum, not a missing key.
-            record = await self._records.read(record_key, QuorumPolicy(self._policy.n, 1, 1, is_available=True))
+            record = await self._records.read(record_key, ANY_COPY)
             if record.newest is None:
                 raise
         newest = record.newest

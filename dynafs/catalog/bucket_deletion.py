@@ -20,7 +20,6 @@ Tested in the simulator, where clients write to a bucket that others delete agai
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import replace
 
 from dynafs.catalog.buckets import Buckets, BucketState
 from dynafs.catalog.listing import ListingReader
@@ -35,12 +34,12 @@ from dynafs.errors import (
     PreconditionFailed,
     failure_code,
 )
-from dynafs.files import BucketPolicy, FileName, Version, VersionKind
+from dynafs.files import FileName, StoredPolicy, Version, VersionKind
 from dynafs.jobs.tasks import note_failure
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
 from dynafs.ports import Clock
-from dynafs.quorum import QuorumPolicy
+from dynafs.quorum import ALL_OWNERS, QuorumPolicy
 from dynafs.wire.messages import CloseBucket
 
 log = get_logger()
@@ -83,7 +82,7 @@ class BucketDeleter:
         mark = self._clock.random_bytes(MARK_SIZE_BYTES).hex()
         closed = BucketState(state.policy, state.draft(mark))
         try:
-            await self._replace(bucket, state, closed.version, replace(self._policy, w=self._policy.n))
+            await self._replace(bucket, state, closed.version, self._policy.asking(w=ALL_OWNERS))
             ring_version = self._cluster.view.version
             await self._end_writes(bucket)
             await self._check_empty(bucket, state.policy)
@@ -124,11 +123,11 @@ class BucketDeleter:
             away = ", ".join(f"{node} ({reason})" for node, reason in failed.items())
             raise NotSafe(f"deleting bucket {bucket}", [f"all nodes have to take part, also {away}"])
 
-    async def _check_empty(self, bucket: str, policy: BucketPolicy) -> None:
+    async def _check_empty(self, bucket: str, policy: StoredPolicy) -> None:
         quorum = self._buckets.quorum(policy)
         if quorum.is_available:
             # Any W nodes may have a file, so all are read.
-            quorum = replace(quorum, r=quorum.n)
+            quorum = quorum.asking(r=ALL_OWNERS)
         page = await self._lister.page(bucket, "", "", b"", 1, quorum)
         if page.files:
             raise BucketNotEmpty(bucket, page.files[0][0])

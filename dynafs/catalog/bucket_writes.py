@@ -13,7 +13,7 @@ from types import TracebackType
 
 from dynafs.catalog.buckets import Buckets
 from dynafs.errors import BucketInUse, DynafsError, OutcomeUnknown
-from dynafs.files import BucketPolicy
+from dynafs.files import StoredPolicy
 from dynafs.membership.cluster import Cluster
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer
@@ -89,7 +89,7 @@ class BucketWrite:
     def __init__(self, writes: BucketWrites, bucket: str, *, is_new: bool) -> None:
         self._writes, self._bucket, self._is_new, self._was_asked = writes, bucket, is_new, writes.is_asked
 
-    async def __aenter__(self) -> BucketPolicy:
+    async def __aenter__(self) -> StoredPolicy:
         """Return the policy. Raises BucketClosing, QuorumError, and NotFound unless the bucket may be created."""
         buckets, bucket = self._writes.buckets, self._bucket
         self._writes.begin(bucket)

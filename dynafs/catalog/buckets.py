@@ -3,6 +3,8 @@
 A policy never changes while its bucket exists, so members of the ring cache it after one quorum read. `bucket_deletion`
 makes all of them drop it. Other nodes get no request then, so they read the policy each time. A bucket is created only
 if it does not exist, so of two clients that create it at the same time, one decides on its policy.
+
+Raising the number of copies rewrites no record: a policy keeps the n for which its r and w were chosen.
 """
 
 from collections import OrderedDict
@@ -25,14 +27,14 @@ from dynafs.errors import (
     PreconditionFailed,
     ReadQuorumLost,
 )
-from dynafs.files import BucketPolicy, FileName, Record, Version, VersionKind
+from dynafs.files import BucketPolicy, FileName, Record, StoredPolicy, Version, VersionKind
 from dynafs.files.name import SYSTEM_BUCKETS
 from dynafs.files.write_condition import IF_ABSENT, WriteCondition
 from dynafs.jobs.tasks import SharedTasks
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
 from dynafs.ports import Clock
-from dynafs.quorum import QuorumPolicy
+from dynafs.quorum import ANY_COPY, QuorumPolicy
 
 log = get_logger()
 
@@ -54,14 +56,14 @@ def created_ms(version: Version) -> int:
 class _Known(NamedTuple):
     """What never changes while a bucket exists. maker: see `MAKER`; empty if there is none."""
 
-    policy: BucketPolicy
+    policy: StoredPolicy
     maker: str
 
 
 class BucketState(NamedTuple):
     """A bucket's policy, and the version of its record. While the bucket is being deleted, the version has an ETag."""
 
-    policy: BucketPolicy
+    policy: StoredPolicy
     version: Version
 
     @property
@@ -84,16 +86,20 @@ class BucketState(NamedTuple):
 
 
 @lru_cache(maxsize=1000)
-def _overridden(
-    n: int,
-    bucket_r: int,
-    bucket_w: int,
-    is_available: bool,  # noqa: FBT001
-    r: int | None,
-    w: int | None,
-) -> QuorumPolicy:
-    """Return a bucket's quorum with the values of a request. Raises PolicyRefused."""
-    return QuorumPolicy(n, bucket_r, bucket_w, is_available).override(r, w)
+def _overridden(policy: StoredPolicy, r: int | None, w: int | None, n: int) -> QuorumPolicy:
+    """Return a bucket's quorum with the values of a request. n: of the ring. Raises PolicyRefused."""
+    return QuorumPolicy(policy.n, policy.r, policy.w, policy.is_available).override(r, w, n)
+
+
+def _chosen_for(policy: BucketPolicy, n: int) -> StoredPolicy:
+    return StoredPolicy(**{**msgspec.structs.asdict(policy), "n": n})
+
+
+def _in_effect(policy: StoredPolicy, n: int) -> BucketPolicy:
+    quorum = QuorumPolicy(policy.n, policy.r, policy.w).at(n)
+    fields = {**msgspec.structs.asdict(policy), "r": quorum.r, "w": quorum.w}
+    del fields["n"]
+    return BucketPolicy(**fields)
 
 
 class Buckets:
@@ -108,17 +114,29 @@ class Buckets:
         default: BucketPolicy,
         clock: Clock,
     ) -> None:
-        self._records, self._committer, self._n, self.default, self._clock = records, committer, n, default, clock
-        self._cluster, self._own = cluster, QuorumPolicy(n, default.r, default.w)
+        """n, default: as the cluster was founded."""
+        self._cluster, self._records, self._committer, self._clock = cluster, records, committer, clock
+        self._founding = _chosen_for(default, n)
+        #: quorum of the cluster's own records
+        self.own_quorum = QuorumPolicy(n, default.r, default.w)
         self._known: OrderedDict[str, _Known] = OrderedDict()
         #: attempts to find or create a bucket
-        self._making = SharedTasks[BucketPolicy]()
+        self._making = SharedTasks[StoredPolicy]()
         #: calls of `drop`; a read that began before one may return an old state, which must not be cached
         self._drops = 0
 
+    @property
+    def default(self) -> BucketPolicy:
+        """The policy of new buckets."""
+        return self.in_effect(self._founding)
+
+    def in_effect(self, policy: StoredPolicy) -> BucketPolicy:
+        """Return a bucket's policy with the r and w that apply to the current number of copies."""
+        return _in_effect(policy, self._cluster.view.n)
+
     def quorum(
         self,
-        policy: BucketPolicy,
+        policy: StoredPolicy,
         r: int | None = None,
         w: int | None = None,
         consistency: str | None = None,
@@ -130,22 +148,24 @@ class Buckets:
             raise PolicyRefused(
                 "consistency",
                 "the bucket is available: fallbacks may have versions that no owner has",
-                n=self._n,
+                n=self._cluster.view.n,
             )
         if consistency == "available" and not policy.is_available:
             if is_write:
-                raise PolicyRefused("consistency", "the bucket is strong: only reads may be available", n=self._n)
-            return QuorumPolicy(self._n, policy.r if r is None else r, policy.w, is_available=True)
-        return _overridden(self._n, policy.r, policy.w, policy.is_available, r, w)
+                raise PolicyRefused(
+                    "consistency", "the bucket is strong: only reads may be available", n=self._cluster.view.n
+                )
+            return QuorumPolicy(policy.n, policy.r, policy.w, is_available=True).asking(r)
+        return _overridden(policy, r, w, 0 if r is None and w is None else self._cluster.ring.n)
 
     async def quorum_of(self, name: FileName) -> QuorumPolicy:
         """Return the quorum of any record: a file's, or one that the cluster keeps for itself. Raises NotFound,
         ReadQuorumLost."""
         if not name.bucket or name.bucket in SYSTEM_BUCKETS:
-            return self._own
+            return self.own_quorum
         return self.quorum(await self.find(name.bucket))
 
-    async def find(self, bucket: str) -> BucketPolicy:
+    async def find(self, bucket: str) -> StoredPolicy:
         """Return the bucket's policy, also while it is being deleted. Raises NotFound if R owners have no such bucket,
         ReadQuorumLost."""
         known = self._known.get(bucket)
@@ -156,7 +176,7 @@ class Buckets:
         known = self._known.get(bucket)
         return known.maker if known is not None else (await self.read(bucket)).version.metadata.get(MAKER, "")
 
-    async def find_open(self, bucket: str) -> BucketPolicy:
+    async def find_open(self, bucket: str) -> StoredPolicy:
         """Return the policy of a bucket that takes files. Raises NotFound, ReadQuorumLost, BucketClosing."""
         known = self._known.get(bucket)
         if known is not None:
@@ -174,7 +194,8 @@ class Buckets:
         version = (await self._read(FileName.of_bucket(bucket).key)).newest
         if version is None or not version.is_file or version.inline is None:
             raise NotFound("bucket", bucket)
-        state = BucketState(msgspec.json.decode(version.inline, type=BucketPolicy), version)
+        policy = msgspec.json.decode(version.inline, type=StoredPolicy)
+        state = BucketState(_chosen_for(policy, policy.n or self._founding.n), version)
         if not state.is_closing and drops == self._drops and self._cluster.is_member:
             self._known[bucket] = _Known(state.policy, version.metadata.get(MAKER, ""))
             if len(self._known) > CACHED_MAX:
@@ -197,21 +218,21 @@ class Buckets:
         """End a deletion without deleting the bucket. Raises BucketClosing if it has ended otherwise, QuorumError."""
         key = FileName.of_bucket(bucket).key
         try:
-            await self._committer.commit_if(key, closing.draft(), closing.condition, self._own)
+            await self._committer.commit_if(key, closing.draft(), closing.condition, self.own_quorum)
         except PreconditionFailed:
             raise BucketClosing(bucket) from None
 
     async def _read(self, key: bytes) -> Record:
         """Read a policy at a quorum. If that fails, any single copy will do, because a policy never changes."""
         try:
-            return await self._records.read(key, self._own)
+            return await self._records.read(key, self.own_quorum)
         except ReadQuorumLost as lost:
-            record = await self._records.read(key, QuorumPolicy(self._n, 1, 1, is_available=True))
+            record = await self._records.read(key, ANY_COPY)
             if record.newest is None:
                 raise lost from None
             return record
 
-    async def find_or_make(self, bucket: str) -> BucketPolicy:
+    async def find_or_make(self, bucket: str) -> StoredPolicy:
         """Return the bucket's policy, and create the bucket with the default policy if it does not exist. Concurrent
         requests share one attempt."""
         known = self._known.get(bucket)
@@ -219,7 +240,7 @@ class Buckets:
             return known.policy
         return await self._making.run(bucket, self._find_or_make)
 
-    async def _find_or_make(self, bucket: str) -> BucketPolicy:
+    async def _find_or_make(self, bucket: str) -> StoredPolicy:
         try:
             return await self.find_open(bucket)
         except NotFound:
@@ -227,34 +248,38 @@ class Buckets:
 
     async def make(
         self, bucket: str, policy: BucketPolicy, settings: Mapping[str, str] = MappingProxyType({})
-    ) -> BucketPolicy:
+    ) -> StoredPolicy:
         """Create a bucket and return its policy. settings: of a new one, see `bucket_settings`.
 
         Raises BucketExists if it exists with another policy, RequestInvalid, BucketClosing, QuorumError.
         """
         policy.check()
-        QuorumPolicy(self._n, policy.r, policy.w, policy.is_available).check()
+        wanted = _chosen_for(policy, self._cluster.view.n)
+        QuorumPolicy(wanted.n, policy.r, policy.w, policy.is_available).check()
         try:
             found = await self.find_open(bucket)
         except NotFound:
-            await self._create(bucket, policy, settings)
+            await self._create(bucket, wanted, settings)
             found = await self.find_open(bucket)
-            log.info("bucket.made", bucket=bucket, **msgspec.structs.asdict(found))
-        if found != policy:
+            log.info("bucket.made", bucket=bucket, **msgspec.structs.asdict(self.in_effect(found)))
+        n = max(found.n, wanted.n)
+        if _in_effect(found, n) != _in_effect(wanted, n):
             raise BucketExists(
                 f"bucket {bucket} exists with another policy, which cannot be changed",
-                bucket=bucket, policy=msgspec.structs.asdict(found),
+                bucket=bucket, policy=msgspec.structs.asdict(self.in_effect(found)),
             )  # fmt: skip
         return found
 
-    async def _create(self, bucket: str, policy: BucketPolicy, settings: Mapping[str, str]) -> None:
+    async def _create(self, bucket: str, policy: StoredPolicy, settings: Mapping[str, str]) -> None:
         """Store the bucket's record unless there is one."""
         key = FileName.of_bucket(bucket).key
-        draft = Version(UNSTAMPED, VersionKind.FILE, metadata=dict(settings), inline=msgspec.json.encode(policy))
+        # Nodes that take n for fixed reject a record that has it.
+        stored = _in_effect(policy, policy.n) if policy.n == self._founding.n else policy
+        draft = Version(UNSTAMPED, VersionKind.FILE, metadata=dict(settings), inline=msgspec.json.encode(stored))
         try:
-            await self._committer.commit_if(key, draft, IF_ABSENT, self._own)
+            await self._committer.commit_if(key, draft, IF_ABSENT, self.own_quorum)
         except (PreconditionFailed, OutcomeUnknown):
             return  # another client has created it
         except NotSupported:
             # An owner runs a version without conditional writes. Buckets cannot be deleted then, either.
-            await self._committer.commit(key, draft, self._own)
+            await self._committer.commit(key, draft, self.own_quorum)

@@ -55,6 +55,11 @@ class _Round(NamedTuple):
     view: RingView
     policy: QuorumPolicy
 
+    @property
+    def quorum(self) -> QuorumPolicy:
+        """The numbers of the ring that is read."""
+        return self.policy.at(self.view.reading_ring.n)
+
 
 class _Candidate(NamedTuple):
     """A name that at least one node lists. known: {node: record}. agreed: the version to list if enough equal rows have
@@ -84,7 +89,7 @@ class ListingReader:
         while position is not None and not draft.is_full:
             rows, room = min(rows, self._rows_max), draft.room
             request = ListRecords(bucket, prefix, delimiter if is_skipping else "", position, rows, is_live=True)
-            pages, view = await with_current_ring(self._cluster, partial(self._source.pages, request, policy.r))
+            pages, view = await with_current_ring(self._cluster, partial(self._source.pages, request, policy))
             position, is_skipping = await self._merge(_Round(request, pages, view, policy), draft)
             rows = draft.room + 1 if draft.room < room else rows * GROWTH
         return Listing(draft.files, draft.prefixes, position, draft.siblings)
@@ -202,7 +207,7 @@ class _Agreement:
     so that the version needs no repair. Applies only to strong buckets while the ring is stable."""
 
     def __init__(self, of: _Round) -> None:
-        self._needed = max(of.policy.r, of.policy.w)
+        self._needed = of.quorum.needed
         self._is_possible = of.view.is_stable and not of.policy.is_available
         nodes = {page.node for page in of.pages}
         #: whether a row that all nodes return comes from enough owners in every partition
@@ -245,7 +250,7 @@ def _nodes_to_ask(of: _Round, one: _Candidate) -> list[str]:
     if not of.policy.is_available:
         unknown = [node for node in owners if node not in one.known]
         return unknown if unknown and not _is_settled(of, one, merged.newest) else []
-    if len(owners) >= of.policy.r and all(node in one.known for node in owners):
+    if len(owners) >= of.quorum.r and all(node in one.known for node in owners):
         return []
     holders = of.view.possible_holders(one.place)
     return [node for node in nodes if node in holders and node not in one.known]
@@ -254,11 +259,11 @@ def _nodes_to_ask(of: _Round, one: _Candidate) -> list[str]:
 def _is_settled(of: _Round, one: _Candidate, newest: Version | None) -> bool:
     """Return whether the records of R owners are known, and W of them have the newest version or none has any."""
     readers = of.view.readers(one.place)
-    if sum(node in readers for node in one.known) < of.policy.r:
+    if sum(node in readers for node in one.known) < of.quorum.r:
         return False
     if newest is None:
         return True
-    fold = WriteFold(of.policy.w, *of.view.writers(one.place))
+    fold = WriteFold.of(of.policy, of.view.writers(one.place))
     for node, record in one.known.items():
         if record.newest is not None and record.newest.stamp == newest.stamp:
             fold.add_ack(node)

@@ -12,6 +12,7 @@ from dynafs.files.name import common_prefix
 from dynafs.files.version import EMPTY
 from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
+from dynafs.quorum import QuorumPolicy
 from dynafs.ring.view import RingView
 from dynafs.wire.messages import ListRecords, ListReply, ReadRows
 from dynafs.wire.messages.bulk import ROWS_MAX
@@ -51,7 +52,7 @@ class RowSource:
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
 
-    async def pages(self, listing: ListRecords, r: int, view: RingView) -> tuple[list[Page], RingView]:
+    async def pages(self, listing: ListRecords, policy: QuorumPolicy, view: RingView) -> tuple[list[Page], RingView]:
         """Return the pages of all nodes in a ring view, and the view. Raises ReadQuorumLost if fewer than r owners of
         any partition reply."""
         request = msgspec.structs.replace(listing, ring_version=view.version)
@@ -64,7 +65,7 @@ class RowSource:
                 pages.append(_read_page(node, request, answer.message, bytes(answer.body), known))
             except DynafsError as error:
                 failures[node] = failure_code(error)
-        replied = {page.node for page in pages}
+        replied, r = {page.node for page in pages}, policy.at(view.reading_ring.n).r
         if min(sum(node in replied for node in owners) for owners in view.reading_ring.owner_sets) < r:
             metrics.quorum_lost.labels("list").inc()
             raise ReadQuorumLost(r, sorted(replied), failures)

@@ -8,7 +8,8 @@ have stored: it is exact when no write is under way and no owner lacks one, and 
 missed while it was down, until another node has brought them.
 
 With more than COUNTED_SLICES partitions, a slice has several sets of owners. Then all nodes count all their files, and
-the sum is divided by n: copies for other nodes count too until they are handed over, and all nodes must reply.
+the sum is divided by n: copies for other nodes count too until they are handed over, and all nodes must reply. While
+n is being raised the sum is divided by the new one, so that no quota refuses a write because of the new copies.
 """
 
 import asyncio
@@ -58,7 +59,7 @@ class UsageReader:
                     totals = [Usage(a + c, b + d) for (a, b), (c, d) in zip(totals, counts, strict=True)]
             if failures and (is_divided or RingOutdated.code in failures.values()):
                 raise ReadQuorumLost(len(view.nodes) if is_divided else 1, [*shares.keys() - failures.keys()], failures)
-        return [Usage(files // view.n, size // view.n) for files, size in totals] if is_divided else totals
+        return [Usage(files // view.ring.n, size // view.ring.n) for files, size in totals] if is_divided else totals
 
     async def _count(self, node: str, request: CountFiles, slices: Iterable[int]) -> list[tuple[int, int]]:
         marks = bytearray(COUNTED_SLICES)

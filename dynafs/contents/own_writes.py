@@ -1,7 +1,5 @@
 """Reads of available buckets that include the client's own writes."""
 
-from dataclasses import replace
-
 from dynafs.api.headers import SESSION
 from dynafs.causality.stamp import hybrid_time
 from dynafs.coordinator.records import ReplicatedRecords
@@ -40,8 +38,9 @@ class OwnWriteReader:
         """Return the file's record with a write in it. If the nodes that are read first do not have it, all live ones
         are. Raises SessionBehind, NotFound when the file is deleted, ReadQuorumLost."""
         live_count = len(self._cluster.live_preference_list(file_hash(name.key)))
-        for r in dict.fromkeys((policy.r, max(policy.r, live_count))):
-            record = await self._records.read(name.key, replace(policy, r=r))
+        has_more = live_count > policy.at(self._cluster.view.reading_ring.n).r
+        for quorum in (policy, policy.asking(r=live_count)) if has_more else (policy,):
+            record = await self._records.read(name.key, quorum)
             if write.is_in(record):
                 if not record.files:
                     raise NotFound("file", str(name))

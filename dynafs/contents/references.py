@@ -116,7 +116,7 @@ class ReferenceNotifier:
             try:
                 body = await self._chunks.read_without_repair(chunk_id)
             except ChunkUnavailable:
-                raise WriteQuorumLost(policy.w, fold.acked, fold.failed, outcome="not_written") from None
+                raise WriteQuorumLost(fold.w, fold.acked, fold.failed, outcome="not_written") from None
             await self._chunks.store(chunk_id, upload_id, key, body, policy)
 
     async def unconfirmed(
@@ -135,9 +135,10 @@ class ReferenceNotifier:
         self, key: bytes, upload_id: bytes, ids: Sequence[bytes], policy: QuorumPolicy, view: RingView
     ) -> dict[bytes, WriteFold]:
         if policy.is_available:
-            ring_version, folds = 0, {one: WriteFold(policy.w, view.possible_holders(one)) for one in ids}
+            w = policy.at(view.ring.n).w
+            ring_version, folds = 0, {one: WriteFold(w, view.possible_holders(one)) for one in ids}
         else:
-            ring_version, folds = view.version, {one: WriteFold(policy.w, *view.writers(one)) for one in ids}
+            ring_version, folds = view.version, {one: WriteFold.of(policy, view.writers(one)) for one in ids}
         batches: dict[str, list[tuple[bytes, ...]]] = {}
         for node, some in _by_node(lambda chunk_id: folds[chunk_id].waiting, list(folds)):
             batches.setdefault(node, []).append(some)

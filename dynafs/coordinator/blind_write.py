@@ -69,7 +69,7 @@ class BlindWriter:
         cluster = self._cluster
         return (
             self._may_skip_read
-            and policy.is_least_majority
+            and policy.at(cluster.view.n).is_least_majority
             and cluster.view.is_stable
             and cluster.membership.oldest_wire_version >= NEWEST_SINCE
             and self._stamps.is_checked
@@ -84,7 +84,7 @@ class BlindWriter:
         version = as_blind(commit.draft, await self._stamps.next(above=held.time_max))
         data = encode_record(Record.of(held.context, [version]))
         request = StoreRecord(key, ring_version=view.version, is_newest=True)
-        fold = await self._store_by(view, request, data, policy.w)
+        fold = await self._store_by(view, request, data, policy)
         codes = list(fold.failed.values())
         if ClockSkewed.code in codes:
             self._stamps.note_refused()
@@ -109,7 +109,7 @@ class BlindWriter:
 
         async def store(view: RingView) -> Receipt:
             request = StoreRecord(commit.key, ring_version=view.version)
-            return receipt_of(version, await self._store_by(view, request, data, commit.policy.w))
+            return receipt_of(version, await self._store_by(view, request, data, commit.policy))
 
         try:
             receipt = await with_current_ring(self._cluster, store)
@@ -120,9 +120,9 @@ class BlindWriter:
         _in_two_rounds.inc()
         return receipt
 
-    async def _store_by(self, view: RingView, request: StoreRecord, data: bytes, w: int) -> WriteFold:
+    async def _store_by(self, view: RingView, request: StoreRecord, data: bytes, policy: QuorumPolicy) -> WriteFold:
         place = file_hash(request.key)
-        fold = WriteFold(w, *view.writers(place))
+        fold = WriteFold.of(policy, view.writers(place))
         return await store_record_at(self._cluster, request, data, fold, partial(view.fallbacks, place))
 
     async def _decide(self, commit: CommitRequest, version: Version, *, is_unread: bool = False) -> Receipt:
@@ -133,7 +133,8 @@ class BlindWriter:
         try:
             decision = await self._decider.decide(goal)
         except OutcomeUnknown as error:
-            raise WriteQuorumLost(commit.policy.w, [], {self._cluster.me: error.code}) from error
+            w = commit.policy.at(self._cluster.ring.n).w
+            raise WriteQuorumLost(w, [], {self._cluster.me: error.code}) from error
         _decided.inc()
         return Receipt(decision.record.versions[0], decision.stored_on)
 

@@ -73,7 +73,7 @@ class ReplicatedChunks:
             fold = await self._start(request, body, policy, view, uses.end).run()
             if fold.verdict is not Verdict.MET:
                 metrics.quorum_lost.labels("chunk_write").inc()
-                raise WriteQuorumLost(policy.w, fold.acked, fold.failed, outcome="not_written")
+                raise WriteQuorumLost(fold.w, fold.acked, fold.failed, outcome="not_written")
             return fold
 
         try:
@@ -91,8 +91,8 @@ class ReplicatedChunks:
     ) -> QuorumWriter:
         chunk_id = request.chunk_id
         if policy.is_available:
-            return sloppy_writer(self._cluster, chunk_id, request, body, policy.w, on_settled)
-        cluster, fold = self._cluster, WriteFold(policy.w, *view.writers(chunk_id))
+            return sloppy_writer(self._cluster, chunk_id, request, body, policy, on_settled)
+        cluster, fold = self._cluster, WriteFold.of(policy, view.writers(chunk_id))
         writer = QuorumWriter(cluster, request, body, fold, StandIns(partial(view.fallbacks, chunk_id)), on_settled)
         for node in fold.waiting:
             if node == cluster.me:

@@ -162,7 +162,7 @@ class Decider:
             if not goal.offered:
                 raise
             # For example a clock that is wrong. The owners have the version already, so it may take effect.
-            raise _lost(goal, [], {self._cluster.me: error.code}) from error
+            raise _lost(goal, self._cluster.view, [], {self._cluster.me: error.code}) from error
 
     async def _decide_by(self, goal: Goal, deadline_s: float, view: RingView) -> Decision:
         took_s = 0.0
@@ -177,41 +177,42 @@ class Decider:
             if not self._stamps.is_checked:
                 continue  # the clock has jumped ahead since
             standing = await self._prepare(goal, stamp, view)
-            if standing is not None and goal.policy.r > 1:
+            if standing is not None and goal.policy.at(view.n).r > 1:
                 self._stamps.note_checked(offset_ms)
             if standing is not None and (decision := await self._settle(goal, stamp, standing, view)) is not None:
                 return decision
             took_s = self._cluster.loop.time() - started_s
             if started_s + took_s > deadline_s:
                 break
-        raise _lost(goal, [], dict.fromkeys(view.readers(file_hash(goal.key)), Promised.code))
+        raise _lost(goal, view, [], dict.fromkeys(view.readers(file_hash(goal.key)), Promised.code))
 
     async def _check_clock(self, goal: Goal, view: RingView) -> None:
         """Have another owner check this node's clock before it makes a stamp: if it is far ahead, the others reject the
         stamp, and this node's promise of it would block the file until they have caught up."""
         offset_ms = self._stamps.offset_ms
-        what = ReadGoal(goal.key, goal.policy.for_stamps, self._stamps.wall_ms())
+        what = ReadGoal(goal.key, goal.policy, self._stamps.wall_ms())
         try:
             await QuorumReader(self._cluster, what, view, SLOW_S, None).run()
         except ReadQuorumLost as error:
-            raise _lost(goal, list(error.answered), error.failures) from error
+            raise _lost(goal, view, list(error.answered), error.failures) from error
         self._stamps.note_checked(offset_ms)
 
     async def _prepare(self, goal: Goal, stamp: Stamp, view: RingView) -> Standing | None:
         """Return what R owners hold that have promised the stamp, None if a later promise is in the way. During a ring
         change, R owners of each ring have to promise: else a version that the new ones got from the old ones could
         become readable below the promise."""
-        place = file_hash(goal.key)
+        sets = view.writers(file_hash(goal.key))
+        quorums = [goal.policy.at(len(owners)) for owners in sets]
         # A retry asks as many owners as must accept; else it might never learn which promise it has to exceed.
-        needed = max(goal.policy.r, goal.policy.w) if goal.offered else goal.policy.r
-        fold = WriteFold(needed, *view.writers(place))
+        needed = [one.needed if goal.offered else one.r for one in quorums]
+        fold = WriteFold(max(needed), *sets, needed=needed)
         request = PrepareRecord(goal.key, stamp, view.version)
         promises = PromiseRound(self._cluster, request, fold)
         await promises.run()
         if any(isinstance(error, PeerOutdated) for error in promises.errors.values()):
             raise conditions_unsupported()
         if fold.verdict is not Verdict.MET:
-            _check_is_contended(goal, fold)
+            _check_is_contended(goal, view, fold)
             goal.above = max(goal.above, *(promised_time(error) for error in promises.errors.values()))
             return None
         return _standing({node: decode_record(reply.body) for node, reply in promises.replies.items()}, goal, view)
@@ -238,13 +239,13 @@ class Decider:
     async def _accept(self, goal: Goal, record: Record, view: RingView) -> list[str] | None:
         """Store a decided record; return the nodes that have it, None if other writes were in the way."""
         place = file_hash(goal.key)
-        fold = WriteFold(goal.policy.w, *view.writers(place))
+        fold = WriteFold.of(goal.policy, view.writers(place))
         request = StoreRecord(goal.key, ring_version=view.version, is_accept=True)
         await store_record_at(self._cluster, request, encode_record(record), fold, partial(view.fallbacks, place))
         if fold.verdict is Verdict.MET:
             # A copy: later acks still arrive.
             return list(fold.acked)
-        _check_is_contended(goal, fold)
+        _check_is_contended(goal, view, fold)
         return None
 
 
@@ -252,7 +253,7 @@ def _standing(records: Mapping[str, Record], goal: Goal, view: RingView) -> Stan
     versions = {node: record.newest for node, record in records.items()}
     newest = max((one for one in versions.values() if one is not None), key=lambda one: one.stamp, default=None)
     holders = [node for node, one in versions.items() if newest is None or (one and one.stamp == newest.stamp)]
-    held = WriteFold(goal.policy.w, *view.writers(file_hash(goal.key)))
+    held = WriteFold.of(goal.policy, view.writers(file_hash(goal.key)))
     context: Context = {}
     for node in holders:
         held.add_ack(node)
@@ -261,13 +262,13 @@ def _standing(records: Mapping[str, Record], goal: Goal, view: RingView) -> Stan
     return Standing(newest, context, held.verdict is Verdict.MET, holders)
 
 
-def _check_is_contended(goal: Goal, fold: WriteFold) -> None:
+def _check_is_contended(goal: Goal, view: RingView, fold: WriteFold) -> None:
     """Raise WriteQuorumLost unless a lost round failed because of other writes, so that another attempt may succeed."""
     codes = fold.failed.values()
     if Promised.code not in codes or RingOutdated.code in codes:
-        raise _lost(goal, fold.acked, fold.failed)
+        raise _lost(goal, view, fold.acked, fold.failed)
 
 
-def _lost(goal: Goal, answered: list[str], failed: Mapping[str, str]) -> WriteQuorumLost:
+def _lost(goal: Goal, view: RingView, answered: list[str], failed: Mapping[str, str]) -> WriteQuorumLost:
     outcome = "unknown" if goal.offered else "not_written"
-    return WriteQuorumLost(goal.policy.w, answered, failed, outcome)
+    return WriteQuorumLost(goal.policy.at(view.ring.n).w, answered, failed, outcome)

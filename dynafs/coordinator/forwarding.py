@@ -99,7 +99,7 @@ class CommitForwarder:
                 break
         if commit.condition is not None and PeerOutdated.code in rejected.values():
             raise conditions_unsupported()
-        raise WriteQuorumLost(commit.policy.w, [], rejected, "unknown" if is_open else "not_written")
+        raise WriteQuorumLost(commit.policy.at(view.ring.n).w, [], rejected, "unknown" if is_open else "not_written")
 
     async def _try_each(self, commit: CommitRequest, failures: dict[str, str]) -> tuple[Receipt | None, bool]:
         """Try one coordinator after another, as long as the previous one has certainly not started the commit.
@@ -117,7 +117,7 @@ class CommitForwarder:
             except PeerRefused as error:
                 failures[node] = error.remote_code
                 if error.remote_code not in NOT_STARTED:
-                    raise _remote_error(error, commit.policy) from error
+                    raise _remote_error(error, commit.policy.at(self._cluster.ring.n)) from error
             except PeerError as error:
                 failures[node] = error.code
                 if not isinstance(error, NOT_SENT) and (not isinstance(error, PeerUnreachable) or error.is_sent):
@@ -132,9 +132,10 @@ class CommitForwarder:
         policy, seen = commit.policy, None if commit.seen is None else dict(commit.seen)
         commit_id = self._clock.random_bytes(COMMIT_ID_SIZE_BYTES)
         version, body = self._cluster.view.version, encode_version(commit.draft)
+        numbers = policy.n, policy.asked_r, policy.asked_w
         if commit.condition is not None:
-            return CommitIf(commit.key, commit.condition, policy.r, policy.w, commit_id, version), body
-        request = CommitVersion(commit.key, policy.r, policy.w, commit_id, policy.is_available, seen, version)
+            return CommitIf(commit.key, commit.condition, policy.r, policy.w, commit_id, version, *numbers), body
+        request = CommitVersion(commit.key, policy.r, policy.w, commit_id, policy.is_available, seen, version, *numbers)
         return request, body
 
 

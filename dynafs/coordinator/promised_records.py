@@ -16,7 +16,7 @@ from dynafs.errors import DynafsError
 from dynafs.files import FileName, Version, VersionKind
 from dynafs.jobs.tasks import BoundedTasks
 from dynafs.observe.events import get_logger
-from dynafs.quorum import QuorumPolicy
+from dynafs.quorum import ALL_OWNERS, QuorumPolicy
 
 log = get_logger()
 
@@ -50,7 +50,7 @@ class PromisedRecords:
                 decision = await self._decider.decide(Goal(key, policy, keep, is_fresh=True))
                 if decision.record.newest is None:
                     # Nothing was stored above the promise: the version is at another owner, or only at a fallback.
-                    everywhere = policy.override(policy.n, None)
+                    everywhere = policy.asking(r=ALL_OWNERS)
                     await self._decider.decide(Goal(key, everywhere, _keep_or_bury, is_fresh=True))
                 log.info("record.freed", key=key.decode(errors="replace"))
         except DynafsError as error:

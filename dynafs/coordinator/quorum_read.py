@@ -37,17 +37,24 @@ class QuorumReader:
         self._is_hedged = fast is not None and fast.is_hedged and bool(self._pending)
         self._version = 0 if policy.is_available else view.version
         place, next_owners = file_hash(key), list[str]()
+        readers = view.readers(place)
+        quorum = policy.at(len(readers))
+        r = quorum.r
         if policy.is_available:
-            # Owners first: a fallback only has versions that were written while an owner was down.
-            live = cluster.live_preference_list(place)
-            owners = tuple(node for node, owner in live if not owner)
-            self._untried = [*cluster.by_read_preference(owners), *(node for node, owner in live if owner)]
+            # Readers first: a new owner may not have pulled yet, and a fallback only has versions that were written
+            # while an owner was down.
+            live = [node for node, _ in cluster.live_preference_list(place)]
+            owners = tuple(node for node in live if node in readers)
+            self._untried = [*cluster.by_read_preference(owners), *(node for node in live if node not in readers)]
+            # During a ring change more than n nodes are live, and a read may ask for all of them.
+            r = max(r, min(policy.asked_r, len(live)))
         else:
-            readers = view.readers(place)
             self._untried = list(cluster.by_read_preference(readers))
-            if not wall_ms:
+            if wall_ms:
+                r = quorum.for_stamps.r
+            else:
                 next_owners = [node for nodes in view.writers(place) if nodes != readers for node in nodes]
-        self.fold = ReadFold(policy.r, self._untried, next_owners, policy.w if next_owners else 0)
+        self.fold = ReadFold(r, self._untried, next_owners, policy.at(len(next_owners)).w if next_owners else 0)
         #: nodes that get a request at once: during a ring change, the result must be stored by both sets of owners
         self._at_once = [node for node in self._untried if node in next_owners]
         self._at_once += [node for node in next_owners if node not in self._untried]

@@ -21,7 +21,7 @@ from dynafs.errors import (
 from dynafs.jobs.tasks import note_failure
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Answer, Body
-from dynafs.quorum import Verdict, WriteFold
+from dynafs.quorum import QuorumPolicy, Verdict, WriteFold
 from dynafs.wire.messages import StoreChunk, StoreRecord
 
 #: Errors after which no fallback is tried: it would reject the write, too, or must not store it.
@@ -175,7 +175,7 @@ def sloppy_writer(
     place: bytes,
     request: StoreRecord | StoreChunk,
     body: Body,
-    w: int,
+    policy: QuorumPolicy,
     on_settled: Callable[[], None] | None = None,
 ) -> QuorumWriter:
     """Send one write to n live nodes, owners first, all of which count. Return the writer, which waits for W of
@@ -187,7 +187,7 @@ def sloppy_writer(
         return [node for node in cluster.fallbacks(place) if node not in chosen]
 
     stand_ins = StandIns(spare, is_sloppy=True)
-    writer = QuorumWriter(cluster, request, body, WriteFold(w, chosen), stand_ins, on_settled)
+    writer = QuorumWriter(cluster, request, body, WriteFold(policy.at(cluster.ring.n).w, chosen), stand_ins, on_settled)
     for node, owner in live:
         writer.send(node, owner)
     return writer

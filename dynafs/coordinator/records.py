@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Sequence
-from dataclasses import replace
 from functools import partial
 
 from dynafs.causality import Context
@@ -67,8 +66,9 @@ class ReplicatedRecords:
         `read_context`. wall_ms: 0 when nothing will be stamped.
         """
         started_s, fast = self._cluster.loop.time(), None
-        if may_read_fast(self._cluster, policy):
-            fast = FastRead(self._cluster, key, policy.r, self._latency.hedge_s)
+        quorum = policy.at(self._cluster.view.n)
+        if may_read_fast(self._cluster, quorum):
+            fast = FastRead(self._cluster, key, quorum.r, self._latency.hedge_s)
             record = await fast.read_record(wall_ms)
             if record is not None:
                 self._note_latency(started_s)
@@ -96,11 +96,11 @@ class ReplicatedRecords:
         while nodes := fold.wanted_records():
             await self._fetch_whole(fold, key, nodes)
             if fold.verdict is not Verdict.MET:
-                raise ReadQuorumLost(policy.r, fold.answered, fold.failed)
+                raise ReadQuorumLost(fold.r, fold.answered, fold.failed)
         plan = fold.plan()
         if policy.is_available:
             return await self._finish_available(key, plan, fold, policy)
-        held = WriteFold(policy.w, *view.writers(file_hash(key)))
+        held = WriteFold.of(policy, view.writers(file_hash(key)))
         for node in plan.holders:
             held.add_ack(node)
         if plan.record.newest is not None and held.verdict is not Verdict.MET:
@@ -121,12 +121,13 @@ class ReplicatedRecords:
         """Repair owners after the reply. An empty fallback proves nothing: unless R owners replied that the file does
         not exist, the read tries all live nodes before it fails."""
         place = file_hash(key)
-        owners = self._cluster.owners(place)
-        if plan.record.newest is None and sum(node in owners for node in fold.answered) < policy.r:
+        owners, readers = self._cluster.owners(place), self._cluster.view.readers(place)
+        answered = [node for node in fold.answered if node in readers]
+        if plan.record.newest is None and len(answered) < fold.r:
             live_count = len(self._cluster.live_preference_list(place))
-            if live_count > policy.r:
-                return await self.read(key, replace(policy, r=live_count))
-            raise ReadQuorumLost(policy.r, [node for node in fold.answered if node in owners], fold.failed)
+            if live_count > fold.r:
+                return await self.read(key, policy.asking(r=live_count))
+            raise ReadQuorumLost(fold.r, answered, fold.failed)
         stale = tuple(node for node in plan.stale if node in owners)
         if stale:
             self._repair_later(key, RepairPlan(plan.record, plan.holders, stale))
@@ -137,11 +138,9 @@ class ReplicatedRecords:
 
         wall_ms: the clock that will stamp the version; the owners that are read check it.
         """
-        if not policy.is_available:
-            policy = policy.for_stamps
         started_s, fast, context = self._cluster.loop.time(), None, None
         if has_one_owner_set(self._cluster, policy):
-            fast = FastRead(self._cluster, key, policy.r, self._latency.hedge_s)
+            fast = FastRead(self._cluster, key, policy.at(self._cluster.view.n).for_stamps.r, self._latency.hedge_s)
             context = await fast.read_context(wall_ms)
         if context is None:
             context = await with_current_ring(self._cluster, partial(self._read_context_by, key, policy, wall_ms, fast))
@@ -174,7 +173,8 @@ class ReplicatedRecords:
         """Store the record at further owners until W have it, before the read returns it. An owner with a newer version
         does not count: the write that the read returns may be under way in one round, and would be taken for lost."""
         versions = map(self._cluster.membership.wire_version, held.waiting)
-        is_newest = policy.has_majorities and all(version >= NEWEST_SINCE or not version for version in versions)
+        has_majorities = policy.at(view.n).has_majorities or policy.at(view.ring.n).has_majorities
+        is_newest = has_majorities and all(version >= NEWEST_SINCE or not version for version in versions)
         request = StoreRecord(key, ring_version=view.version, is_newest=is_newest)
         fold = await store_record_at(self._cluster, request, encode_record(plan.record), held)
         if fold.verdict is not Verdict.MET:

@@ -14,7 +14,7 @@ needed: 8192 pages of 1024 chunks of 1 MiB are 8 TiB.
 
 from dynafs.files.manifest import Manifest
 from dynafs.files.name import FileName
-from dynafs.files.policy import BucketPolicy
+from dynafs.files.policy import BucketPolicy, StoredPolicy
 from dynafs.files.version import Record, Version, VersionKind
 
-__all__ = ["BucketPolicy", "FileName", "Manifest", "Record", "Version", "VersionKind"]
+__all__ = ["BucketPolicy", "FileName", "Manifest", "Record", "StoredPolicy", "Version", "VersionKind"]

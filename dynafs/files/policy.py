@@ -39,3 +39,10 @@ class BucketPolicy(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
         size = self.chunk_size_bytes
         if not CHUNK_SIZE_BYTES_MIN <= size <= CHUNK_SIZE_BYTES_MAX or size & (size - 1):
             raise RequestInvalid("chunk_size_bytes", "use a power of two from 65536 (64 KiB) to 16777216 (16 MiB)")
+
+
+class StoredPolicy(BucketPolicy, frozen=True, kw_only=True):
+    """The policy of an existing bucket. n: the number of copies for which r and w were chosen; a record leaves it out
+    if that is the number with which the cluster was founded."""
+
+    n: int = 0

@@ -78,7 +78,7 @@ class FileGateway:
 
     async def list_buckets(self, prefix: str, delimiter: str, after: bytes, limit: int) -> Listing:
         """Return the records of up to `limit` buckets after a position."""
-        return await self._lister.page("", prefix, delimiter, after, limit, self._buckets.quorum(self._buckets.default))
+        return await self._lister.page("", prefix, delimiter, after, limit, self._buckets.own_quorum)
 
     async def put(self, write: Write, body: BodyInfo, source: AsyncIterator[bytes] | bytes) -> Written:
         """Store a file. source: its contents; as bytes only up to the inline limit. Raises what `Planner.plan` and

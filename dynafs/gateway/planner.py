@@ -7,7 +7,7 @@ from dynafs.contents.files import SEEN_SIZE_BYTES_MAX
 from dynafs.contents.publish import Target
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import RequestInvalid
-from dynafs.files import BucketPolicy, FileName
+from dynafs.files import FileName, StoredPolicy
 from dynafs.files.manifest import FILE_CHUNKS_MAX
 from dynafs.gateway.requests import Replaces, Write
 from dynafs.quorum import QuorumPolicy
@@ -25,7 +25,7 @@ class Planner:
         """Return a context in which the bucket of a write cannot be deleted. Its value is the bucket's policy."""
         return self._writes.of(write.name.bucket, is_new=write.creates_bucket)
 
-    async def target(self, write: Write, policy: BucketPolicy) -> Target:
+    async def target(self, write: Write, policy: StoredPolicy) -> Target:
         """Return the target of a write in a bucket of this policy. Raises PolicyRefused, ReadQuorumLost."""
         name, condition, request, replaces, (r, w, consistency), _ = write
         quorum = self._buckets.quorum(policy, r, w, consistency, is_write=True)
@@ -33,7 +33,7 @@ class Planner:
             replaces = await self._current(name, quorum) if policy.keeps_both else None
         return Target(name, quorum, policy.keeps_both, condition, request, replaces)
 
-    def plan(self, target: Target, policy: BucketPolicy, body: BodyInfo) -> UploadPlan:
+    def plan(self, target: Target, policy: StoredPolicy, body: BodyInfo) -> UploadPlan:
         """Return the plan of an upload. Raises RequestInvalid, with `size_bytes_max`, if the file is too large."""
         chunk_size_bytes = self.chunk_size_bytes(policy)
         limit = FILE_CHUNKS_MAX * chunk_size_bytes
@@ -42,7 +42,7 @@ class Planner:
             raise RequestInvalid("Content-Length", message, size_bytes_max=limit)
         return UploadPlan(target, chunk_size_bytes, body)
 
-    def chunk_size_bytes(self, policy: BucketPolicy) -> int:
+    def chunk_size_bytes(self, policy: StoredPolicy) -> int:
         """Return the chunk size of new files in a bucket of this policy."""
         return self._chunk_size_bytes or policy.chunk_size_bytes
 

@@ -29,6 +29,8 @@ STATE_FACT, ACCEPTOR_FACT, HISTORY_FACT = "ring_state", "ring_acceptor", "ring_h
 #: Last version on which a node that lost its disk does not vote, because its earlier promises are lost.
 SILENCE_FACT = "ring_silence"
 REFUSAL_FACT = "ring_refusal"
+#: Directory format that keeps out versions which take the number of copies from their settings.
+RAISED_N_FORMAT = 2
 
 #: Called with the previous and the new ring state.
 OnLearned = Callable[[RingState, RingState], None]
@@ -198,13 +200,20 @@ class RingRegister:
             if history != self.history:
                 await self._store.put_fact(HISTORY_FACT, msgspec.msgpack.encode(history))
                 self.history = history
-            await self._store.put_fact(STATE_FACT, encode_ring_state(state))
+            await store_ring_state(self._store, state)
             before = self.state
             self.view, self._acceptor = RingView(state), self._acceptor.on_learned(state.version)
             self._drop_outdated_refusal()
         log.info("ring.learned", version=state.version, epoch=state.newest.epoch, step=state.step)
         for on_learned in self._observers:
             on_learned(before, state)
+
+
+async def store_ring_state(store: Store, state: RingState) -> None:
+    """Make a ring state durable. Raises StoreError."""
+    if state.has_raised_n:
+        await store.progress.raise_format(RAISED_N_FORMAT)
+    await store.put_fact(STATE_FACT, encode_ring_state(state))
 
 
 def _ignore_outcome(stored: "asyncio.Future[None]") -> None:

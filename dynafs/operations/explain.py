@@ -32,7 +32,7 @@ class Explainer:
         try:
             policy = await self._buckets.quorum_of(name)
         except (NotFound, ReadQuorumLost):
-            policy = self._buckets.quorum(self._buckets.default)
+            policy = self._buckets.own_quorum
         place = file_hash(name.key)
         holders = self._cluster.possible_holders(place)
         records = await asyncio.gather(*(self._record(node, name.key) for node in holders))
@@ -54,7 +54,8 @@ class Explainer:
             view.keeps_for = keeps_for
             explanation.nodes.append(view)
         await self._add_chunks(name, merged, explanation)
-        explanation.next_steps = list(_next_steps(explanation, policy, len(merged.files)))
+        quorum = policy.at(self._cluster.view.reading_ring.n)
+        explanation.next_steps = list(_next_steps(explanation, quorum, len(merged.files)))
         return explanation
 
     async def _record(self, node: str, key: bytes) -> Record | str:

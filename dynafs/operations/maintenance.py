@@ -16,7 +16,7 @@ from dynafs.operations.copies import CopyInspector
 from dynafs.operations.node_status import NodeReport, StatusSurvey
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer
-from dynafs.rebalance.policy_survey import PolicySurvey
+from dynafs.rebalance.policy_survey import PolicySurvey, QuorumsInUse
 from dynafs.replica.hints import HintBook
 from dynafs.ring.change import Change
 from dynafs.ring.names import BYTES_PER_S_MAX, checked_node
@@ -86,26 +86,30 @@ class Maintenance:
         """
         what, reasons = f"draining {node}", []
         check_known(self._cluster, node)
-        reports, needed = await self._surveyor.ask(), await self._policies.needed()
+        reports, quorums = await self._surveyor.ask(), await self._policies.in_use_or_default()
         if not for_restart and self._cluster.view.state.step is not Step.STABLE:
             reasons.append("the ring is changing (dynafs ring transfers)")
-        reasons.append(self._why_needed(node, reports, needed))
+        reasons.append(self._why_needed(node, reports, quorums))
         if lacking := await self._hint_targets(node):
             reasons.append(f"{', '.join(lacking)} lack writes that other nodes store hints for (dynafs hints wait)")
         self._raise(what, reasons)
         await self._cluster.call(node, SetDraining(is_on=True))
         # Another operator may have drained another node since the check. The later of the two sees both.
         was_drained = node in reports and reports[node].is_draining
-        if not was_drained and (reason := self._why_needed(node, await self._surveyor.ask(), needed)):
+        if not was_drained and (reason := self._why_needed(node, await self._surveyor.ask(), quorums)):
             await self._cluster.call(node, SetDraining(is_on=False))
             self._raise(what, [reason])
 
-    def _why_needed(self, node: str, reports: Mapping[str, NodeReport], needed: int) -> str:
+    def _why_needed(self, node: str, reports: Mapping[str, NodeReport], quorums: QuorumsInUse) -> str:
         """Return why the others cannot do without a node, empty if they can."""
         view = self._cluster.view
         serving = {name for name, one in reports.items() if one.is_serving} - {node}
         sets = [owners for p in range(view.partition_count) for owners in view.state.writers(p)]
-        return reason_of(f"without {node}", sets, serving, needed, _away(reports, but=node))
+        for n in sorted({view.n, view.ring.n}):
+            of_ring = [owners for owners in sets if len(owners) == n]
+            if reason := reason_of(f"without {node}", of_ring, serving, quorums.needed(n), _away(reports, but=node)):
+                return reason
+        return ""
 
     async def _hint_targets(self, node: str) -> list[str]:
         """Return the other nodes for which any node stores hints."""
@@ -145,12 +149,12 @@ class Maintenance:
         going = [str(change) for change in changes if change.kind in ("leave", "replace")]
         if not going:
             return
-        reports, needed = await self._surveyor.ask(), await self._policies.needed()
+        reports, quorums = await self._surveyor.ask(), await self._policies.in_use_or_default()
         serving = {name for name, one in reports.items() if one.is_serving}
         newcomers = {member.node for member in plan.after.members} - set(reports)
-        away = _away(reports)
-        present = reason_of("of the present ring,", plan.before.owners, serving, needed, away)
-        coming = reason_of("of the next ring,", plan.after.owners, serving | newcomers, needed, away)
+        away, needed = _away(reports), quorums.needed
+        present = reason_of("of the present ring,", plan.before.owners, serving, needed(plan.before.n), away)
+        coming = reason_of("of the next ring,", plan.after.owners, serving | newcomers, needed(plan.after.n), away)
         self._raise(", ".join(going), [present, coming])
 
     async def finish(self, timeout_s: float) -> None:

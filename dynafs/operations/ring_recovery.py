@@ -83,12 +83,12 @@ class RingRecovery:
         state = recovered(before, survivors, joins, presented)
         return self._describe(before, state, survivors, needed), state
 
-    async def _sources_needed(self) -> int:
-        """Return how many owners of a partition are sure to include its latest write."""
+    async def _sources_needed(self) -> Callable[[int], int]:
+        """Return how many owners of a partition are sure to include its latest write, by the number of copies."""
         try:
-            return (await self._policies.for_pulls())[1]
+            return (await self._policies.in_use()).sources
         except ReadQuorumLost:
-            return await self._policies.needed()
+            return (await self._policies.in_use_or_default()).needed
 
     def _check_source(self, survivors: Mapping[str, NodeReport]) -> None:
         """Refuse to let the empty or expelled side of a cluster shut out the side that has the data."""
@@ -136,7 +136,7 @@ class RingRecovery:
         return joins
 
     def _check_members(self, members: list[str]) -> None:
-        n = self._cluster.view.n
+        n = self._cluster.view.reading_ring.n
         if len(members) < n:
             waiting = ", ".join(node for node in self._newcomers.waiting if node not in members) or "none"
             raise _refused(
@@ -147,25 +147,25 @@ class RingRecovery:
             raise _refused(f"upgrade {', '.join(old)} first")
 
     def _describe(
-        self, before: RingState, state: RingState, survivors: Mapping[str, NodeReport], needed: int
+        self, before: RingState, state: RingState, survivors: Mapping[str, NodeReport], needed: Callable[[int], int]
     ) -> RecoveryPlan:
-        left = _copies_left(state.ring, survivors)
+        left, enough = _copies_left(state.ring, survivors), needed(state.ring.n)
         keys = {node: fingerprint(self._trust.key_of(node)) for node in state.voters if node not in survivors}
         lost = sorted(node for node in before.nodes if node not in survivors)
         contents = repr((state.version, state.newest.digest, lost, keys))
         return RecoveryPlan(
             self._cluster.me, blake3(contents.encode()).hexdigest(HASH_SIZE_BYTES), sorted(survivors), lost, keys,
-            len(left), left.count(0), sum(0 < count < needed for count in left), is_under_way=state is before,
+            len(left), left.count(0), sum(0 < count < enough for count in left), is_under_way=state is before,
         )  # fmt: skip
 
 
-def _check_needed(state: RingState, survivors: Mapping[str, NodeReport], needed: int) -> None:
+def _check_needed(state: RingState, survivors: Mapping[str, NodeReport], needed: Callable[[int], int]) -> None:
     absent = [node for node in state.nodes if node not in survivors]
     if not absent:
         raise _refused("not needed: all members answer")
     # After the switch there is no way back, and the last step needs the old owners as well.
-    fewest = min(*_copies_left(state.ring, survivors), *_copies_left(state.reading_ring, survivors))
-    if not state.is_recovery and has_voting_majority(state, survivors) and fewest >= needed:
+    is_enough = all(min(_copies_left(ring, survivors)) >= needed(ring.n) for ring in (state.ring, state.reading_ring))
+    if not state.is_recovery and has_voting_majority(state, survivors) and is_enough:
         cancel = "`dynafs ring cancel` if the running change cannot finish, then " if state.step is Step.MOVING else ""
         raise _refused(
             f"not needed: the ring can still change without losing anything; use {cancel}"

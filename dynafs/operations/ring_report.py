@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
-from dynafs.api.operating.ring import MemberStatus, PlannedLoss, PlannedNode, PlannedTransfer, RingPlan
+from dynafs.api.operating.ring import MemberStatus, PlannedLoss, PlannedNode, PlannedQuorum, PlannedTransfer, RingPlan
 from dynafs.errors import PeerUnreachable
 from dynafs.membership.ring_register import KeyRefusal
 from dynafs.operations.disk_status import disk_problems
@@ -18,7 +18,9 @@ from dynafs.wire.handshake import SEALED_SINCE
 NAMED_KEYS_MAX = 10
 
 
-def plan_report(state: RingState, plan: Plan, *, seen_by: str, w: int, copy_size_bytes: int) -> RingPlan:
+def plan_report(
+    state: RingState, plan: Plan, *, seen_by: str, w: int, copy_size_bytes: int, quorums: Sequence[PlannedQuorum] = ()
+) -> RingPlan:
     """Return what the staged changes would take. copy_size_bytes: of one partition's copy, about."""
     return RingPlan(
         seen_by, state.version, state.step, state.newest.epoch, plan.hash, [str(change) for change in state.staged],
@@ -26,6 +28,7 @@ def plan_report(state: RingState, plan: Plan, *, seen_by: str, w: int, copy_size
         len(plan.moves) * copy_size_bytes, round(plan.imbalance, 4), list(plan.warnings),
         _planned_nodes(plan, copy_size_bytes), _planned_transfers(plan), _planned_losses(plan),
         {change.newcomer: fingerprint(change.key) for change in state.staged if change.newcomer},
+        plan.before.n, list(quorums),
     )  # fmt: skip
 
 
@@ -43,7 +46,7 @@ def member_statuses(view: RingView, reports: Mapping[str, NodeReport]) -> list[M
         owned = view.ring.loads.get(node, 0)
         rows.append(MemberStatus(
             node, ("D" if report.problem else "U") + phase, member.zone, member.weight, report.is_draining,
-            report.started_ms, owned, owned / (view.partition_count * view.n), report.stored_bytes, report.epoch,
+            report.started_ms, owned, owned / (view.partition_count * view.ring.n), report.stored_bytes, report.epoch,
             report.version, report.clock_offset_ms, report.http, report.problem, dead_bytes=report.disk.dead_bytes,
         ))  # fmt: skip
     return rows
@@ -71,8 +74,8 @@ def ring_problems(
         if waiting:
             found.append(f"{node} is getting {_changes(waiting)} that it missed: `dynafs hints status` shows how far")
     zones = view.ring.zones
-    crowded = sum(len({zones[node] for node in owners}) < view.n for owners in view.ring.owners)
-    if crowded and len(set(zones.values())) >= view.n:
+    crowded = sum(len({zones[node] for node in owners}) < view.ring.n for owners in view.ring.owners)
+    if crowded and len(set(zones.values())) >= view.ring.n:
         found.append(f"{crowded} partitions have two copies in one zone; give the zones similar weights")
     return found
 

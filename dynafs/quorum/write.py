@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from dynafs.quorum.policy import Verdict
+from dynafs.quorum.policy import QuorumPolicy, Verdict
 
 
 class WriteFold:
@@ -12,18 +12,26 @@ class WriteFold:
     Invariant: every target is in exactly one of `waiting`, `acked` and `failed`.
     """
 
-    __slots__ = ("_sets", "_waiting", "acked", "failed", "w")
+    __slots__ = ("_needed", "_sets", "_waiting", "acked", "failed", "w")
 
-    def __init__(self, w: int, *sets: Sequence[str]) -> None:
-        """sets: one or more sets of owners."""
+    def __init__(self, w: int, *sets: Sequence[str], needed: Sequence[int] = ()) -> None:
+        """sets: one or more sets of owners. needed: acks for each set, if they differ; w is then the highest."""
         assert all(len(set(owners)) == len(owners) for owners in sets)
-        self.w = w
+        self.w, self._needed = w, needed
         self._sets = [list(owners) for owners in sets]
         self._waiting = dict.fromkeys(node for owners in sets for node in owners)
         #: nodes that have stored the write durably, in the order of their acks
         self.acked: list[str] = []
         #: {node: error code}
         self.failed: dict[str, str] = {}
+
+    @classmethod
+    def of(cls, policy: QuorumPolicy, sets: Sequence[Sequence[str]]) -> "WriteFold":
+        """Return the fold of a strong write. sets: all owners in each ring, so that their number is the ring's n."""
+        if len(sets) == 1:
+            return cls(policy.at(len(sets[0])).w, sets[0])
+        needed = [policy.at(len(owners)).w for owners in sets]
+        return cls(max(needed), *sets, needed=needed)
 
     def add_target(self, node: str) -> None:
         """Let one more node ack: a fallback for an owner."""
@@ -58,11 +66,11 @@ class WriteFold:
                 return Verdict.MET
             return Verdict.LOST if len(self.acked) + len(self._waiting) < self.w else Verdict.PENDING
         is_met = True
-        for owners in self._sets:
+        for owners, needed in zip(self._sets, self._needed or [self.w] * len(self._sets), strict=True):
             acked = sum(node in owners for node in self.acked)
-            if acked < self.w:
+            if acked < needed:
                 is_met = False
-                if acked + sum(node in owners for node in self._waiting) < self.w:
+                if acked + sum(node in owners for node in self._waiting) < needed:
                     return Verdict.LOST
         return Verdict.MET if is_met else Verdict.PENDING
 

@@ -122,11 +122,13 @@ class Rebalancer:
         return await self._pulled(view, needed)
 
     async def _quorums(self, state: RingState) -> tuple[int, int]:
-        """Return the smallest read quorum in use, and the number of sources that a pull needs."""
+        """Return the smallest read quorum of the ring that the next step counts, and the sources that a pull needs."""
         if state.is_recovery:
             # The policies may be unreadable, so assume the most demanding ones.
             return 1, len(state.voters)
-        return await self._policies.for_pulls()
+        quorums = await self._policies.in_use()
+        counted = state.newest if state.step is Step.MOVING else state.ring
+        return quorums.least_r(counted.n), quorums.sources(state.ring.n)
 
     async def _pulled(self, view: RingView, needed: int) -> dict[str, list[int]]:
         """Return {new owner: partitions that it has pulled completely}, without nodes that do not answer."""

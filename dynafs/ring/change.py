@@ -5,24 +5,24 @@ rejected when it is staged. No data moves until a ring with the changes is commi
 """
 
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Literal
 
 from dynafs.errors import ChangeRefused, RequestInvalid
-from dynafs.ring.names import checked_address, checked_label, checked_node, checked_weight
+from dynafs.ring.names import COPIES_MAX, checked_address, checked_label, checked_node, checked_weight
 from dynafs.ring.ring import Member
 
-Kind = Literal["join", "leave", "replace", "weight", "zone"]
+Kind = Literal["join", "leave", "replace", "weight", "zone", "copies"]
 
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """One requested change of the members.
+    """One requested change of the members or of the number of copies.
 
     node: the node to join, leave, be replaced, or get a new weight or zone. by: its replacement.
     weight, zone: new values; None keeps the current one, and for a joining node means 1.0 and "default".
     address: HOST:PORT where peers reach the new node; empty if their settings contain it.
-    key: of the new node, as it presented it when the change was staged.
+    key: of the new node, as it presented it when the change was staged. copies: the new number; no node then.
     """
 
     kind: Kind
@@ -32,6 +32,8 @@ class Change:
     zone: str | None = None
     address: str = ""
     key: bytes = b""
+    # Not in the repr, which is part of a plan's hash: nodes of earlier versions must arrive at the same one.
+    copies: int = field(default=0, repr=False)
 
     def __str__(self) -> str:
         """Return the change in an operator's words."""
@@ -42,6 +44,8 @@ class Change:
                 return f"weight of {self.node} to {'nothing' if self.weight is None else format(self.weight, 'g')}"
             case "zone":
                 return f"zone of {self.node} to {'nothing' if self.zone is None else self.zone}"
+            case "copies":
+                return f"copies to {self.copies}"
             case _:
                 return f"{self.kind} {self.node}"
 
@@ -59,9 +63,9 @@ class Change:
             checked_node(self.node)
         elif self.kind == "replace":
             checked_node(self.by, "by")
-        for field, value in (("weight", self.weight), ("zone", self.zone)):
-            if self.kind == field and value is None:
-                raise RequestInvalid(field, f"specify the new {field} of the node")
+        for name, value in (("weight", self.weight), ("zone", self.zone)):
+            if self.kind == name and value is None:
+                raise RequestInvalid(name, f"specify the new {name} of the node")
         if self.weight is not None:
             checked_weight(self.weight)
         if self.zone is not None:
@@ -74,8 +78,29 @@ def changed(members: tuple[Member, ...], changes: Iterable[Change]) -> tuple[Mem
     """Return the members after all changes, sorted by name. Raises RequestInvalid, ChangeRefused."""
     found = {member.node: member for member in members}
     for change in changes:
-        _apply(found, change)
+        if change.kind != "copies":
+            _apply(found, change)
     return tuple(found[node] for node in sorted(found))
+
+
+def copies_after(n: int, changes: Iterable[Change]) -> int:
+    """Return the number of copies after all changes; the last one counts. Raises ChangeRefused unless it rises."""
+    after = n
+    for change in changes:
+        if change.kind != "copies":
+            continue
+        if change.copies == n:
+            raise ChangeRefused(str(change), f"the number of copies is {n} already")
+        if change.copies < n:
+            raise ChangeRefused(
+                str(change),
+                f"the number of copies is {n} and cannot be lowered: a ring with fewer copies consults fewer nodes, "
+                "and could miss a version that only a fallback holds",
+            )
+        if change.copies > COPIES_MAX:
+            raise ChangeRefused(str(change), f"a ring keeps at most {COPIES_MAX} copies")
+        after = change.copies
+    return after
 
 
 def replacements(changes: Iterable[Change]) -> dict[str, str]:

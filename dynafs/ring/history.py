@@ -46,13 +46,15 @@ def extended(history: Sequence[Past], before: RingState, after: RingState, now_m
 
 
 def differences(before: Ring, after: Ring) -> tuple[str, ...]:
-    """Return the differences between the members of two rings, in an operator's words."""
+    """Return the differences between two rings, in an operator's words."""
     old, new = ({member.node: member for member in ring.members} for ring in (before, after))
     found = [f"{node} joined" for node in new if node not in old]
     found += [f"{node} left" for node in old if node not in new]
     for node in new:
         if node in old:
             found += _changes(node, old[node], new[node])
+    if before.n != after.n:
+        found.append(f"copies from {before.n} to {after.n}")
     return tuple(found)
 
 

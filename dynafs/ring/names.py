@@ -11,6 +11,7 @@ from dynafs.errors import RequestInvalid
 
 NODE_LENGTH_MAX, LABEL_LENGTH_MAX, HOST_LENGTH_MAX = 63, 64, 253
 PORT_MAX = 65_535
+COPIES_MAX = 255
 WEIGHT_MIN, WEIGHT_MAX = 0.001, 1e6
 #: Highest rate limit of a job: 1 TiB per second, in effect unlimited.
 BYTES_PER_S_MAX = 1 << 40

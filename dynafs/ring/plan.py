@@ -1,12 +1,13 @@
 """The plan of a ring change: which copies would move, and which risks it has."""
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 
 from blake3 import blake3
 
-from dynafs.ring.change import Change, changed, replacements
+from dynafs.ring.change import Change, changed, copies_after, replacements
 from dynafs.ring.placement import place
 from dynafs.ring.ring import Ring
 from dynafs.ring.shares import fair_shares
@@ -69,6 +70,12 @@ class Plan:
                 f"{crowded} of {ring.partition_count} partitions have two copies in one zone: {ring.n} copies need "
                 f"{ring.n} zones with room, and there are {zones} zones"
             )
+        found += [
+            f"zone {zone} has {count} of the {len(ring.members)} members: while it is down, the others are no "
+            "majority and cannot change the ring"
+            for zone, count in sorted(Counter(ring.zones.values()).items())
+            if zones > 1 and 2 * count >= len(ring.members)
+        ]
         replaced = sum(not set(old) & set(new) for old, new in zip(self.before.owners, ring.owners, strict=True))
         if replaced:
             found.append(f"{replaced} partitions change all their owners at once")
@@ -84,7 +91,7 @@ def make_plan(ring: Ring, changes: Sequence[Change], epoch: int) -> Plan:
         members=tuple(replace(member, node=successors.get(member.node, member.node)) for member in ring.members),
         owners=tuple(tuple(successors.get(node, node) for node in nodes) for nodes in ring.owners),
     )
-    after = place(members, ring.partition_count, ring.n, inherited, epoch)
+    after = place(members, ring.partition_count, copies_after(ring.n, changes), inherited, epoch)
     return Plan(ring, after, tuple(changes))
 
 

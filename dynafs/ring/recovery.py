@@ -39,7 +39,10 @@ def recovered(
     pinned = {node: key for node, key in presented.items() if key and node in after.zones}
     expelled = {node: NO_KEY for node in members if node not in survivors}
     keys = replace(state.keys, pinned={**state.keys.pinned, **pinned, **expelled})
-    return RingState(state.version + VERSION_JUMP, ring, Step.MOVING, after, after.epoch, keys=keys, is_recovery=True)
+    return RingState(
+        state.version + VERSION_JUMP, ring, Step.MOVING, after, after.epoch, keys=keys, is_recovery=True,
+        has_raised_n=state.has_raised_n,
+    )  # fmt: skip
 
 
 def starts_recovery(state: RingState, version: int) -> bool:

@@ -19,6 +19,8 @@ apart overlap:
 - The final step requires that the old owners without the switched state are too few for a read quorum in every
   partition (`is_known_to_enough`).
 
+The next ring may have more copies. Every r and w above is then that of the ring whose owners are counted.
+
 The approach follows joint consensus (Ongaro, "Consensus: bridging theory and practice", 2014, section 4.3) and RAMBO
 (Lynch, Shvartsman 2002), with a quorum per partition.
 """
@@ -29,7 +31,7 @@ from enum import StrEnum
 from types import MappingProxyType
 
 from dynafs.errors import ChangeRefused, RequestInvalid, RingError, StagedUnusable
-from dynafs.ring.change import Change, changed
+from dynafs.ring.change import Change, changed, copies_after
 from dynafs.ring.node_keys import NO_KEY, NodeKeys
 from dynafs.ring.ring import Ring
 
@@ -52,6 +54,7 @@ class RingState:
     version: increases by one with every decision. epoch_max: the highest epoch used so far.
     staged: changes prepared by operators for the ring after the newest; no data has moved for them.
     keys: of nodes, and of those that were expelled. is_recovery: the transition is a `ring.recovery`.
+    has_raised_n: a transition to more copies has begun at some time, so n may differ from the nodes' settings.
 
     Invariant: `next_ring` is set exactly if the step is not STABLE.
     """
@@ -64,6 +67,7 @@ class RingState:
     staged: tuple[Change, ...] = ()
     keys: NodeKeys = field(default_factory=NodeKeys)
     is_recovery: bool = False
+    has_raised_n: bool = False
 
     def __post_init__(self) -> None:
         if (self.next_ring is None) != (self.step is Step.STABLE):
@@ -71,8 +75,10 @@ class RingState:
         rings = [self.ring] if self.next_ring is None else [self.ring, self.next_ring]
         if self.epoch_max < max(ring.epoch for ring in rings):
             raise RingError(f"epoch {self.epoch_max} was not the highest")
-        if len({(ring.partition_count, ring.n) for ring in rings}) > 1:
-            raise RingError("the numbers of partitions and copies are fixed when the cluster is created")
+        if self.newest.partition_count != self.ring.partition_count:
+            raise RingError("the number of partitions is fixed when the cluster is created")
+        if self.newest.n < self.ring.n:
+            raise RingError("the number of copies cannot be lowered")
 
     @staticmethod
     def first(ring: Ring) -> "RingState":
@@ -104,6 +110,11 @@ class RingState:
     def reading_ring(self) -> Ring:
         """The ring whose owners serve reads."""
         return self.newest if self.step is Step.SWITCHED else self.ring
+
+    @property
+    def has_variable_n(self) -> bool:
+        """Whether more copies are staged or were committed, which nodes that take n for fixed would misread."""
+        return self.has_raised_n or any(change.kind == "copies" for change in self.staged)
 
     def readers(self, partition: int) -> tuple[str, ...]:
         """Return the owners to read from; a read needs r of them."""
@@ -137,19 +148,21 @@ class RingState:
         if len(self.staged) >= STAGED_MAX:
             raise ChangeRefused(str(change), f"{STAGED_MAX} changes are staged already; commit or clear them")
         self.check_staged()
-        members = changed(self.newest.members, (*self.staged, change))
-        if len(members) < self.ring.n:
-            raise ChangeRefused(
-                str(change), f"{self.ring.n} copies need {self.ring.n} nodes; stage a node to join first"
-            )
+        self._check((*self.staged, change))
         return replace(self, version=self.version + 1, staged=(*self.staged, change))
 
     def check_staged(self) -> None:
         """Raise StagedUnusable if the staged changes do not fit the members, which may have changed."""
         try:
-            changed(self.newest.members, self.staged)
+            self._check(self.staged)
         except (RequestInvalid, ChangeRefused) as error:
             raise StagedUnusable(error.message) from None
+
+    def _check(self, changes: tuple[Change, ...]) -> None:
+        members, n = changed(self.newest.members, changes), copies_after(self.newest.n, changes)
+        if len(members) < n:
+            more = "a node" if n - len(members) == 1 else f"{n - len(members)} more nodes"
+            raise ChangeRefused(str(changes[-1]), f"{n} copies need {n} nodes; stage {more} to join first")
 
     def renewed(self) -> "RingState":
         """Return the same state with the next version, on which a node that lost its votes can vote again."""
@@ -169,7 +182,8 @@ class RingState:
         if ring.epoch <= self.epoch_max:
             raise RingError(f"epoch {ring.epoch} was used before; the next one is {self.epoch_max + 1}")
         keys = self.keys.pinning({change.newcomer: change.key for change in self.staged}).pinning(presented)
-        return RingState(self.version + 1, self.ring, Step.MOVING, ring, ring.epoch, keys=keys)
+        is_raised = self.has_raised_n or ring.n > self.ring.n
+        return RingState(self.version + 1, self.ring, Step.MOVING, ring, ring.epoch, keys=keys, has_raised_n=is_raised)
 
     def expelling(self, node: str, presented: Mapping[str, bytes], gossip_salt: bytes) -> "RingState":
         """Return the state in which a node is expelled, though it stays a member until a ring change without it.
@@ -202,15 +216,15 @@ class RingState:
         if self.step is Step.MOVING:
             return replace(self, version=self.version + 1, step=Step.SWITCHED)
         if self.step is Step.SWITCHED:
-            return RingState(
-                self.version + 1, self.newest, epoch_max=self.epoch_max, staged=self.staged, keys=self.keys
+            return replace(
+                self, version=self.version + 1, ring=self.newest, step=Step.STABLE, next_ring=None, is_recovery=False
             )
         raise RingError("a stable ring has no next step")
 
     def is_known_to_enough(self, knowing: Collection[str], r: int) -> bool:
         """Return whether no read quorum of old owners is left without this version, in any partition.
 
-        knowing: nodes that have this version and reject older ones. r: the smallest read quorum in use.
+        knowing: nodes that have this version and reject older ones. r: the smallest read quorum of the old ring.
         """
         knowing = {*knowing, *self.lost}
         return all(sum(node not in knowing for node in nodes) < r for nodes in self.ring.owners)
@@ -218,7 +232,7 @@ class RingState:
     def is_pulled(self, done: Collection[tuple[int, str]], r: int) -> bool:
         """Return whether every read quorum of new owners contains a node that has pulled the whole partition.
 
-        done: (partition, node) of finished pulls. r: the smallest read quorum in use.
+        done: (partition, node) of finished pulls. r: the smallest read quorum of the new ring.
         """
         for partition, new in enumerate(self.newest.owners):
             if len(self.writers(partition)) > 1 and sum((partition, node) not in done for node in new) >= r:

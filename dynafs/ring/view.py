@@ -11,7 +11,9 @@ class RingView:
     def __init__(self, state: RingState) -> None:
         self.state, self.version = state, state.version
         self.is_stable = state.next_ring is None
-        self.partition_count, self.n = state.ring.partition_count, state.ring.n
+        self.partition_count = state.ring.partition_count
+        #: copies that all data has; while the number is being raised, `ring.n` is higher
+        self.n = state.ring.n
         self.nodes = state.nodes
         members = (*state.ring.members, *state.newest.members)
         self.zones = {member.node: member.zone for member in members}
@@ -72,7 +74,7 @@ class RingView:
         found = self._possible_holders.get(partition)
         if found is None:
             rings = (self.state.ring,) if self.state.next_ring is None else (self.state.ring, self.state.next_ring)
-            fallbacks = [node for ring in rings for node in ring.preference_list(partition)[: 2 * self.n]]
+            fallbacks = [node for ring in rings for node in ring.preference_list(partition)[: 2 * ring.n]]
             found = self._possible_holders[partition] = tuple(dict.fromkeys((*self.owners_of(partition), *fallbacks)))
         return found
 

@@ -20,6 +20,8 @@ from dynafs.ring.transition import RingState, Step
 from dynafs.wire.checksummed import unwrap, wrap
 
 STATE_FORMAT = 1
+#: The same layout. Nodes before wire version 5 refuse it; they would apply their quorums to the wrong number of copies.
+VARIABLE_N_FORMAT, VARIABLE_N_SINCE = 2, 5
 STATE_SIZE_BYTES_MAX = 4 << 20
 MEMBERS_MAX = 4096
 _OWNER_SIZE_BYTES = 2
@@ -40,6 +42,7 @@ class _PackedChange(msgspec.Struct, array_like=True):
     zone: str | None = None
     address: str = ""
     key: bytes = b""
+    copies: int = 0
 
 
 class _PackedRing(msgspec.Struct, array_like=True):
@@ -61,6 +64,7 @@ class _PackedState(msgspec.Struct, array_like=True):
     expelled: list[bytes] = []
     gossip_salt: bytes = b""
     is_recovery: bool = False
+    has_raised_n: bool = False
 
 
 _decoder = msgspec.msgpack.Decoder(_PackedState)
@@ -70,18 +74,20 @@ def encode_ring_state(state: RingState) -> bytes:
     """Return the encoded state."""
     rings = [state.ring] if state.next_ring is None else [state.ring, state.next_ring]
     staged = [
-        _PackedChange(one.kind, one.node, one.by, one.weight, one.zone, one.address, one.key) for one in state.staged
+        _PackedChange(one.kind, one.node, one.by, one.weight, one.zone, one.address, one.key, one.copies)
+        for one in state.staged
     ]
     packed = _PackedState(
         state.version, state.step, state.epoch_max, [_pack(ring) for ring in rings], staged, dict(state.keys.pinned),
-        sorted(state.keys.expelled), state.keys.gossip_salt, state.is_recovery,
+        sorted(state.keys.expelled), state.keys.gossip_salt, state.is_recovery, state.has_raised_n,
     )  # fmt: skip
-    return wrap(STATE_FORMAT, msgspec.msgpack.encode(packed))
+    return wrap(VARIABLE_N_FORMAT if state.has_variable_n else STATE_FORMAT, msgspec.msgpack.encode(packed))
 
 
 def decode_ring_state(data: bytes | bytearray | memoryview) -> RingState:
     """Return the state. Raises RemoteProtocolError if the bytes are damaged, too long or not a valid state."""
-    payload = unwrap(data, STATE_FORMAT, "ring state", STATE_SIZE_BYTES_MAX)
+    number = VARIABLE_N_FORMAT if data and data[0] == VARIABLE_N_FORMAT else STATE_FORMAT
+    payload = unwrap(data, number, "ring state", STATE_SIZE_BYTES_MAX)
     try:
         packed = _decoder.decode(payload)
         rings = [_unpack(ring) for ring in packed.rings]
@@ -89,8 +95,9 @@ def decode_ring_state(data: bytes | bytearray | memoryview) -> RingState:
         staged = tuple(Change(*msgspec.structs.astuple(change)) for change in packed.staged)
         keys = NodeKeys(packed.keys, frozenset(packed.expelled), packed.gossip_salt)
         return RingState(
-            packed.version, rings[0], packed.step, next_ring, packed.epoch_max, staged, keys, packed.is_recovery
-        )
+            packed.version, rings[0], packed.step, next_ring, packed.epoch_max, staged, keys, packed.is_recovery,
+            packed.has_raised_n,
+        )  # fmt: skip
     except (msgspec.DecodeError, UnicodeDecodeError, IndexError, RingError) as error:
         raise RemoteProtocolError(f"a ring state cannot be decoded: {error}") from None
 

@@ -29,6 +29,11 @@ IMPOSSIBLE = [
     (["join", "n4", "--address", "n4:0"], 2, "is not HOST:PORT"),
     (["join", "n4", "--weight", "0"], 2, "Invalid value for '--weight'"),
     (["weight", "n1", "heavy"], 2, "Invalid value for 'weight'"),
+    (["copies", "2"], 1, "the number of copies is 3 and cannot be lowered"),
+    (["copies", "3"], 1, "the number of copies is 3 already"),
+    (["copies", "5"], 1, "5 copies need 5 nodes; stage 2 more nodes to join first"),
+    (["copies", "256"], 1, "at most 255 copies"),
+    (["copies", "0"], 2, "Invalid value for 'N'"),
     (["dance"], 2, "No such command"),
 ]
 

@@ -5,6 +5,8 @@ from typing import Any
 
 import pytest
 
+from tests.support.lost_nodes import run
+from tests.support.ports import free_port
 from tests.support.processes import ProcessCluster
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
@@ -73,6 +75,26 @@ async def test_change_is_staged_planned_and_dropped(open_page: OpenPage, expect:
     await dialog.get_by_role("button", name="Cancel").click()
     await page.get_by_role("button", name="Discard these changes").click()
     await expect(page.get_by_role("heading", name="Review the plan")).to_have_count(0)
+
+
+async def test_more_copies_are_staged_after_a_join(
+    open_page: OpenPage, expect: Any, nodes: ProcessCluster, token: str
+) -> None:
+    """Too few nodes are refused with the reason; with enough, the plan shows the new quorums."""
+    page = await open_page("/ui/cluster/change", expected=("status of 409",))
+
+    async def stage_four() -> None:
+        await page.get_by_role("button", name="More copies").click()
+        await page.get_by_role("spinbutton").fill("4")
+        await page.get_by_role("button", name="Set").click()
+
+    await stage_four()
+    await expect(page.get_by_text("4 copies need 4 nodes")).to_be_visible()
+    await run(nodes, f"ring stage join n4 --address 127.0.0.1:{free_port()} --token {token}")
+    await stage_four()
+    await expect(page.get_by_text("a read will need 2 nodes (now 2) and a write 3 (now 2)")).to_be_visible()
+    await page.get_by_role("button", name="Discard these changes").click()
+    await expect(page.get_by_text("3 copies of every file")).to_be_visible()
 
 
 async def test_background_work_of_a_node_is_paused(open_page: OpenPage, expect: Any) -> None:

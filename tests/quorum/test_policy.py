@@ -3,7 +3,7 @@
 import pytest
 
 from dynafs.errors import PolicyRefused
-from dynafs.quorum import QuorumPolicy
+from dynafs.quorum import ALL_OWNERS, QuorumPolicy
 
 
 def test_available_quorums_need_not_overlap_and_may_be_lowered() -> None:
@@ -20,3 +20,18 @@ def test_a_read_before_a_stamp_includes_another_owner_if_the_write_needs_one() -
     assert QuorumPolicy(3, 1, 3).for_stamps.r == 2
     assert QuorumPolicy(3, 3, 1).for_stamps.r == 3
     assert QuorumPolicy(1, 1, 1).for_stamps.r == 1
+
+
+def test_numbers_apply_to_the_n_that_they_were_chosen_for() -> None:
+    policy = QuorumPolicy(3, 1, 3)
+    assert [(policy.at(n).r, policy.at(n).w) for n in range(1, 6)] == [(1, 1), (1, 2), (1, 3), (2, 3), (3, 3)]
+
+
+def test_numbers_of_a_request_follow_a_raised_n() -> None:
+    strong, available = QuorumPolicy(1, 1, 1), QuorumPolicy(1, 1, 1, is_available=True)
+    assert strong.override(1, 3, n=3).at(3) == QuorumPolicy(3, 2, 3)
+    assert strong.override(1, 3, n=3).at(1) == strong
+    assert strong.asking(w=ALL_OWNERS).at(5).w == 5
+    assert available.override(1, None, n=3).at(3) == QuorumPolicy(3, 1, 2, is_available=True)
+    with pytest.raises(PolicyRefused, match="to 3"):
+        strong.override(4, None, n=3)

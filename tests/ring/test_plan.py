@@ -150,3 +150,16 @@ def test_copies_after_a_loss_are_counted() -> None:
     assert one == {2: RING.loads["n1"], 3: PARTITIONS - RING.loads["n1"]}
     assert sum(copies_without(RING, ["n1", "n2", "n3"]).values()) == PARTITIONS
     assert min(copies_without(RING, ["n1", "n2", "n3"])) == 0
+
+
+def test_staged_copies_hold_back_a_leave() -> None:
+    state = RingState.first(SMALL).staging(Change("copies", "", copies=4))
+    with pytest.raises(ChangeRefused, match="leave n1: 4 copies need 4 nodes"):
+        state.staging(Change("leave", "n1"))
+    assert len(make_plan(SMALL, state.staged, 2).moves) == SMALL.partition_count
+
+
+def test_plan_warns_of_a_zone_with_half_of_the_voters() -> None:
+    moved = Change("zone", "n2", zone="z1")
+    assert "zone z1 has 2 of the 4 members" in " ".join(make_plan(SMALL, [moved], 2).warnings)
+    assert not make_plan(SMALL, [moved, Change("join", "n5", zone="z5")], 2).warnings

@@ -12,6 +12,7 @@ from dynafs.errors import RemoteProtocolError
 from dynafs.ring import Member, place
 from dynafs.ring.change import Change
 from dynafs.ring.plan import make_plan
+from dynafs.ring.recovery import recovered
 from dynafs.ring.transition import RingState
 from dynafs.wire.ring import decode_ring_state, encode_ring_state
 
@@ -74,3 +75,14 @@ def test_impossible_states_are_refused(fields: object) -> None:
     payload = msgspec.msgpack.encode(fields)
     with pytest.raises(RemoteProtocolError, match="ring state"):
         decode_ring_state(b"\1" + crc32c(payload).to_bytes(4, "big") + payload)
+
+
+def test_states_with_a_raised_n_have_a_format_that_earlier_nodes_refuse() -> None:
+    staged = RingState.first(RING).staging(Change("copies", "", copies=4))
+    raising = staged.moving_to(make_plan(RING, staged.staged, 2).after)
+    raised = raising.advanced().advanced()
+    later = raised.moving_to(make_plan(raised.ring, [Change("leave", "n1")], 3).after)
+    for state in (staged, raising, raised, later, recovered(raised, ["n1", "n2", "n3", "n4"], [], {})):
+        data = encode_ring_state(state)
+        assert (data[0], decode_ring_state(data)) == (2, state)
+    assert {encode_ring_state(state)[0] for state in (*STATES, staged.cleared())} == {1}

@@ -112,12 +112,28 @@ class PlannedLoss(Result, frozen=True):
     copies: CountsByCopies
 
 
+class PlannedQuorum(Result, frozen=True):
+    """Buckets with equal quorums, and what a change of the number of copies makes of those.
+
+    buckets: the first ten names. is_default: the quorum also applies to new buckets, access keys and multipart uploads.
+    """
+
+    r_before: Copies
+    w_before: Copies
+    r: Copies
+    w: Copies
+    is_default: bool
+    bucket_count: Count
+    buckets: list[str]
+
+
 class RingPlan(ResultWithKeys, frozen=True):
     """What the staged changes would take.
 
     epoch: of the newest ring, which the plan changes. hash: names the plan for its commit. moves: copies of partitions
     that change their node; moves_min: the least that any plan needs. imbalance: how far the fullest node is above its
-    share, 0 for not at all. keys: {new node: fingerprint of the key that the commit accepts}.
+    share, 0 for not at all. keys: {new node: fingerprint of the key that the commit accepts}. n, w: after the
+    change. quorums: empty unless n differs from n_before.
     """
 
     seen_by: str
@@ -138,6 +154,8 @@ class RingPlan(ResultWithKeys, frozen=True):
     transfers: list[PlannedTransfer]
     losses: list[PlannedLoss]
     keys: dict[str, str] = {}  # type: ignore[assignment]
+    n_before: Copies | None = None
+    quorums: list[PlannedQuorum] = []
 
 
 class TransferProgress(Result, frozen=True):

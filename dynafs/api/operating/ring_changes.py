@@ -2,7 +2,7 @@
 
 import msgspec
 
-from dynafs.api.scalars import Address, NodeName, Weight, Zone
+from dynafs.api.scalars import Address, Copies, NodeName, Weight, Zone
 
 
 class _Change(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True, tag_field="kind"):
@@ -44,7 +44,13 @@ class SetZone(_Change, frozen=True, tag="zone"):
     zone: Zone
 
 
-RingChange = Join | Leave | Replace | SetWeight | SetZone
+class SetCopies(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag_field="kind", tag="copies"):
+    """All data gets more copies. Stage the joins first: each copy needs a node. The number cannot be lowered."""
+
+    copies: Copies
+
+
+RingChange = Join | Leave | Replace | SetWeight | SetZone | SetCopies
 
 
 class RingCommit(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

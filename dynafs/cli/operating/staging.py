@@ -6,7 +6,7 @@ import typer
 from rich.table import Table
 
 from dynafs.api.operating.ring import RingPlan
-from dynafs.api.operating.ring_changes import Join, Leave, Replace, RingChange, SetWeight, SetZone
+from dynafs.api.operating.ring_changes import Join, Leave, Replace, RingChange, SetCopies, SetWeight, SetZone
 from dynafs.cli.arguments import (
     node_callback,
     optional_address_callback,
@@ -124,6 +124,21 @@ def zone(
     _stage(url, token, ca, SetZone(node, zone), as_json=as_json)
 
 
+@stage_app.command()
+def copies(
+    number: Annotated[int, typer.Argument(metavar="N", min=1, help="Copies of every file, each on another node.")],
+    url: UrlOption = DEFAULT_URL,
+    token: TokenOption = "",
+    ca: CaOption = "",
+    as_json: JsonOption = False,
+) -> None:
+    """Raise the number of copies.
+
+    Stage the nodes that join first. The number cannot be lowered again.
+    """
+    _stage(url, token, ca, SetCopies(number), as_json=as_json)
+
+
 def plan(url: UrlOption = DEFAULT_URL, token: TokenOption = "", ca: CaOption = "", as_json: JsonOption = False) -> None:
     """Show what the staged changes move.
 
@@ -161,6 +176,7 @@ def print_plan(found: RingPlan) -> None:
         out.say(f"the fullest node then has {found.imbalance:.1%} more than its share")
     for row in found.transfers:
         out.say(f"  {row.copies} copies from {row.source} to {row.to}")
+    _print_quorums(found)
     for warning in found.warnings:
         out.warn(warning)
     _print_losses(found)
@@ -171,14 +187,24 @@ def print_summary(found: RingPlan) -> None:
     for change in found.staged:
         out.say(change)
     out.say(f"{_moves(found)}; `dynafs ring plan` shows more")
+    _print_quorums(found)
     for warning in found.warnings:
         out.warn(warning)
     _print_losses(found)
 
 
 def _moves(found: RingPlan) -> str:
-    copies = found.partitions * found.n
-    return f"{found.moves} of {copies} partition copies move, about {human_size(found.moves_bytes)}"
+    total = found.partitions * found.n
+    return f"{found.moves} of {total} partition copies move, about {human_size(found.moves_bytes)}"
+
+
+def _print_quorums(found: RingPlan) -> None:
+    if found.quorums:
+        out.say(f"copies go from {found.n_before} to {found.n} and cannot be lowered again; quorums:")
+    for one in found.quorums:
+        names = ", ".join(["new buckets"] * one.is_default + one.buckets)
+        more = f" and {one.bucket_count - len(one.buckets)} more" if one.bucket_count > len(one.buckets) else ""
+        out.say(f"  r={one.r} w={one.w} (now r={one.r_before} w={one.w_before}) for {names}{more}")
 
 
 def _print_nodes(found: RingPlan) -> None:

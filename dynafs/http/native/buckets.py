@@ -15,7 +15,7 @@ from dynafs.api.buckets import Bucket, Buckets, NewBucket
 from dynafs.api.files import BucketPage, FilePage
 from dynafs.catalog.bucket_access import listed_for
 from dynafs.errors import NotFound, ReadQuorumLost, RequestInvalid
-from dynafs.files import BucketPolicy
+from dynafs.files import StoredPolicy
 from dynafs.files.lifecycle import Lifecycle
 from dynafs.files.name import check_bucket
 from dynafs.files.quota import Quota
@@ -96,9 +96,11 @@ class BucketRoutes:
         found = []
         described = zip(names, policies, quotas, usages, rules, rights, strict=True)
         for name, policy, quota, usage, lifecycle, public in described:
-            if isinstance(policy, BucketPolicy):
+            if isinstance(policy, StoredPolicy):
                 files, size_bytes = usage or (None, None)
-                found.append(Bucket(name, policy, quota, files, size_bytes, lifecycle, public))
+                found.append(
+                    Bucket(name, services.buckets.in_effect(policy), quota, files, size_bytes, lifecycle, public)
+                )
             elif not isinstance(policy, NotFound):
                 raise policy
         return found

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Iterable, Mapping
-from functools import cache, partial
+from functools import cache
 from http import HTTPStatus
 from typing import Any
 
@@ -85,12 +85,13 @@ class DocumentRoutes:
 
     def __init__(self, routes: Iterable[AnyRoute], limits: Mapping[str, int]) -> None:
         """limits: see `parameters.QueryParser`."""
-        self._document = cache(partial(document, tuple(routes), limits))
+        routes, self._limits = tuple(routes), limits
+        self._document = cache(lambda **current: document(routes, current))
 
     async def get(self, _: Call[None, NoQuery, None]) -> web.StreamResponse:
         """Return the document."""
         # In a thread: to write it takes long, and few ask for it.
-        return json_response(await asyncio.to_thread(self._document))
+        return json_response(await asyncio.to_thread(self._document, **self._limits))
 
 
 def document(routes: Iterable[AnyRoute], limits: Mapping[str, int]) -> msgspec.Raw:

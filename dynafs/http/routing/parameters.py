@@ -81,8 +81,10 @@ class QueryParser(Generic[Q]):
 
 
 def limits_of(services: Services) -> Mapping[str, int]:
-    """Return the limits of query parameters that depend on settings; see `QueryParser`."""
-    return {"n": services.ring.n, "listing_rows_max": services.settings.limits.listing_rows_max}
+    """Return the limits of query parameters that depend on settings and on the ring; see `QueryParser`."""
+    limits = {"n": services.ring.n, "listing_rows_max": services.settings.limits.listing_rows_max}
+    services.register.observe(lambda _, state: limits.update(n=state.newest.n))
+    return limits
 
 
 @cache
@@ -109,7 +111,9 @@ def _value_parser(field: inspect.Field, limits: Mapping[str, int]) -> Callable[[
         case inspect.IntType(ge=low, le=high):
             assert low is not None
             assert high is not None
-            return partial(_whole_number, field.name, low, limits[extra["limit"]] if "limit" in extra else high)
+            if "limit" in extra:
+                return lambda text: _whole_number(field.name, low, limits[extra["limit"]], text)
+            return partial(_whole_number, field.name, low, high)
         case inspect.LiteralType(values=values):
             return partial(_choice, field.name, {str(value): value for value in values})
         case inspect.BoolType():

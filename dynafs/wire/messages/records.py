@@ -79,7 +79,7 @@ class CommitVersion(Question[CommitReply], frozen=True):
     seen: what the client had seen of the file, None when it did not state that; authenticated if it came from the
     client, and bounded by the size of a context token, or of the context that a delete passes on. commit_id: random,
     the same when the request is repeated; a commit must happen at most once. ring_version: of the ring state in which
-    the receiver owns the file.
+    the receiver owns the file. n, asked_r, asked_w: see `QuorumPolicy`; n is 0 from nodes that take it for fixed.
     """
 
     key: bytes
@@ -89,6 +89,9 @@ class CommitVersion(Question[CommitReply], frozen=True):
     is_available: bool = False
     seen: dict[str, int] | None = None
     ring_version: int = 0
+    n: Count = 0
+    asked_r: Count = 0
+    asked_w: Count = 0
 
 
 class CommitIf(Question[CommitReply], frozen=True):
@@ -102,6 +105,9 @@ class CommitIf(Question[CommitReply], frozen=True):
     w: Count
     commit_id: bytes
     ring_version: int
+    n: Count = 0
+    asked_r: Count = 0
+    asked_w: Count = 0
 
 
 class ScannedRecords(Message, frozen=True):

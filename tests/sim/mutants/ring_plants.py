@@ -50,7 +50,9 @@ async def _prepare_by_readers(
     self: Decider, goal: Goal, stamp: Stamp, view: RingView, prepare: Callable[..., Any] = Decider._prepare
 ) -> Any:
     """Let only the owners of the old ring promise while the ring changes."""
-    old = SimpleNamespace(version=view.version, readers=view.readers, writers=lambda place: (view.readers(place),))
+    old = SimpleNamespace(
+        version=view.version, ring=view.ring, readers=view.readers, writers=lambda place: (view.readers(place),)
+    )
     return await prepare(self, goal, stamp, old)
 
 

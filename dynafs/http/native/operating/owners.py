@@ -68,7 +68,7 @@ class OwnerRoutes:
         ring, is_near = view.reading_ring, is_loopback(joined(call.request.remote or "unknown", 1))
         nodes = [self._node(member.node, view, reports, is_near=is_near) for member in ring.members]
         return json_response(RingOwners(
-            self._services.settings.node.name, view.version, view.state.step, ring.epoch, view.partition_count, view.n,
+            self._services.settings.node.name, view.version, view.state.step, ring.epoch, view.partition_count, ring.n,
             nodes, self._rows(ring),
         ))  # fmt: skip
 

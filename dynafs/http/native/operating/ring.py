@@ -23,6 +23,7 @@ from dynafs.http.native.operating.changes import change_of
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call, PlainCall
+from dynafs.operations.more_copies import check_versions, planned_quorums
 from dynafs.operations.ring_report import (
     access_key_problems,
     encryption_problems,
@@ -70,7 +71,7 @@ class RingRoutes:
 
     async def plan(self, _: PlainCall) -> web.StreamResponse:
         """Return what the staged changes would take."""
-        return json_response(await self._planned(self._services.consensus.state))
+        return json_response(await self._planned(await self._state()))
 
     async def clear(self, _: PlainCall) -> web.StreamResponse:
         """Drop all staged changes; return the plan that is left."""
@@ -80,14 +81,16 @@ class RingRoutes:
         """Stage one more change; return the plan. A change that no ring can be planned for is rejected."""
         change, consensus = self._completed(change_of(call.body)), self._services.consensus
         for _ in range(STAGE_ATTEMPTS_MAX):
-            staged = consensus.state.staging(change)
+            staged = (await self._state()).staging(change)
             plan = await _plan_of(staged)
             await self._services.maintenance.check_changes([change], plan)
+            check_versions(staged, plan, self._services.newcomers.wire_version)
+            report = await self._report(staged, plan)
             try:
                 await consensus.propose(staged)
             except RingChanged:
                 continue
-            return json_response(self._report(staged, plan))
+            return json_response(report)
         raise RingChanged(consensus.state.version)
 
     def _completed(self, change: Change) -> Change:
@@ -111,7 +114,7 @@ class RingRoutes:
     async def commit(self, call: Call[None, NoQuery, RingCommit]) -> web.StreamResponse:
         """Begin to move to the ring of a plan; return how far that is."""
         consensus = self._services.consensus
-        state = consensus.state
+        state = await self._state()
         if not state.staged:
             raise RingError("nothing is staged; prepare changes with `dynafs ring stage`")
         state.check_staged()
@@ -127,6 +130,7 @@ class RingRoutes:
         newcomers = [member.node for member in plan.after.members if member.node not in before]
         if newcomers and (gaps := await self._services.surveyor.find_gaps(newcomers)):
             raise NodesApart("; ".join(gaps) + ": start them, or look at the addresses; nothing was changed", gaps=gaps)
+        check_versions(state, plan, self._services.newcomers.wire_version)
         await self._services.surveyor.check_newcomers(newcomers)
         await consensus.propose(state.moving_to(plan.after, self._services.trust.presented))
         return json_response(await self._transfers())
@@ -193,15 +197,33 @@ class RingRoutes:
             services.trust.fingerprints, [str(change) for change in view.state.staged],
         ))  # fmt: skip
 
+    async def _state(self) -> RingState:
+        """Return the ring state. Only members are told of each staged change, so a newcomer asks them."""
+        cluster = self._services.cluster
+        if not cluster.is_member:
+            await cluster.catch_up(cluster.others)
+        return cluster.view.state
+
     async def _planned(self, state: RingState) -> RingPlan:
         state.check_staged()
-        return self._report(state, await _plan_of(state))
+        return await self._report(state, await _plan_of(state))
 
-    def _report(self, state: RingState, plan: Plan) -> RingPlan:
-        services, owned = self._services, state.ring.loads.get(self._me, 0)
-        copy_size_bytes = services.stored_bytes() // owned if owned else 0
+    async def _copy_size_bytes(self, state: RingState) -> int:
+        """Estimate the size of a partition from this node's data, or on a newcomer from that of the members."""
+        loads = state.ring.loads
+        if owned := loads.get(self._me):
+            return self._services.stored_bytes() // owned
+        reports = await self._services.surveyor.ask()
+        stored = {node: one.stored_bytes for node, one in reports.items() if node in loads and not one.problem}
+        return sum(stored.values()) // max(sum(loads[node] for node in stored), 1)
+
+    async def _report(self, state: RingState, plan: Plan) -> RingPlan:
+        services, copy_size_bytes = self._services, await self._copy_size_bytes(state)
+        own, quorums = services.own_quorum, []
+        if plan.after.n != plan.before.n:
+            quorums = planned_quorums(plan, own, await services.policies.by_bucket())
         return plan_report(
-            state, plan, seen_by=self._me, w=services.settings.cluster.w, copy_size_bytes=copy_size_bytes
+            state, plan, seen_by=self._me, w=own.at(plan.after.n).w, copy_size_bytes=copy_size_bytes, quorums=quorums
         )
 
 

@@ -39,7 +39,7 @@ async function stage(json, draw) {
 
 /** @param {any} status @param {any} plan @param {() => Promise<void>} draw */
 function stageSection(status, plan, draw) {
-  const waiting = Object.keys(status.waiting).filter((node) => !plan.staged.some((/** @type {string} */ one) => one.includes(node)));
+  const waiting = Object.keys(status.waiting).filter((node) => !plan.staged.some((/** @type {string} */ one) => one === `join ${node}` || one.endsWith(` by ${node}`)));
   const joins = waiting.map((node) => h("button", { class: "primary", onclick: () => stage({ kind: "join", node }, draw) }, icon("add"), `Add ${node}`));
   const rows = plan.nodes.map((/** @type {PlannedNode} */ one) =>
     h(
@@ -58,6 +58,7 @@ function stageSection(status, plan, draw) {
     heading(1, "Choose changes"),
     staged.length > 0 && h("ul", { class: "staged" }, staged, h("li", {}, h("button", { class: "plain", onclick: () => clear(draw) }, "Discard these changes"))),
     h("ul", { class: "members" }, rows),
+    h("p", { class: "row" }, `${counted(plan.n, "copy", "copies")} of every file`, h("button", { class: "plain", onclick: () => raiseCopies(plan, draw) }, "More copies…")),
     joins.length > 0 ? h("p", { class: "row" }, joins) : h("p", { class: "soft" }, "To add a node, start it with the cluster's secret and the address of any node; it appears here."),
   );
 }
@@ -70,6 +71,19 @@ async function reweigh({ node, weight }, draw) {
     title: `Weight of ${node}`, submit: "Set",
     content: [h("label", { class: "field" }, h("span", {}, "Weight"), field, hint)],
     read: () => ({ kind: "weight", node, weight: Number(field.value) }),
+  });
+  if (json) await stage(json, draw);
+}
+
+/** @param {any} plan @param {() => Promise<void>} draw */
+async function raiseCopies(plan, draw) {
+  const least = plan.n_before + 1;
+  const field = h("input", { type: "number", min: least, step: 1, value: Math.max(least, Math.min(3, plan.nodes.length)), required: true, autofocus: true });
+  const hint = h("span", { class: "soft" }, "Each copy needs a node of its own, so add the nodes first. The number cannot be lowered again.");
+  const json = await ask({
+    title: "Copies of every file", submit: "Set",
+    content: [h("label", { class: "field" }, h("span", {}, "Copies"), field, hint)],
+    read: () => ({ kind: "copies", copies: Number(field.value) }),
   });
   if (json) await stage(json, draw);
 }
@@ -99,9 +113,18 @@ function planSection(status, plan) {
     heading(2, "Review the plan"),
     h("div", { class: "before-after" }, picture("before", "nodes now"), icon("right"), picture("after", "nodes then")),
     h("p", {}, plan.moves ? `${counted(plan.moves, "copy of a partition moves", "copies of partitions move")}, about ${size(plan.moves_bytes)}. Files stay readable and writable.` : "No data moves."),
+    plan.quorums.length > 0 && h("p", {}, `Copies go from ${plan.n_before} to ${plan.n} and cannot be lowered again.`),
+    plan.quorums.map((/** @type {any} */ one) => h("p", {}, quorumInWords(one))),
     plan.warnings.map((/** @type {string} */ text) => h("p", { class: "attention" }, text)),
     h("ul", { class: "losses" }, lossesInWords(plan.losses).map(({ text, isGrave }) => h("li", { class: isGrave ? "attention" : "" }, icon(isGrave ? "warning" : "check"), text))),
   );
+}
+
+/** @param {{r: number, w: number, r_before: number, w_before: number, is_default: boolean, bucket_count: number, buckets: string[]}} one */
+function quorumInWords(one) {
+  const more = one.bucket_count - one.buckets.length;
+  const names = [...(one.is_default ? ["new buckets"] : []), ...one.buckets, ...(more ? [`${more} more`] : [])];
+  return `In ${new Intl.ListFormat("en").format(names)}, a read will need ${counted(one.r, "node", "nodes")} (now ${one.r_before}) and a write ${one.w} (now ${one.w_before}).`;
 }
 
 /** @param {number} step @param {string} text */

@@ -1,0 +1,154 @@
+"""Raising the number of copies on real nodes."""
+
+import asyncio
+import json
+import os
+import sys
+from itertools import count
+
+import pytest
+
+from dynafs.api.buckets import NewBucket
+from dynafs.client import DynafsClient
+from dynafs.node import Node
+from tests.support.local_cluster import SECRET
+from tests.support.lost_nodes import FILES, request, run, wait_for
+from tests.support.ports import free_port
+from tests.support.releases import release
+
+
+@pytest.fixture
+def home(make_cluster):
+    """A cluster of one node with one copy, not started yet."""
+    return make_cluster(count=1, n=1, r=1, w=1)
+
+
+async def add(cluster, name, **options):
+    """Start a node that knows only the founder's address, and has the default n, r and w in its settings."""
+    cluster.peer_ports.setdefault(name, free_port())
+    cluster.http_ports.setdefault(name, free_port())
+    seeking = {"members": (), "seeds": (f"127.0.0.1:{cluster.peer_ports['n1']}",), "n": 3, "r": 2, "w": 2}
+    cluster.nodes[name] = Node(cluster.settings(name, cluster=seeking), **options)
+    await cluster.nodes[name].start()
+
+
+async def stage_joins(cluster, *names):
+    for name in names:
+        await add(cluster, name)
+        await run(cluster, f"ring stage join {name} --address 127.0.0.1:{cluster.peer_ports[name]}")
+
+
+async def commit(cluster):
+    await run(cluster, "ring commit --yes")
+    await run(cluster, "ring transfers --wait")
+
+
+async def serve_release(cluster, tmp_path):
+    """Start the founder with the code of the last release."""
+    address, config = f"127.0.0.1:{cluster.peer_ports['n1']}", tmp_path / "n1.toml"
+    config.write_text(f"""
+        node = {{name = "n1", data_dir = "{cluster.path / "n1"}", listen = "{address}"}}
+        http = {{listen = "127.0.0.1:{cluster.http_ports["n1"]}"}}
+        storage = {{soft_mark = 1.0, hard_mark = 1.0, reserve_mark = 1.0}}
+        [cluster]
+        id = "test"
+        secret = "{SECRET}"
+        n = 1
+        r = 1
+        w = 1
+        partitions = 64
+        members = [{{node = "n1", address = "{address}"}}]
+    """)
+    config.chmod(0o600)
+    code = release("0b0fedb", tmp_path)
+    return await asyncio.create_subprocess_exec(
+        sys.executable, "-m", "dynafs", "serve", "--config", config, cwd=code,
+        env={**os.environ, "PYTHONPATH": str(code)}, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT,
+    )  # fmt: skip
+
+
+async def count_up(cluster, at, is_over):
+    """Increment a counter by conditional writes, and read the old files, through one node; any error ends the test."""
+    async with DynafsClient(cluster.url(at)) as client:
+        etag = (await client.put("demo", at, b"0")).etag
+    for number in count(1):
+        headers = {"If-Match": f'"{etag}"'}
+        status, body = await request(cluster, at, f"/v1/files/demo/{at}", "PUT", data=b"%d" % number, headers=headers)
+        assert status == 201, body
+        etag = json.loads(body)["etag"]
+        assert await request(cluster, "n1", f"/v1/files/demo/{at}?r=1") == (200, b"%d" % number)
+        assert await request(cluster, at, "/v1/files/loose/f10") == (200, FILES["f10"])
+        if is_over.is_set():
+            return
+
+
+async def test_one_node_of_the_last_release_grows_to_three_copies(home, tmp_path) -> None:
+    """No request fails; afterwards the founder is not needed, and the release refuses its directory."""
+    old = await serve_release(home, tmp_path)
+    try:
+        await request(home, "n1", "/readyz")
+        async with DynafsClient(home.url()) as client:
+            await client.make_bucket("loose", NewBucket(consistency="available"))
+            key = await client.make_key("backup")
+            for path, body in FILES.items():
+                await client.put("demo", path, body)
+                await client.put("loose", path, body)
+    finally:
+        old.terminate()
+        await old.communicate()
+    await home.start()
+    await stage_joins(home, "n2", "n3")
+    plan = await run(home, "ring stage copies 3", "n2")
+    assert "r=2 w=2 (now r=1 w=1) for new buckets, demo, loose" in plan
+    assert json.loads(await run(home, "ring plan --json", "n2"))["moves_bytes"] > 2 * len(FILES["f1500000"])
+    is_over = asyncio.Event()
+    async with asyncio.TaskGroup() as load:
+        for name in home.nodes:
+            load.create_task(count_up(home, name, is_over))
+        await commit(home)
+        is_over.set()
+    assert (await request(home, "n1", "/v1/files/demo/f10?r=3"))[0] == 200
+    assert "copies from 1 to 3" in await run(home, "ring history")
+
+    await home.stop()
+    await home.launch("n1")
+    assert (await request(home, "n1", "/readyz"))[0] == 503
+    await home.stop()
+    for name in ("n2", "n3"):
+        await add(home, name)
+    old = await serve_release(home, tmp_path)
+    assert b"has format 2; this dynafs reads up to 1" in (await old.communicate())[0]
+    await wait_for(home, "ring status --json", '"has_quorum": ?true', "n2")
+    async with DynafsClient(home.url("n2")) as client:
+        for bucket in ("demo", "loose"):
+            assert {path: await client.get(bucket, path) for path in FILES} == FILES
+        assert [one.id for one in await client.keys()] == [key.key.id]
+        made = [await client.make_bucket(name) for name in ("demo", "new")]
+        made.append(await client.make_bucket("own", NewBucket(r=1, w=3)))
+        assert [(one.policy.r, one.policy.w) for one in made] == [(2, 2), (2, 2), (1, 3)]
+    assert (await request(home, "n2", "/v1/files/new/f", "PUT", data=b"x"))[0] == 201
+    assert (await request(home, "n2", "/v1/files/own/f", "PUT", data=b"x"))[0] == 503
+
+
+async def test_newcomer_of_an_earlier_wire_version_is_refused(home) -> None:
+    await home.start()
+    await add(home, "old", wire_version=4)
+    await wait_for(home, "ring status", "old waits at")
+    await run(home, "ring stage join old")
+    assert "upgrade old first" in await run(home, "ring stage copies 2", code=1)
+    await run(home, "ring clear")
+    await stage_joins(home, "n2")
+    await run(home, "ring stage copies 2")
+    await commit(home)
+    assert "upgrade old first" in await run(home, "ring stage join old", code=1)
+
+
+async def test_member_of_an_earlier_or_unknown_wire_version_is_refused(make_cluster) -> None:
+    cluster = make_cluster(n=1, r=1, w=1)
+    await cluster.launch("n1", "n2")
+    await wait_for(cluster, "ring stage copies 2", "start n3 first")
+    cluster.nodes["n3"] = Node(cluster.settings("n3"), wire_version=4)
+    await cluster.nodes["n3"].start()
+    await cluster.wait_connected()
+    assert "upgrade n3 first" in await run(cluster, "ring stage copies 2", code=1)
+    assert "nothing is staged" in await run(cluster, "ring plan")
