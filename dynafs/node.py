@@ -264,13 +264,15 @@ class Node:
     def _on_members(self, addresses: Mapping[str, str]) -> None:
         """Connect to members at these addresses as well.
 
-        Members listed in the settings keep the address given there.
+        Members listed in the settings keep the address given there, and one that they have advertised in the ring.
         """
         listed = {member.node for member in self.settings.cluster.members}
         self.pool.introduce(addresses)
         for node, address in addresses.items():
             if node not in listed:
                 self.pool.also_at(node, address)
+            elif advertised := self.services.cluster.view.addresses.get(node):
+                self.pool.also_at(node, advertised)
 
     def _client_address(self) -> str:
         """Return the address for clients: the advertised one, else the listening one. If that is every interface, the

@@ -9,9 +9,10 @@ from cryptography import x509
 from dynafs.certificates.authority import LOOPBACK_HOSTS, KeyPair, alternative_names, issue, new_authority
 from dynafs.config import Settings, split_address
 from dynafs.config.addresses import is_unspecified
+from dynafs.config.endpoint import CA_FILE
 from dynafs.errors import StoreRefused
 from dynafs.observe.events import get_logger
-from dynafs.storage.directory import CA_FILE, CA_KEY_FILE, CERTIFICATE_FILE, write_durably
+from dynafs.storage.directory import CA_KEY_FILE, CERTIFICATE_FILE, write_durably
 
 log = get_logger()
 

@@ -8,8 +8,9 @@ from typing import TypeVar
 import typer
 
 from dynafs.access.rights import BUCKET_RIGHTS, CLUSTER_RIGHTS, BucketRight, ClusterRight
+from dynafs.config.addresses import is_unspecified, joined
 from dynafs.errors import RequestInvalid
-from dynafs.ring.names import MIB_PER_S_MAX, checked_address, checked_label, checked_node, checked_weight
+from dynafs.ring.names import MIB_PER_S_MAX, checked_address, checked_label, checked_node, checked_weight, is_address
 
 T = TypeVar("T")
 
@@ -39,6 +40,14 @@ zone_callback = _by_rule(checked_label)
 optional_zone_callback = _by_rule(checked_label, may_be_empty=True)
 optional_address_callback = _by_rule(checked_address, may_be_empty=True)
 weight_callback = _by_rule(checked_weight)
+
+
+def advertised_host(text: str) -> str:
+    """Return a host name or IP address that others can connect to, without brackets. Raises BadParameter."""
+    address = joined(text.strip("[]"), 1)
+    if text and (not is_address(address) or is_unspecified(address)):
+        raise typer.BadParameter("use the host name or IP address at which others reach this machine, without a port")
+    return text.strip("[]")
 
 
 def parse_mib_per_s(text: str) -> int:

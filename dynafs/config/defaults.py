@@ -37,6 +37,8 @@ def with_defaults(raw: Mapping[str, Any], given: Settings) -> Tables:
 
 def own_address(node: NodeSettings) -> str:
     """Return the address at which peers reach a node that no member list names."""
+    if is_address(node.advertise):
+        return node.advertise
     if not is_address(node.listen):
         return joined(LOOPBACK, PEER_PORT)
     if is_unspecified(node.listen):

@@ -11,7 +11,7 @@ from dynafs.config.sections import Settings
 from dynafs.config.user_files import read_text
 from dynafs.errors import ConfigError
 
-MANAGED_FOLDER, ENDPOINT_FILE = "managed", "endpoint.json"
+MANAGED_FOLDER, ENDPOINT_FILE, CA_FILE = "managed", "endpoint.json", "ca.pem"
 
 
 class Endpoint(msgspec.Struct, frozen=True):
@@ -35,7 +35,7 @@ class Endpoint(msgspec.Struct, frozen=True):
 def endpoint_of(settings: Settings) -> Endpoint:
     """Return the endpoint of a node with these settings."""
     http, data = settings.http, Path(settings.node.data_dir).absolute()
-    scheme = "https" if http.tls_certificate else "http"
+    scheme = "https" if http.has_tls else "http"
 
     def url(address: str) -> str:
         host, port = split_address(address)
@@ -48,7 +48,8 @@ def endpoint_of(settings: Settings) -> Endpoint:
         return file and str(path.relative_to(data) if path.is_relative_to(data) else path)
 
     s3 = settings.s3.listen
-    return Endpoint(url(http.listen), s3 and url(s3), portable(http.token_file), portable(http.tls_certificate))
+    ca = portable(http.tls_certificate) or (CA_FILE if http.tls_auto else "")
+    return Endpoint(url(http.listen), s3 and url(s3), portable(http.token_file), ca)
 
 
 def read_endpoint(data: Path) -> Endpoint:

@@ -27,6 +27,7 @@ CATALOGUE = {
     "node.refilled": "a node with an empty or rolled-back disk has pulled the records of its peers",
     "node.refill_delayed": "pulling records from a peer failed and will be retried (debug)",
     "node.seeking": "the node has no members in its settings and asks its seeds for the cluster to join",
+    "node.waiting": "the node has found its cluster but is not in the ring; `next` has the commands that add it",
     "node.draining": "the node is being taken out of service; it still serves requests",
     "node.hints_kept": "the node stops with undelivered hints on its disk; it will deliver them after the next start",
     "node.resumed": "the node is back in service",

@@ -13,15 +13,12 @@ CONNECT_TIMEOUT_S = 10.0
 REPLY_TIMEOUT_S = 60.0
 
 
-def connect_to_issuer(token: JoinToken) -> socket.socket:
-    """Return a connection to the node that issued a token. Raises JoinRefused."""
-    try:
-        return socket.create_connection(split_address(token.address), CONNECT_TIMEOUT_S)
-    except OSError as error:
-        raise JoinRefused(
-            f"the node that issued the join token cannot be reached at {token.address} ({error.strerror or error}); "
-            "check that it is running, that its --advertise is right, and that no firewall blocks the port"
-        ) from None
+def unreachable(token: JoinToken, error: OSError) -> JoinRefused:
+    """Return the error for a token whose issuer cannot be reached."""
+    return JoinRefused(
+        f"the node that issued the join token cannot be reached at {token.address} ({error.strerror or error}); "
+        "check that it is running, that its --advertise is right, and that no firewall blocks the port"
+    )
 
 
 def redeem(token: JoinToken, exchange: NewcomerExchange) -> Grant:
@@ -31,7 +28,11 @@ def redeem(token: JoinToken, exchange: NewcomerExchange) -> Grant:
     """
     decoder = FrameDecoder()
     decoder.allow_full_frames()
-    with connect_to_issuer(token) as connection:
+    try:
+        connection = socket.create_connection(split_address(token.address), CONNECT_TIMEOUT_S)
+    except OSError as error:
+        raise unreachable(token, error) from None
+    with connection:
         connection.settimeout(REPLY_TIMEOUT_S)
         connection.sendall(encode_frame(FrameKind.HELLO, 0, encode_handshake(exchange.request)))
         try:

@@ -30,7 +30,7 @@ from typing import Self
 
 import msgspec
 
-from dynafs.config.endpoint import MANAGED_FOLDER
+from dynafs.config.endpoint import CA_FILE, MANAGED_FOLDER
 from dynafs.errors import StoreRefused
 from dynafs.observe.events import get_logger
 from dynafs.storage.position_file import PositionFile
@@ -41,7 +41,7 @@ IDENTITY_FILE, LOCK_FILE, KEY_FILE = "dynafs.json", "LOCK", "node.key"
 BALLAST_FILE, RING_FILE = "ballast", "ring"
 POSITION_FILE, ASIDE_PREFIX = "position", "aside-"
 SETTINGS_FILE = "settings.toml"
-CA_FILE, CA_KEY_FILE, CERTIFICATE_FILE = "ca.pem", "ca-key.pem", "tls.pem"
+CA_KEY_FILE, CERTIFICATE_FILE = "ca-key.pem", "tls.pem"
 KEY_SIZE_BYTES = 32
 #: The format of a new directory, and the highest one that this version reads. A directory gets format 2 with the first
 #: feature that 0.1.0 would misread; until then its node can be downgraded.

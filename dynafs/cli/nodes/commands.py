@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from dynafs.cli.arguments import advertised_host
 from dynafs.cli.options import JsonOption, data_directory, directory_path, is_given, shared_options
 from dynafs.cli.output import EXIT_USAGE, fail
 from dynafs.config import joined
@@ -47,6 +48,20 @@ OffsetOption = Annotated[
         help="With --data: add N to the ports 8080 (HTTP), 8480 (S3), 7400 (peers) and 7500 (gossip).",
     ),
 ]  # fmt: skip
+AdvertiseOption = Annotated[
+    str,
+    typer.Option(
+        "--advertise", metavar="HOST", envvar="DYNAFS_ADVERTISE", callback=advertised_host,
+        help="With --data: where other machines reach this one. Opens all ports, with HTTPS; remembered.",
+    ),
+]  # fmt: skip
+JoinOption = Annotated[
+    str | None,
+    typer.Option(
+        "--join", metavar="TOKEN", envvar="DYNAFS_JOIN_TOKEN",
+        help="With --data: join the cluster that issued this token (dynafs join-token); @FILE reads it from a file.",
+    ),
+]  # fmt: skip
 SetOption = Annotated[
     list[str] | None, typer.Option("--set", metavar="SECTION.FIELD=VALUE", help="Override a setting; repeatable.")
 ]
@@ -55,6 +70,7 @@ SetOption = Annotated[
 def launch_of(
     context: typer.Context, data: Path | None, config: Path | None, assignments: list[str] | None = None,
     name: str = "", listen: str = "", port_offset: int = 0, plain_http: bool = False, insecure: bool = False,
+    advertise: str = "", join: str | None = None,
 ) -> "Launch":  # fmt: skip
     """Return the launch for a command's options; exit if they do not fit together."""
     from dynafs.cli.nodes.launch import Launch  # noqa: PLC0415
@@ -63,13 +79,15 @@ def launch_of(
     data = data or data_directory(context, {} if config else os.environ)
     if data is None and config is None:
         fail("use --data DIRECTORY, or --config FILE for a node with a settings file", EXIT_USAGE)
-    for option in ("listen", "port_offset"):
+    for option in ("listen", "port_offset", "advertise", "join"):
         if data is None and is_given(context, option):
             fail(f"--{option.replace('_', '-')} needs --data; use --set to override a settings file", EXIT_USAGE)
     if (listen := listen.strip("[]")) and not is_address(joined(listen, 1)):
         fail(f"--listen: use a host without a port, not {excerpt(listen)}; --port-offset changes ports", EXIT_USAGE)
+    if join is None and (file := os.environ.get("DYNAFS_JOIN_TOKEN_FILE")):
+        join = f"@{file}"
     shorthands = [*([f"node.name={name}"] if name else []), *(["http.allow_plain=true"] if plain_http else [])]
-    return Launch(config, data, insecure, (*(assignments or ()), *shorthands), listen, port_offset)
+    return Launch(config, data, insecure, (*(assignments or ()), *shorthands), listen, port_offset, advertise, join)
 
 
 def serve(
@@ -77,6 +95,8 @@ def serve(
     data: DataOption = None,
     config: ConfigOption = None,
     name: NameOption = "",
+    join: JoinOption = None,
+    advertise: AdvertiseOption = "",
     listen: ListenOption = "",
     port_offset: OffsetOption = 0,
     assignments: SetOption = None,
@@ -95,7 +115,9 @@ def serve(
     from dynafs.cli.nodes.serving import run_launch  # noqa: PLC0415
     from dynafs.cli.nodes.start_check import run_check  # noqa: PLC0415
 
-    launch = launch_of(context, data, config, assignments, name, listen, port_offset, plain_http, insecure)
+    launch = launch_of(
+        context, data, config, assignments, name, listen, port_offset, plain_http, insecure, advertise, join
+    )
     if check:
         run_check(launch, with_peers=True, as_json=as_json)
     elif as_json:
@@ -111,6 +133,8 @@ def check_config(
     data: DataOption = None,
     config: ConfigOption = None,
     name: NameOption = "",
+    join: JoinOption = None,
+    advertise: AdvertiseOption = "",
     listen: ListenOption = "",
     port_offset: OffsetOption = 0,
     assignments: SetOption = None,
@@ -126,7 +150,9 @@ def check_config(
 
     if file and config:
         fail("name the settings file once: as FILE or with --config", EXIT_USAGE)
-    launch = launch_of(context, data, file or config, assignments, name, listen, port_offset, plain_http, insecure)
+    launch = launch_of(
+        context, data, file or config, assignments, name, listen, port_offset, plain_http, insecure, advertise, join
+    )
     run_check(launch, with_peers=False, as_json=as_json)
 
 

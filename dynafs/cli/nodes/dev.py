@@ -37,6 +37,8 @@ async def run_newcomer(data: Path) -> int:
     number, plan, path = prepare_newcomer(data)
     stage = f"dynafs ring stage join n{number}"
     done = [f"n{number} waits to join the ring:", f"  {stage}"]
+    if plan.nodes < 3 <= number:
+        done.append("  dynafs ring stage copies 3    # after all joins, unless it keeps three already")
     return await _run({number: path}, plan.port, data, done, has_tls=plan.has_tls)
 
 

@@ -169,7 +169,7 @@ def node_settings(plan: DevPlan, number: int, data: Path) -> str:
     n = min(3, plan.nodes)
     majority = n // 2 + 1
     if number > plan.nodes:
-        seeds = [peer_address(founder, plan.port) for founder in range(1, plan.nodes + 1)]
+        seeds = [peer_address(other, plan.port) for other in plan.numbers if other != number]
         cluster = f"seeds = {msgspec.json.encode(seeds).decode()}\n"
     else:
         members = "".join(_member(i, plan) for i in range(1, plan.nodes + 1))

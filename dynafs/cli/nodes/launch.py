@@ -13,11 +13,14 @@ from typing import NamedTuple
 
 import msgspec
 
+from dynafs.cli.nodes.enrollment import Enrollment, host_towards
 from dynafs.cli.nodes.managed import ACCESS_KEY_FILE, KEPT_FILE, SECRET_FILE, TOKEN_FILE, ManagedDirectory
 from dynafs.cli.nodes.provisioning import Provisions, new_access_key
 from dynafs.config import Settings, joined, split_address
+from dynafs.config.addresses import is_unspecified
 from dynafs.config.defaults import HTTP_PORT, LOOPBACK, PEER_PORT, S3_PORT, gossip_port_for, own_address
 from dynafs.config.endpoint import ENDPOINT_FILE, endpoint_of
+from dynafs.config.exposure import advertising, listen_host, needs_certificate
 from dynafs.config.loading import draft_settings, read_tables, settings_from
 from dynafs.config.overrides import Tables, from_assignments, from_environment, merged, misspelled_variables
 from dynafs.config.problems import Problems
@@ -28,6 +31,7 @@ from dynafs.ring.names import is_address
 from dynafs.runtime import named
 from dynafs.storage.directory import SETTINGS_FILE, name_in, read_identity
 from dynafs.storage.mounts import check_mounts
+from dynafs.wire.join import JoinToken
 
 #: {variable that supplies a secret: the file in which it is generated otherwise}
 GENERATED = {"DYNAFS_CLUSTER_SECRET": SECRET_FILE, "DYNAFS_HTTP_TOKEN": TOKEN_FILE}
@@ -52,6 +56,10 @@ class Launch(msgspec.Struct, frozen=True):
     #: host of HTTP and S3
     listen: str = ""
     port_offset: int = 0
+    #: host at which other machines reach the node
+    advertise: str = ""
+    #: a join token or @FILE
+    join: str | None = None
 
     @property
     def source(self) -> str:
@@ -79,6 +87,7 @@ class Launch(msgspec.Struct, frozen=True):
         check_mounts(self.data, settings.storage)
         read_identity(self.data, settings.cluster.id, settings.node.name)
         managed = ManagedDirectory(self.data)
+        Enrollment(managed, self.join).complete(settings)
         with managed.locked():
             plan = self._plan(managed)
             for name, text in plan.secrets.items():
@@ -94,7 +103,12 @@ class Launch(msgspec.Struct, frozen=True):
         problems, file = Problems(), self.config or managed.data / SETTINGS_FILE
         in_file = read_tables(file) if self.config or os.path.lexists(file) else {}
         given = merged(in_file, from_environment(os.environ), self._options(problems))
+        enrollment = Enrollment(managed, self.join)
+        if token := enrollment.pending:
+            given = merged({"node": {"name": token.replaces}, "cluster": {"seeds": [token.address]}}, given)
         kept = self._identity(managed, given)
+        if host := self.advertise or (token and _host_of_newcomer(token, draft_settings(given))):
+            kept["node"]["advertise"] = host
         tables = self._tables(managed, kept, given, problems)
         environment, new = dict(os.environ), dict[str, str]()
         for variable, name in GENERATED.items():
@@ -112,13 +126,15 @@ class Launch(msgspec.Struct, frozen=True):
                         f"{managed.data} holds data, but {managed.path / name} is missing; restore it, or set "
                         f"{variable} or {variable}_FILE",
                     )
-                elif name == SECRET_FILE and (table.seeds or len(table.members) > 1):
+                elif name == SECRET_FILE and not token and (table.seeds or len(table.members) > 1):
                     problems.add("cluster.secret", f"all nodes need the same one; set {variable} or {variable}_FILE")
         has_key = (managed.path / ACCESS_KEY_FILE).exists()
         is_founding = "members" in kept["cluster"] and not managed.has_data
         if Provisions.of(os.environ, problems).key is None and is_founding and not has_key:
             new[ACCESS_KEY_FILE] = new_access_key()
-        return _Plan(settings_from(tables, file, environment, problems), kept, new)
+        settings = settings_from(tables, file, environment, problems)
+        enrollment.check(settings)
+        return _Plan(settings, kept, new)
 
     def _identity(self, managed: ManagedDirectory, given: Tables) -> Tables:
         """Return the settings to remember: those that the data depends on, and that a new host name must not change."""
@@ -146,12 +162,17 @@ class Launch(msgspec.Struct, frozen=True):
             problems.add("node.data_dir", f"is {draft.node.data_dir}, but --data is {managed.data}")
         listed = next((member.address for member in draft.cluster.members if member.node == name), "")
         peers = draft.node.listen or listed or joined(LOOPBACK, PEER_PORT + offset)
+        # Only the host is remembered, so that the port can still change.
+        advertised = kept["node"].get("advertise", "")
         defaults = {
             "node": {"listen": peers, "gossip_port": gossip_port_for(peers)},
-            "http": {"listen": joined(LOOPBACK, HTTP_PORT + offset)},
-            "s3": {"listen": joined(LOOPBACK, S3_PORT + offset)},
+            "http": {"listen": joined(listen_host(advertised), HTTP_PORT + offset)},
+            "s3": {"listen": joined(listen_host(advertised), S3_PORT + offset)},
         }
         tables = merged(defaults, kept, given, {"node": {"name": name, "data_dir": str(managed.data)}})
+        tables = merged(tables, advertising(advertised, peers))
+        if draft.node.advertise != advertised and not self.advertise:
+            tables = merged(tables, {"node": {"advertise": draft.node.advertise}})
         draft = draft_settings(tables)
         for section, address in (("http", draft.http.listen), ("s3", draft.s3.listen)):
             if self.listen and is_address(address):
@@ -159,4 +180,12 @@ class Launch(msgspec.Struct, frozen=True):
         if "members" in kept["cluster"] and not listed:
             members = [{**member, "address": own_address(draft.node)} for member in kept["cluster"]["members"]]
             tables = merged(tables, {"cluster": {"members": members}})
-        return tables
+        return merged({"http": {"tls_auto": needs_certificate(draft_settings(tables))}}, tables)
+
+
+def _host_of_newcomer(token: JoinToken, given: Settings) -> str:
+    """Return the host that a joining node advertises without --advertise."""
+    for address in (given.node.advertise, given.node.listen):
+        if is_address(address) and not is_unspecified(address):
+            return split_address(address)[0]
+    return host_towards(token)

@@ -1,10 +1,11 @@
 """What `dynafs serve --data DIR` keeps in DIR/managed instead of a settings file.
 
-settings.json      what the first start decided: name, zone, and founding member or seeds
+settings.json      what the first start decided: name, zone, and founding member or seeds; the advertised host
 cluster-secret     unless the operator supplies it
 http-token         likewise
 access-key         the first access key as ID.SECRET, likewise
 provisioned.json   the first keys and buckets that have been created
+join.json          the id of the join token, which is not secret
 endpoint.json      see `config.endpoint`
 """
 
@@ -24,6 +25,7 @@ from dynafs.storage.directory import IDENTITY_FILE, is_in_use, make_durably, wri
 
 KEPT_FILE, SECRET_FILE, TOKEN_FILE = "settings.json", "cluster-secret", "http-token"
 ACCESS_KEY_FILE, PROVISIONED_FILE = "access-key", "provisioned.json"
+JOIN_FILE = "join.json"
 
 T = TypeVar("T")
 

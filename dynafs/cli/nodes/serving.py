@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import shlex
 import signal
 import sys
 from contextlib import suppress
@@ -36,7 +37,8 @@ def run_node(config: Path, *, is_insecure: bool) -> None:
 def run_launch(launch: Launch) -> None:
     """Run a node until it stops; start it again if it asks for that. Exit with an error if it cannot run."""
     # Unlike a handler, this lasts through the exec of a restart.
-    signal.signal(signal.SIGHUP, signal.SIG_IGN)
+    with suppress(ValueError):  # only the main thread may set it
+        signal.signal(signal.SIGHUP, signal.SIG_IGN)
     settings = _prepare_or_exit(launch)
     # Other users of the machine must not read what a node writes.
     os.umask(0o077)
@@ -85,6 +87,22 @@ async def _welcome(managed: ManagedDirectory, services: Services) -> None:
         get_logger().error("node.not_provisioned", reason=message_of(error))
     endpoint = endpoint_of(services.settings)
     get_logger().info("node.login", console=endpoint.url, s3=endpoint.s3_url, credentials=login_command(managed.data))
+    _tell_terminal(f"\n{greeting(endpoint, managed.data)}\n")
+    if not services.cluster.is_member:
+        _say_how_to_stage(services)
+
+
+def _say_how_to_stage(services: Services) -> None:
+    node = services.settings.node
+    # Once a node has been expelled, gossip no longer shows the addresses of newcomers.
+    address = ["--address", node.advertise] if services.register.state.keys.is_closed and node.advertise else []
+    stage = shlex.join(["dynafs", "ring", "stage", "join", node.name, *address])
+    get_logger().info("node.waiting", next=f"{stage}; dynafs ring commit")
+    copies = "  dynafs ring stage copies 3    # once there are three nodes\n" if services.ring.n == 1 else ""
+    _tell_terminal(f"{node.name} waits to be staged. On a member, run:\n\n  {stage}\n{copies}  dynafs ring commit\n")
+
+
+def _tell_terminal(text: str) -> None:
     if os.isatty(1):
         with suppress(OSError):
-            print_text(f"\n{greeting(endpoint, managed.data)}\n")
+            print_text(text)

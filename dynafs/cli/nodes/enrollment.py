@@ -1,0 +1,126 @@
+"""`dynafs serve --join`: redeem a join token once, and keep what it grants in the data directory.
+
+The node key is stored before the token is sent, because only that key can retry. The seeds are stored last: they mark
+the join as complete.
+"""
+
+import hmac
+import os
+import socket
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+from dynafs.cli.nodes.managed import ACCESS_KEY_FILE, JOIN_FILE, SECRET_FILE, TOKEN_FILE, ManagedDirectory
+from dynafs.config import Settings, is_loopback, joined, split_address
+from dynafs.config.user_files import read_text, user_path
+from dynafs.errors import JoinRefused
+from dynafs.peers.joining import redeem, unreachable
+from dynafs.storage.directory import CA_KEY_FILE, KEY_FILE, KEY_SIZE_BYTES, read_node_key, write_durably
+from dynafs.wire.identity import Identity
+from dynafs.wire.join import Grant, JoinToken, NewcomerExchange, token_key
+
+
+class Enrollment:
+    """The join of one data directory. Methods raise JoinRefused, StoreRefused and OSError."""
+
+    def __init__(self, managed: ManagedDirectory, option: str | None) -> None:
+        """option: a token, @FILE, or None without --join. Nothing is written before `complete`."""
+        self._managed = managed
+        self._token = None if option is None else self._read(option)
+        if option is None and not self._has_cluster and (managed.path / JOIN_FILE).exists():
+            raise JoinRefused(f"the join of {managed.data} was interrupted; run the command with --join again")
+
+    @property
+    def pending(self) -> JoinToken | None:
+        """The token, if it has yet to be redeemed."""
+        return None if self._has_cluster else self._token
+
+    def check(self, settings: Settings) -> None:
+        """Refuse a token of another cluster than the one that the directory or the settings name."""
+        token, managed, cluster = self._token, self._managed, settings.cluster
+        if token is None:
+            return
+        is_foreign = not hmac.compare_digest(token.key, token_key(cluster.secret, token.id))
+        if self._has_cluster:
+            # The token that it joined with stays acceptable after the secret has been replaced.
+            if is_foreign and managed.read_json(JOIN_FILE, bytes) != token.id:
+                raise JoinRefused(
+                    f"{managed.data} belongs to another cluster than the join token; use an empty directory to join, "
+                    "or leave out the token"
+                )
+        elif cluster.members:
+            raise JoinRefused("cluster.members founds a cluster, and a join token joins one; remove one of the two")
+        elif is_foreign and cluster.secret_file != str(managed.path / SECRET_FILE):
+            raise JoinRefused("the join token belongs to another cluster than cluster.secret; remove that setting")
+
+    def complete(self, settings: Settings) -> None:
+        """Redeem a pending token for the node with these settings."""
+        managed = self._managed
+        key_file, join_file = managed.data / KEY_FILE, managed.path / JOIN_FILE
+        with _undone_if_refused(key_file, join_file, *join_file.parents), managed.locked():
+            if (token := self.pending) is None:
+                return
+            if not join_file.exists():
+                managed.write_json(JOIN_FILE, token.id)
+            if not key_file.exists():
+                write_durably(key_file, os.urandom(KEY_SIZE_BYTES))
+            identity = Identity(read_node_key(key_file))
+            try:
+                grant = redeem(token, NewcomerExchange(token, settings.node.name, identity, os.urandom(KEY_SIZE_BYTES)))
+            except OSError as error:
+                reason = error.strerror or error
+                raise OSError(f"the join at {token.address} was interrupted ({reason}); run it again") from None
+            self._store(token, grant, settings)
+
+    def _store(self, token: JoinToken, grant: Grant, settings: Settings) -> None:
+        managed, node = self._managed, settings.node
+        managed.write(SECRET_FILE, grant.secret)
+        if grant.http_token:
+            managed.write(TOKEN_FILE, grant.http_token)
+        write_durably(managed.data / CA_KEY_FILE, grant.authority)
+        managed.write_json(JOIN_FILE, token.id)
+        (managed.path / ACCESS_KEY_FILE).unlink(missing_ok=True)  # of an interrupted start as a founder
+        managed.keep({
+            "node": {"name": node.name, "advertise": split_address(node.advertise)[0]},
+            "cluster": {**grant.cluster, "id": grant.cluster_id, "seeds": grant.seeds},
+        })  # fmt: skip
+
+    @property
+    def _has_cluster(self) -> bool:
+        return self._managed.has_data or "seeds" in self._managed.kept().get("cluster", {})
+
+    def _read(self, option: str) -> JoinToken | None:
+        try:
+            return JoinToken.decode(read_text(user_path(option[1:])) if option.startswith("@") else option)
+        except OSError as error:
+            if self._has_cluster:
+                return None  # the file of a used token may well be deleted
+            raise JoinRefused(f"the file of the join token cannot be read: {error.strerror}") from None
+
+
+def host_towards(token: JoinToken) -> str:
+    """Return this machine's address on the route to a token's issuer, without sending anything. Raises JoinRefused."""
+    host, port = split_address(token.address)
+    try:
+        family, kind, _, _, where = min(socket.getaddrinfo(host, port, type=socket.SOCK_DGRAM))  # IPv4 first
+        with socket.socket(family, kind) as probe:
+            probe.connect(where)
+            own: str = probe.getsockname()[0]
+    except OSError as error:
+        raise unreachable(token, error) from None
+    # The issuer is on this machine, whose own name may resolve to a loopback address here but not elsewhere.
+    return host if is_loopback(joined(own, port)) else own
+
+
+@contextmanager
+def _undone_if_refused(*paths: Path) -> Iterator[None]:
+    """After JoinRefused, remove those of the files and empty directories that did not exist before."""
+    new = [path for path in paths if not path.exists()]
+    try:
+        yield
+    except JoinRefused:
+        for path in new:
+            with suppress(OSError):
+                (path.rmdir if path.is_dir() else path.unlink)()
+        raise
