@@ -15,6 +15,7 @@ TYPED_TOOLS = (
     "tools/clients/programs/terraform_aws.py",
     "tools/dependencies.py",
     "tools/faults/quick_rekey",
+    "tools/faults/setup",
     "tools/reference/surface.py",
     "tools/reference/surface_listing.py",
 )
