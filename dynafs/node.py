@@ -11,6 +11,7 @@ import msgspec
 from dynafs.attach import Prompt
 from dynafs.config import Settings, joined, split_address
 from dynafs.errors import GossipFailed, StoreRefused
+from dynafs.healing.checkpointing import Checkpointer
 from dynafs.http import HttpServer, take_descriptors
 from dynafs.membership import Discovery, DiskHistory, Gossip, Liveness, RingRegister, SelfStatus
 from dynafs.membership.discovery import ClusterParameters, find_cluster
@@ -21,7 +22,7 @@ from dynafs.membership.peer_keys import PeerKeys
 from dynafs.membership.ring_register import STATE_FACT as RING_FACT
 from dynafs.membership.ring_register import store_ring_state
 from dynafs.membership.self_status import RestartChecker
-from dynafs.membership.stored_ring import check_index_is_replaceable, write_ring_file
+from dynafs.membership.stored_ring import check_disks, ring_outside_index, write_ring_file
 from dynafs.observe.events import get_logger
 from dynafs.peers import PeerListener, PeerPool
 from dynafs.peers.asking import ask_at
@@ -32,9 +33,10 @@ from dynafs.ring.node_keys import fingerprint
 from dynafs.ring.transition import RingState
 from dynafs.services import Ground, Services
 from dynafs.storage import open_store_in
+from dynafs.storage.checkpoints import CheckpointWriter
 from dynafs.storage.directory import GENERATION_SIZE_BYTES, KEY_SIZE_BYTES, DataDirectory
 from dynafs.storage.index.stored import decode_stored
-from dynafs.storage.mounts import check_mounts
+from dynafs.storage.index_home import open_directory
 from dynafs.system import SystemClock, keep_freed_memory
 from dynafs.wire.handshake import WIRE_VERSION, Hello
 from dynafs.wire.handshake_messages import Refusal
@@ -94,9 +96,9 @@ class Node:
         keep_freed_memory()
         descriptor_max = take_descriptors(settings)
         new_generation = clock.random_bytes(GENERATION_SIZE_BYTES).hex()
-        check_mounts(Path(settings.node.data_dir), settings.storage)
-        check_index_is_replaceable(settings)
-        directory = DataDirectory(Path(settings.node.data_dir), settings.cluster.id, name, new_generation)
+        check_disks(settings)
+        remembered = ring_outside_index(settings)
+        directory = open_directory(settings, new_generation)
         identity = Identity(directory.node_key(clock.random_bytes(KEY_SIZE_BYTES)))
         self.store = open_store_in(directory, settings.storage, clock.wall_ms)
         self._stranger = self._credentials(b"", identity)
@@ -104,9 +106,7 @@ class Node:
             await self._find_cluster()
             settings = self.settings
         await self._check_ring()
-        stored = self.store.fact(RING_FACT)
-        state = RingState.first(self.ring) if stored is None else decode_stored("ring state", decode_ring_state, stored)
-        write_ring_file(directory.path, state)
+        state = await self._load_ring(remembered)
         self.keys = PeerKeys(state)
         # A ring change pins this node's key with those of its peers.
         self.keys.judge(name, identity.key, has_secret=True)
@@ -117,6 +117,7 @@ class Node:
         self.services = Services(settings, self._ground(generation))
         self.services.dispatcher.register(AskIntroduction, lambda peer, *_: self._introduce(peer))
         self.services.register.observe(self._on_ring)
+        self._protect_index(directory)
         register = self.services.register
         credentials.ring_version, credentials.on_key_refused = lambda: register.state.version, self._on_key_refused
         await self._start_gossip()
@@ -139,6 +140,25 @@ class Node:
             "node.started", http=settings.http.listen, peers=settings.peer_listen, data_dir=settings.node.data_dir,
             generation=generation, pid=os.getpid(), key=fingerprint(identity.key),
         )  # fmt: skip
+
+    async def _load_ring(self, remembered: RingState | None) -> RingState:
+        """Return the ring to start with. remembered: the one that is stored outside the index."""
+        stored = self.store.fact(RING_FACT)
+        state = RingState.first(self.ring) if stored is None else decode_stored("ring state", decode_ring_state, stored)
+        if remembered is None or remembered.version <= state.version or state.ring.n > 1:
+            return state
+        # With a lost or outdated index, a founder would take itself for the whole cluster and ask nobody.
+        await self.store.put_fact(RING_FACT, encode_ring_state(remembered))
+        return remembered
+
+    def _protect_index(self, directory: DataDirectory) -> None:
+        """Keep outside the index what is needed after its loss: the ring, and checkpoints."""
+        register, storage, path = self.services.register, self.settings.storage, directory.pin()
+        write_ring_file(path, register.state)
+        register.observe(lambda _, state: write_ring_file(path, state))
+        writer = CheckpointWriter(directory, self.store.snapshot_index, storage.soft_mark)
+        checkpointer = Checkpointer(writer, register, self.store.progress, self.clock)
+        checkpointer.schedule(self.services.jobs, storage.checkpoint_interval_s)
 
     def _credentials(self, ring_digest: bytes, identity: Identity, judge: Judge = lambda *_: "") -> Credentials:
         """Return what this node proves itself with. ring_digest: empty while it has yet to learn the ring, or to ask

@@ -25,9 +25,13 @@ def export_files(directories: Sequence[Path], to: Path, copies: int = 1) -> Iter
     copies: cluster.n, for directories that do not record their ring.
     """
     with ExitStack() as stack:
-        sources = [Source(path, stack) for path in directories]
-        salvaged = [Source(one.path, stack, is_salvage=True) for one in sources if one.needs_salvage()]
-        export = _Export(MergedSources([*sources, *salvaged]), Target(to, directories))
+        sources = [Source(path, stack, index_homes=directories) for path in directories]
+        paired = {one.index_home for one in sources if one.index_home != one.path}
+        sources = [one for one in sources if one.path not in paired]
+        salvaged = [
+            Source(one.path, stack, is_salvage=True, index_homes=directories) for one in sources if one.needs_salvage()
+        ]
+        export = _Export(MergedSources([*sources, *salvaged]), Target(to, [*directories, *paired]))
         report = stack.enter_context((to / REPORT_FILE).open("xb"))
         for entry in chain(export.run(), check_coverage(sources, copies), [Entry("finished")]):
             report.write(msgspec.json.encode(entry) + b"\n")

@@ -2,7 +2,7 @@
 
 import fcntl
 import sqlite3
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing, suppress
 from functools import cached_property
 from itertools import takewhile
@@ -17,6 +17,7 @@ from dynafs.membership.stored_ring import stored_ring
 from dynafs.storage.directory import DIRECTORY_FORMAT, IDENTITY_FILE, LOCK_FILE, Identity
 from dynafs.storage.disk import ChunkPlace
 from dynafs.storage.index.read_only_index import ReadOnlyIndex
+from dynafs.storage.index_home import has_index_of
 from dynafs.storage.offline_repair import is_index_behind
 from dynafs.storage.posix_disk import PosixSegments
 from dynafs.storage.recovery import indexed_key, read_chunk_at, scan_segment
@@ -26,14 +27,22 @@ from dynafs.wire.records import decode_record
 class Source:
     """A stopped node's data. damage: why it may lack records that it has confirmed, else empty."""
 
-    def __init__(self, path: Path, stack: ExitStack, *, is_salvage: bool = False) -> None:
-        """stack: closes it. is_salvage: see `ReadOnlyIndex`. Raises StoreRefused, OSError."""
+    def __init__(
+        self, path: Path, stack: ExitStack, *, is_salvage: bool = False, index_homes: Sequence[Path] = ()
+    ) -> None:
+        """stack: closes it. is_salvage: see `ReadOnlyIndex`. index_homes: where a separate index may be now.
+        Raises StoreRefused, OSError."""
         self.path, self._stack = path, stack
         if not {"index", "segments"} & {one.name for one in path.iterdir()}:
             raise StoreRefused(f"{path} is not a data directory: it contains neither index nor segments")
-        self._lock()
+        self._lock(path)
         self.identity = _identity_in(path)
-        self._index = stack.enter_context(closing(ReadOnlyIndex(path / "index", is_salvage=is_salvage)))
+        self.index_home = path
+        if self.identity and self.identity.index_dir:
+            homes = (path, *index_homes, Path(self.identity.index_dir))
+            self.index_home = next((home for home in homes if self._has_own_index(home)), path)
+            self._lock(self.index_home)
+        self._index = stack.enter_context(closing(ReadOnlyIndex(self.index_home / "index", is_salvage=is_salvage)))
         self._segments = PosixSegments(path / "segments")
         self.damage = self._index.damage or ("" if self.identity else f"{IDENTITY_FILE} is missing or damaged")
         self.ring = stored_ring(path, self._index)
@@ -51,14 +60,19 @@ class Source:
         """Return whether damage may hide intact tables, as a truncated manifest does although it opens."""
         return bool(self.damage) and self._index.has_unread_files()
 
-    def _lock(self) -> None:
+    def _has_own_index(self, home: Path) -> bool:
+        with suppress(StoreRefused, OSError):
+            return has_index_of(home, self.path, self.identity)
+        return False
+
+    def _lock(self, path: Path) -> None:
         """Refuse a running node, and keep a stopped one from starting."""
         try:
-            fcntl.flock(self._stack.enter_context((self.path / LOCK_FILE).open("rb")), fcntl.LOCK_SH | fcntl.LOCK_NB)
+            fcntl.flock(self._stack.enter_context((path / LOCK_FILE).open("rb")), fcntl.LOCK_SH | fcntl.LOCK_NB)
         except FileNotFoundError:
             return
         except BlockingIOError:
-            raise StoreRefused(f"data directory {self.path} is in use; stop its node first") from None
+            raise StoreRefused(f"data directory {path} is in use; stop its node first") from None
 
     def _read_facts(self) -> None:
         self.ring_digest = self._index.get("node", b"ring_digest")
@@ -89,7 +103,7 @@ class Source:
             else:
                 return
             if is_resumed:
-                yield start, None
+                yield start, self.record(start)
                 start += b"\0"
             # A scan cannot step over a damaged block, but the listing rows have the keys in and after it.
             try:
@@ -97,12 +111,23 @@ class Source:
             except (StopIteration, StoreError):
                 return
 
+    def record(self, key: bytes) -> Record | None:
+        """Return one record, None if it is missing or damaged. Unlike a scan, this ignores damage in older tables."""
+        with suppress(StoreError):
+            if data := self._index.record(key):
+                return self._decoded(data)
+        return None
+
     def _decoded(self, data: bytes) -> Record | None:
         try:
             return decode_record(data)
         except DynafsError as error:
             self.damage = self.damage or error.message
             return None
+
+    def has_chunk(self, chunk_id: bytes) -> bool:
+        """Return whether the index lists a chunk. Raises StoreError."""
+        return self._index.chunk(chunk_id) is not None
 
     def indexed_chunk(self, chunk_id: bytes) -> bytes | None:
         """Return a verified chunk from the place in the index, None if there is no intact one."""

@@ -58,7 +58,7 @@ class RollbackWatch:
         self._due: dict[str, None] = {}
         self._advanced_s = clock.monotonic_s()
         doubt = self._progress.doubt
-        if doubt is Doubt.BEHIND or (doubt is Doubt.LIVE_COPY and cluster.others):
+        if doubt in (Doubt.BEHIND, Doubt.CHUNKS_BEHIND) or (doubt is Doubt.LIVE_COPY and cluster.others):
             self.note_loss(doubt.value)
         elif doubt is not None:
             log.info("node.disk_copied", waits_for=cluster.others)

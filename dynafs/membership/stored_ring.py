@@ -1,7 +1,6 @@
 """The ring of a node that is not running, and whether that node can afford to lose its index.
 
-The index has the ring only after the first ring change, and may be what is lost. So each start also writes it to a
-file.
+The index has the ring only after the first ring change, and may be what is lost. So a node also writes it to a file.
 """
 
 from contextlib import closing, suppress
@@ -11,10 +10,12 @@ from dynafs.config import Settings
 from dynafs.errors import DynafsError, StoreRefused
 from dynafs.membership.ring_register import STATE_FACT
 from dynafs.ring.transition import RingState
-from dynafs.storage.directory import RING_FILE, write_durably
+from dynafs.storage.checkpoints import restore_advice
+from dynafs.storage.directory import RING_FILE, read_identity, write_durably
 from dynafs.storage.disk import Index
+from dynafs.storage.index.index_files import data_files
 from dynafs.storage.index.read_only_index import ReadOnlyIndex
-from dynafs.storage.offline_repair import is_index_lost
+from dynafs.storage.index_home import check_index_home, has_index_of, index_home_of
 from dynafs.wire.ring import decode_ring_state, encode_ring_state
 
 
@@ -26,32 +27,62 @@ def write_ring_file(directory: Path, state: RingState) -> None:
             write_durably(path, data)
 
 
-def stored_ring(directory: Path, index: Index) -> RingState | None:
-    """Return the latest ring that a data directory has, None if it has none."""
-    with suppress(DynafsError):
-        if (data := index.get("node", STATE_FACT.encode())) is not None:
-            return decode_ring_state(data)
+def _read_ring_file(directory: Path) -> RingState | None:
     with suppress(DynafsError, OSError):
         return decode_ring_state((directory / RING_FILE).read_bytes())
     return None
 
 
+def stored_ring(directory: Path, index: Index) -> RingState | None:
+    """Return the ring that the records of a data directory were stored under, None if it has none."""
+    with suppress(DynafsError):
+        if (data := index.get("node", STATE_FACT.encode())) is not None:
+            return decode_ring_state(data)
+    return _read_ring_file(directory)
+
+
+def ring_on_disk(settings: Settings) -> RingState | None:
+    """Return the latest ring in the index or in the file. Raises OSError."""
+    directory, path = Path(settings.node.data_dir), index_home_of(settings) / "index"
+    states = [_read_ring_file(directory)]
+    if data_files(path):
+        with closing(ReadOnlyIndex(path)) as index:
+            states.append(stored_ring(directory, index))
+    return max(filter(None, states), key=lambda state: state.version, default=None)
+
+
+def ring_outside_index(settings: Settings) -> RingState | None:
+    """Return the ring that survives the loss of a device. Call it before the directories are opened."""
+    return ring_on_disk(settings) if _lost_part(settings) else _read_ring_file(Path(settings.node.data_dir))
+
+
 def is_single_copy(settings: Settings) -> bool:
     """Return whether no other node has this node's records. Raises OSError."""
-    if settings.cluster.members:
-        return settings.cluster.n == 1
-    # A node that joined through seeds ignores the n in its settings.
-    directory = Path(settings.node.data_dir)
-    with closing(ReadOnlyIndex(directory / "index")) as index:
-        state = stored_ring(directory, index)
+    state = ring_on_disk(settings)
     return (settings.cluster.n if state is None else state.ring.n) == 1
 
 
-def check_index_is_replaceable(settings: Settings) -> None:
-    """Raise StoreRefused if the only copy of the records is missing: the node would answer 404 for all its files."""
-    directory = Path(settings.node.data_dir)
-    if is_index_lost(directory) and is_single_copy(settings):
-        raise StoreRefused(
-            f"{directory / 'index'} is missing or empty, and with cluster.n = 1 no other node has its records; "
-            "put it back, or give up this node's files with `dynafs storage rebuild-index --from-scratch`"
+def _lost_part(settings: Settings) -> str:
+    """Return what a node that has run before is missing, and what to do with a single copy; else empty."""
+    data, home = Path(settings.node.data_dir), index_home_of(settings)
+    identity, has_index = read_identity(data, settings.cluster.id, settings.node.name), data_files(home / "index")
+    if identity is None and has_index:
+        return (
+            f"{data} is empty although {home} has an index, and no other node has its chunks; mount its disk, or save "
+            f"the small files with `dynafs storage export` and empty {home}"
         )
+    if identity is None or has_index_of(home, data, identity):
+        return ""
+    problem = f"is from another generation of {data}" if has_index else "is missing or empty"
+    return (
+        f"{home / 'index'} {problem}, and with a single copy no other node has its records; put the index back, or "
+        f"give up this node's files with `dynafs storage rebuild-index --from-scratch`{restore_advice(data)}"
+    )
+
+
+def check_disks(settings: Settings) -> None:
+    """Raise StoreRefused if the node must not start on its directories, for example because the only copy of its
+    records is missing and it would answer 404 for all files. Changes nothing. Raises OSError."""
+    check_index_home(settings)
+    if (problem := _lost_part(settings)) and is_single_copy(settings):
+        raise StoreRefused(problem)

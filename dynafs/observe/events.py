@@ -93,6 +93,8 @@ CATALOGUE = {
     "loop.troubled": "the event loop reported a problem",
     "disk.filled": "disk usage reached a mark; see storage.soft_mark, hard_mark and reserve_mark",
     "disk.freed": "disk usage is below a mark again",
+    "checkpoint.taken": "a verified copy of the index was written",
+    "checkpoint.failed": "the index could not be copied; the previous checkpoint stays",
     "store.opened": "the data directory is open",
     "store.recovered": "segment entries that the index lacked were added to it",
     "store.segments_lost": "segments are missing or shorter than the index says; their chunks count as missing",

@@ -19,6 +19,7 @@ class Doubt(StrEnum):
     """Why a disk that has just been opened may lack writes that it confirmed."""
 
     BEHIND = "the index has lost confirmed writes"
+    CHUNKS_BEHIND = "the data directory lacks chunks that the index on its other device lists"
     LIVE_COPY = "the data directory was copied from a node that had not shut down"
     COLD_COPY = "the data directory is a copy"
 

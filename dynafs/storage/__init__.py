@@ -22,6 +22,8 @@ commit, by kill -9 of real processes, and by rebuilding the index.
 from collections.abc import Callable
 
 from dynafs.config import StorageSettings
+from dynafs.errors import StoreCorrupt, StoreFailed
+from dynafs.storage.checkpoints import restore_advice
 from dynafs.storage.directory import DataDirectory
 from dynafs.storage.posix_disk import PosixDisk
 from dynafs.storage.store import LocalStore
@@ -33,6 +35,9 @@ def open_store_in(directory: DataDirectory, settings: StorageSettings, wall_ms: 
     """Open the store of a data directory and take over the directory. Raises StoreError, leaving nothing open."""
     try:
         return LocalStore(PosixDisk(directory, settings), settings, wall_ms)
+    except (StoreFailed, StoreCorrupt) as error:
+        directory.close()
+        raise type(error)(error.message + restore_advice(directory.path)) from error
     except BaseException:
         directory.close()
         raise

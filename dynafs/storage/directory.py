@@ -11,7 +11,8 @@
     ring           copy of the ring for offline commands
     managed/       secrets and identity of a node that runs with --data
     settings.toml  optional, the operator's settings for such a node
-    index/         RocksDB
+    index/         RocksDB, unless it has a directory of its own (`index_home`)
+    checkpoints/   copies of the index, while there is no other copy of its records
     segments/      chunk bytes
     aside-*/       what a rollback has removed, kept for the operator
 
@@ -22,8 +23,11 @@ operator, are tightened at start.
 import fcntl
 import os
 import stat
+import tempfile
 import threading
-from contextlib import ExitStack
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from types import TracebackType
 from typing import Self
@@ -42,6 +46,7 @@ BALLAST_FILE, RING_FILE = "ballast", "ring"
 POSITION_FILE, ASIDE_PREFIX = "position", "aside-"
 SETTINGS_FILE = "settings.toml"
 CA_KEY_FILE, CERTIFICATE_FILE = "ca-key.pem", "tls.pem"
+CHECKPOINTS_FOLDER, SNAPSHOT_FOLDER, INDEX_DRAFT = "checkpoints", "index.snapshot", "index.new"
 KEY_SIZE_BYTES = 32
 #: The format of a new directory, and the highest one that this version reads. A directory gets format 2 with the first
 #: feature that 0.1.0 would misread; until then its node can be downgraded.
@@ -53,17 +58,19 @@ OUR_ENTRIES = frozenset(
     {LOCK_FILE, IDENTITY_FILE, KEY_FILE, "audit.log", "dynafs.new", "attach.sock", "index", "segments", "lost+found"}
     | {MANAGED_FOLDER, SETTINGS_FILE, BALLAST_FILE, RING_FILE}
     | {CA_FILE, CA_KEY_FILE, CERTIFICATE_FILE}
+    | {CHECKPOINTS_FOLDER, SNAPSHOT_FOLDER, INDEX_DRAFT}
 )
 
 
-class Identity(msgspec.Struct, frozen=True):
+class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
     """Identifies the owner of the data. generation: random, renewed for an empty directory, so that a node that has
-    lost its disk writes as a new actor."""
+    lost its disk writes as a new actor. index_dir: where the index was last opened, if not in this directory."""
 
     format: int
     cluster: str
     node: str
     generation: str
+    index_dir: str = ""
 
 
 def name_in(path: Path) -> str | None:
@@ -123,29 +130,44 @@ def is_in_use(path: Path) -> bool:
     return False
 
 
+@contextmanager
+def locked(path: Path) -> Iterator[None]:
+    """Hold the lock of a directory. Raises StoreRefused if it is taken, and OSError."""
+    with os.fdopen(os.open(path / LOCK_FILE, os.O_CREAT | os.O_RDWR | os.O_CLOEXEC, 0o600), "rb") as file:
+        try:
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except OSError:
+            raise StoreRefused(f"data directory {path} is in use by another process") from None
+        yield
+
+
+def new_aside(parent: Path) -> Path:
+    """Create a folder for data that is kept for the operator."""
+    return Path(tempfile.mkdtemp(prefix=f"{ASIDE_PREFIX}{int(time.time())}-", dir=parent))
+
+
 class DataDirectory:
     """An opened, locked data directory."""
 
-    def __init__(self, path: Path, cluster: str, node: str, new_generation: str) -> None:
+    def __init__(
+        self, path: Path, cluster: str, node: str, new_generation: str, index_home: Path | None = None
+    ) -> None:
         """Open or create the directory. Raises StoreRefused if it cannot be used."""
-        self.path = path
+        self.path, self.index_home = path, index_home or path
         self._opened = ExitStack()
         self._identity_lock = threading.Lock()
         try:
             make_durably(path)
             make_durably(self.segments_path)
             self._tighten_permissions()
-            self._lock_fd = os.open(path / LOCK_FILE, os.O_CREAT | os.O_RDWR | os.O_CLOEXEC, 0o600)
-        except OSError as error:
-            raise StoreRefused(f"data directory {path} cannot be used: {error.strerror}") from None
-        try:
-            self._take_lock()
+            self._opened.enter_context(locked(path))
             self._load_identity(cluster, node, new_generation)
         except OSError as error:
-            os.close(self._lock_fd)
-            raise StoreRefused(f"data directory {path} cannot be used: {error.strerror}") from None
+            self.close()
+            where = f"{path}" if self.index_home == path else f"{path} or its index directory {self.index_home}"
+            raise StoreRefused(f"data directory {where} cannot be used: {error.strerror}") from None
         except BaseException:
-            os.close(self._lock_fd)
+            self.close()
             raise
 
     def node_key(self, new_key: bytes) -> bytes:
@@ -161,7 +183,7 @@ class DataDirectory:
     @property
     def index_path(self) -> Path:
         """Directory of RocksDB."""
-        return self.path / "index"
+        return self.index_home / "index"
 
     @property
     def segments_path(self) -> Path:
@@ -174,13 +196,14 @@ class DataDirectory:
         self._opened.callback(file.close)
         return file
 
-    def pin(self) -> Path:
+    def pin(self, path: Path | None = None) -> Path:
         """Return a path that leads to this directory even after another one has taken its place, where the system has
         such paths. RocksDB would otherwise create and delete files in the other one. Raises OSError."""
-        fd = os.open(self.path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        path = path or self.path
+        fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         self._opened.callback(os.close, fd)
         pinned = Path(f"/proc/self/fd/{fd}")
-        return pinned if pinned.is_dir() else self.path
+        return pinned if pinned.is_dir() else path
 
     def _tighten_permissions(self) -> None:
         """Remove the permissions of group and others, except from a data directory that also contains foreign files;
@@ -200,22 +223,22 @@ class DataDirectory:
             else:
                 log.info("directory.tightened", path=str(directory), mode=f"{mode:04o}")
 
-    def _take_lock(self) -> None:
-        try:
-            fcntl.flock(self._lock_fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except OSError:
-            raise StoreRefused(f"data directory {self.path} is in use by another process") from None
-
     def _load_identity(self, cluster: str, node: str, new_generation: str) -> None:
-        identity = read_identity(self.path, cluster, node)
-        if identity is None:
-            self._keep(Identity(FIRST_FORMAT, cluster, node, new_generation))
-            return
-        if not self.index_path.exists():
+        stored = read_identity(self.path, cluster, node)
+        self.identity = stored or Identity(FIRST_FORMAT, cluster, node, new_generation)
+        identity = self._located(self.identity)
+        if not self._open_index_home():
             # The records were lost with the index, so the node no longer stores everything that it has acknowledged.
-            self._keep(msgspec.structs.replace(identity, generation=new_generation))
-        else:
-            self.identity = identity
+            identity = msgspec.structs.replace(identity, generation=new_generation)
+        if identity != stored:
+            self._keep(identity)
+
+    def _open_index_home(self) -> bool:
+        """Return whether the directory's index exists."""
+        return self.index_path.exists()
+
+    def _located(self, identity: Identity) -> Identity:
+        return msgspec.structs.replace(identity, index_dir="")
 
     def renew(self, generation: str) -> None:
         """Start a new generation, because the node no longer stores everything that it has acknowledged."""
@@ -235,7 +258,6 @@ class DataDirectory:
     def close(self) -> None:
         """Release the lock."""
         self._opened.close()
-        os.close(self._lock_fd)
 
     def __enter__(self) -> Self:
         """Return this directory."""

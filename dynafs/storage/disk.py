@@ -6,10 +6,12 @@
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Generator, Sequence
 from contextlib import AbstractContextManager
+from pathlib import Path
 from typing import NamedTuple, Protocol, TypeVar
 
 import msgspec
 
+from dynafs.errors import StoreRefused
 from dynafs.ports.progress import Doubt, Position
 from dynafs.storage.index.stored import decode_stored
 
@@ -181,6 +183,10 @@ class Index(ABC):
         """Free the space of replaced rows from `start` on. Return the key to continue at, None at the end."""
         return None
 
+    def checkpoint(self, path: Path) -> None:  # noqa: ARG002
+        """Write a consistent copy to a new directory. Raises StoreError."""
+        raise StoreRefused("this index cannot be copied")
+
     def record(self, key: bytes) -> bytes:
         """Return a record's bytes, empty if there is none."""
         return self.get("records", key) or b""
@@ -297,6 +303,10 @@ class Disk(Protocol):
 
     def room_bytes(self) -> tuple[int, int]:
         """Return (size of the file system, free space available to the node)."""
+        ...
+
+    def index_room_bytes(self) -> tuple[int, int] | None:
+        """Return the same for the index, None unless it has a directory of its own."""
         ...
 
     @property

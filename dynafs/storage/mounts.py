@@ -11,7 +11,7 @@ def check_mounts(data_dir: Path, settings: StorageSettings) -> None:
     """Raise StoreRefused if a disk that the settings require is not mounted. Changes nothing."""
     if not settings.require_mount:
         return
-    for path in filter(None, (data_dir, settings.index_dir)):
+    for path in filter(None, (str(data_dir), settings.index_dir)):
         real = Path(os.path.realpath(path))
         if not _is_disk(real) and not _is_disk(real.parent):
             raise StoreRefused(

@@ -4,26 +4,29 @@ import os
 import shutil
 import time
 from collections import deque
-from contextlib import closing
+from contextlib import ExitStack, closing
 from pathlib import Path
 
 from dynafs.config import StorageSettings
 from dynafs.errors import StoreCorrupt, StoreError
-from dynafs.storage.directory import GENERATION_SIZE_BYTES, IDENTITY_FILE, POSITION_FILE, DataDirectory, write_durably
+from dynafs.storage.checkpoints import Checkpoint, restore_advice
+from dynafs.storage.directory import (
+    GENERATION_SIZE_BYTES,
+    POSITION_FILE,
+    DataDirectory,
+    sync_directory,
+    write_durably,
+)
 from dynafs.storage.disk import FAMILIES, Index
 from dynafs.storage.index.index_files import CURRENT_FILE, current_manifest, current_naming, data_files
 from dynafs.storage.index.listing_rows import build_listing_rows
 from dynafs.storage.index.read_only_index import ReadOnlyIndex
 from dynafs.storage.index.rocks_index import RocksIndex
+from dynafs.storage.index_home import draft_copy, move_aside
 from dynafs.storage.position_file import PositionFile
 from dynafs.storage.posix_disk import PosixSegments
 from dynafs.storage.progress import has_reached
-from dynafs.storage.recovery import rebuild
-
-
-def is_index_lost(path: Path) -> bool:
-    """Return whether a data directory has been used, but has no index now."""
-    return (path / IDENTITY_FILE).exists() and not data_files(path / "index")
+from dynafs.storage.recovery import forget_places, rebuild
 
 
 def is_index_behind(path: Path, index: Index) -> bool:
@@ -43,12 +46,12 @@ def restore_index(directory: DataDirectory) -> bool:
         return False
     with closing(ReadOnlyIndex(path)) as index:
         if index.manifest is None:
-            raise _beyond_repair(index.damage)
+            raise _beyond_repair(directory, index.damage)
         try:
             for family in FAMILIES:
                 deque(index.scan(family, b""), maxlen=0)
         except StoreError as error:
-            raise _beyond_repair(error.message) from error
+            raise _beyond_repair(directory, error.message) from error
         is_incomplete = index.damage or is_index_behind(directory.path, index)
     is_restored = index.manifest != current_manifest(path)
     if is_restored:
@@ -58,15 +61,15 @@ def restore_index(directory: DataDirectory) -> bool:
         raise StoreCorrupt(
             "the index has lost writes: its log or manifest is damaged, or it is out of date. If no other node has its "
             "records, save the files with `dynafs storage export`. Then start the node; use --from-scratch only if it "
-            "does not start"
+            "does not start" + restore_advice(directory.path)
         )
     return is_restored
 
 
-def _beyond_repair(reason: str) -> StoreCorrupt:
+def _beyond_repair(directory: DataDirectory, reason: str) -> StoreCorrupt:
     return StoreCorrupt(
         f"the index cannot be repaired in place: {reason}. If no other node has its records, save the files with "
-        "`dynafs storage export`. Then replace the index with --from-scratch"
+        "`dynafs storage export`. Then replace the index with --from-scratch" + restore_advice(directory.path)
     )
 
 
@@ -89,6 +92,26 @@ def set_index_aside(directory: DataDirectory) -> Path | None:
     if not directory.index_path.exists():
         return None
     directory.renew(os.urandom(GENERATION_SIZE_BYTES).hex())
-    aside = directory.path / f"index.aside-{int(time.time())}"
+    aside = directory.index_home / f"index.aside-{int(time.time())}"
     shutil.move(directory.index_path, aside)
+    return aside
+
+
+def restore_checkpoint(
+    directory: DataDirectory, checkpoint: Checkpoint, settings: StorageSettings, *, is_alone: bool
+) -> Path | None:
+    """Replace the index by a checkpoint, with the chunks that the segments have now. Return the folder of the old
+    index, if there was one. Safe to repeat after an interruption. is_alone: the ring has no other member."""
+    with ExitStack() as stack:
+        draft = draft_copy(checkpoint.path / "index", directory.index_home, stack)
+        with closing(RocksIndex(draft, settings.cache_size_bytes, settings.write_buffer_size_bytes)) as index:
+            forget_places(index)
+            rebuild(index, PosixSegments(directory.segments_path))
+        directory.renew(os.urandom(GENERATION_SIZE_BYTES).hex())
+        aside = move_aside(directory.index_path)
+        draft.rename(directory.index_path)
+        sync_directory(directory.index_home)
+    if is_alone:
+        # The operator has accepted the loss. A node with peers has also lost votes, and must still notice that.
+        (directory.path / POSITION_FILE).unlink(missing_ok=True)
     return aside

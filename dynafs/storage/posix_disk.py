@@ -12,7 +12,8 @@ from typing import TypeVar
 
 from dynafs.config import StorageSettings
 from dynafs.errors import StoreFailed
-from dynafs.storage.directory import DataDirectory, sync_directory
+from dynafs.storage.ballast import Ballast
+from dynafs.storage.directory import BALLAST_FILE, DataDirectory, sync_directory
 from dynafs.storage.index.rocks_index import RocksIndex
 from dynafs.storage.posix_root import PosixRoot, hold_index
 
@@ -217,12 +218,17 @@ class PosixDisk:
     def __init__(self, directory: DataDirectory, settings: StorageSettings) -> None:
         self._directory = directory
         self._path = directory.pin()
+        self._is_split = directory.index_home != directory.path
+        self._index_home = directory.pin(directory.index_home) if self._is_split else self._path
         hold_index(directory)
         try:
-            index_path = self._path / directory.index_path.name
+            index_path = self._index_home / directory.index_path.name
             self.index = RocksIndex(index_path, settings.cache_size_bytes, settings.write_buffer_size_bytes)
         except StoreFailed as error:
-            raise StoreFailed(error.message.replace(str(self._path), str(directory.path))) from error
+            raise StoreFailed(error.message.replace(str(self._index_home), str(directory.index_home))) from error
+        # Compaction needs space on the device of the segments.
+        self._ballast = Ballast(self._path / BALLAST_FILE, 0) if self._is_split else self.index.ballast
+        self._ballast.make_room()
         self.segments = PosixSegments(self._path / directory.segments_path.name)
         self.root = PosixRoot(directory, self.index.checkpoint)
         self._loop = asyncio.get_running_loop()
@@ -233,17 +239,24 @@ class PosixDisk:
         if self.is_exhausted:
             # No write may come that would let the ballast grow back.
             self.make_room(0)
-        status = os.statvfs(self._path)
-        return status.f_blocks * status.f_frsize, status.f_bavail * status.f_frsize
+        return _room_bytes(self._path)
+
+    def index_room_bytes(self) -> tuple[int, int] | None:
+        """Return the same for the index, None unless it has a directory of its own."""
+        if not self._is_split:
+            return None
+        if self.index.ballast.is_short:
+            self.index.ballast.make_room()
+        return _room_bytes(self._index_home)
 
     @property
     def is_exhausted(self) -> bool:
         """Whether the node is using the space of its ballast."""
-        return self.index.ballast.is_short
+        return self._ballast.is_short or self.index.ballast.is_short
 
     def make_room(self, size_bytes: int, *, was_refused: bool = False) -> None:
         """Shrink the ballast if a write needs its space."""
-        self.index.ballast.make_room(size_bytes, was_refused=was_refused)
+        self._ballast.make_room(size_bytes, was_refused=was_refused)
 
     def worker(self, name: str) -> ThreadWorker:
         """Return a new worker that has not been started."""
@@ -257,4 +270,10 @@ class PosixDisk:
         """Close everything and release the directory."""
         self._readers.shutdown()
         self.index.close()
+        self._ballast.close()
         self._directory.close()
+
+
+def _room_bytes(path: Path) -> tuple[int, int]:
+    status = os.statvfs(path)
+    return status.f_blocks * status.f_frsize, status.f_bavail * status.f_frsize

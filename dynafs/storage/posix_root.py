@@ -3,15 +3,13 @@
 import errno
 import os
 import shutil
-import tempfile
-import time
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
 
 from dynafs.observe.events import get_logger
 from dynafs.ports.progress import Position
-from dynafs.storage.directory import ASIDE_PREFIX, IDENTITY_FILE, DataDirectory, sync_directory
+from dynafs.storage.directory import ASIDE_PREFIX, IDENTITY_FILE, DataDirectory, new_aside, sync_directory
 from dynafs.storage.index.index_files import data_files, manifests
 from dynafs.storage.os_errors import translate
 from dynafs.storage.position_file import RUN_SIZE_BYTES
@@ -25,7 +23,7 @@ def hold_index(directory: DataDirectory) -> None:
     """Link the index's files before it is opened. RocksDB deletes a damaged log, and the tables that a truncated
     manifest does not list, although their records may exist nowhere else."""
     index = directory.index_path
-    held = directory.path / HELD_INDEX / index.name
+    held = directory.index_home / HELD_INDEX / index.name
     with suppress(OSError):
         for file in (*data_files(index), *manifests(index)):
             held.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -43,7 +41,8 @@ class PosixRoot:
         self.noted, self.doubt = self._file.noted, self._file.doubt
         try:
             # For the entries of a new index and position file.
-            sync_directory(directory.path)
+            for path in {directory.path, directory.index_home}:
+                sync_directory(path)
             # RocksDB keeps its lock file open, so no other file can get that inode.
             self._watched = {str(one): one.stat() for one in (directory.index_path / "LOCK", directory.segments_path)}
         except OSError as error:
@@ -86,10 +85,10 @@ class PosixRoot:
 
     def release_index(self, *, is_damaged: bool) -> None:
         """Delete the files that `hold_index` has linked, or set them aside if they are damaged."""
-        held = self._directory.path / HELD_INDEX
+        held = self._directory.index_home / HELD_INDEX
         with suppress(OSError):
             if is_damaged and held.exists():
-                log.warning("store.set_aside", path=str(held.rename(self._new_aside())))
+                log.warning("store.set_aside", path=str(held.rename(new_aside(held.parent))))
             else:
                 shutil.rmtree(held)
 
@@ -97,7 +96,7 @@ class PosixRoot:
         """Create a second data directory inside this one, from hard links where possible. Raises StoreError."""
         directory, aside = self._directory, None
         try:
-            aside = self._new_aside()
+            aside = new_aside(directory.path)
             self._checkpoint(aside / directory.index_path.name)
             _link_all(directory.segments_path.iterdir(), aside / directory.segments_path.name)
             _link_all([directory.path / IDENTITY_FILE], aside)
@@ -107,9 +106,6 @@ class PosixRoot:
                 shutil.rmtree(aside, ignore_errors=True)
             raise translate(error, "set the old data aside") from error
         log.warning("store.set_aside", path=str(aside))
-
-    def _new_aside(self) -> Path:
-        return Path(tempfile.mkdtemp(prefix=f"{ASIDE_PREFIX}{int(time.time())}-", dir=self._directory.path))
 
 
 def _link_all(files: Iterable[Path], target: Path) -> None:

@@ -5,7 +5,7 @@ next valid header, so damage only affects the entries that it covers.
 """
 
 from collections.abc import Iterator
-from itertools import takewhile
+from itertools import islice, takewhile
 from typing import NamedTuple
 
 from dynafs.errors import RemoteProtocolError
@@ -62,27 +62,50 @@ def recover(index: Index, segments: SegmentMedium) -> int:
     return added
 
 
-def drop_lost_entries(index: Index, segments: SegmentMedium) -> None:
+def drop_lost_entries(index: Index, segments: SegmentMedium) -> bool:
     """Remove chunks from the index whose segment is missing or too short, as after a restore of only one of the two.
-    The next upload of such a chunk would be confirmed as a duplicate. If a segment returns, `recover` indexes it."""
+    The next upload of such a chunk would be confirmed as a duplicate. If a segment returns, `recover` indexes it.
+    Return whether any chunk was removed."""
     sizes = {number: segments.size_bytes(number) for number in segments.numbers()}
     rows = takewhile(lambda row: row[0].startswith(_INDEXED), index.scan("node", _INDEXED))
     ends = {int(key[len(_INDEXED) :]): decode_stored("end of a segment", int, end) for key, end in rows}
     short = {number: sizes.get(number, 0) for number, end in ends.items() if end > sizes.get(number, 0)}
     if not short:
-        return
-    batch, trees = index.batch(), TreeWrites(index)
+        return False
+    batch, trees, is_lost = index.batch(), TreeWrites(index), False
     for chunk_id, packed in index.scan("chunks", b""):
         place = decode_place(packed)
         if place.segment in short and place.offset + place.size_bytes > short[place.segment]:
             batch.delete("chunks", chunk_id)
             trees.set_chunk(chunk_id, is_here=False)
+            is_lost = True
     for number, size_bytes in short.items():
         batch.put("node", indexed_key(number), b"%d" % size_bytes)
     trees.write_to(batch)
     index.apply(batch)
     index.sync()
     log.warning("store.segments_lost", segments=sorted(short))
+    return is_lost
+
+
+def forget_places(index: Index) -> None:
+    """Remove all that an old index says about segments. Chunks have moved since, and segment numbers are reused."""
+    ends = takewhile(lambda row: row[0].startswith(_INDEXED), index.scan("node", _INDEXED))
+    stale: dict[str, Iterator[tuple[bytes, bytes]]] = {
+        "node": ends,
+        "quarantine": index.scan("quarantine", b""),
+        "chunks": index.scan("chunks", b""),
+    }
+    for family, rows in stale.items():
+        while page := list(islice(rows, _RECOVERY_BATCH)):
+            batch, trees = index.batch(), TreeWrites(index)
+            for key, _ in page:
+                batch.delete(family, key)
+                if family == "chunks":
+                    trees.set_chunk(key, is_here=False)
+            trees.write_to(batch)
+            index.apply(batch)
+    index.sync()
 
 
 def _synced(segments: SegmentMedium, number: int) -> SegmentFile:

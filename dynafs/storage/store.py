@@ -5,6 +5,7 @@ from collections.abc import Callable, Sequence
 
 from dynafs.config import StorageSettings
 from dynafs.observe.events import get_logger
+from dynafs.ports.progress import Doubt
 from dynafs.storage.chunk_table import ChunkTable
 from dynafs.storage.disk import Disk
 from dynafs.storage.index.bucket_counts import build_counts
@@ -28,9 +29,11 @@ class LocalStore:
         """Open the store and index entries that a crash left out. Takes over the disk. Raises StoreError."""
         is_synced = settings.durability == "fsync"
         self._disk, self._index = disk, disk.index
+        self.snapshot_index = disk.index.checkpoint
         self.marks = Watermarks(disk, settings)
         self.progress = DiskProgress(disk)
-        drop_lost_entries(disk.index, disk.segments)
+        if drop_lost_entries(disk.index, disk.segments) and settings.index_dir:
+            self.progress.doubt = Doubt.CHUNKS_BEHIND
         recovered = recover(disk.index, disk.segments)
         build_trees(disk.index)
         build_listing_rows(disk.index)

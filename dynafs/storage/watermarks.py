@@ -6,7 +6,7 @@
     above reserve     only writes that free space; also while the node uses its `ballast`
 
 The file system is asked for its free space at intervals; written bytes are subtracted in between. So the level falls
-again whenever space is freed, by any program.
+again whenever space is freed, by any program. With a separate index device, the fuller of the two sets the level.
 """
 
 import asyncio
@@ -32,7 +32,7 @@ class Watermarks:
         self._loop = asyncio.get_running_loop()
         self._asked_s = float("-inf")
         self._total_bytes = self._free_bytes = 1
-        self._level = ""
+        self._level, self._index_used = "", 0.0
         #: the level cannot have changed while more than this is free
         self._enough_bytes = float("inf")
 
@@ -55,7 +55,12 @@ class Watermarks:
             self._total_bytes, self._free_bytes = self._disk.room_bytes()
             metrics.disk_bytes.labels("total").set(self._total_bytes)
             metrics.disk_bytes.labels("free").set(self._free_bytes)
-        used = 1 - self._free_bytes / self._total_bytes
+            if (index_room := self._disk.index_room_bytes()) is not None:
+                total_bytes, free_bytes = index_room
+                self._index_used = 1 - free_bytes / total_bytes
+                metrics.index_disk_bytes.labels("total").set(total_bytes)
+                metrics.index_disk_bytes.labels("free").set(free_bytes)
+        used = max(1 - self._free_bytes / self._total_bytes, self._index_used)
         level = next((mark for mark, share in reversed(self._marks.items()) if used >= share), "")
         next_share = min((share for share in self._marks.values() if used < share), default=0.0)
         self._enough_bytes = (1 - next_share) * self._total_bytes
@@ -71,8 +76,9 @@ class Watermarks:
         """Raise StoreFull if there is no room for new contents, or with is_for_others, for hints."""
         level = self.level
         if level in ("hard", "reserve") or (level and is_for_others):
+            disk = "index device" if self._index_used >= self._marks[level] else "disk"
             raise StoreFull(
-                f"the disk has reached its {level} mark ({self._marks[level]:.0%}); free some space to write again",
+                f"the {disk} has reached its {level} mark ({self._marks[level]:.0%}); free some space to write again",
                 mark=level, free_bytes=self._free_bytes,
             )  # fmt: skip
 

@@ -19,6 +19,9 @@ def test_disk_marks_count_writes_since_the_last_measurement() -> None:
         def room_bytes(self) -> tuple[int, int]:
             return 1000, self.free_bytes
 
+        def index_room_bytes(self) -> None:
+            return None
+
     async def main() -> None:
         disk = Disk()
         marks = Watermarks(disk, StorageSettings(soft_mark=0.9, hard_mark=0.95, reserve_mark=0.98))

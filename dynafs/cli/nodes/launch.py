@@ -27,10 +27,10 @@ from dynafs.config.problems import Problems
 from dynafs.config.secret_files import SECRETS
 from dynafs.config.user_files import user_path
 from dynafs.errors import ConfigError
+from dynafs.membership.stored_ring import check_disks
 from dynafs.ring.names import is_address
 from dynafs.runtime import named
-from dynafs.storage.directory import SETTINGS_FILE, name_in, read_identity
-from dynafs.storage.mounts import check_mounts
+from dynafs.storage.directory import SETTINGS_FILE, name_in
 from dynafs.wire.join import JoinToken
 
 #: {variable that supplies a secret: the file in which it is generated otherwise}
@@ -84,8 +84,7 @@ class Launch(msgspec.Struct, frozen=True):
         settings = self.settings()
         if self.data is None:
             return settings
-        check_mounts(self.data, settings.storage)
-        read_identity(self.data, settings.cluster.id, settings.node.name)
+        check_disks(settings)
         managed = ManagedDirectory(self.data)
         Enrollment(managed, self.join).complete(settings)
         with managed.locked():

@@ -18,6 +18,7 @@ from dynafs.config import Settings, split_address
 from dynafs.errors import ConfigError, DynafsError, PeerTimeout, PeerUnreachable
 from dynafs.http import take_descriptors
 from dynafs.http.connections.certificate import ServerCertificate
+from dynafs.membership.stored_ring import check_disks
 from dynafs.node import ring_of
 from dynafs.observe.events import configure_logs
 from dynafs.peers.asking import ask_at
@@ -77,10 +78,13 @@ def _check(settings: Settings, found: StartCheck, *, with_peers: bool) -> None:
     ServerCertificate.of(settings.http)
     for address in listening_addresses(settings):
         _check_address(address, found)
+    for address in filter(None, (settings.http.shared_listen, settings.s3.shared_listen)):
+        _check_address(address, found, is_shared=True)
     path = Path(settings.node.data_dir)
     found.data_dir = str(path.resolve())
     if settings.node.data_dir.startswith("~"):
         found.warnings.append(f"node.data_dir is {found.data_dir}, not in a home directory; set it to that path")
+    check_disks(settings)
     identity = read_identity(path, settings.cluster.id, settings.node.name)
     if not with_peers:
         return
@@ -95,11 +99,12 @@ def _check(settings: Settings, found: StartCheck, *, with_peers: bool) -> None:
         asyncio.run(_check_peers(settings, Identity(read_node_key(path / KEY_FILE)), found))
 
 
-def _check_address(address: str, found: StartCheck) -> None:
+def _check_address(address: str, found: StartCheck, *, is_shared: bool = False) -> None:
     try:
         family, kind, _, _, where = socket.getaddrinfo(*split_address(address), type=socket.SOCK_STREAM)[0]
         with socket.socket(family, kind) as probe:
             probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, is_shared)
             probe.bind(where)
     except OSError as error:
         if error.errno == errno.EADDRINUSE:

@@ -1,5 +1,6 @@
 """`dynafs storage`: repair or export the data directories of stopped nodes."""
 
+import os
 from collections import Counter
 from pathlib import Path
 from secrets import token_hex
@@ -10,6 +11,7 @@ import typer
 from dynafs.cli.nodes.commands import ConfigOption, DataOption, SetOption, launch_of
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, fail, human_size, message_of
 from dynafs.cli.terminal import err, out
+from dynafs.config import Settings
 from dynafs.config.user_files import user_path
 from dynafs.errors import DynafsError
 
@@ -35,20 +37,17 @@ def rebuild(
 ) -> None:
     """Check the index, repair it if no record is lost by that, and index the segment files again."""
     # Only here, see `main`.
-    from dynafs.membership.stored_ring import check_index_is_replaceable, is_single_copy  # noqa: PLC0415
-    from dynafs.storage.directory import IDENTITY_FILE, DataDirectory  # noqa: PLC0415
+    from dynafs.membership.stored_ring import check_disks, is_single_copy  # noqa: PLC0415
+    from dynafs.storage.index_home import open_directory  # noqa: PLC0415
     from dynafs.storage.offline_repair import rebuild_index, restore_index, set_index_aside  # noqa: PLC0415
 
     try:
-        settings = launch_of(context, data, config, assignments, insecure=True).settings()
-        path = Path(settings.node.data_dir)
-        if not (path / IDENTITY_FILE).exists():
-            fail(f"{path} is not a data directory: check node.data_dir, and that its disk is mounted", EXIT_USAGE)
+        settings = _stopped_node(context, data, config, assignments)
         if not from_scratch:
-            check_index_is_replaceable(settings)
+            check_disks(settings)
         elif is_single_copy(settings):
             _confirm_loss(is_confirmed=yes)
-        with DataDirectory(path, settings.cluster.id, settings.node.name, token_hex(4)) as directory:
+        with open_directory(settings, token_hex(4)) as directory:
             if from_scratch and (aside := set_index_aside(directory)) is not None:
                 out.say(f"moved the old index to {aside}")
             if restore_index(directory):
@@ -59,10 +58,61 @@ def rebuild(
     out.say(f"{count} chunks indexed")
 
 
+@storage_app.command("restore-index")
+def restore(
+    context: typer.Context,
+    data: DataOption = None,
+    config: ConfigOption = None,
+    assignments: SetOption = None,
+    checkpoint: Annotated[
+        str, typer.Option("--checkpoint", metavar="NAME", help="A folder in checkpoints/. Default: the newest.")
+    ] = "",
+    yes: Annotated[bool, typer.Option("--yes", help="Do not ask before undoing later changes.")] = False,
+) -> None:
+    """Replace a damaged index by its last checkpoint. Lists what is lost or comes back, and asks first."""
+    from dynafs.cli.operating.index_restore import run_restore  # noqa: PLC0415
+
+    try:
+        run_restore(_stopped_node(context, data, config, assignments), checkpoint, is_confirmed=yes)
+    except (DynafsError, OSError) as error:
+        fail(message_of(error), EXIT_USAGE)
+
+
+@storage_app.command("move-index")
+def move(
+    context: typer.Context, data: DataOption = None, config: ConfigOption = None, assignments: SetOption = None
+) -> None:
+    """Move the index to storage.index_dir, or back into the data directory if that is not set."""
+    from dynafs.storage.index_home import index_home_of, move_index  # noqa: PLC0415
+
+    try:
+        settings = _stopped_node(context, data, config, assignments)
+        former, home = move_index(settings, token_hex(4)), index_home_of(settings)
+    except (DynafsError, OSError) as error:
+        fail(message_of(error), EXIT_USAGE)
+    out.say(f"the index is already in {home}" if former is None else f"moved the index from {former} to {home}")
+
+
+def _stopped_node(
+    context: typer.Context, data: Path | None, config: Path | None, assignments: list[str] | None
+) -> Settings:
+    """Return the settings of a node that has data; exit if it has none."""
+    from dynafs.storage.directory import IDENTITY_FILE  # noqa: PLC0415
+
+    settings = launch_of(context, data, config, assignments, insecure=True).settings()
+    path = Path(settings.node.data_dir)
+    if not (path / IDENTITY_FILE).exists():
+        fail(f"{path} is not a data directory: check node.data_dir, and that its disk is mounted", EXIT_USAGE)
+    if (owner := (path / IDENTITY_FILE).stat().st_uid) != os.geteuid():
+        err.warn(f"{path} belongs to user {owner}; give the files that this command writes to that user (chown -R)")
+    return settings
+
+
 def _confirm_loss(*, is_confirmed: bool) -> None:
     err.warn(
         "this cluster keeps a single copy: every file, bucket and access key of this node is lost with its index. "
-        "Try without --from-scratch first, then save what is readable with `dynafs storage export`."
+        "Try without --from-scratch and `dynafs storage restore-index` first, then save what is readable with "
+        "`dynafs storage export`."
     )
     if not is_confirmed:
         confirm("Give up every file of this node?")

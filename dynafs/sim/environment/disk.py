@@ -55,6 +55,10 @@ class SimDisk:
         """Return (size of the file system, free bytes)."""
         return 1 << 30, int((1 << 30) * (1 - self.platter.used_share))
 
+    def index_room_bytes(self) -> tuple[int, int] | None:
+        """Return the same for the index, None unless it has a directory of its own."""
+        return None
+
     @property
     def is_exhausted(self) -> bool:
         """Never: a platter has no ballast."""

@@ -28,9 +28,10 @@ class ReadOnlyIndex(Index):
     manifest: the one that was usable, if any. damage: why rows may be missing or outdated, else empty.
     """
 
-    def __init__(self, path: Path, *, is_salvage: bool = False) -> None:
-        """is_salvage: ignore the manifest, and read whatever tables there are. Raises OSError."""
-        self._path, self._scratch = path.absolute(), tempfile.TemporaryDirectory(prefix="dynafs-")
+    def __init__(self, path: Path, *, is_salvage: bool = False, scratch: Path | None = None) -> None:
+        """is_salvage: ignore the manifest, and read whatever tables there are. scratch: replaces $TMPDIR.
+        Raises OSError."""
+        self._path, self._scratch = path.absolute(), tempfile.TemporaryDirectory(prefix="dynafs-", dir=scratch)
         self._tables: dict[str, Any] = {}
         self.manifest: Path | None = None
         self.damage = ""

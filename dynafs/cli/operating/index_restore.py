@@ -1,0 +1,61 @@
+"""`dynafs storage restore-index`: show what going back to a checkpoint undoes, ask, and do it."""
+
+from collections import deque
+from pathlib import Path
+from secrets import token_hex
+
+from dynafs.cli.output import confirm
+from dynafs.cli.terminal import out
+from dynafs.config import Settings
+from dynafs.errors import StoreCorrupt, StoreRefused
+from dynafs.export.restore_report import changes_undone, unreadable_files
+from dynafs.membership.stored_ring import is_single_copy, ring_on_disk
+from dynafs.storage.checkpoints import Checkpoint, checkpoints_in, read_all_rows
+from dynafs.storage.directory import GENERATION_SIZE_BYTES
+from dynafs.storage.index_home import check_index_home, index_home_of, open_directory
+from dynafs.storage.offline_repair import restore_checkpoint
+
+
+def run_restore(settings: Settings, name: str, *, is_confirmed: bool) -> None:
+    """Restore the named checkpoint, by default the newest. Raises StoreError, OSError."""
+    check_index_home(settings)
+    if not is_single_copy(settings):
+        raise StoreRefused("other nodes have this node's records; use `dynafs storage rebuild-index --from-scratch`")
+    data, state = Path(settings.node.data_dir), ring_on_disk(settings)
+    is_alone = state is not None and len(state.nodes) == 1
+    checkpoint = _choose(data, name)
+    for effect, subject in changes_undone(data, index_home_of(settings), checkpoint.path):
+        out.say(f"{effect}: {subject}")
+    out.say(
+        f"This undoes every change since {checkpoint.time}, also those that the damaged index cannot list: "
+        "later writes are lost, and deleted files and revoked access keys come back."
+    )
+    if not is_confirmed:
+        confirm("Go back to this checkpoint?")
+    with open_directory(settings, token_hex(GENERATION_SIZE_BYTES)) as directory:
+        aside = restore_checkpoint(directory, checkpoint, settings.storage, is_alone=is_alone)
+    if aside is not None:
+        out.say(f"moved the old index to {aside}; to save later files, export it together with {data} before the start")
+    if is_alone:
+        for subject in unreadable_files(data):
+            out.say(f"unreadable: {subject}")
+    else:
+        out.say("after the start, `dynafs census` lists files whose chunks are gone")
+    out.say(f"restored the checkpoint of {checkpoint.time}")
+
+
+def _choose(data: Path, name: str) -> Checkpoint:
+    found = checkpoints_in(data)
+    chosen = next((one for one in found if name in ("", one.path.name)), None)
+    for other in found:
+        if other != chosen:
+            out.say(f"also available: --checkpoint {other.path.name}")
+    if chosen is None:
+        raise StoreRefused(f"{data} has no checkpoint {name}".rstrip())
+    try:
+        deque(read_all_rows(chosen.path / "index"), maxlen=0)
+    except StoreCorrupt as error:
+        raise StoreCorrupt(
+            f"{chosen.path} cannot be restored: {error.message}; `dynafs storage export` reads it together with {data}"
+        ) from error
+    return chosen

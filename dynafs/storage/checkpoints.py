@@ -1,0 +1,170 @@
+"""Checkpoints: copies of the index in `checkpoints/TIME-GENERATION/index` of the data directory.
+
+Problem: with a single copy, only the index knows which chunks make up a file.
+
+Rule: a checkpoint replaces the previous one only after all its rows were read back. The last one from before a loss
+(an earlier generation) stays for a week, because its successors lack what was lost. Tables are immutable, so those
+that the previous checkpoint has are not copied again.
+
+Alternatives: RocksDB's own checkpoint consists of hard links, which share every bad sector with the live index.
+"""
+
+import os
+import re
+import shutil
+from collections.abc import Callable, Generator, Iterator
+from contextlib import closing, suppress
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import NamedTuple
+
+from dynafs.errors import StoreCorrupt, StoreFailed, StoreFull
+from dynafs.storage.directory import CHECKPOINTS_FOLDER, SNAPSHOT_FOLDER, DataDirectory, make_durably, sync_directory
+from dynafs.storage.disk import FAMILIES
+from dynafs.storage.index.read_only_index import ReadOnlyIndex
+from dynafs.storage.os_errors import translate
+
+EARLIER_GENERATION_KEPT_MS = 7 * 86_400_000
+STEP_SIZE_BYTES = 1 << 20
+#: What a row counts for besides its value, so that small rows are paced too.
+ROW_COST_BYTES = 256
+
+
+class Checkpoint(NamedTuple):
+    """A complete checkpoint."""
+
+    taken_ms: int
+    generation: str
+    path: Path
+
+    @property
+    def time(self) -> str:
+        """When it was taken, for messages."""
+        return f"{datetime.fromtimestamp(self.taken_ms / 1000, UTC):%Y-%m-%d %H:%M:%S} UTC"
+
+
+def checkpoints_in(data: Path) -> list[Checkpoint]:
+    """Return the checkpoints of a data directory, the newest first."""
+    found = []
+    for path in data.glob(f"{CHECKPOINTS_FOLDER}/*"):
+        if named := re.fullmatch(r"(\d{8}T[\d.]+Z)-(\w+)", path.name):
+            with suppress(ValueError):
+                found.append(Checkpoint(round(datetime.fromisoformat(named[1]).timestamp() * 1000), named[2], path))
+    return sorted(found, reverse=True)
+
+
+def restore_advice(data: Path) -> str:
+    """Return a sentence to append to an error about the index, empty without a checkpoint."""
+    found = checkpoints_in(data)
+    return f". `dynafs storage restore-index` goes back to the checkpoint of {found[0].time}" if found else ""
+
+
+def read_all_rows(path: Path, scratch: Path | None = None) -> Iterator[int]:
+    """Verify the checksums of a closed index, yielding the bytes of each step. Raises StoreCorrupt."""
+    with closing(ReadOnlyIndex(path, scratch=scratch)) as index:
+        if index.damage:
+            raise StoreCorrupt(f"the index is damaged: {index.damage}")
+        size_bytes = 0
+        try:
+            for family in FAMILIES:
+                for _, value in index.scan(family, b""):
+                    size_bytes += len(value) + ROW_COST_BYTES
+                    if size_bytes >= STEP_SIZE_BYTES:
+                        yield size_bytes
+                        size_bytes = 0
+        except StoreFailed as error:
+            raise StoreCorrupt(error.message) from error
+
+
+class CheckpointWriter:
+    """Takes the checkpoints of an open store. Its methods block."""
+
+    def __init__(self, directory: DataDirectory, snapshot: Callable[[Path], None], usage_max: float) -> None:
+        """snapshot: links the index into a new folder. usage_max: the disk usage that a copy must not exceed."""
+        self._directory, self._snapshot, self._usage_max = directory, snapshot, usage_max
+        self._data, self._links = directory.pin(), directory.pin(directory.index_home) / SNAPSHOT_FOLDER
+        self._draft = self._data / CHECKPOINTS_FOLDER / "draft"
+        self._remove_drafts()
+
+    def latest(self) -> Checkpoint | None:
+        """Return the newest checkpoint of the current generation."""
+        generation = self._directory.identity.generation
+        return next((one for one in checkpoints_in(self._data) if one.generation == generation), None)
+
+    def take(self, now_ms: int) -> Generator[int, None, None]:
+        """Take a checkpoint, yielding the bytes of each step. Raises StoreError."""
+        generation, previous = self._directory.identity.generation, self.latest()
+        try:
+            # The snapshot itself writes, and a failed write makes the index reopen.
+            self._check_room(0)
+            make_durably(self._links)
+            self._snapshot(self._links / "index")
+            try:
+                yield from self._write_draft(previous)
+            except StoreCorrupt:
+                if previous is None:
+                    raise
+                # The damage may be in a table of the previous checkpoint.
+                yield from self._write_draft(None)
+            time = f"{datetime.fromtimestamp(now_ms // 1000, UTC):%Y%m%dT%H%M%S}.{now_ms % 1000:03}Z"
+            path = self._draft.rename(self._draft.with_name(f"{time}-{generation}"))
+            sync_directory(path.parent)
+            self._prune(Checkpoint(now_ms, generation, path))
+        except OSError as error:
+            raise translate(error, "write a checkpoint") from error
+        finally:
+            self._remove_drafts()
+
+    def _write_draft(self, previous: Checkpoint | None) -> Iterator[int]:
+        shutil.rmtree(self._draft, ignore_errors=True)
+        target = self._draft / "index"
+        for folder in (self._draft.parent, self._draft, target):
+            make_durably(folder)
+        new = [one for one in (self._links / "index").iterdir() if not (previous and _reuse(one, previous, target))]
+        self._check_room(sum(file.stat().st_size for file in new))
+        for file in new:
+            yield from _copy(file, target / file.name)
+        sync_directory(target)
+        yield from read_all_rows(target, self._draft)
+
+    def _check_room(self, size_bytes: int) -> None:
+        usage = shutil.disk_usage(self._data)
+        if usage.free - size_bytes < (1 - self._usage_max) * usage.total:
+            raise StoreFull("no room for a checkpoint below storage.soft_mark; free some space")
+
+    def _prune(self, new: Checkpoint) -> None:
+        found = checkpoints_in(self._data)
+        earlier = [one for one in found if one.generation != new.generation][:1]
+        kept = [new, *(one for one in earlier if new.taken_ms - one.taken_ms < EARLIER_GENERATION_KEPT_MS)]
+        for one in found:
+            if one not in kept:
+                shutil.rmtree(one.path.rename(self._draft))
+
+    def _remove_drafts(self) -> None:
+        for folder in (self._links, self._draft):
+            shutil.rmtree(folder, ignore_errors=True)
+
+    def remove_all(self) -> None:
+        """Delete all checkpoints."""
+        shutil.rmtree(self._draft.parent, ignore_errors=True)
+
+
+def _reuse(file: Path, previous: Checkpoint, target: Path) -> bool:
+    """Link the previous checkpoint's copy of a table, if it has one."""
+    known = previous.path / "index" / file.name
+    with suppress(OSError):
+        ours, theirs = file.stat(), known.stat()
+        if file.suffix == ".sst" and (ours.st_size, ours.st_mtime_ns) == (theirs.st_size, theirs.st_mtime_ns):
+            os.link(known, target / file.name)
+            return True
+    return False
+
+
+def _copy(source: Path, target: Path) -> Iterator[int]:
+    # Not shutil.copy, which may let both files share their blocks.
+    with source.open("rb") as reader, target.open("xb") as writer:
+        while piece := reader.read(STEP_SIZE_BYTES):
+            yield writer.write(piece)
+        writer.flush()
+        shutil.copystat(source, target)
+        os.fsync(writer.fileno())

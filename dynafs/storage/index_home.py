@@ -1,0 +1,198 @@
+"""The directory that contains `index/`: the data directory itself, or `storage.index_dir`.
+
+Problem: two devices can be lost, swapped or restored independently, and an index is only valid with its own segments.
+
+Rule: `owner.json` beside a separate index names the generation of its data directory. An index of another node is
+refused. One of another generation is set aside, and the disk counts as lost. Within a generation, the position file
+exposes an index that went back in time, and the index exposes segments that did.
+"""
+
+import os
+import shutil
+from contextlib import ExitStack
+from pathlib import Path
+
+import msgspec
+
+from dynafs.config import Settings
+from dynafs.errors import StoreRefused
+from dynafs.observe.events import get_logger
+from dynafs.storage.directory import (
+    BALLAST_FILE,
+    IDENTITY_FILE,
+    INDEX_DRAFT,
+    DataDirectory,
+    Identity,
+    locked,
+    make_durably,
+    new_aside,
+    read_identity,
+    sync_directory,
+    write_durably,
+)
+from dynafs.storage.index.index_files import data_files
+from dynafs.storage.mounts import check_mounts
+
+log = get_logger()
+
+OWNER_FILE = "owner.json"
+#: 0.1.0 would take a directory without `index/` for one that has lost it.
+SPLIT_FORMAT = 2
+
+
+class _Owner(msgspec.Struct, frozen=True):
+    """generations: two while the generation changes, because the two devices cannot be written atomically."""
+
+    cluster: str
+    node: str
+    generations: list[str]
+
+
+def index_home_of(settings: Settings) -> Path:
+    """Return the directory in which the settings put `index/`."""
+    data = Path(settings.node.data_dir)
+    home = Path(settings.storage.index_dir or data)
+    return data if home.resolve() == data.resolve() else home.absolute()
+
+
+def has_index_of(home: Path, data: Path, identity: Identity | None) -> bool:
+    """Return whether `home` has the index of a data directory. Raises StoreRefused."""
+    if identity is None or not data_files(home / "index"):
+        return False
+    return home == data or _is_paired(home, identity)
+
+
+def _is_paired(home: Path, identity: Identity) -> bool:
+    owner = _read_owner(home)
+    return owner is not None and owner.node == identity.node and identity.generation in owner.generations
+
+
+def _read_owner(home: Path) -> _Owner | None:
+    try:
+        return msgspec.json.decode((home / OWNER_FILE).read_bytes(), type=_Owner)
+    except FileNotFoundError:
+        return None
+    except (OSError, UnicodeDecodeError, msgspec.DecodeError) as error:
+        raise StoreRefused(f"{home / OWNER_FILE} cannot be read: {error}") from None
+
+
+def _write_owner(home: Path, identity: Identity, *former: str) -> None:
+    owner = _Owner(identity.cluster, identity.node, [*former, identity.generation])
+    write_durably(home / OWNER_FILE, msgspec.json.encode(owner))
+
+
+def _check_owner(home: Path, cluster: str, node: str) -> None:
+    owner = _read_owner(home)
+    if owner is None and ((home / "index").exists() or (home / IDENTITY_FILE).exists()):
+        raise StoreRefused(f"{home} is not an index directory: it holds data but no {OWNER_FILE}; use an empty one")
+    if owner is not None and (owner.cluster, owner.node) != (cluster, node):
+        raise StoreRefused(
+            f"{home} belongs to node {owner.node} of cluster {owner.cluster}; each node needs its own storage.index_dir"
+        )
+
+
+def _former_home(settings: Settings) -> Path | None:
+    """Return where the index is, if that is not where the settings say. Raises StoreRefused for wrong disks."""
+    data, home = Path(settings.node.data_dir), index_home_of(settings)
+    check_mounts(data, settings.storage)
+    identity = read_identity(data, settings.cluster.id, settings.node.name)
+    if home != data:
+        _check_owner(home, settings.cluster.id, settings.node.name)
+    if identity is None or has_index_of(home, data, identity):
+        return None
+    former = Path(identity.index_dir or data)
+    return former if has_index_of(former, data, identity) else None
+
+
+def check_index_home(settings: Settings) -> None:
+    """Raise StoreRefused if a disk is not mounted or is another node's, or the index is elsewhere. Changes nothing."""
+    if (former := _former_home(settings)) is not None:
+        raise StoreRefused(
+            f"the index is in {former}, not in {index_home_of(settings)}; correct storage.index_dir, or run "
+            "`dynafs storage move-index` with these settings while the node is stopped"
+        )
+
+
+class SplitDirectory(DataDirectory):
+    """A data directory whose index is in a second directory."""
+
+    def _open_index_home(self) -> bool:
+        home = self.index_home
+        make_durably(home)
+        self._opened.enter_context(locked(home))
+        _check_owner(home, self.identity.cluster, self.identity.node)
+        if not _is_paired(home, self.identity):
+            move_aside(self.index_path)
+        return self.index_path.exists()
+
+    def _located(self, identity: Identity) -> Identity:
+        number = max(identity.format, SPLIT_FORMAT)
+        return msgspec.structs.replace(identity, format=number, index_dir=str(self.index_home))
+
+    def _keep(self, identity: Identity) -> None:
+        _write_owner(self.index_home, identity, self.identity.generation)
+        super()._keep(identity)
+        _write_owner(self.index_home, identity)
+
+
+def open_directory(settings: Settings, new_generation: str) -> DataDirectory:
+    """Open or create the directories of a node. Raises StoreRefused, OSError."""
+    check_index_home(settings)
+    data, home = Path(settings.node.data_dir), index_home_of(settings)
+    kind = DataDirectory if home == data else SplitDirectory
+    return kind(data, settings.cluster.id, settings.node.name, new_generation, home)
+
+
+def move_aside(index: Path) -> Path | None:
+    """Move an index into a new folder that an export can read, and return that; None if there is no index."""
+    if not index.exists():
+        return None
+    aside = new_aside(index.parent)
+    index.rename(aside / index.name)
+    sync_directory(aside)
+    sync_directory(index.parent)
+    log.warning("store.set_aside", path=str(aside))
+    return aside
+
+
+def draft_copy(index: Path, home: Path, stack: ExitStack) -> Path:
+    """Copy a closed index durably into `home` and return the copy. `stack` removes it unless it was renamed."""
+    draft = home / INDEX_DRAFT
+    shutil.rmtree(draft, ignore_errors=True)
+    stack.callback(shutil.rmtree, draft, ignore_errors=True)
+    make_durably(draft)
+    for file in index.iterdir():
+        with Path(shutil.copy2(file, draft)).open("rb") as copy:
+            os.fsync(copy.fileno())
+    sync_directory(draft)
+    return draft
+
+
+def move_index(settings: Settings, new_generation: str) -> Path | None:
+    """Move a stopped node's index to where the settings say. Return where it was, None if it is there already.
+
+    The original is deleted last, so an interruption loses nothing. Raises StoreRefused, OSError.
+    """
+    data, home, former = Path(settings.node.data_dir), index_home_of(settings), _former_home(settings)
+    identity = read_identity(data, settings.cluster.id, settings.node.name)
+    if former is None or identity is None:
+        if not has_index_of(home, data, identity):
+            raise StoreRefused(f"found no index of {data} to move; check that its disk is mounted")
+        return None
+    with ExitStack() as stack:
+        for path in dict.fromkeys((data, former, home)):
+            make_durably(path)
+            stack.enter_context(locked(path))
+        draft = draft_copy(former / "index", home, stack)
+        move_aside(home / "index")
+        if home != data:
+            _write_owner(home, identity)
+        draft.rename(home / "index")
+        sync_directory(home)
+    with open_directory(settings, new_generation):
+        shutil.rmtree(former / INDEX_DRAFT, ignore_errors=True)
+        shutil.rmtree((former / "index").rename(former / INDEX_DRAFT))
+        if former != data:
+            for name in (BALLAST_FILE, OWNER_FILE):
+                (former / name).unlink(missing_ok=True)
+    return former

@@ -1,0 +1,125 @@
+"""Index checkpoints of a node that keeps the only copy."""
+
+import asyncio
+import os
+import shutil
+
+import pytest
+
+from dynafs.cli.nodes.dev_settings import prepare_newcomer
+from dynafs.client import DynafsClient
+from tests.cli.in_process import dynafs
+from tests.support.file_requests import get
+from tests.support.processes import NodeEnded
+from tests.support.stored_files import WAIT_S_MAX, flip, read_back, ring_check, running, store
+
+HEALING = {"collection_interval_s": 0.2, "collection_grace_s": 1.0, "compaction_interval_s": 0.3}
+FILES = {"small": os.urandom(20_000), "large": os.urandom(200_000)}
+
+
+def checkpoints(data):
+    return sorted(data.glob("checkpoints/2*"))
+
+
+async def until(condition) -> None:
+    async with asyncio.timeout(WAIT_S_MAX):
+        while not condition():
+            await asyncio.sleep(0.05)
+
+
+async def take_checkpoint(cluster) -> str:
+    """Run the job and return its error."""
+    async with DynafsClient(cluster.url("n1")) as client, asyncio.timeout(WAIT_S_MAX):
+        await client.act_on_job("checkpoint", "start")
+        while (job := await client.job("checkpoint")).state != "idle":
+            await asyncio.sleep(0.02)
+    return job.last_error
+
+
+async def test_damaged_index_is_restored_after_compaction(tmp_path, session) -> None:
+    async with running(tmp_path, healing=HEALING) as cluster:
+        data, url = cluster.data("n1"), f"{cluster.url('n1')}/v1/files/demo"
+        await store(cluster, FILES | {"deleted": b"back", "collected": os.urandom(2_000_000), "changed": b"old"})
+        assert await take_checkpoint(cluster) == ""
+        (segment,) = data.glob("segments/*")
+        await store(cluster, {"changed": b"new", "later": b"later"})
+        for name in ("deleted", "collected"):
+            await session.delete(f"{url}/{name}")
+        await until(lambda: not segment.exists())
+        restore = ("storage", "restore-index", "--config", cluster.configs["n1"])
+        assert "in use" in (await dynafs(*restore, "--yes"))[2]
+        await cluster.stop()
+        flip(data, "index/*.sst", FILES["small"])
+        (data / "index/CURRENT").write_bytes(b"")
+        with pytest.raises(NodeEnded, match="restore-index"):
+            await cluster.start()
+        code, out, _ = await dynafs(*restore, data=b"n\n")
+        assert (code, (data / "index/CURRENT").read_bytes()) == (1, b"")
+        assert {"lost: demo/later", "reverted: demo/changed", "comes back: demo/deleted"} <= set(out.splitlines())
+        code, out, _ = await dynafs(*restore, "--yes")
+        assert (code, [one for one in out.splitlines() if "unreadable:" in one]) == (0, ["unreadable: demo/collected"])
+        await dynafs("storage", "export", data, *data.glob("aside-[0-9]*"), "--to", tmp_path / "out")
+        assert (tmp_path / "out/demo/later").read_bytes() == b"later"
+        await cluster.start()
+        await read_back(cluster, FILES | {"deleted": b"back", "changed": b"old"})
+        assert [(await get(session, f"{url}/{name}"))[0] for name in ("later", "collected")] == [404, 503]
+        await ring_check(cluster, 0)
+
+
+async def test_regular_checkpoints_replace_each_other_and_outlive_the_index_device(tmp_path) -> None:
+    storage = {"checkpoint_interval_s": 0.2, "index_dir": f'"{tmp_path}/ssd"'}
+    async with running(tmp_path, storage=storage) as cluster:
+        data, seen = cluster.data("n1"), set()
+        await store(cluster, FILES)
+        await until(lambda: seen.update(checkpoints(data)) or len(seen) > 3)
+        await cluster.kill("n1")
+        assert len(checkpoints(data)) <= 2
+        shutil.rmtree(tmp_path / "ssd")
+        with pytest.raises(NodeEnded, match="restore-index"):
+            await cluster.start()
+        code, out, _ = await dynafs("storage", "restore-index", "--config", cluster.configs["n1"], "--yes")
+        assert (code, "comes back:" in out) == (0, False)
+        await cluster.start()
+        await read_back(cluster, FILES)
+
+
+async def test_damage_never_replaces_a_good_checkpoint(make_cluster) -> None:
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    data = cluster.path / "n1"
+    await cluster.start()
+    await store(cluster, FILES)
+    assert await take_checkpoint(cluster) == ""
+    flip(data, "checkpoints/*/index/*.sst", FILES["small"])
+    assert await take_checkpoint(cluster) == ""
+    (good,) = checkpoints(data)
+    flip(data, "index/*.sst", FILES["small"])
+    assert "damaged" in await take_checkpoint(cluster)
+    assert list(data.glob("checkpoints/*")) == [good]
+    await cluster.stop()
+    await cluster.start(storage={"soft_mark": 1e-9})
+    assert "soft_mark" in await take_checkpoint(cluster)
+
+
+async def test_founder_with_more_copies_refills_instead_of_restoring(tmp_path, session) -> None:
+    """Its settings still say that it is alone."""
+    async with running(tmp_path, room=2, timeouts={"request_s": 1.0}) as cluster:
+        data = cluster.data("n1")
+        await store(cluster, FILES)
+        await take_checkpoint(cluster)
+        cluster.configs["n2"] = prepare_newcomer(cluster.path)[2]
+        cluster.add_sections(cluster.configs["n2"])
+        await cluster.start("n2")
+        join = f"stage join n2 --address 127.0.0.1:{cluster.peer_port('n2')}"
+        for step in (join, "stage copies 2", "commit --yes", "transfers --wait"):
+            code, _, err = await dynafs("ring", *step.split(), url=cluster.url("n1"))
+            assert code == 0, err
+        await until(lambda: not checkpoints(data))
+        await cluster.kill("n1", "n2")
+        shutil.rmtree(data / "index")
+        assert "other nodes" in (await dynafs("storage", "restore-index", "--config", cluster.configs["n1"]))[2]
+        await cluster.launch("n1")
+        await until(lambda: cluster.log("n1").read_text().count("node.started") == 2)
+        assert (await get(session, f"{cluster.url('n1')}/v1/files/demo/small"))[0] == 503
+        await cluster.launch("n2")
+        await cluster.wait_ready("n1", "n2")
+        await read_back(cluster, FILES)
