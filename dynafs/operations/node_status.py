@@ -85,8 +85,8 @@ class StatusSurvey:
         ))  # fmt: skip
 
     def stored_bytes(self) -> int:
-        """Return the size of this node's segment files. Raises StoreFailed."""
-        return sum(self._store.segment_sizes().values())
+        """Return the size of this node's segments and index. Raises StoreFailed."""
+        return sum(self._store.segment_sizes().values()) + self._store.index_size_bytes()
 
     async def ask(self, reaching: tuple[str, ...] = ()) -> dict[str, NodeReport]:
         """Return {node: its report} for all nodes of the current and the next ring. reaching: nodes that each

@@ -44,10 +44,12 @@ def member_statuses(view: RingView, reports: Mapping[str, NodeReport]) -> list[M
         else:
             phase = "J" if node not in before else "L" if node not in after else "M"
         owned = view.ring.loads.get(node, 0)
+        space = report.disk.space
         rows.append(MemberStatus(
             node, ("D" if report.problem else "U") + phase, member.zone, member.weight, report.is_draining,
             report.started_ms, owned, owned / (view.partition_count * view.ring.n), report.stored_bytes, report.epoch,
             report.version, report.clock_offset_ms, report.http, report.problem, dead_bytes=report.disk.dead_bytes,
+            disk_bytes=space.total_bytes if space else None, free_bytes=space.free_bytes if space else None,
         ))  # fmt: skip
     return rows
 

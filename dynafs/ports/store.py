@@ -6,6 +6,7 @@ from typing import Protocol
 
 from dynafs.ports.progress import Progress
 from dynafs.ports.rows import Body, Hint, RecordPage, RecordScan, Reference, StoredChunk, Usage
+from dynafs.wire.messages.ring import DiskSpace
 
 
 class Records(Protocol):
@@ -237,6 +238,14 @@ class Store(Records, Hints, Facts, Chunks, References, Segments, Trees, Protocol
 
     def reached_mark(self) -> str:
         """Return the highest watermark that the disk has reached: "soft", "hard" or "reserve"; empty if none."""
+        ...
+
+    def space(self) -> DiskSpace | None:
+        """Return the size and free space of the file system, None if it does not tell."""
+        ...
+
+    def index_size_bytes(self) -> int:
+        """Return the size of the index, which holds the contents of small files too."""
         ...
 
     def index_state(self) -> str:

@@ -179,6 +179,10 @@ class Index(ABC):
         """Empty if the index is healthy; "damaged" after a checksum error, "failing" while it rejects writes."""
         return ""
 
+    def size_bytes(self) -> int:
+        """Return the size of its files, if it has any."""
+        return 0
+
     def compact(self, family: str, start: bytes) -> bytes | None:  # noqa: ARG002
         """Free the space of replaced rows from `start` on. Return the key to continue at, None at the end."""
         return None
@@ -316,6 +320,10 @@ class Disk(Protocol):
 
     def make_room(self, size_bytes: int, *, was_refused: bool = False) -> None:
         """Release reserved space if a write needs it. was_refused: the disk is full, whatever it reports."""
+        ...
+
+    def file_system(self) -> str:
+        """Return an id that is equal for all nodes whose segments share a file system, empty if unknown."""
         ...
 
     def worker(self, name: str) -> Worker:

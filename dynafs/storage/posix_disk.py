@@ -30,6 +30,8 @@ BLOCK_SIZE_BYTES = 512
 PAGE_SIZE_BYTES = os.sysconf("SC_PAGE_SIZE")
 #: Threads for listings and for reads that miss the page cache.
 READER_THREADS = 4
+#: Identifies the running kernel, for all its containers. Ids of file systems are equal on cloned machines.
+BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 
 
 def _find_fallocate() -> Callable[..., int] | None:
@@ -257,6 +259,13 @@ class PosixDisk:
     def make_room(self, size_bytes: int, *, was_refused: bool = False) -> None:
         """Shrink the ballast if a write needs its space."""
         self._ballast.make_room(size_bytes, was_refused=was_refused)
+
+    def file_system(self) -> str:
+        """Return the machine and device of the segments, empty if unknown."""
+        try:
+            return f"{BOOT_ID.read_text().strip()}:{self._path.stat().st_dev}"
+        except OSError:
+            return ""
 
     def worker(self, name: str) -> ThreadWorker:
         """Return a new worker that has not been started."""

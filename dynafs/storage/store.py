@@ -15,6 +15,7 @@ from dynafs.storage.progress import DiskProgress
 from dynafs.storage.record_table import RecordTable
 from dynafs.storage.recovery import drop_lost_entries, recover
 from dynafs.storage.watermarks import Watermarks
+from dynafs.wire.messages.ring import DiskSpace
 
 log = get_logger()
 
@@ -103,6 +104,14 @@ class LocalStore:
     def reached_mark(self) -> str:
         """Return the highest watermark that the disk has reached, empty if none."""
         return self.marks.level
+
+    def space(self) -> DiskSpace | None:
+        """Return the size and free space of the file system, None if it does not tell."""
+        return self.marks.space()
+
+    def index_size_bytes(self) -> int:
+        """Return the size of the index."""
+        return self._index.size_bytes()
 
     def index_state(self) -> str:
         """Return "damaged" or "failing", empty if the index is healthy."""

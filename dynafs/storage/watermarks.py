@@ -16,6 +16,7 @@ from dynafs.errors import StoreFull
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.storage.disk import Disk
+from dynafs.wire.messages.ring import DiskSpace
 
 log = get_logger()
 
@@ -71,6 +72,16 @@ class Watermarks:
                 log.warning("disk.freed", mark=level, free_bytes=self._free_bytes)
             self._level = level
         return level
+
+    def space(self) -> DiskSpace | None:
+        """Measure the file system and what is left below the hard mark. None if the disk fails."""
+        try:
+            total_bytes, free_bytes = self._disk.room_bytes()
+            below_mark = free_bytes - int(total_bytes * (1 - self._marks["hard"]))
+            writable_bytes = 0 if self.level in ("hard", "reserve") else max(below_mark, 0)
+        except OSError:
+            return None
+        return DiskSpace(total_bytes, free_bytes, writable_bytes, self._disk.file_system())
 
     def check(self, *, is_for_others: bool = False) -> None:
         """Raise StoreFull if there is no room for new contents, or with is_for_others, for hints."""

@@ -45,6 +45,7 @@ class MemberStatus(Result, frozen=True):
     share: of all copies, 0 to 1. bytes: stored. clock_offset_ms: how far its clock is ahead of that of `seen_by`.
     dead_bytes: the part of `bytes` that compaction has yet to free, as of its latest run; null before the first.
     http: HOST:PORT for clients. problem: code of why it did not answer, else empty.
+    disk_bytes, free_bytes: of its file system; null if it is down or runs 0.1.0, whose `bytes` omit the index.
     """
 
     node: str
@@ -62,6 +63,22 @@ class MemberStatus(Result, frozen=True):
     http: str
     problem: str
     dead_bytes: Count | None = None
+    disk_bytes: Count | None = None
+    free_bytes: Count | None = None
+
+
+class Capacity(Result, frozen=True):
+    """How much more the cluster can store.
+
+    fits_bytes: of files with `n` copies, until the nodes in `limited_by` reach their hard mark; null if no node reports
+    its space. unknown: nodes that do not, so less may fit. shared: groups of nodes on one file system.
+    """
+
+    fits_bytes: Count | None
+    n: Copies
+    limited_by: list[str]
+    unknown: list[str]
+    shared: list[list[str]]
 
 
 class RingStatus(ResultWithKeys, frozen=True):
@@ -82,6 +99,7 @@ class RingStatus(ResultWithKeys, frozen=True):
     nodes: list[MemberStatus]
     keys: dict[str, str] = {}  # type: ignore[assignment]
     staged: list[str] = []
+    capacity: Capacity | None = None
 
 
 class PlannedNode(Result, frozen=True):

@@ -8,7 +8,7 @@ import typer
 from rich.table import Table
 
 from dynafs.api.operating.placement import Places
-from dynafs.api.operating.ring import RingHistory, RingStatus
+from dynafs.api.operating.ring import Capacity, MemberStatus, RingHistory, RingStatus
 from dynafs.cli.operating.recovery import recover
 from dynafs.cli.operating.staging import add_staging_commands
 from dynafs.cli.operating.transition import add_transition_commands
@@ -29,7 +29,7 @@ ring_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=sha
 def status(
     url: UrlOption = DEFAULT_URL, token: TokenOption = "", ca: CaOption = "", as_json: JsonOption = False
 ) -> None:
-    """Show all nodes, and changes of the ring that are staged or under way."""
+    """Show all nodes, their capacity, and changes of the ring that are staged or under way."""
     show(talk(url, token, ca, lambda client: client.ring_status(), as_json=as_json), _print_status, as_json=as_json)
 
 
@@ -58,6 +58,31 @@ def _print_status(found: RingStatus) -> None:
         out.say(f"staged: {', '.join(found.staged)}; `dynafs ring commit` begins, `dynafs ring clear` discards")
     if found.step != "stable":
         out.say(f"the ring changes to epoch {found.next_epoch} ({found.step}): dynafs ring transfers")
+    if found.capacity is not None:
+        out.say("")
+        _print_space(found.nodes)
+        _print_capacity(found.capacity)
+
+
+def _print_space(nodes: list[MemberStatus]) -> None:
+    table = Table("node", "used", "reclaimable", "free", "disk", box=None, pad_edge=False)
+    for node in nodes:
+        sizes = (node.bytes, node.dead_bytes, node.free_bytes, node.disk_bytes)
+        table.add_row(node.node, *("?" if node.problem or size is None else human_size(size) for size in sizes))
+    out.print(table)
+
+
+def _print_capacity(found: Capacity) -> None:
+    if found.fits_bytes is not None:
+        room = f"room for {'at most' if found.unknown else 'about'} {human_size(found.fits_bytes)} more"
+        out.say(
+            f"{room if found.fits_bytes else 'no room for more files'} with {found.n} "
+            f"{'copy' if found.n == 1 else 'copies'}, limited by {', '.join(found.limited_by)}"
+        )
+    for nodes in found.shared:
+        out.say(f"{', '.join(nodes)} share a file system")
+    if found.unknown:
+        out.say(f"free space is unknown for {', '.join(found.unknown)} (down, or an older version)")
 
 
 def _state_in_words(state: str) -> str:

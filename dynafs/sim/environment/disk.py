@@ -51,6 +51,10 @@ class SimDisk:
         self.operations = 0
         self.on_operation: Callable[[int], None] | None = None
 
+    def file_system(self) -> str:
+        """Return no id: simulated nodes share no disk."""
+        return ""
+
     def room_bytes(self) -> tuple[int, int]:
         """Return (size of the file system, free bytes)."""
         return 1 << 30, int((1 << 30) * (1 - self.platter.used_share))

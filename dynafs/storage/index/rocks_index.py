@@ -95,6 +95,15 @@ class RocksIndex(Index):
         """See `Index.state`."""
         return "damaged" if self._is_damaged else "failing" if self._is_broken else ""
 
+    def size_bytes(self) -> int:
+        """Return the size of the tables and logs."""
+        total = 0
+        with suppress(OSError):  # a node must report its status even if its disk fails
+            for file in data_files(self._path):
+                with suppress(FileNotFoundError):  # compacted since the listing
+                    total += file.stat().st_size
+        return total
+
     def _failure(self, error: Exception, doing: str) -> StoreError:
         if not str(error).startswith("Corruption"):
             return translate(error, doing)

@@ -69,17 +69,28 @@ class ReadPulled(Question[Pulled], frozen=True):
     needed: Count
 
 
+class DiskSpace(msgspec.Struct, frozen=True, array_like=True):
+    """The file system of a node's chunks. writable_bytes: left below the hard mark. file_system: equal for nodes that
+    share it, empty if unknown."""
+
+    total_bytes: Count
+    free_bytes: Count
+    writable_bytes: Count
+    file_system: str
+
+
 class DiskStatus(msgspec.Struct, frozen=True, array_like=True):
     """dead_bytes: that compaction has yet to free, None if unknown. quarantined: damaged chunks without a replacement.
-    index: "damaged" or "failing", empty if it is healthy."""
+    index: "damaged" or "failing", empty if it is healthy. space: None before wire version 5."""
 
     dead_bytes: int | None = None
     quarantined: int = 0
     index: str = ""
+    space: DiskSpace | None = None
 
 
 class NodeStatus(Message, frozen=True):
-    """version, epoch: of the node's ring state. stored_bytes: of chunks with their overhead.
+    """version, epoch: of the node's ring state. stored_bytes: of segments and, since wire version 5, the index.
 
     is_whole: whether it answers for all it owns, False while it refills a lost disk. started_ms: when it started. http:
     HOST:PORT where it serves clients. has_old_records: whether it is outside the ring and holds records from when it

@@ -23,6 +23,7 @@ from dynafs.http.native.operating.changes import change_of
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call, PlainCall
+from dynafs.operations.capacity import capacity_of
 from dynafs.operations.more_copies import check_versions, planned_quorums
 from dynafs.operations.ring_report import (
     access_key_problems,
@@ -195,6 +196,7 @@ class RingRoutes:
             self._me, view.version, view.state.step, view.state.ring.epoch, view.ring.epoch, view.partition_count,
             view.n, hints.total(), services.newcomers.waiting, has_quorum, problems, member_statuses(view, reports),
             services.trust.fingerprints, [str(change) for change in view.state.staged],
+            capacity=capacity_of(view, reports),
         ))  # fmt: skip
 
     async def _state(self) -> RingState:

@@ -2,10 +2,11 @@
 
 import { call } from "../api.js";
 import { fill, h, redraw } from "../element.js";
-import { count, moment, size } from "../format.js";
+import { count, moment } from "../format.js";
 import { icon } from "../icons.js";
 import { confirmByTyping, note, noteFailure } from "../notes.js";
 import { follow } from "../repeat.js";
+import { spaceFacts } from "./capacity.js";
 import { jobsSection } from "./jobs.js";
 import { stateInWords } from "./overview.js";
 
@@ -38,7 +39,7 @@ function facts(one, seenBy) {
   ];
   if (!one.problem) {
     rows.push(
-      ["Stored", size(one.bytes)],
+      ...spaceFacts(one),
       ["Running since", moment(one.started_unix_ms)],
       ["Clock", clockInWords(one.clock_offset_ms, seenBy)],
       ["Address for clients", one.http],

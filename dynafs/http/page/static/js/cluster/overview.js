@@ -6,6 +6,7 @@ import { ago, count, counted, duration, moment, size } from "../format.js";
 import { icon } from "../icons.js";
 import { noteFailure } from "../notes.js";
 import { follow, onceFor } from "../repeat.js";
+import { capacitySection } from "./capacity.js";
 import { censusReader, health } from "./health.js";
 import { ringPicture } from "./ring.js";
 
@@ -27,14 +28,14 @@ export function showCluster({ view, signal }) {
       status.hints ? call("GET", "/v1/hints", { signal }).then((found) => found.hints) : [],
       history(status.version, () => call("GET", "/v1/ring/history", { signal })),
     ]);
-    redraw(body, health(status, census), nodesSection(status, transfers), moving(status, transfers), hintsSection(hints), censusSection(census), historySection(rings));
+    redraw(body, health(status, census), nodesSection(status, transfers), moving(status, transfers), capacitySection(status), hintsSection(hints), censusSection(census), historySection(rings));
   };
   follow(draw, { watch: "cluster" }, signal);
 }
 
 /** @param {any} status @param {Incoming[]} incoming */
 function nodesSection(status, incoming) {
-  const head = ["Node", "State", "Zone", "Share", "Stored", "Started"];
+  const head = ["Node", "State", "Zone", "Share", "Started"];
   const rows = status.nodes.map((/** @type {NodeStatus} */ one) =>
     h(
       "tr",
@@ -43,7 +44,6 @@ function nodesSection(status, incoming) {
       h("td", { class: one.problem ? "bad" : one.is_draining ? "attention" : "" }, stateInWords(one)),
       h("td", {}, one.zone),
       h("td", { class: "number" }, `${(one.share * 100).toFixed(1)} %`),
-      h("td", { class: "number" }, one.problem ? "–" : size(one.bytes)),
       h("td", { class: "number", title: one.started_unix_ms ? moment(one.started_unix_ms) : "" }, one.problem ? "–" : ago(one.started_unix_ms)),
     ),
   );

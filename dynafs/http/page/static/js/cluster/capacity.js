@@ -1,0 +1,45 @@
+/** How full the nodes are, and how much more fits. */
+
+import { h } from "../element.js";
+import { counted, size } from "../format.js";
+
+/** @typedef {import("./ring.js").NodeStatus} NodeStatus */
+/** @typedef {{fits_bytes: number | null, n: number, limited_by: string[], unknown: string[], shared: string[][]}} Capacity */
+
+/** @param {{nodes: NodeStatus[], capacity?: Capacity}} status nodes of an older version send no capacity */
+export function capacitySection({ nodes, capacity }) {
+  const titles = ["Used", "Reclaimable", "Free"].map((text) => h("th", { scope: "col", class: "number" }, text));
+  const head = h("tr", {}, h("th", { scope: "col" }, "Node"), h("th", { scope: "col", class: "fill" }, "Disk"), titles);
+  const rows = nodes.map((one) =>
+    h("tr", {}, h("th", { scope: "row" }, one.node), h("td", { class: "fill" }, fillLevel(one)), spaceFacts(one).map(([, text]) => h("td", { class: "number" }, text))),
+  );
+  const table = h("table", { class: "table" }, h("thead", {}, head), h("tbody", {}, rows));
+  return h("section", { class: "capacity" }, h("h2", {}, "Capacity"), capacity && summary(capacity), h("div", { class: "scroll" }, table));
+}
+
+/** @param {NodeStatus} one @returns {[string, string][]} titles and values */
+export function spaceFacts(one) {
+  const known = (/** @type {number | null} */ bytes) => (one.problem || typeof bytes !== "number" ? "–" : size(bytes));
+  return [["Used", known(one.bytes)], ["Reclaimable", known(one.dead_bytes)], ["Free", known(one.free_bytes)]];
+}
+
+/** @param {NodeStatus} one */
+function fillLevel({ node, disk_bytes: total, free_bytes: free }) {
+  if (!total || free === null) return "–";
+  const percent = Math.round(100 * (1 - free / total));
+  const bar = h("progress", { value: percent, max: 100, "aria-label": `How full the disk of ${node} is` });
+  return h("div", {}, bar, h("span", { class: "soft number" }, `${percent} % of ${size(total)}`));
+}
+
+/** @param {Capacity} capacity */
+function summary({ fits_bytes: fits, n, limited_by: limiting, unknown, shared }) {
+  const room = fits ? `Room for ${unknown.length ? "at most" : "about"} ${size(fits)} more` : "No room for more files";
+  const remarks = shared.map((nodes) => `${nodes.join(", ")} share a file system.`);
+  if (unknown.length) remarks.push(`Free space is unknown for ${unknown.join(", ")} (down, or an older version).`);
+  return h(
+    "div",
+    {},
+    fits !== null && h("p", {}, h("strong", { class: fits ? "" : "bad" }, room), ` with ${counted(n, "copy", "copies")}, limited by ${limiting.join(", ")}.`),
+    h("p", { class: "soft" }, remarks.join(" ")),
+  );
+}
