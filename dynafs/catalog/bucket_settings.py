@@ -5,6 +5,7 @@ They are in the metadata of the bucket's record, a JSON text under a name for ea
 that it has read: of two clients that change different settings at the same time, neither undoes what the other one did.
 """
 
+import hashlib
 from collections import OrderedDict
 from collections.abc import Mapping
 from typing import NamedTuple
@@ -46,6 +47,11 @@ def stored_setting(name: str, value: str) -> str:
     return value
 
 
+def setting_etag(settings: Mapping[str, str], name: str) -> str:
+    """Return the ETag of one setting, which may be absent."""
+    return hashlib.sha256(settings.get(name, "").encode()).hexdigest()[:32]
+
+
 class BucketSettings:
     """Reads and changes the settings of buckets."""
 
@@ -84,11 +90,11 @@ class BucketSettings:
         """Return a bucket's settings, past the cache. Raises NotFound, ReadQuorumLost."""
         return (await self._version(bucket)).metadata
 
-    async def change(self, bucket: str, name: str, value: str) -> None:
-        """Replace a setting. value: JSON in one line, empty to remove the setting.
+    async def change(self, bucket: str, name: str, value: str, only_if: WriteCondition | None = None) -> None:
+        """Replace a setting. value: JSON in one line, empty to remove the setting. only_if: on its `setting_etag`.
 
         Raises RequestInvalid for one that is too large, NotFound, BucketClosing, Overloaded while many others change
-        the bucket, QuorumError.
+        the bucket, PreconditionFailed, QuorumError.
         """
         value = stored_setting(name, value)
         for _ in range(ATTEMPTS_MAX):
@@ -100,6 +106,8 @@ class BucketSettings:
                 continue
             if version.metadata.get(name, "") == value:
                 return
+            if only_if is not None and (failure := only_if.failure_of_etag(setting_etag(version.metadata, name))):
+                raise failure
             settings = {CREATED: str(created_ms(version)), **version.metadata, name: value}
             if not value:
                 del settings[name]

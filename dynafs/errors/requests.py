@@ -57,6 +57,7 @@ class RequestInvalid(DynafsError):
 
     def __init__(self, field: str, message: str, **evidence: object) -> None:
         super().__init__(f"{field}: {message}", field=field, **evidence)
+        self.field, self.reason = field, message
 
 
 class NameInvalid(RequestInvalid):

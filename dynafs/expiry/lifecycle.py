@@ -21,7 +21,7 @@ from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.listing import ListingReader
 from dynafs.contents.files import FileReader
 from dynafs.coordinator.commit import Committer
-from dynafs.errors import DynafsError, NotFound, NotSupported, PreconditionFailed
+from dynafs.errors import DynafsError, NotFound, PreconditionFailed
 from dynafs.files import FileName, Version
 from dynafs.files.lifecycle import SETTING, Due, Lifecycle
 from dynafs.files.name import UPLOADS_BUCKET
@@ -75,13 +75,11 @@ class LifecycleKeeper:
         """Return the rules of a bucket for what is only shown: a few seconds old, older while they cannot be read."""
         return Lifecycle.of(await self._settings.shown(bucket))
 
-    async def set(self, bucket: str, rules: Lifecycle) -> None:
+    async def set(self, bucket: str, rules: Lifecycle, condition: WriteCondition | None = None) -> None:
         """Replace the rules of a bucket. Raises RequestInvalid for rules that contradict each other, NotSupported for
         those that would delete files of an available bucket, and what `BucketSettings.change` raises."""
-        rules.check()
-        if rules.expires_files and (await self._buckets.find(bucket)).is_available:
-            raise NotSupported("an available bucket cannot expire files: a rule might delete a version it has not seen")
-        await self._settings.change(bucket, SETTING, rules.stored)
+        rules.check_for(await self._buckets.find(bucket))
+        await self._settings.change(bucket, SETTING, rules.stored, condition)
 
     async def _apply(self, job: Job) -> None:
         after: bytes | None = b""

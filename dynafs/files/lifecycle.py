@@ -9,7 +9,8 @@ from typing import Annotated, NamedTuple
 import msgspec
 from msgspec import Meta
 
-from dynafs.errors import RequestInvalid
+from dynafs.errors import NotSupported, RequestInvalid
+from dynafs.files.policy import BucketPolicy
 
 #: The bucket's setting that has them.
 SETTING = "lifecycle"
@@ -45,6 +46,15 @@ class LifecycleRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
         """Whether it deletes files."""
         return self.is_enabled and (self.expire_days is not None or self.expire_on is not None)
 
+    def problems(self) -> Iterator[tuple[str, str]]:
+        """Yield (field, what is wrong with it)."""
+        if len(self.prefix) > PREFIX_SIZE_MAX:
+            yield "prefix", f"the prefix of rule {self.id!r} has more than {PREFIX_SIZE_MAX} characters"
+        if self.expire_days is not None and self.expire_on is not None:
+            yield "expire_on", f"rule {self.id!r} has expire_days and expire_on; use one of them"
+        if not self.has_action:
+            yield "expire_days", f"rule {self.id!r} does nothing; set expire_days, for example"
+
     def expires_ms(self, modified_ms: int) -> int:
         """Return the Unix milliseconds at which a file that was written at some time is due. The rule expires files."""
         if self.expire_on is not None:
@@ -69,28 +79,34 @@ _ONE_ACTION = {"anyOf": [
     }},
 ]}  # fmt: skip
 _Rule = Annotated[LifecycleRule, Meta(extra_json_schema=_ONE_ACTION)]
+LifecycleRules = Annotated[tuple[_Rule, ...], Meta(max_length=RULES_MAX, extra_json_schema={"uniqueItems": True})]
 
 
 class Lifecycle(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """All rules of a bucket. The earliest one that applies counts."""
 
-    rules: Annotated[tuple[_Rule, ...], Meta(max_length=RULES_MAX, extra_json_schema={"uniqueItems": True})] = ()
+    rules: LifecycleRules = ()
 
     def check(self) -> None:
-        """Raise RequestInvalid for rules that contradict each other or do nothing."""
+        """Raise RequestInvalid for rules that contradict each other or do nothing. Its evidence `at` is [index of the
+        rule, field]."""
         ids = set[str]()
-        for rule in self.rules:
+        for index, rule in enumerate(self.rules):
             if rule.id in ids:
-                raise RequestInvalid("rules", f"two rules have the id {rule.id!r}; give each its own")
+                raise RequestInvalid("rules", f"two rules have the id {rule.id!r}; give each its own", at=[index, "id"])
             ids.add(rule.id)
-            if len(rule.prefix) > PREFIX_SIZE_MAX:
-                raise RequestInvalid(
-                    "rules", f"the prefix of rule {rule.id!r} has more than {PREFIX_SIZE_MAX} characters"
+            for field, problem in rule.problems():
+                raise RequestInvalid("rules", problem, at=[index, field])
+
+    def check_for(self, policy: BucketPolicy) -> None:
+        """Raise as `check` does, and NotSupported for a rule that a bucket of this policy cannot have."""
+        self.check()
+        for index, rule in enumerate(self.rules):
+            if rule.expires_files and policy.is_available:
+                raise NotSupported(
+                    "an available bucket cannot expire files: a rule might delete a version it has not seen",
+                    at=[index, "expire_on" if rule.expire_on else "expire_days"],
                 )
-            if rule.expire_days is not None and rule.expire_on is not None:
-                raise RequestInvalid("rules", f"rule {rule.id!r} has expire_days and expire_on; use one of them")
-            if not rule.has_action:
-                raise RequestInvalid("rules", f"rule {rule.id!r} does nothing; set expire_days, for example")
 
     def changed(self, prefix: str, **fields: int | None) -> "Lifecycle":
         """Return the rules with other values in the first one for exactly this prefix, which may be a new one. It is

@@ -31,12 +31,17 @@ class WriteCondition(msgspec.Struct, frozen=True, array_like=True):
     def failure(self, newest: Version | None) -> PreconditionFailed | None:
         """Return why a write may not follow this version, None if it may. newest: None if the file never existed."""
         etag = newest.etag if newest is not None and newest.is_file else None
+        failure = self.failure_of_etag(etag)
+        if failure is None and self.upload_id is not None and (newest is None or newest.upload_id != self.upload_id):
+            return PreconditionFailed("version", etag)
+        return failure
+
+    def failure_of_etag(self, etag: str | None) -> PreconditionFailed | None:
+        """Return why a write may not replace something with this ETag, None if it may. etag: None if it is absent."""
         if self.if_match is not None and (etag is None or not names_etag(self.if_match, etag, weak=False)):
             return PreconditionFailed("If-Match", etag)
         if self.if_none_match is not None and etag is not None and names_etag(self.if_none_match, etag, weak=True):
             return PreconditionFailed("If-None-Match", etag)
-        if self.upload_id is not None and (newest is None or newest.upload_id != self.upload_id):
-            return PreconditionFailed("version", etag)
         return None
 
 

@@ -63,8 +63,9 @@ async def test_status_of_nodes_on_one_file_system(cluster, tmp_path):
         status = await client.ring_status()
     total = shutil.disk_usage(tmp_path).total
     assert {one.disk_bytes for one in status.nodes} == {total}
+    above_mark = (1 - cluster.settings("n1").storage.hard_mark) * total
     free = min(one.free_bytes for one in status.nodes)
-    assert status.capacity.fits_bytes == pytest.approx((free - 0.05 * total) / 3, abs=1)
+    assert status.capacity.fits_bytes == pytest.approx((free - above_mark) / 3, abs=1)
     await cluster.stop("n3")
     _, out, _ = await dynafs("ring", "status", url=cluster.url())
     *_, down, room, shared, unknown = out.splitlines()

@@ -6,9 +6,10 @@ import pytest
 from aiohttp import ClientSession
 from botocore.exceptions import ClientError
 
+from dynafs.files.cors import Cors, CorsRule
 from dynafs.http.s3.documents import document, parse
 from dynafs.http.s3.errors import S3Error
-from dynafs.http.s3.subresources.cors_rules import CorsRule, decoded_rules, rules_in, stored_rules
+from dynafs.http.s3.subresources.cors_rules import rules_in
 from tests.s3.conftest import refusal
 
 PAGE = "https://app.example.com"
@@ -89,7 +90,7 @@ def test_wrong_rules_are_refused(rule: dict[str, str], code: str) -> None:
 
 
 def test_wildcards_stand_for_any_text() -> None:
-    (rule,) = decoded_rules(stored_rules([CorsRule(("a*b", "c"), ("GET",), ("X-*",))]))
+    (rule,) = Cors.of({"cors": Cors((CorsRule(("a*b", "c"), ("GET",), ("X-*",)),)).stored}).rules
     for origin, fits in (("ab", True), ("a.b", True), ("a", False), ("abc", False), ("c", True), ("cc", False)):
         assert rule.fits(origin, "GET", ["x-y"]) is fits, origin
     assert not rule.fits("c", "GET", ["y"])

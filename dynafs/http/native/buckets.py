@@ -14,13 +14,18 @@ from dynafs.access import Action, BucketRight
 from dynafs.api.buckets import Bucket, Buckets, NewBucket
 from dynafs.api.files import BucketPage, FilePage
 from dynafs.catalog.bucket_access import listed_for
+from dynafs.catalog.bucket_settings import setting_etag
 from dynafs.errors import NotFound, ReadQuorumLost, RequestInvalid
 from dynafs.files import StoredPolicy
+from dynafs.files.cors import SETTING as CORS
+from dynafs.files.cors import Cors
+from dynafs.files.lifecycle import SETTING as LIFECYCLE
 from dynafs.files.lifecycle import Lifecycle
 from dynafs.files.name import check_bucket
 from dynafs.files.quota import Quota
 from dynafs.gateway import QuorumOverride
 from dynafs.http.access.callers import Caller, made_by
+from dynafs.http.fields import write_condition_of
 from dynafs.http.native.queries import BucketsQuery, ListingQuery
 from dynafs.http.responses import json_response, listed_file
 from dynafs.http.routing.parameters import NoQuery, decoded
@@ -30,9 +35,8 @@ from dynafs.services import Services
 
 
 def bucket_name(rest: str) -> str:
-    """Return the bucket that BUCKET, BUCKET/quota or BUCKET/lifecycle, still percent-encoded, names. Raises
-    NameInvalid."""
-    return check_bucket(decoded(rest.removesuffix("/quota").removesuffix("/lifecycle"), "bucket"))
+    """Return the bucket that BUCKET or BUCKET/SETTING, still percent-encoded, names. Raises NameInvalid."""
+    return check_bucket(decoded(rest.partition("/")[0], "bucket"))
 
 
 class BucketRoutes:
@@ -69,8 +73,28 @@ class BucketRoutes:
 
     async def set_lifecycle(self, call: Call[str, NoQuery, Lifecycle]) -> web.StreamResponse:
         """Replace the rules that delete a bucket's files."""
-        await self._services.lifecycle.set(call.target, call.body)
+        await self._services.lifecycle.set(call.target, call.body, write_condition_of(call.request.headers))
         return json_response(await self._describe_one(call.target))
+
+    async def show_lifecycle(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
+        """Show a bucket's lifecycle rules."""
+        return await self._show_rules(call.target, LIFECYCLE, Lifecycle)
+
+    async def show_cors(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
+        """Show a bucket's CORS rules."""
+        return await self._show_rules(call.target, CORS, Cors)
+
+    async def set_cors(self, call: Call[str, NoQuery, Cors]) -> web.StreamResponse:
+        """Replace a bucket's CORS rules."""
+        call.body.check()
+        condition = write_condition_of(call.request.headers)
+        await self._services.bucket_settings.change(call.target, CORS, call.body.stored, condition)
+        return json_response(call.body)
+
+    async def _show_rules(self, bucket: str, setting: str, kind: type[Lifecycle | Cors]) -> web.StreamResponse:
+        """Read past the cache and add an ETag, so that an editor overwrites no rule that it has not seen."""
+        settings = await self._services.bucket_settings.read(bucket)
+        return json_response(kind.of(settings), headers={"ETag": f'"{setting_etag(settings, setting)}"'})
 
     async def _describe_one(self, name: str) -> Bucket:
         for found in await self._describe([name]):

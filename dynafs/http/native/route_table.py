@@ -36,6 +36,7 @@ from dynafs.api.operating.ring_keys import RingKeys
 from dynafs.api.operating.ring_recovery import RecoveryCommit, RecoveryNodes, RecoveryPlan
 from dynafs.api.outcomes import Outcome
 from dynafs.api.uploads import Copy, NewUpload, Upload, UploadPart
+from dynafs.files.cors import Cors
 from dynafs.files.lifecycle import Lifecycle
 from dynafs.files.quota import Quota
 from dynafs.http.native import queries
@@ -44,7 +45,15 @@ from dynafs.http.native.buckets import BucketRoutes, bucket_name
 from dynafs.http.native.chunks import ChunkRoutes, chunk_id
 from dynafs.http.native.files import FileRoutes
 from dynafs.http.native.forms import FormRoutes, folder
-from dynafs.http.native.header_parameters import CONDITIONS, DIGESTS, RANGE, REPEATABLE, STORED, WRITE_CONDITIONS
+from dynafs.http.native.header_parameters import (
+    CONDITIONS,
+    DIGESTS,
+    RANGE,
+    REPEATABLE,
+    RULES_CONDITION,
+    STORED,
+    WRITE_CONDITIONS,
+)
 from dynafs.http.native.openapi import DocumentRoutes
 from dynafs.http.native.operating.events import EventRoutes
 from dynafs.http.native.operating.inspection import InspectionRoutes
@@ -75,6 +84,7 @@ _CONDITIONAL = {
     412: ("the condition does not hold, and nothing was written", None),
 }
 _MISMATCH = {422: ("the body does not have the announced digest, or another request had the same key", None)}
+_RULES_CHANGED = {412: ("the rules have changed, and nothing was written", None)}
 _REUSED = {422: ("another request had the same key", None)}
 
 FILES = Resource(FileRoutes, (
@@ -109,7 +119,14 @@ BUCKETS = Resource(BucketRoutes, (
     Route("PUT", "/v1/buckets/{bucket}/lifecycle", Action.PUT_LIFECYCLE, BucketRoutes.set_lifecycle,
           "Replace the rules that delete a bucket's files", Bucket, 200, bucket_name,
           takes=JsonBody(Lifecycle, '{"rules": [{"id": "logs", "prefix": "logs/", "expire_days": 30}]}',
-                         size_bytes_max=LARGE)),
+                         size_bytes_max=LARGE), headers=RULES_CONDITION, others=_RULES_CHANGED),
+    Route("GET", "/v1/buckets/{bucket}/lifecycle", Action.GET_LIFECYCLE, BucketRoutes.show_lifecycle,
+          "Show a bucket's lifecycle rules", Lifecycle, 200, bucket_name),
+    Route("PUT", "/v1/buckets/{bucket}/cors", Action.PUT_CORS, BucketRoutes.set_cors, "Replace a bucket's CORS rules",
+          Cors, 200, bucket_name, headers=RULES_CONDITION, others=_RULES_CHANGED,
+          takes=JsonBody(Cors, '{"rules": [{"origins": ["*"], "methods": ["GET"]}]}', size_bytes_max=LARGE)),
+    Route("GET", "/v1/buckets/{bucket}/cors", Action.GET_CORS, BucketRoutes.show_cors, "Show a bucket's CORS rules",
+          Cors, 200, bucket_name),
     Route("GET", "/v1/buckets", Action.LIST_BUCKETS, BucketRoutes.show_all,
           "Show all buckets, with their policies and sizes", Buckets, query=queries.BucketsQuery),
     Route("GET", "/v1/buckets/{bucket}", Action.READ_BUCKET, BucketRoutes.show, "Show a bucket's policy and size",

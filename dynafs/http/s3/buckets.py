@@ -10,6 +10,8 @@ from dynafs.catalog.bucket_access import listed_for
 from dynafs.catalog.bucket_settings import stored_setting
 from dynafs.catalog.buckets import created_ms
 from dynafs.errors import BucketNotEmpty, NotFound
+from dynafs.files.tags import BUCKET_TAGS_MAX
+from dynafs.files.tags import SETTING as TAGS
 from dynafs.http.access.callers import made_by
 from dynafs.http.s3.authentication import DEFAULT_REGION
 from dynafs.http.s3.call import OWNER, S3Call, iso_time, xml_response
@@ -18,8 +20,7 @@ from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.subresources.acl import public_rights
 from dynafs.http.s3.subresources.ownership import check_has_acl, given_ownership
 from dynafs.http.s3.subresources.public_access_block import set_public_rights
-from dynafs.http.s3.subresources.tagging import SETTING as TAGS
-from dynafs.http.s3.subresources.tags import BUCKET_TAGS_MAX, tags_in
+from dynafs.http.s3.subresources.tags import tags_in
 from dynafs.services import Services
 
 #: Names that S3 allows: not those that look like IP addresses. The native API allows more, and buckets with other names

@@ -12,6 +12,7 @@ from dynafs.access import Action
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.errors import NotSupported
 from dynafs.files import FileName, Version
+from dynafs.files.tags import FILE_TAGS_MAX
 from dynafs.files.version import TAGS_FIELD
 from dynafs.gateway import BodyInfo, Replaces, Write
 from dynafs.http.access.audit import DETAILS, subject_of
@@ -32,7 +33,7 @@ from dynafs.http.s3.forms.policy import Policy
 from dynafs.http.s3.parsing import S3Request
 from dynafs.http.s3.subresources.acl import HEADER as ACL_HEADER
 from dynafs.http.s3.subresources.acl import check_file_acl
-from dynafs.http.s3.subresources.tags import FILE_TAGS_MAX, tags_in
+from dynafs.http.s3.subresources.tags import tags_in
 from dynafs.http.s3.unsupported import check_write
 from dynafs.services import Services
 

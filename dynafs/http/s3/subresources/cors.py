@@ -5,15 +5,14 @@ from collections.abc import Sequence
 from aiohttp import web
 
 from dynafs.errors import DynafsError
+from dynafs.files.cors import SETTING, Cors, CorsRule
 from dynafs.http.fields import Headers, joined
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.errors import S3Error
-from dynafs.http.s3.subresources.cors_rules import CorsRule, decoded_rules, rules_in, stored_rules
+from dynafs.http.s3.subresources.cors_rules import rules_in, shown
 from dynafs.services import Services
 
-#: The bucket's setting with its rules.
-SETTING = "cors"
 #: Seconds for which a browser does not ask again, for pages in the settings.
 PREFLIGHT_LIFETIME_S = 3600
 _EXPOSED = "ETag, Content-Range, X-Amz-Request-Id, X-Amz-Mp-Parts-Count, Last-Modified"
@@ -27,15 +26,15 @@ class CorsOperations:
 
     async def show(self, call: S3Call) -> web.StreamResponse:
         """Show the rules of a bucket."""
-        rules = decoded_rules((await self._services.bucket_settings.read(call.bucket)).get(SETTING, ""))
+        rules = Cors.of(await self._services.bucket_settings.read(call.bucket)).rules
         if not rules:
             raise S3Error("NoSuchCORSConfiguration", "The CORS configuration does not exist")
-        return xml_response("CORSConfiguration", {"CORSRule": [one.shown() for one in rules]})
+        return xml_response("CORSConfiguration", {"CORSRule": [shown(one) for one in rules]})
 
     async def replace(self, call: S3Call) -> web.StreamResponse:
         """Replace the rules of a bucket."""
         rules = rules_in(await call.document(self._services, "CORSConfiguration"))
-        await self._services.bucket_settings.change(call.bucket, SETTING, stored_rules(rules))
+        await self._services.bucket_settings.change(call.bucket, SETTING, rules.stored)
         return web.Response()
 
     async def remove(self, call: S3Call) -> web.StreamResponse:
@@ -96,5 +95,5 @@ class Pages:
             settings = await self._bucket_settings.find(bucket) if bucket else {}
         except DynafsError:
             return None
-        rules = decoded_rules(settings.get(SETTING, ""))
+        rules = Cors.of(settings).rules
         return next((one for one in rules if one.fits(origin, method, headers)), None)

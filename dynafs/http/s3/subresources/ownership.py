@@ -1,10 +1,13 @@
 """Ownership of files. Whatever a client chooses, they belong to their bucket; one choice is that it has no ACL."""
 
 from collections.abc import Mapping
+from typing import get_args
 
 import msgspec
 from aiohttp import web
 
+from dynafs.files.acl_controls import OWNERSHIP as SETTING
+from dynafs.files.acl_controls import Ownership
 from dynafs.http.fields import Headers
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
@@ -12,11 +15,9 @@ from dynafs.http.s3.documents import Element
 from dynafs.http.s3.errors import S3Error
 from dynafs.services import Services
 
-#: The bucket's setting with what its client has chosen.
-SETTING = "ownership"
 HEADER = "X-Amz-Object-Ownership"
 WITHOUT_ACL = "BucketOwnerEnforced"
-CHOICES = (WITHOUT_ACL, "BucketOwnerPreferred", "ObjectWriter")
+CHOICES = get_args(Ownership)
 
 
 class OwnershipOperations:

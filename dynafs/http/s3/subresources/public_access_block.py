@@ -5,11 +5,13 @@ ones ineffective. Here, each does both. They do not bind operators (`dynafs key 
 """
 
 from collections.abc import Mapping, Sequence
+from typing import get_args
 
 import msgspec
 from aiohttp import web
 
 from dynafs.access import BucketRight
+from dynafs.files.acl_controls import SWITCHES, AclSwitch, PolicySwitch
 from dynafs.http.access.audit import DETAILS
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
@@ -17,10 +19,9 @@ from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.subresources.ownership import check_has_acl
 from dynafs.services import Services
 
-#: The bucket's settings with the switches that are on, and with the policy that has made it public.
-SWITCHES, POLICY = "public_access_block", "policy"
-ACL_SWITCHES = frozenset({"BlockPublicAcls", "IgnorePublicAcls"})
-POLICY_SWITCHES = frozenset({"BlockPublicPolicy", "RestrictPublicBuckets"})
+#: The bucket's setting with the policy that has made it public.
+POLICY = "policy"
+ACL_SWITCHES, POLICY_SWITCHES = frozenset(get_args(AclSwitch)), frozenset(get_args(PolicySwitch))
 _decoder = msgspec.json.Decoder(frozenset[str])
 
 

@@ -3,22 +3,13 @@
 from aiohttp import web
 
 from dynafs.errors import OutcomeUnknown, PreconditionFailed
+from dynafs.files.tags import BUCKET_TAGS_MAX, FILE_TAGS_MAX, SETTING, decoded_tags
 from dynafs.gateway import Attributes
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, check_version_id, xml_response
 from dynafs.http.s3.errors import S3Error
-from dynafs.http.s3.subresources.tags import (
-    BUCKET_TAGS_MAX,
-    FILE_TAGS_MAX,
-    decoded_tags,
-    tag_set,
-    tags_in,
-    tags_of,
-)
+from dynafs.http.s3.subresources.tags import tag_set, tags_in, tags_of
 from dynafs.services import Services
-
-#: The bucket's setting with its tags.
-SETTING = "tags"
 
 
 class TaggingOperations:

@@ -1,47 +1,25 @@
-"""Tags: short labels of files and buckets. They are stored as a JSON object, in the order of their keys."""
+"""Tags as S3 clients write and read them."""
 
-import re
 from collections.abc import Iterable, Mapping
 from urllib.parse import parse_qsl
 
-import msgspec
-
+from dynafs.errors import RequestInvalid
 from dynafs.files import Version
+from dynafs.files.tags import FILE_TAGS_MAX, decoded_tags, encoded_tags
 from dynafs.files.version import TAGS_FIELD
 from dynafs.http.fields import Headers
 from dynafs.http.s3.documents import Content, Element
 from dynafs.http.s3.errors import S3Error
 
-FILE_TAGS_MAX, BUCKET_TAGS_MAX = 10, 50
-#: In characters.
-KEY_SIZE_MAX, VALUE_SIZE_MAX = 128, 256
 HEADER, COUNT_HEADER = "X-Amz-Tagging", "X-Amz-Tagging-Count"
-_TEXT = re.compile(r"[\w .:/=+@-]*")
-_decoder = msgspec.json.Decoder(dict[str, str])
 
 
 def stored_tags(pairs: Iterable[tuple[str, str]], count_max: int) -> str:
     """Return tags as they are stored, empty for none. Raises S3Error."""
-    found: dict[str, str] = {}
-    for key, value in pairs:
-        if not 0 < len(key) <= KEY_SIZE_MAX or not _TEXT.fullmatch(key) or key.lower().startswith("aws:"):
-            raise S3Error(
-                "InvalidTag",
-                f"The TagKey you have provided is invalid: use 1 to {KEY_SIZE_MAX} letters, digits, spaces and "
-                "_.:/=+-@, and not aws: at its beginning",
-            )
-        if len(value) > VALUE_SIZE_MAX or not _TEXT.fullmatch(value):
-            raise S3Error(
-                "InvalidTag",
-                f"The TagValue you have provided is invalid: use at most {VALUE_SIZE_MAX} letters, digits, spaces and "
-                "_.:/=+-@",
-            )
-        if key in found:
-            raise S3Error("InvalidTag", "Cannot provide multiple Tags with the same key")
-        found[key] = value
-    if len(found) > count_max:
-        raise S3Error("InvalidTag", f"there can be at most {count_max} tags")
-    return msgspec.json.encode(found, order="sorted").decode() if found else ""
+    try:
+        return encoded_tags(pairs, count_max)
+    except RequestInvalid as error:
+        raise S3Error("InvalidTag", error.reason) from None
 
 
 def tags_in(document: Element, count_max: int, name: str = "TagSet") -> str:
@@ -77,11 +55,6 @@ def given_field(headers: Headers) -> dict[str, str]:
 def tags_of(version: Version) -> Mapping[str, str]:
     """Return the tags of a file."""
     return decoded_tags(version.metadata.get(TAGS_FIELD, ""))
-
-
-def decoded_tags(stored: str) -> Mapping[str, str]:
-    """Return tags by their keys. stored: empty for none."""
-    return _decoder.decode(stored) if stored else {}
 
 
 def tag_set(tags: Mapping[str, str]) -> Content:

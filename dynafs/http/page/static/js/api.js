@@ -115,7 +115,7 @@ async function failure(response) {
 }
 
 /** @param {string} text @returns {string} */
-function sentence(text) {
+export function sentence(text) {
   const first = text.charAt(0).toUpperCase() + text.slice(1);
   return /[.!?]$/.test(first) ? first : `${first}.`;
 }

@@ -10,6 +10,7 @@ import { follow } from "../repeat.js";
 import { folderAddress, go } from "../router.js";
 import { mayUse, rightsIn } from "../session.js";
 import { dropZone, pickFiles } from "../transfers/picking.js";
+import { editCors, editLifecycle } from "./bucket_rules.js";
 import { deleteBucket } from "./buckets.js";
 import { isBeingDeleted, newFolder, removeEntries } from "./changes.js";
 import { showDetails } from "./details.js";
@@ -210,13 +211,14 @@ class Folder {
     const rename = this.mayWrite && chosen.length === 1 && h("button", { class: "plain", onclick: () => this.rename(chosen) }, icon("edit"), "Rename");
     const isAll = isComplete && !this.filter.value && chosen.length === entries.length;
     const download = this.rights.has("read") && downloadLink(this.bucket, this.prefix, chosen, isAll);
-    fill(this.actions, chosen.length ? [download, rename, remove] : this.bucketDeletion());
+    fill(this.actions, chosen.length ? [download, rename, remove] : this.bucketActions());
   }
 
-  /** What deletes the whole bucket, in its first folder and for keys that may. */
-  bucketDeletion() {
+  /** What changes or deletes the whole bucket, in its first folder and for keys that may. */
+  bucketActions() {
     if (this.prefix || this.listing.isMissing || !this.rights.has("admin")) return null;
-    return h("button", { class: "plain soft", onclick: () => deleteBucket(this.bucket) }, "Delete bucket…");
+    const actions = { Lifecycle: editLifecycle, CORS: editCors, "Delete bucket…": deleteBucket };
+    return Object.entries(actions).map(([text, act]) => h("button", { class: "plain soft", onclick: () => act(this.bucket) }, text));
   }
 
   /** @param {Entry} entry */

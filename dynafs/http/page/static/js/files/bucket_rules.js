@@ -1,0 +1,105 @@
+/** The forms for a bucket's lifecycle and CORS rules. */
+
+import { h } from "../element.js";
+import { counted } from "../format.js";
+import { editRules } from "./rule_editor.js";
+
+/** @typedef {import("./rule_editor.js").Rule} Rule */
+
+const METHODS = ["GET", "HEAD", "PUT", "POST", "DELETE"];
+const DAYS = { type: "number", min: 1, max: 36500, placeholder: "Never" };
+const VERBATIM = { autocomplete: "off", autocapitalize: "off", spellcheck: "false" };
+
+/** @param {string} bucket */
+export function editLifecycle(bucket) {
+  return editRules(bucket, {
+    setting: "lifecycle",
+    title: "Lifecycle rules",
+    text: "Rules delete files for good, including those that are already stored. Days end at midnight UTC.",
+    create: (others) => ({ id: freeId(others) }),
+    fields: (rule) => [
+      input(rule, "id", "Name", { required: true, maxlength: 255 }),
+      input(rule, "prefix", "Path prefix", { placeholder: "All files", maxlength: 1024 }),
+      input(rule, "expire_days", "Expire after days", DAYS),
+      input(rule, "expire_on", "Or expire on a date", { type: "date", max: "9999-12-31" }),
+      input(rule, "abort_uploads_days", "Abort uploads after days", DAYS),
+      h("div", { class: "wide inline" }, checkbox("Enabled", rule.is_enabled ?? true, (isOn) => (rule.is_enabled = isOn))),
+    ],
+    effect: deletionInWords,
+  });
+}
+
+/** @param {Rule[]} rules */
+function freeId(rules) {
+  let number = 1;
+  while (rules.some((one) => one.id === `rule-${number}`)) number += 1;
+  return `rule-${number}`;
+}
+
+/** @param {Rule} rule */
+function deletionInWords({ prefix, is_enabled: isEnabled = true, expire_days: days, expire_on: date }) {
+  if (!isEnabled || !(days || date)) return "";
+  const files = prefix ? `files that begin with “${prefix}”` : "all files";
+  return `Deletes ${files} ${days ? `${counted(days, "day")} after their last write` : `from ${date} on, even new ones`}.`;
+}
+
+/** @param {string} bucket */
+export function editCors(bucket) {
+  return editRules(bucket, {
+    setting: "cors",
+    title: "CORS rules",
+    text: "Which web pages may use this bucket on the S3 port. The first matching rule decides. Rules grant no rights.",
+    isOrdered: true,
+    create: () => ({ origins: [], methods: ["GET"] }),
+    fields: (rule) => [
+      input(rule, "id", "Name", { placeholder: "Optional" }),
+      input(rule, "age_s", "Max age in seconds", { type: "number", min: 0, max: 2 ** 31 - 1, placeholder: "Optional" }),
+      list(rule, "origins", "Allowed origins", "https://*.example.com", "wide"),
+      methods(rule),
+      list(rule, "headers", "Allowed headers", "*"),
+      list(rule, "exposed", "Exposed headers", "ETag"),
+    ],
+  });
+}
+
+/** @param {Rule} rule */
+function methods(rule) {
+  const boxes = METHODS.map((method) =>
+    checkbox(method, rule.methods.includes(method), (isOn) => {
+      rule.methods = isOn ? [...rule.methods, method] : rule.methods.filter((/** @type {string} */ one) => one !== method);
+    }),
+  );
+  return h("fieldset", { class: "wide", "data-field": "methods" }, h("legend", {}, "Allowed methods"), h("div", { class: "inline" }, boxes));
+}
+
+/** @param {Rule} rule @param {string} name @param {string} label @param {Record<string, any>} attributes */
+function input(rule, name, label, attributes) {
+  const oninput = () => {
+    if (control.value === "") delete rule[name];
+    else rule[name] = control.type === "number" ? control.valueAsNumber : control.value;
+  };
+  const control = h("input", { ...VERBATIM, ...attributes, value: rule[name], oninput });
+  return field(name, label, control);
+}
+
+/** @param {Rule} rule @param {string} name @param {string} label @param {string} example @param {string} [layout] */
+function list(rule, name, label, example, layout) {
+  const oninput = () => {
+    rule[name] = control.value.split(/[\n,]/).map((one) => one.trim()).filter(Boolean);
+  };
+  const values = rule[name] ?? [];
+  const control = h("textarea", { ...VERBATIM, rows: Math.max(values.length, 2), placeholder: `One per line, such as ${example}`, value: values.join("\n"), oninput });
+  return field(name, label, control, layout);
+}
+
+/** @param {string} name @param {string} label @param {HTMLElement} control @param {string} [layout] */
+function field(name, label, control, layout) {
+  return h("div", { class: layout, "data-field": name }, h("label", { class: "field" }, h("span", {}, label), control));
+}
+
+/** @param {string} label @param {boolean} checked @param {(isOn: boolean) => void} set */
+function checkbox(label, checked, set) {
+  /** @type {HTMLInputElement} */
+  const box = h("input", { type: "checkbox", checked, oninput: () => set(box.checked) });
+  return h("label", { class: "inline" }, box, label);
+}

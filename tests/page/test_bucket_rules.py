@@ -1,0 +1,64 @@
+"""Editing the lifecycle and CORS rules of a bucket."""
+
+import re
+
+import pytest
+
+pytestmark = pytest.mark.asyncio(loop_scope="session")
+
+
+async def put(page, path, body):
+    response = await page.request.put(f"/v1/buckets/{path}", data=body, headers={"X-Dynafs-Console": "1"})
+    assert response.ok, await response.text()
+
+
+async def saved(page, expect, path):
+    await page.get_by_role("button", name="Save rules").click()
+    await expect(page.get_by_role("dialog")).to_have_count(0)
+    return (await (await page.request.get(f"/v1/buckets/{path}")).json())["rules"]
+
+
+async def test_lifecycle_edits_keep_what_the_form_cannot_show(open_page, expect):
+    page = await open_page("/", expected=("400",))
+    old = {"id": "old", "prefix": " a\nb", "is_enabled": False, "expire_on": "2040-01-31", "is_filter": False}
+    await put(page, "aging", {})
+    await put(page, "aging/lifecycle", {"rules": [old]})
+    await page.goto("/ui/files/aging/")
+    await page.get_by_role("button", name="Lifecycle").click()
+    await page.get_by_label("Abort uploads").fill("3")
+    await page.get_by_role("button", name="Add rule").click()
+    await page.get_by_role("button", name="Save rules").click()
+    second = page.get_by_role("group", name="Rule 2")
+    days = second.get_by_label("Expire after")
+    await expect(days).to_have_accessible_description(re.compile("does nothing"))
+    await expect(days).to_be_focused()
+    await days.fill("30")
+    await expect(second).to_contain_text("Deletes all files 30 days after")
+    rules = await saved(page, expect, "aging/lifecycle")
+    assert rules == [{**old, "abort_uploads_days": 3}, {"id": "rule-1", "expire_days": 30}]
+
+
+async def test_cors_edits_overwrite_no_concurrent_change(open_page, expect):
+    page = await open_page("/", expected=("400", "412"), viewport={"width": 360, "height": 720})
+    theirs = {"origins": ["*"], "methods": ["PUT", "GET"], "exposed": ["ETag"], "age_s": 0, "id": "<b>"}
+    await put(page, "site", {})
+    await page.goto("/ui/files/site/")
+    await page.get_by_role("button", name="CORS").click()
+    await expect(page.get_by_text("has no rules")).to_be_visible()
+    await put(page, "site/cors", {"rules": [theirs]})
+    await page.get_by_role("button", name="Save rules").click()
+    await expect(page.get_by_role("dialog")).to_contain_text("someone else has changed")
+    for name in ("Cancel", "CORS", "Add rule"):
+        await page.get_by_role("button", name=name).click()
+    origins = page.get_by_label("Allowed origins").last
+    await origins.fill("https://*.*.test")
+    await page.get_by_role("button", name="Save rules").click()
+    await expect(origins).to_have_accessible_description(re.compile("at most one wildcard"))
+    await origins.fill("https://a.test, https://b.test\n")
+    await page.get_by_label("POST").last.check()
+    await page.get_by_role("button", name="Move up").click()
+    mine = {"origins": ["https://a.test", "https://b.test"], "methods": ["GET", "POST"]}
+    assert await saved(page, expect, "site/cors") == [mine, theirs]
+    for name in ("CORS", "Remove", "Remove"):
+        await page.get_by_role("button", name=name).first.click()
+    assert await saved(page, expect, "site/cors") == []
