@@ -75,6 +75,8 @@ from dynafs.operations.restart_check import RestartChecks
 from dynafs.operations.ring_recovery import RingRecovery
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Clock, Peers, Store
+from dynafs.provisioning.catalog import Catalog
+from dynafs.provisioning.provisioner import Provisioner
 from dynafs.rebalance.partition_pull import PartitionPull
 from dynafs.rebalance.policy_survey import PolicySurvey
 from dynafs.rebalance.promise_settlement import PromiseSettlement
@@ -222,6 +224,11 @@ class Services:
         self.gateway = FileGateway(self.buckets, planner, self.uploader, self.assembly, own_writes, self.lister)
         self.multipart = MultipartGateway(planner, self.uploads, self.open_uploads, self.clock)
         self.authorize = Authorizer(self.bucket_access).authorize
+        catalog = Catalog(
+            self.cluster, self.clock, self.gateway, self.buckets, self.bucket_settings, self.quotas, self.public_access,
+            self.bucket_deleter, self.access_keys,
+        )  # fmt: skip
+        self.provisioner = Provisioner(catalog, self.authorize)
 
     def _compose_replica(self) -> None:
         """Create what answers peers."""

@@ -64,6 +64,7 @@ class Action(Enum):
     GET_CHUNK = "dynafs:GetChunk", Right.OPERATE
     INSPECT = "dynafs:Inspect", Right.INSPECT
     OPERATE = "dynafs:Operate", Right.OPERATE
+    EXPORT_SECRETS = "dynafs:ExportSecrets", Right.TOKEN
     #: Any valid key. The handler authorizes the files that the body or an upload id names.
     AUTHENTICATED = "dynafs:Authenticated", Right.ANY, _OWN_KEY
     OPEN = "dynafs:Open", Right.OPEN

@@ -23,6 +23,8 @@ ID_PATTERN = re.compile(r"[A-Za-z0-9_-]{3,128}")
 SCOPE_PATTERN = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}\*?|\*")
 #: An imported secret: printable ASCII without spaces. Short ones are refused, they can be guessed offline.
 SECRET_PATTERN = re.compile(r"[!-~]{16,128}")
+#: Random bytes of a generated secret: 40 characters, as S3 clients expect them.
+SECRET_SIZE_BYTES = 30
 GRANTS_MAX = 1000
 NAME_SIZE_MAX = 100
 

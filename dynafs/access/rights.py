@@ -24,6 +24,8 @@ class Right(StrEnum):
     CREATE = "create"
     INSPECT = "inspect"
     OPERATE = "operate"
+    TOKEN = "token"  # noqa: S105
+    """Only `http.token`; no key can be granted this."""
     ANY = "any"
     """Any valid key; the response holds only what the key may read."""
     OPEN = "open"
@@ -40,6 +42,7 @@ ALLOWED_BY: dict[Right, frozenset[str]] = {
     Right.CREATE: frozenset({"create", "admin"}),
     Right.INSPECT: frozenset({"inspect", "operate"}),
     Right.OPERATE: frozenset({"operate"}),
+    Right.TOKEN: frozenset(),
 }
 BUCKET_RIGHTS: tuple[BucketRight, ...] = get_args(BucketRight)
 CLUSTER_RIGHTS: tuple[ClusterRight, ...] = get_args(ClusterRight)

@@ -179,6 +179,10 @@ class AccessKeys:
                 continue  # revoked since the list was read
         return found
 
+    def secret_of(self, key: AccessKey) -> str | None:
+        """Return a key's secret, None if it has none or is unreadable."""
+        return self._sealer.open(key.id, key.sealed_secret) if key.sealed_secret else None
+
     def is_unreadable(self, key: AccessKey) -> bool:
         """Return whether a key's secret was sealed with a cluster secret that this node does not have."""
         return bool(key.sealed_secret) and self._sealer.open(key.id, key.sealed_secret) is None
@@ -202,7 +206,7 @@ class AccessKeys:
             if key is None:
                 raise NotFound("key", key_id)
             if self.is_unreadable(key):
-                return self._with_secret(key, secret)
+                return self.with_secret(key, secret)
             # The same secret means that this is a retry.
             if not hmac.compare_digest(self._sealer.open(key_id, key.sealed_secret) or "", secret):
                 raise RequestInvalid("id", f"{key_id} works; to replace it, create a new key and revoke this one")
@@ -225,7 +229,7 @@ class AccessKeys:
     async def store(self, key: AccessKey, secret: str = "") -> None:
         """Create or replace a key. secret: sealed into it; empty keeps the sealed one. Raises WriteQuorumLost."""
         if secret:
-            key = self._with_secret(key, secret)
+            key = self.with_secret(key, secret)
         await self._commit(key.id, self._draft(key))
 
     async def change(self, key_id: str, change: Callable[[AccessKey | None], AccessKey | None]) -> AccessKey | None:
@@ -257,7 +261,8 @@ class AccessKeys:
         upload_id = self._clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
         return Version(UNSTAMPED, VersionKind.FILE, upload_id, inline=msgspec.msgpack.encode(key))
 
-    def _with_secret(self, key: AccessKey, secret: str) -> AccessKey:
+    def with_secret(self, key: AccessKey, secret: str) -> AccessKey:
+        """Return a key with this secret sealed into it."""
         sealed = self._sealer.seal(key.id, secret, self._clock.random_bytes(NONCE_SIZE_BYTES))
         return msgspec.structs.replace(key, sealed_secret=sealed)
 
@@ -288,4 +293,4 @@ class AccessKeys:
     def _sealed_again(self, key: AccessKey | None) -> AccessKey | None:
         """Return the key with its secret sealed by the current cluster secret, None if that cannot be done."""
         secret = None if key is None else self._sealer.open(key.id, key.sealed_secret)
-        return None if key is None or secret is None else self._with_secret(key, secret)
+        return None if key is None or secret is None else self.with_secret(key, secret)

@@ -73,12 +73,16 @@ class BucketDeleter:
         task.add_done_callback(note_failure)
         await asyncio.shield(task)
 
+    async def check(self, bucket: str) -> None:
+        """Raise BucketNotEmpty or NotSafe if a bucket cannot be deleted now, NotFound, QuorumError."""
+        await self._check_empty(bucket, await self._buckets.find(bucket))
+        self._refuse(bucket, {node: "down" for node in self._cluster.others if not self._cluster.is_up(node)})
+
     async def _delete(self, bucket: str) -> None:
         await self._buckets.find_open(bucket)
         state = await self._buckets.read(bucket)
         # Most refusals end here, and do not disturb writers.
-        await self._check_empty(bucket, state.policy)
-        self._refuse(bucket, {node: "down" for node in self._cluster.others if not self._cluster.is_up(node)})
+        await self.check(bucket)
         mark = self._clock.random_bytes(MARK_SIZE_BYTES).hex()
         closed = BucketState(state.policy, state.draft(mark))
         try:

@@ -45,9 +45,9 @@ class PublicAccess:
         held = [known.key.rights_in(bucket) for bucket in buckets]
         return [tuple(one for one in BUCKET_RIGHTS if Right(one) in rights) for rights in held]
 
-    async def replace(self, bucket: str, rights: Sequence[BucketRight]) -> None:
+    async def replace(self, bucket: str, rights: Sequence[BucketRight], *, is_operator: bool = False) -> None:
         """Grant everyone these rights and no others; without any, the bucket is private. Other nodes apply it after at
-        most `access_keys.LIFETIME_S`.
+        most `access_keys.LIFETIME_S`. is_operator: set the grant whatever else the anonymous key has.
 
         Raises RequestInvalid when other grants of the anonymous key, or its end, stand against it, NotFound,
         BucketClosing, QuorumError.
@@ -59,7 +59,8 @@ class PublicAccess:
             if key is None and not rights:
                 return None
             found = _granting(key or new_anonymous_key(now_ms), bucket, rights)
-            _check(found, bucket, rights, now_ms)
+            if not is_operator:
+                _check(found, bucket, rights, now_ms)
             return found
 
         await self._keys.change(ANONYMOUS_ID, changed)

@@ -79,6 +79,10 @@ class Quotas:
         """Replace a bucket's quota. Other nodes use it after at most `QUOTA_LIFETIME_S`. Raises what
         `BucketSettings.change` raises."""
         await self._settings.change(bucket, SETTING, quota.stored)
+        self.drop(bucket)
+
+    def drop(self, bucket: str) -> None:
+        """Read a bucket's quota again for the next request."""
         self._known.pop(bucket, None)
 
     async def check(self, name: FileName, size_bytes: int, policy: QuorumPolicy, seen: Context | None = None) -> None:

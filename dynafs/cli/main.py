@@ -31,6 +31,7 @@ from dynafs.cli.operating.ring import ring_app
 from dynafs.cli.operating.storage import storage_app
 from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption, directory_path, shared_options
 from dynafs.cli.output import EXIT_USAGE, fail, message_of
+from dynafs.cli.spec.commands import add_spec_commands
 from dynafs.config.user_files import user_path
 from dynafs.errors import DynafsError
 
@@ -120,6 +121,7 @@ add_folder_commands(app)
 add_copy_commands(app)
 add_bucket_commands(app)
 add_lifecycle_command(app)
+add_spec_commands(app)
 add_lock_command(app)
 add_share_command(app)
 add_census_command(app)

@@ -10,6 +10,7 @@ from dynafs.api.operating.ring import Ring, RingHistory, RingPlan, RingStatus, R
 from dynafs.api.operating.ring_changes import ExpelledNode, RingChange, RingCommit, TrustedNode
 from dynafs.api.operating.ring_keys import RingKeys
 from dynafs.api.operating.ring_recovery import RecoveryCommit, RecoveryNodes, RecoveryPlan
+from dynafs.api.spec import Spec, SpecChange, SpecOutcome
 from dynafs.client.requests.connection import Connection, encoded
 from dynafs.client.requests.urls import quoted, quoted_name
 from dynafs.errors import AnswerUnexpected
@@ -17,6 +18,25 @@ from dynafs.errors import AnswerUnexpected
 
 class OperatorCalls(Connection):
     """All requests except those that read and write files. Each raises DynafsError as `request` does."""
+
+    async def export_spec(self, *, with_secrets: bool = False) -> Spec:
+        """Return all buckets and access keys. with_secrets: needs the node's http.token."""
+        if with_secrets:
+            return await self.json("POST", "/v1/spec/secrets", Spec)
+        return await self.json("GET", "/v1/spec", Spec)
+
+    async def apply_spec(self, spec: Spec, *, dry_run: bool = False, prune: bool = False) -> SpecOutcome:
+        """Make buckets and access keys match a spec. prune: remove what it omits.
+
+        An invalid spec changes nothing; the error has all its `problems` as evidence.
+        """
+        query = {"dry_run": "true" if dry_run else "", "prune": "true" if prune else ""}
+        changes: list[SpecChange] = []
+        while True:
+            outcome = await self.json("POST", "/v1/spec", SpecOutcome, data=encoded(spec), query=query)
+            changes += outcome.changes
+            if outcome.is_complete:
+                return SpecOutcome(changes, outcome.kept, outcome.warnings)
 
     async def ring(self) -> Ring:
         """Return the members of the ring and their shares."""

@@ -37,7 +37,7 @@ def fill_secrets(raw: dict[str, Any], source: Path, environment: Mapping[str, st
         if environment.get(variable):
             table[field] = environment[variable]
         elif file and isinstance(file, str):
-            table[field] = _read(f"{name}_file", Path(file), problems)
+            table[field] = read_secret(f"{name}_file", Path(file), problems)
     http = raw.get("http")
     if isinstance(http, dict) and http.get("tls_key") and isinstance(http["tls_key"], str):
         _check_private("http.tls_key", Path(http["tls_key"]), problems)
@@ -48,10 +48,10 @@ def secret_in(environment: Mapping[str, str], variable: str, problems: Problems)
     value, file = environment.get(variable, ""), environment.get(f"{variable}_FILE")
     if value and file:
         problems.add(variable, f"set either this or {variable}_FILE")
-    return _read(f"{variable}_FILE", user_path(file), problems) if file else value
+    return read_secret(f"{variable}_FILE", user_path(file), problems) if file else value
 
 
-def _read(field: str, path: Path, problems: Problems) -> str:
+def read_secret(field: str, path: Path, problems: Problems) -> str:
     """Return the secret in a file, without the newline at its end; "" after a problem."""
     _check_private(field, path, problems)
     try:

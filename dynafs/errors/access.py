@@ -27,7 +27,10 @@ class Forbidden(DynafsError):
 
     def __init__(self, right: str, bucket: str = "") -> None:
         where = f" in bucket {bucket}" if bucket else " of the cluster"
-        super().__init__(f"the key lacks the right to {right}{where}", right=right, bucket=bucket)
+        lack = f"the key lacks the right to {right}{where}"
+        super().__init__(
+            "this needs http.token, not an access key" if right == "token" else lack, right=right, bucket=bucket
+        )
 
 
 class KeyExists(DynafsError):

@@ -2,6 +2,7 @@
 
 import json
 import re
+from collections import Counter
 from collections.abc import AsyncIterator, Mapping
 from typing import TypeVar
 
@@ -124,7 +125,6 @@ def _field_of(error: msgspec.DecodeError | UnicodeDecodeError) -> str:
 
 
 def _check_unique(pairs: list[tuple[str, object]]) -> None:
-    names = [name for name, _ in pairs]
-    for name in set(names):
-        if names.count(name) > 1:
+    for name, count in Counter(name for name, _ in pairs).items():
+        if count > 1:
             raise RequestInvalid(name[:64] or "body", "given twice")

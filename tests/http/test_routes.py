@@ -62,7 +62,7 @@ def test_only_probes_and_logins_are_open_and_only_operators_change_the_cluster()
             is_of_bucket = route.path.startswith(("/v1/files/", "/v1/buckets/")) and not route.path.endswith("/quota")
             # Their bodies and records name the bucket, which the handlers judge.
             is_for_callers = route.path.startswith(("/v1/session", "/v1/signed-urls", "/v1/uploads", "/v1/copies"))
-            needed = (Right.WRITE, Right.ADMIN, Right.CREATE) if is_of_bucket else (Right.OPERATE,)
+            needed = (Right.WRITE, Right.ADMIN, Right.CREATE) if is_of_bucket else (Right.OPERATE, Right.TOKEN)
             assert is_for_callers or route.action.right in needed, route.path
         if route.action.right in (Right.READ, Right.WRITE, Right.ADMIN, Right.CREATE):
             assert "{bucket}" in route.path

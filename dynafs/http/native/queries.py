@@ -139,6 +139,13 @@ class SessionQuery(msgspec.Struct, frozen=True):
     bucket: JudgedBucket = ""
 
 
+class SpecQuery(msgspec.Struct, frozen=True):
+    """How a spec is applied."""
+
+    dry_run: Annotated[bool, Meta(description="only validate, and return the difference")] = False
+    prune: Annotated[bool, Meta(description="remove the keys, empty buckets and settings that the spec omits")] = False
+
+
 class CensusQuery(JobQuery, frozen=True):
     """How thorough a census is."""
 

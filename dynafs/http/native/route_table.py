@@ -35,6 +35,7 @@ from dynafs.api.operating.ring_changes import ExpelledNode, RingChange, RingComm
 from dynafs.api.operating.ring_keys import RingKeys
 from dynafs.api.operating.ring_recovery import RecoveryCommit, RecoveryNodes, RecoveryPlan
 from dynafs.api.outcomes import Outcome
+from dynafs.api.spec import SPEC_SIZE_BYTES_MAX, Spec, SpecOutcome
 from dynafs.api.uploads import Copy, NewUpload, Upload, UploadPart
 from dynafs.files.cors import Cors
 from dynafs.files.lifecycle import Lifecycle
@@ -65,6 +66,7 @@ from dynafs.http.native.operating.owners import OwnerRoutes
 from dynafs.http.native.operating.recovery import RecoveryRoutes
 from dynafs.http.native.operating.ring import RingRoutes
 from dynafs.http.native.operating.sessions import SessionRoutes
+from dynafs.http.native.operating.spec import SpecRoutes
 from dynafs.http.native.operating.trust import TrustRoutes
 from dynafs.http.native.outcomes import OutcomeRoutes, sent_key
 from dynafs.http.native.uploads import UploadRoutes, part_name, upload_id
@@ -254,6 +256,15 @@ KEYS = Resource(KeyRoutes, (
           takes=JsonBody(KeyExpiry, '{"expires_unix_ms": 1798761600000}')),
 ))  # fmt: skip
 
+SPEC = Resource(SpecRoutes, (
+    Route("GET", "/v1/spec", Action.OPERATE, SpecRoutes.export, "Export all buckets and keys", Spec),
+    Route("POST", "/v1/spec/secrets", Action.EXPORT_SECRETS, SpecRoutes.export_secrets,
+          "Export all buckets and keys, with secrets", Spec),
+    Route("POST", "/v1/spec", Action.OPERATE, SpecRoutes.apply, "Make buckets and keys match a spec", SpecOutcome,
+          query=queries.SpecQuery,
+          takes=JsonBody(Spec, '{"buckets": {"photos": {"public": ["get"]}}}', size_bytes_max=SPEC_SIZE_BYTES_MAX)),
+))  # fmt: skip
+
 _UPLOAD = "/v1/uploads/{upload}"
 UPLOADS = Resource(UploadRoutes, (
     Route("POST", "/v1/uploads", Action.AUTHENTICATED, UploadRoutes.begin, "Begin an upload in parts", Upload, 201,
@@ -294,7 +305,7 @@ DOCUMENT = Resource(lambda services: DocumentRoutes(ROUTES, limits_of(services))
 
 RESOURCES: tuple[Resource[Any], ...] = (
     FILES, FORMS, BUCKETS, ARCHIVES, INSPECTION, CHUNKS, OWNERS, RING, TRUST, RECOVERY, NODES, JOBS, EVENTS, KEYS,
-    JOINING, UPLOADS, OUTCOMES, SESSIONS, DOCUMENT,
+    JOINING, SPEC, UPLOADS, OUTCOMES, SESSIONS, DOCUMENT,
 )  # fmt: skip
 #: {path: the path that it is another spelling of}
 ALIASES = {"/v1/files/": "/v1/files"}

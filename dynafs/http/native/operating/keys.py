@@ -8,7 +8,7 @@ import msgspec
 from aiohttp import web
 
 from dynafs.access import ANONYMOUS_ID, AccessKey, check_key_id, check_secret
-from dynafs.access.key import new_anonymous_key
+from dynafs.access.key import SECRET_SIZE_BYTES, new_anonymous_key
 from dynafs.access.rights import BUCKET_RIGHTS, CLUSTER_RIGHTS
 from dynafs.api.keys import Key, KeyExpiry, KeyGrant, Keys, KeySecret, MadeKey, NewKey
 from dynafs.errors import KeyExists, NotFound, RequestInvalid
@@ -18,8 +18,8 @@ from dynafs.http.routing.parameters import NoQuery, decoded
 from dynafs.http.routing.route import Call, PlainCall
 from dynafs.services import Services
 
-#: Random bytes of an id and of a secret: 16 and 40 characters, as S3 clients expect them.
-ID_SIZE_BYTES, SECRET_SIZE_BYTES = 10, 30
+#: Random bytes of an id: 16 characters, as S3 clients expect them.
+ID_SIZE_BYTES = 10
 
 
 def key_id(rest: str) -> str:

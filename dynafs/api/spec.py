@@ -1,0 +1,83 @@
+"""A spec: buckets and access keys as they should be, and how a cluster differs from it."""
+
+from datetime import datetime
+from typing import Annotated, Any, Literal
+
+import msgspec
+from msgspec import UNSET, Meta, UnsetType
+
+from dynafs.access.rights import BucketRight, ClusterRight
+from dynafs.api.buckets import NewBucket
+from dynafs.api.keys import Grants, KeyId, KeyName, Secret
+from dynafs.api.result import Result
+from dynafs.api.scalars import BucketName, Copies, Count
+from dynafs.files.acl_controls import Ownership, Switch
+from dynafs.files.cors import CorsRules
+from dynafs.files.lifecycle import LifecycleRules
+from dynafs.files.quota import Quota
+
+SPEC_SIZE_BYTES_MAX = 8 << 20
+#: The path to a value, such as ("buckets", "photos", "cors", 0).
+Place = tuple[str | Count, ...]
+
+
+class BucketSpec(NewBucket, frozen=True, kw_only=True):
+    """A bucket. A field that is given replaces that setting as a whole; the others stay as they are.
+
+    for_copies: r and w apply only if the cluster has this many copies. owner: the key that may do everything in it, as
+    if it had created it. public: the rights of everyone. ownership: S3's object ownership, empty for none.
+    """
+
+    for_copies: Copies | UnsetType = UNSET
+    owner: KeyId | UnsetType = UNSET
+    public: tuple[BucketRight, ...] | UnsetType = UNSET
+    quota: Quota | UnsetType = UNSET
+    tags: dict[str, str] | UnsetType = UNSET
+    lifecycle: LifecycleRules | UnsetType = UNSET
+    cors: CorsRules | UnsetType = UNSET
+    public_access_block: tuple[Switch, ...] | UnsetType = UNSET
+    ownership: Literal[Ownership, ""] | UnsetType = UNSET
+
+
+class KeySpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """An access key. Fields that are not given stay as they are. expires: null for never. secret: a new key needs
+    one."""
+
+    name: KeyName | UnsetType = UNSET
+    grants: Grants | UnsetType = UNSET
+    rights: tuple[ClusterRight, ...] | UnsetType = UNSET
+    expires: Annotated[datetime, Meta(tz=True)] | UnsetType | None = UNSET
+    secret: Secret | UnsetType = UNSET
+
+
+class Spec(Result, frozen=True, forbid_unknown_fields=True):
+    """Buckets by name, and access keys by id."""
+
+    buckets: dict[BucketName, BucketSpec] = {}
+    access_keys: dict[KeyId, KeySpec] = msgspec.field(default_factory=dict, name="keys")
+
+
+class SpecChange(Result, frozen=True):
+    """One difference. before, after: null for a whole bucket or key, for a secret, and where there is no value."""
+
+    action: Literal["add", "change", "remove"]
+    at: Place
+    before: Any = None
+    after: Any = None
+
+
+class SpecRemark(Result, frozen=True):
+    """A warning or problem, and its place in the spec."""
+
+    at: Place
+    message: str
+
+
+class SpecOutcome(Result, frozen=True):
+    """changes: those that were made, or in a dry run would be. kept: what the cluster has and the spec omits.
+    is_complete: false if there are too many changes for one request; repeat it."""
+
+    changes: list[SpecChange]
+    kept: list[Place]
+    warnings: list[SpecRemark]
+    is_complete: bool = True

@@ -1,0 +1,1 @@
+"""`dynafs apply` and `dynafs export`, and the TOML file that they share."""

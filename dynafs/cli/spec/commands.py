@@ -1,0 +1,205 @@
+"""`dynafs apply` and `dynafs export`."""
+
+import os
+import secrets
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Annotated, NoReturn
+
+import msgspec
+import typer
+from msgspec import UNSET
+
+from dynafs.access.key import ANONYMOUS_ID, ID_PATTERN, SECRET_SIZE_BYTES
+from dynafs.api.spec import SPEC_SIZE_BYTES_MAX, Spec, SpecOutcome, SpecRemark
+from dynafs.cli.operating.transition import YesOption
+from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption
+from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, fail, message_of, show, talk
+from dynafs.cli.spec.reading import SpecFile
+from dynafs.cli.spec.secret_files import read_key_secret, replace_file, save_secrets
+from dynafs.cli.spec.toml_text import dotted
+from dynafs.cli.spec.writing import change_lines, spec_text
+from dynafs.cli.terminal import Screen, err, out, print_json, print_text
+from dynafs.client import DynafsClient
+from dynafs.config.user_files import decode_text, user_path
+from dynafs.errors import RequestInvalid, ServerRefused
+
+#: Of what a file omits, so many are named; --json has all.
+KEPT_SHOWN_MAX = 10
+
+
+def add_spec_commands(app: typer.Typer) -> None:
+    """Register the commands."""
+    for command in (apply, export):
+        app.command()(command)
+
+
+def apply(
+    paths: Annotated[
+        list[str], typer.Option("--file", "-f", metavar="FILE", help="A TOML file; - for standard input.")
+    ],
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only validate, and show the difference.")] = False,
+    prune: Annotated[
+        bool, typer.Option("--prune", help="Remove the keys, empty buckets and settings that the file omits.")
+    ] = False,
+    folder: Annotated[
+        Path | None,
+        typer.Option(
+            "--generate-secrets",
+            metavar="DIRECTORY",
+            parser=user_path,
+            help="Give new keys without a secret one in DIRECTORY/ID.",
+        ),
+    ] = None,
+    yes: YesOption = False,
+    url: UrlOption = DEFAULT_URL,
+    token: TokenOption = "",
+    ca: CaOption = "",
+    as_json: JsonOption = False,
+) -> None:
+    """Create and update buckets and access keys to match a file.
+
+    Nothing changes unless the whole file is valid. What it omits is kept.
+    """
+    if len(paths) > 1:
+        fail("apply takes one file; to combine several: cat A B | dynafs apply -f -", EXIT_USAGE)
+    file = _read(paths[0])
+    if file.problems:
+        _refuse(file, file.problems, EXIT_USAGE, as_json=as_json)
+    generated: dict[str, str] = {}
+
+    async def send(client: DynafsClient, *, dry_run: bool) -> SpecOutcome:
+        try:
+            return await client.apply_spec(file.spec, dry_run=dry_run, prune=prune)
+        except ServerRefused as error:
+            if error.remote_code != RequestInvalid.code or "problems" not in error.evidence:
+                raise
+            _refuse(file, msgspec.convert(error.evidence["problems"], list[SpecRemark]), EXIT_REFUSED, as_json=as_json)
+
+    async def compare(client: DynafsClient) -> SpecOutcome:
+        if folder is not None:
+            generated.update(_fill_secrets(file.spec, {key.id for key in await client.keys()}, folder))
+        return await send(client, dry_run=True)
+
+    async def change(client: DynafsClient) -> SpecOutcome:
+        if folder is not None and generated:
+            save_secrets(folder, generated)  # first, so that no key exists whose secret is lost
+        return await send(client, dry_run=False)
+
+    outcome = talk(url, token, ca, compare, as_json=as_json)
+    if outcome.changes and not dry_run:
+        if prune and not yes and any(one.action == "remove" for one in outcome.changes):
+            _print_changes(outcome, err)
+            confirm("Apply these changes?")
+        outcome = talk(url, token, ca, change, as_json=as_json)
+    show(outcome, lambda found: _print_outcome(file, found, dry_run=dry_run), as_json=as_json)
+
+
+def _read(name: str) -> SpecFile:
+    path, shown = user_path(name), "standard input" if name == "-" else name
+    try:
+        if name == "-":
+            data = sys.stdin.buffer.read(SPEC_SIZE_BYTES_MAX + 1)
+        else:
+            with path.open("rb") as source:
+                data = source.read(SPEC_SIZE_BYTES_MAX + 1)
+        if len(data) > SPEC_SIZE_BYTES_MAX:
+            fail(f"{shown}: larger than {SPEC_SIZE_BYTES_MAX >> 20} MiB; split it", EXIT_USAGE)
+        return SpecFile(shown, decode_text(data, shown), path.parent)
+    except OSError as error:
+        fail(message_of(error), EXIT_USAGE)
+
+
+def _refuse(file: SpecFile, problems: Sequence[SpecRemark], code: int, *, as_json: bool) -> NoReturn:
+    message = "the file cannot be applied"
+    if as_json:
+        print_json({"error": {"code": RequestInvalid.code, "message": message, "problems": problems}})
+    fail(message, code, file.describe(problems))
+
+
+def _fill_secrets(spec: Spec, existing: set[str], folder: Path) -> dict[str, str]:
+    """Give the new keys of a spec the secrets in a folder, or random ones. Return the random ones by key id."""
+    generated = {}
+    for key_id, key in spec.access_keys.items():
+        if key.secret is not UNSET or key_id in existing or key_id == ANONYMOUS_ID or not ID_PATTERN.fullmatch(key_id):
+            continue
+        if not (folder / key_id).exists():
+            generated[key_id] = secrets.token_urlsafe(SECRET_SIZE_BYTES)
+        try:
+            secret = generated.get(key_id) or read_key_secret(folder / key_id)
+        except ValueError as error:
+            raise RequestInvalid("--generate-secrets", str(error)) from None
+        spec.access_keys[key_id] = msgspec.structs.replace(key, secret=secret)
+    return generated
+
+
+def _print_changes(outcome: SpecOutcome, screen: Screen) -> None:
+    for change in outcome.changes:
+        for line in change_lines(change):
+            screen.say(line)
+
+
+def _print_outcome(file: SpecFile, outcome: SpecOutcome, *, dry_run: bool) -> None:
+    for warning in file.describe(outcome.warnings):
+        err.warn(warning)
+    _print_changes(outcome, out)
+    if outcome.kept:
+        # Settings first: whoever has deleted the line `public` must see that the bucket is still public.
+        named = ", ".join(map(dotted, sorted(outcome.kept, key=len, reverse=True)[:KEPT_SHOWN_MAX]))
+        more = len(outcome.kept) - KEPT_SHOWN_MAX
+        out.say(f"not in the file, kept without --prune: {named}" + (f" and {more} more" if more > 0 else ""))
+    out.say("no changes" if not outcome.changes else "dry run: nothing was changed" if dry_run else "applied")
+
+
+def export(
+    output: Annotated[
+        str, typer.Option("--output", "-o", metavar="FILE", help="File to write; - for standard output.")
+    ] = "-",
+    folder: Annotated[
+        Path | None,
+        typer.Option(
+            "--secrets",
+            metavar="DIRECTORY",
+            parser=user_path,
+            help="Also save each key's secret as DIRECTORY/ID; needs http.token.",
+        ),
+    ] = None,
+    url: UrlOption = DEFAULT_URL,
+    token: TokenOption = "",
+    ca: CaOption = "",
+    as_json: JsonOption = False,
+) -> None:
+    """Write all buckets and access keys as a file for `dynafs apply`.
+
+    It has their settings, but no stored files and no secrets.
+    """
+    if as_json and (output != "-" or folder is not None):
+        fail("--json only prints; it cannot be combined with --output or --secrets", EXIT_USAGE)
+    path = user_path(output)
+    # A device or pipe must be written to, not replaced.
+    is_stream = output == "-" or (path.exists() and not path.is_file())
+
+    async def work(client: DynafsClient) -> None:
+        spec = await client.export_spec(with_secrets=folder is not None)
+        text = spec_text(
+            spec, {} if folder is None else _export_secrets(spec, folder, None if is_stream else path.parent)
+        )
+        if output == "-":
+            show(spec, lambda _: print_text(text), as_json=as_json)
+        elif is_stream:
+            path.write_bytes(text.encode())
+        else:
+            replace_file(path.resolve(), text)
+
+    talk(url, token, ca, work, as_json=as_json)
+
+
+def _export_secrets(spec: Spec, folder: Path, start: Path | None) -> dict[str, str]:
+    """Save the secrets and return their paths, relative to the spec's folder if known, so that both can be moved."""
+    found = {key_id: key.secret for key_id, key in spec.access_keys.items() if key.secret is not UNSET}
+    for key_id in sorted(spec.access_keys.keys() - {*found, ANONYMOUS_ID}):
+        err.warn(f"the secret of {key_id} cannot be opened with this cluster.secret and is left out")
+    save_secrets(folder, found)
+    named = folder.resolve() if start is None else Path(os.path.relpath(folder.resolve(), start.resolve()))
+    return {key_id: str(named / key_id) for key_id in found}

@@ -1,0 +1,131 @@
+"""Reads a spec file. Unlike the API's JSON, it has sizes with units, dates, and references to secrets."""
+
+import os
+import re
+import tomllib
+from collections.abc import Iterable
+from datetime import UTC, date, datetime, time
+from pathlib import Path
+from typing import Any, TypeVar
+
+import msgspec
+import typer
+
+from dynafs.api.spec import BucketSpec, KeySpec, Place, Spec, SpecRemark
+from dynafs.cli.arguments import parse_size_bytes
+from dynafs.cli.spec.secret_files import read_key_secret
+from dynafs.cli.spec.toml_text import dotted, line_numbers
+from dynafs.config.user_files import user_path
+
+S = TypeVar("S", BucketSpec, KeySpec)
+
+_SOURCES = ("secret_file", "secret_env")
+_PATH_PART = re.compile(r"\.(\w+)|\[(\d+)\]")
+_UNKNOWN = re.compile(r"Object contains unknown field `(.*)`", re.DOTALL)
+
+
+class SpecFile:
+    """A parsed file. Its `spec` is complete only if it has no `problems`."""
+
+    def __init__(self, name: str, text: str, folder: Path) -> None:
+        """folder: where relative paths of secrets begin."""
+        self._name, self._text, self._folder = name, text, folder
+        self.problems: list[SpecRemark] = []
+        try:
+            tables = tomllib.loads(text)
+        except (ValueError, RecursionError) as error:
+            self._refuse((), f"not valid TOML: {error}")
+            self._text, tables = "", {}
+        self.spec = Spec(self._section(tables, "buckets", BucketSpec), self._section(tables, "keys", KeySpec))
+        for other in tables:
+            self._refuse((other,), "unknown table; use [buckets.NAME] and [keys.ID]")
+
+    def describe(self, remarks: Iterable[SpecRemark]) -> list[str]:
+        """Return remarks as FILE:LINE: PLACE: MESSAGE, in the order of the file."""
+        lines, found = line_numbers(self._text), []
+        for one in remarks:
+            # Not as far up as the section: what is to be pruned has no line.
+            places = [one.at, *(one.at[:size] for size in range(len(one.at) - 1, 1, -1))]
+            line = next((lines[place] for place in places if place in lines), 0)
+            parts = (f"{self._name}:{line}" if line else self._name, dotted(one.at), one.message)
+            found.append((line, ": ".join(filter(None, parts))))
+        return [text for _, text in sorted(found)]
+
+    def _refuse(self, at: Place, message: str) -> None:
+        self.problems.append(SpecRemark(at, message))
+
+    def _section(self, tables: dict[str, Any], section: str, kind: type[S]) -> dict[str, S]:
+        entries, found = tables.pop(section, {}), {}
+        advice = f"use a table for each one: [{section}.NAME]"
+        if not isinstance(entries, dict):
+            self._refuse((section,), advice)
+            return {}
+        for name, table in entries.items():
+            if isinstance(table, dict):
+                found[name] = self._entry((section, name), table, kind)
+            else:
+                self._refuse((section, name), advice)
+        return found
+
+    def _entry(self, at: Place, table: dict[str, Any], kind: type[S]) -> S:
+        """Convert field by field, so that one problem does not hide the next."""
+        known = [one for field in kind.__struct_fields__ for one in (_SOURCES if field == "secret" else (field,))]
+        fields: dict[str, object] = {}
+        if all(source in table for source in _SOURCES):
+            self._refuse(at, "set either secret_file or secret_env")
+        for field, value in table.items():
+            if field not in known:
+                hint = "; a name with dots needs quotes" if isinstance(value, dict) else ""
+                self._refuse((*at, field), f"unknown setting; use {', '.join(known)}{hint}")
+                continue
+            try:
+                given = {"secret": self._secret(field, value)} if field in _SOURCES else {field: _plain(field, value)}
+                msgspec.convert(given, kind)
+                fields |= given
+            except msgspec.ValidationError as error:
+                self.problems.append(_located(at, error))
+            except (ValueError, typer.BadParameter) as error:
+                self._refuse((*at, field), str(error))
+        return msgspec.convert(fields, kind)
+
+    def _secret(self, field: str, source: object) -> str:
+        """Return the secret in a file or variable. Raises ValueError."""
+        if not isinstance(source, str):
+            raise ValueError("write its name in quotes")  # noqa: TRY004
+        if field == "secret_file":
+            return read_key_secret(self._folder / user_path(source))
+        if secret := os.environ.get(source, "").strip():
+            return secret
+        # Without its name, which may be a secret in the wrong place.
+        raise ValueError("this environment variable is not set, or empty")
+
+
+def _plain(field: str, value: Any) -> Any:
+    """Return a value as the API has it. Raises BadParameter, ValueError."""
+    if field == "quota" and isinstance(value, dict):
+        return {name: _plain(name, one) for name, one in value.items()}
+    if "size_bytes" in field and isinstance(value, str):
+        return parse_size_bytes(value.replace(" ", ""))
+    return _expiry(value) if field == "expires" else value
+
+
+def _expiry(value: object) -> datetime | None:
+    if value == "never":
+        return None
+    for kind in (date, datetime):
+        try:
+            found = msgspec.convert(value, kind)
+        except msgspec.ValidationError:
+            continue
+        return found if isinstance(found, datetime) else datetime.combine(found, time(), UTC)
+    raise ValueError('use a date such as 2030-01-31, a time such as 2030-01-31T12:00:00Z, or "never"')
+
+
+def _located(entry: Place, error: msgspec.ValidationError) -> SpecRemark:
+    """Return an error of msgspec, which ends with a JSON path, as a problem within an entry."""
+    message, _, path = str(error).rpartition(" - at `")
+    within = [name or int(index) for name, index in _PATH_PART.findall(path.partition("[...]")[0])]
+    if unknown := _UNKNOWN.fullmatch(message):
+        return SpecRemark((*entry, *within, unknown[1]), "unknown setting")
+    message = message.replace(" | null", "").replace("`object`", "`table`").replace("enum ", "").removeprefix("Object ")
+    return SpecRemark((*entry, *within), message[:1].lower() + message[1:])

@@ -1,0 +1,43 @@
+"""The secrets of access keys in a directory: one private file for each, named by the key's id."""
+
+import os
+import tempfile
+from collections.abc import Mapping
+from pathlib import Path
+
+from dynafs.access import check_key_id
+from dynafs.config.problems import Problems
+from dynafs.config.secret_files import read_secret
+from dynafs.errors import ConfigError
+
+
+def read_key_secret(path: Path) -> str:
+    """Return the secret in a file, by the same rules as a node's own secrets. Raises ValueError."""
+    problems = Problems()
+    secret = read_secret("secret", path, problems)
+    try:
+        problems.raise_if_any()
+    except ConfigError as error:
+        raise ValueError(error.message.removeprefix("secret: ")) from None
+    return secret.strip()
+
+
+def save_secrets(folder: Path, secrets: Mapping[str, str]) -> None:
+    """Write secrets, given by key id. Raises OSError."""
+    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+    for key_id, secret in secrets.items():
+        replace_file(folder / check_key_id(key_id), f"{secret}\n")
+
+
+def replace_file(path: Path, text: str) -> None:
+    """Atomically write a file that only its owner can read. Raises OSError."""
+    try:
+        with tempfile.TemporaryDirectory(dir=path.parent, prefix=".dynafs-") as scratch:
+            descriptor, draft = tempfile.mkstemp(dir=scratch)
+            with os.fdopen(descriptor, "wb") as file:
+                file.write(text.encode())
+                file.flush()
+                os.fsync(descriptor)
+            Path(draft).replace(path)
+    except OSError as error:
+        raise OSError(error.errno, error.strerror, str(path)) from None

@@ -1,0 +1,64 @@
+"""Writes a spec file, and differences in the same notation."""
+
+from collections.abc import Iterator, Mapping
+from datetime import date, datetime
+from typing import Any
+
+import msgspec
+
+from dynafs.api.spec import Spec, SpecChange
+from dynafs.cli.spec.toml_text import dotted, inline
+
+_SIGNS = {"add": "+", "change": "~", "remove": "-"}
+
+
+def spec_text(spec: Spec, secret_files: Mapping[str, str]) -> str:
+    """Return a spec as TOML, never with a secret in it. secret_files: paths by key id."""
+    lines = ["# Buckets and access keys, for `dynafs apply -f FILE`."]
+    for section, entries in msgspec.to_builtins(spec, builtin_types=(date, datetime)).items():
+        for name, fields in entries.items():
+            if fields.pop("secret", None):
+                fields["secret_file"] = secret_files[name]
+            lines += ["", f"[{dotted((section, name))}]", *_assignments(fields)]
+            for field, value in fields.items():
+                for rule in value if _is_rules(value) else ():
+                    lines += ["", f"[[{dotted((section, name, field))}]]", *_assignments(rule)]
+    return "\n".join(lines) + "\n"
+
+
+def change_lines(change: SpecChange) -> Iterator[str]:
+    """Yield a change as a diff. Of rules and tables, only the entries that differ."""
+    place, field = dotted(change.at), str(change.at[-1])
+    before, after = (_entries(place, _readable(field, value)) for value in (change.before, change.after))
+    if set(before) == set(after):
+        yield f"{_SIGNS[change.action]} {place}{' (order of rules)' if before else ''}"
+    yield from (f"- {line}" for line in before if line not in after)
+    yield from (f"+ {line}" for line in after if line not in before)
+
+
+def _entries(place: str, value: Any) -> list[str]:
+    if isinstance(value, dict):
+        return [f"{place}.{dotted((key,))} = {inline(one)}" for key, one in value.items()]
+    if _is_rules(value):
+        return [f"{place}[] = {inline(rule)}" for rule in value]
+    return [] if value is None else [f"{place} = {inline(value)}"]
+
+
+def _assignments(fields: Mapping[str, object]) -> list[str]:
+    return [f"{field} = {inline(_readable(field, value))}" for field, value in fields.items() if not _is_rules(value)]
+
+
+def _is_rules(value: object) -> bool:
+    return isinstance(value, list | tuple) and any(isinstance(one, dict) for one in value)
+
+
+def _readable(field: str, value: object) -> object:
+    """Return a value without nulls, which TOML lacks, and with units for round sizes."""
+    if isinstance(value, dict):
+        return {name: _readable(name, one) for name, one in value.items() if one is not None}
+    if "size_bytes" in field and isinstance(value, int):
+        for bits, unit in ((40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")):
+            count, rest = divmod(value, 1 << bits)
+            if 0 < count < 1_000_000 and not rest:
+                return f"{count}{unit}"
+    return value

@@ -1,0 +1,121 @@
+"""Buckets in a spec: exporting one, and planning its changes."""
+
+from collections.abc import Mapping
+from functools import partial
+
+import msgspec
+from msgspec import UNSET
+
+from dynafs.access import ANONYMOUS_ID, Action
+from dynafs.access.rights import BUCKET_RIGHTS, given_by
+from dynafs.api.spec import BucketSpec, SpecChange
+from dynafs.catalog.bucket_settings import stored_setting
+from dynafs.catalog.buckets import MAKER
+from dynafs.errors import RequestInvalid
+from dynafs.files import BucketPolicy
+from dynafs.files.acl_controls import SWITCHES
+from dynafs.files.name import check_bucket
+from dynafs.provisioning.catalog import Catalog, State
+from dynafs.provisioning.plan import Plan, Step, given_fields
+from dynafs.provisioning.settings import SETTINGS, value_of
+from dynafs.quorum import QuorumPolicy
+
+
+def export_bucket(state: State, name: str) -> BucketSpec:
+    """Return the spec of an existing bucket, in a form that suits any number of copies."""
+    policy, settings = state.buckets[name]
+    fields = msgspec.structs.asdict(policy)
+    if (policy.r, policy.w) == (state.default.r, state.default.w):
+        del fields["r"], fields["w"]
+    else:
+        fields["for_copies"] = state.n
+    if settings.get(MAKER) in state.keys:
+        fields["owner"] = settings[MAKER]
+    fields["public"] = state.keys[ANONYMOUS_ID].grants.get(name)
+    fields |= {setting: value_of(setting, settings) for setting in SETTINGS}
+    return BucketSpec(**{field: value for field, value in fields.items() if value is not None})
+
+
+async def plan_buckets(plan: Plan) -> None:
+    """Add the steps for all buckets. Raises ReadQuorumLost."""
+    for name, spec in plan.spec.buckets.items():
+        with plan.checking("buckets", name):
+            _plan_bucket(plan, check_bucket(name), spec)
+    for name in plan.state.buckets:
+        at = ("buckets", name)
+        if name not in plan.spec.buckets and plan.removes(at):
+            with plan.checking(*at):
+                await plan.catalog.deleter.check(name)
+            delete = partial(plan.catalog.deleter.delete, name)
+            plan.steps.append(Step([SpecChange("remove", at)], delete, Action.DELETE_BUCKET, name))
+
+
+def _plan_bucket(plan: Plan, name: str, spec: BucketSpec) -> None:
+    at, fixed = ("buckets", name), _fixed_fields(plan, name, spec)
+    if name in plan.state.buckets:
+        policy, settings = plan.state.buckets[name]
+        current = {**msgspec.structs.asdict(policy), "owner": settings.get(MAKER, "not set")}
+        for field, value in fixed.items():
+            if value != current[field]:
+                plan.refuse((*at, field), f"is {current[field]} and cannot be changed while the bucket exists")
+    else:
+        policy, settings = _plan_creation(plan, name, fixed), {}
+    for field, setting in SETTINGS.items():
+        with plan.checking(*at, field):
+            given = getattr(spec, field)
+            stored = "" if given is UNSET else stored_setting(field, setting.encode(given, policy))
+            wanted = UNSET if given is UNSET else value_of(field, {field: stored})
+            if change := plan.difference((*at, field), value_of(field, settings), wanted):
+                store = partial(_store, plan.catalog, name, field, stored)
+                plan.steps.append(Step([change], store, setting.action, name))
+                settings = {**settings, field: stored}
+    with plan.checking(*at, "public"):
+        _plan_public(plan, name, spec, settings)
+
+
+def _fixed_fields(plan: Plan, name: str, spec: BucketSpec) -> dict[str, object]:
+    """Return the given fields that only a bucket's creation sets."""
+    fields, n = {*BucketPolicy.__struct_fields__, "owner"}, plan.state.n
+    if spec.for_copies not in (UNSET, n):
+        fields -= {"r", "w"}
+        plan.warn(("buckets", name, "for_copies"), f"r and w are ignored, because this cluster has n={n}")
+    return {field: value for field, value in given_fields(spec).items() if field in fields}
+
+
+def _plan_creation(plan: Plan, name: str, fixed: Mapping[str, object]) -> BucketPolicy:
+    at, chosen = ("buckets", name), dict(fixed)
+    owner = chosen.pop("owner", None)
+    if owner is not None and (
+        owner == ANONYMOUS_ID or not (owner in plan.state.keys or owner in plan.spec.access_keys)
+    ):
+        plan.refuse((*at, "owner"), "there is no such access key, neither in the spec nor in the cluster")
+    policy = msgspec.structs.replace(plan.state.default, **chosen)
+    for check in (policy.check, QuorumPolicy(plan.state.n, policy.r, policy.w, policy.is_available).check):
+        try:
+            check()
+        except RequestInvalid as error:
+            plan.refuse((*at, error.field) if error.field in chosen else at, error.reason)
+    changes = [SpecChange("add", at), *(SpecChange("add", (*at, field), after=value) for field, value in fixed.items())]
+    make = partial(plan.catalog.buckets.make, name, policy, {MAKER: str(owner)} if owner else {})
+    plan.steps.append(Step(changes, make, Action.CREATE_BUCKET, name))
+    return policy
+
+
+def _plan_public(plan: Plan, name: str, spec: BucketSpec, settings: Mapping[str, str]) -> None:
+    at = ("buckets", name, "public")
+    rights = tuple(one for one in BUCKET_RIGHTS if one in (spec.public or ()))
+    if change := plan.difference(at, plan.anonymous.grants.get(name), UNSET if spec.public is UNSET else rights):
+        plan.anonymous = plan.anonymous.without_grant(name, BUCKET_RIGHTS).with_grant(name, rights)
+        plan.steps.append(Step([change], partial(plan.catalog.public.replace, name, rights, is_operator=True)))
+    if plan.anonymous.is_expired(plan.catalog.clock.wall_ms()):
+        if rights:
+            plan.warn(at, "has no effect, because the key anonymous has expired")
+    elif spec.public is not UNSET and plan.anonymous.rights_in(name) != given_by(rights):
+        plan.warn(at, "everyone has more rights than these, through a prefix in keys.anonymous.grants")
+    elif plan.anonymous.rights_in(name) and value_of(SWITCHES, settings):
+        plan.warn(at, f"the bucket is public despite its {SWITCHES}, which binds only S3 clients")
+
+
+async def _store(catalog: Catalog, bucket: str, setting: str, stored: str) -> None:
+    await catalog.settings.change(bucket, setting, stored)
+    catalog.quotas.drop(bucket)

@@ -1,0 +1,68 @@
+"""The services that provisioning uses, and the state that it reads through them."""
+
+import asyncio
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from dynafs.access import ANONYMOUS_ID, AccessKey
+from dynafs.access.key import new_anonymous_key
+from dynafs.catalog.access_keys import AccessKeys
+from dynafs.catalog.bucket_deletion import BucketDeleter
+from dynafs.catalog.bucket_settings import BucketSettings
+from dynafs.catalog.buckets import Buckets
+from dynafs.catalog.public_access import PublicAccess
+from dynafs.catalog.quotas import Quotas
+from dynafs.errors import NotFound
+from dynafs.files import BucketPolicy
+from dynafs.gateway import FileGateway
+from dynafs.membership.cluster import Cluster
+from dynafs.ports import Clock
+
+#: Buckets that are read at the same time.
+PAGE_BUCKETS = 100
+
+
+class ExistingBucket(NamedTuple):
+    """policy: with the quorums in effect. settings: as stored."""
+
+    policy: BucketPolicy
+    settings: Mapping[str, str]
+
+
+class State(NamedTuple):
+    """A cluster's number of copies, default policy, buckets and keys. The anonymous key is always among them."""
+
+    n: int
+    default: BucketPolicy
+    buckets: dict[str, ExistingBucket]
+    keys: dict[str, AccessKey]
+
+
+class Catalog(NamedTuple):
+    """Everything that stores buckets and keys."""
+
+    cluster: Cluster
+    clock: Clock
+    gateway: FileGateway
+    buckets: Buckets
+    settings: BucketSettings
+    quotas: Quotas
+    public: PublicAccess
+    deleter: BucketDeleter
+    keys: AccessKeys
+
+    async def read(self) -> State:
+        """Return the current state, past all caches. Raises ReadQuorumLost."""
+        buckets: dict[str, ExistingBucket] = {}
+        after: bytes | None = b""
+        while after is not None:
+            page = await self.gateway.list_buckets("", "", after, PAGE_BUCKETS)
+            names, after = [name for name, _ in page.files], page.after
+            found = await asyncio.gather(*map(self.buckets.read, names), return_exceptions=True)
+            for name, one in zip(names, found, strict=True):
+                if not isinstance(one, BaseException):
+                    buckets[name] = ExistingBucket(self.buckets.in_effect(one.policy), one.version.metadata)
+                elif not isinstance(one, NotFound):
+                    raise one
+        keys = {ANONYMOUS_ID: new_anonymous_key(0)} | {key.id: key for key in await self.keys.all()}
+        return State(self.cluster.view.n, self.buckets.default, buckets, keys)

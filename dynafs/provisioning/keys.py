@@ -1,0 +1,139 @@
+"""Access keys in a spec: exporting one, and planning its changes.
+
+A grant of the anonymous key for a bucket appears as that bucket's `public`. The key itself has only the others: for
+prefixes, and for buckets that do not exist yet.
+"""
+
+import hmac
+from collections.abc import Container, Mapping
+from datetime import UTC, datetime, timedelta
+from functools import partial
+from typing import Any
+
+import msgspec
+from msgspec import UNSET
+
+from dynafs.access import ANONYMOUS_ID, AccessKey, check_key_id, check_secret
+from dynafs.access.key import new_anonymous_key
+from dynafs.api.spec import KeySpec, SpecChange
+from dynafs.errors import NotFound, RequestInvalid
+from dynafs.gateway.authorization import ROOT_KEY
+from dynafs.provisioning.catalog import State
+from dynafs.provisioning.plan import Plan, Step, given_fields
+
+_EPOCH, _MS = datetime.fromtimestamp(0, UTC), timedelta(milliseconds=1)
+
+
+def export_key(state: State, key: AccessKey, secret: str | None) -> KeySpec:
+    """Return the spec of an existing key."""
+    fields = {**_fields_of(key, state.buckets if key.is_anonymous else ()), "secret": secret}
+    return KeySpec(**{field: value for field, value in fields.items() if value})
+
+
+def plan_keys(plan: Plan, caller: AccessKey) -> None:
+    """Add the steps for all keys."""
+    specs = {ANONYMOUS_ID: KeySpec(), **plan.spec.access_keys}
+    for key_id, spec in specs.items():
+        with plan.checking("keys", key_id):
+            if check_key_id(key_id) == ROOT_KEY.id:
+                raise RequestInvalid("id", f"the id {key_id} is reserved")
+            _plan_key(plan, key_id, spec)
+    for key_id in plan.state.keys:
+        at = ("keys", key_id)
+        if key_id not in specs and plan.removes(at):
+            if key_id == caller.id:
+                plan.refuse(at, "pruning would revoke the key that you are using; add it to the spec")
+            plan.steps.append(Step([SpecChange("remove", at)], partial(plan.catalog.keys.revoke, key_id)))
+
+
+def _plan_key(plan: Plan, key_id: str, spec: KeySpec) -> None:
+    at, keys, now_ms = ("keys", key_id), plan.catalog.keys, plan.catalog.clock.wall_ms()
+    blank = new_anonymous_key(now_ms) if key_id == ANONYMOUS_ID else AccessKey(id=key_id, created_unix_ms=now_ms)
+    key = plan.state.keys.get(key_id, blank)
+    elsewhere = _public_buckets(plan, spec) if key.is_anonymous else set()
+    given, changed = given_fields(spec), {}
+    changes = [SpecChange("add", at)] if key is blank else []
+    for field, current in _fields_of(key, elsewhere).items():
+        with plan.checking(*at, field):
+            wanted = UNSET
+            if field in given:
+                wanted = _fields_of(_with_fields(key, {field: given[field]}, elsewhere), elsewhere)[field]
+            if change := plan.difference((*at, field), current, wanted):
+                changes.append(change)
+                changed[field] = change.after
+    secret = _new_secret(plan, key, spec)
+    if secret and key is not blank:
+        changes.append(SpecChange("change", (*at, "secret")))
+    if key.is_anonymous:
+        plan.anonymous = _with_fields(key, changed, elsewhere)
+
+    def updated(latest: AccessKey | None) -> AccessKey:
+        if latest is None and not (key is blank or key.is_anonymous):
+            raise NotFound("key", key_id)  # revoked since it was read
+        found = _with_fields(latest or blank, changed, elsewhere)
+        return keys.with_secret(found, secret) if secret else found
+
+    if changes:
+        plan.steps.append(Step(changes, partial(keys.change, key_id, updated)))
+
+
+def _public_buckets(plan: Plan, anonymous: KeySpec) -> set[str]:
+    """Return the buckets whose public access is not up to the spec of the anonymous key."""
+    named = anonymous.grants or {}
+    for name in named:
+        if name in plan.spec.buckets:
+            plan.refuse(("keys", ANONYMOUS_ID, "grants", name), "set `public` of this bucket instead")
+    return {*plan.state.buckets, *plan.spec.buckets}.difference(named)
+
+
+def _new_secret(plan: Plan, key: AccessKey, spec: KeySpec) -> str:
+    """Return the secret to store, empty to leave it as it is."""
+    at = ("keys", key.id, "secret")
+    if spec.secret is UNSET:
+        if key.id not in plan.state.keys:
+            plan.refuse(at, "a new key needs one: set secret_file or secret_env, or add --generate-secrets DIRECTORY")
+    elif key.is_anonymous:
+        plan.refuse(at, "this key stands for requests without a secret")
+    else:
+        with plan.checking(*at):
+            if not hmac.compare_digest(check_secret(spec.secret), plan.catalog.keys.secret_of(key) or ""):
+                return spec.secret
+    return ""
+
+
+def _fields_of(key: AccessKey, elsewhere: Container[str]) -> dict[str, Any]:
+    """Return a key in the terms of a spec. elsewhere: buckets whose grants are left out."""
+    return {
+        "name": "" if key.is_anonymous else key.name,
+        "grants": {scope: rights for scope, rights in sorted(key.grants.items()) if scope not in elsewhere},
+        "rights": key.rights,
+        "expires": _EPOCH + key.expires_unix_ms * _MS if key.expires_unix_ms else None,
+    }
+
+
+def _with_fields(key: AccessKey, fields: Mapping[str, Any], elsewhere: Container[str]) -> AccessKey:
+    """Return a key with these fields of a spec; None empties one. Raises RequestInvalid."""
+    replace = msgspec.structs.replace
+    if "name" in fields:
+        if key.is_anonymous:
+            raise RequestInvalid("name", "this key cannot be renamed")
+        key = replace(key, name=fields["name"] or "")
+    if "expires" in fields:
+        key = replace(key, expires_unix_ms=_unix_ms(fields["expires"]) if fields["expires"] else 0)
+    if "rights" in fields:
+        key = replace(key, rights=())
+        key = key.with_rights(fields["rights"]) if fields["rights"] else key
+    if "grants" in fields:
+        key = replace(key, grants={scope: rights for scope, rights in key.grants.items() if scope in elsewhere})
+        for scope, rights in (fields["grants"] or {}).items():
+            try:
+                key = key.with_grant(scope, rights)
+            except RequestInvalid as error:
+                raise RequestInvalid("grants", error.reason, at=[scope]) from None
+    return key
+
+
+def _unix_ms(moment: datetime) -> int:
+    if not _EPOCH + _MS <= moment <= datetime.max.replace(tzinfo=UTC):
+        raise RequestInvalid("expires", "use a time after 1970-01-01, up to the year 9999")
+    return (moment - _EPOCH) // _MS

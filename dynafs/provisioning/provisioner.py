@@ -1,0 +1,72 @@
+"""Exports specs, and validates and applies them."""
+
+from collections.abc import Awaitable, Callable
+
+import msgspec
+
+from dynafs.access import ANONYMOUS_ID, AccessKey, Action
+from dynafs.api.spec import KeySpec, Spec, SpecChange, SpecOutcome
+from dynafs.errors import DynafsError, Forbidden, NotFound, RequestInvalid
+from dynafs.provisioning.buckets import export_bucket, plan_buckets
+from dynafs.provisioning.catalog import Catalog
+from dynafs.provisioning.keys import export_key, plan_keys
+from dynafs.provisioning.plan import Plan
+
+#: A request starts no further step after this time, so that it ends before clients and proxies give up.
+REQUEST_S_MAX = 20.0
+
+
+class Provisioner:
+    """The buckets and keys of a cluster as a whole."""
+
+    def __init__(self, catalog: Catalog, authorize: Callable[[AccessKey, Action, str], Awaitable[None]]) -> None:
+        self._catalog, self._authorize = catalog, authorize
+
+    async def export(self, *, with_secrets: bool = False) -> Spec:
+        """Return the spec of the cluster. Unreadable keys have no secret in it. Raises ReadQuorumLost."""
+        state = await self._catalog.read()
+        keys = {
+            key.id: export_key(state, key, self._catalog.keys.secret_of(key) if with_secrets else None)
+            for key in state.keys.values()
+        }
+        if keys[ANONYMOUS_ID] == KeySpec():
+            del keys[ANONYMOUS_ID]
+        return Spec({name: export_bucket(state, name) for name in state.buckets}, keys)
+
+    async def plan(self, spec: Spec, caller: AccessKey, *, prune: bool) -> Plan:
+        """Return the steps to a spec. Raises RequestInvalid with all `problems` as evidence, ReadQuorumLost."""
+        plan = Plan(self._catalog, await self._catalog.read(), spec, prune=prune)
+        if prune and not (spec.buckets or spec.access_keys):
+            raise RequestInvalid("prune", "the spec is empty, so this would remove every bucket and key")
+        plan_keys(plan, caller)
+        await plan_buckets(plan)
+        for step in plan.steps:
+            with plan.checking(*step.changes[0].at):
+                try:
+                    await self._authorize(caller, step.action, step.bucket)
+                except NotFound:  # the caller may create the bucket, but has no grant for its settings
+                    raise Forbidden(step.action.right, step.bucket) from None
+        if plan.problems:
+            first = plan.problems[0]
+            raise RequestInvalid(
+                ".".join(map(str, first.at)), first.message, problems=msgspec.to_builtins(plan.problems)
+            )
+        # The caller's own key changes last, because a further request may still need it as it is.
+        plan.steps.sort(key=lambda step: step.changes[0].at[:2] == ("keys", caller.id))
+        return plan
+
+    async def apply(self, plan: Plan, done: list[SpecChange]) -> SpecOutcome:
+        """Run a plan. done: gets the changes as they are made, and keeps them after an error. Raises DynafsError."""
+        clock = self._catalog.clock
+        deadline_s = clock.monotonic_s() + REQUEST_S_MAX
+        for step in plan.steps:
+            if done and clock.monotonic_s() >= deadline_s:
+                return SpecOutcome(done, plan.kept, plan.warnings, is_complete=False)
+            try:
+                await step.run()
+            except DynafsError as error:
+                place = ".".join(map(str, step.changes[0].at))
+                error.message = f"stopped at {place}: {error.message}; earlier changes remain, apply again to finish"
+                raise
+            done += step.changes
+        return SpecOutcome(done, plan.kept, plan.warnings)

@@ -1,0 +1,64 @@
+"""The changeable settings of a bucket. A new one takes a row here and a field of the same name in `BucketSpec`."""
+
+from collections.abc import Callable, Mapping
+from typing import Any, NamedTuple
+
+import msgspec
+
+from dynafs.access import Action
+from dynafs.files import BucketPolicy, acl_controls, cors, lifecycle, quota, tags
+
+
+class Setting(NamedTuple):
+    """action: what changing it takes. decode: returns its value, given all stored settings of the bucket. encode:
+    validates a value for a bucket and returns its stored form, empty for none."""
+
+    action: Action
+    decode: Callable[[Mapping[str, str]], object]
+    encode: Callable[[Any, BucketPolicy], str]
+
+
+def _encode_lifecycle(rules: lifecycle.LifecycleRules, policy: BucketPolicy) -> str:
+    found = lifecycle.Lifecycle(rules)
+    found.check_for(policy)
+    return found.stored
+
+
+def _encode_cors(rules: cors.CorsRules, _: BucketPolicy) -> str:
+    found = cors.Cors(rules)
+    found.check()
+    return found.stored
+
+
+def _json(value: object) -> str:
+    return msgspec.json.encode(value).decode() if value else ""
+
+
+SETTINGS = {
+    quota.SETTING: Setting(Action.OPERATE, quota.Quota.of, lambda value, _: value.stored),
+    tags.SETTING: Setting(
+        Action.PUT_BUCKET_TAGS,
+        lambda stored: tags.decoded_tags(stored.get(tags.SETTING, "")),
+        lambda value, _: tags.encoded_tags(value.items(), tags.BUCKET_TAGS_MAX),
+    ),
+    lifecycle.SETTING: Setting(
+        Action.PUT_LIFECYCLE, lambda stored: lifecycle.Lifecycle.of(stored).rules, _encode_lifecycle
+    ),
+    cors.SETTING: Setting(Action.PUT_CORS, lambda stored: cors.Cors.of(stored).rules, _encode_cors),
+    acl_controls.SWITCHES: Setting(
+        Action.PUT_ACCESS_BLOCK,
+        lambda stored: msgspec.json.decode(stored.get(acl_controls.SWITCHES, "[]")),
+        lambda value, _: _json(sorted(set(value))),
+    ),
+    acl_controls.OWNERSHIP: Setting(
+        Action.PUT_OWNERSHIP,
+        lambda stored: msgspec.json.decode(stored.get(acl_controls.OWNERSHIP, '""')),
+        lambda value, _: _json(value),
+    ),
+}
+
+
+def value_of(name: str, stored: Mapping[str, str]) -> object:
+    """Return the value of a setting, None if it is empty."""
+    value = SETTINGS[name].decode(stored) if stored.get(name) else None
+    return value or None

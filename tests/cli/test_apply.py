@@ -1,0 +1,237 @@
+"""`dynafs apply` and `dynafs export`."""
+
+import json
+import tomllib
+from pathlib import Path
+
+import pytest
+
+from dynafs.api.spec import BucketSpec, Spec
+from dynafs.client import DynafsClient
+from dynafs.errors import ServerRefused
+from tests.cli.in_process import dynafs
+from tests.s3.conftest import S3Client
+from tests.support.local_cluster import LocalCluster
+from tests.support.ports import free_port
+
+TOKEN, SECRET = "a-token-of-good-length", "the-secret-of-the-website"
+PAGE = Path(__file__).parents[2] / "dynafs/docs/operating/apply.md"
+EXAMPLE = PAGE.read_text().split("```toml\n")[1].split("```")[0]
+UNUSUAL = r"""
+[buckets.odd]
+r = 1
+w = 3
+chunk_size_bytes = "64 KiB"
+owner = "website"
+quota.files_max = 0
+tags = { "a b.c" = "größe", size_bytes = "" }
+public_access_block = ["IgnorePublicAcls", "BlockPublicAcls"]
+ownership = "ObjectWriter"
+lifecycle = [{ id = "\"\\\u001b\u007f\u202e😀", prefix = "a\nb", expire_on = 2040-01-31, is_filter = false }]
+
+[keys.anonymous]
+grants = { "pho*" = ["list"], later = ["write", "get"] }
+expires = 2040-01-31T12:00:00.123456+02:00
+"""
+
+
+class Store:
+    """One node, and the commands for it."""
+
+    def __init__(self, path):
+        self.s3 = f"127.0.0.1:{free_port()}"
+        self.nodes = LocalCluster(path, count=1, n=1, r=1, w=1, http={"token": TOKEN}, s3={"listen": self.s3})
+
+    async def run(self, *arguments, token=TOKEN, code=0):
+        found, out, err = await dynafs(*arguments, "--token", token, url=self.nodes.url())
+        assert found == code, out + err
+        assert SECRET not in out + err
+        return out + err
+
+    async def apply(self, text, *options, **expected):
+        Path("store.toml").write_bytes(text.encode())
+        return await self.run("apply", "-f", "store.toml", *options, **expected)
+
+
+@pytest.fixture(autouse=True)
+def workplace(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("WEBSITE_SECRET", SECRET)
+
+
+@pytest.fixture
+async def store(tmp_path):
+    made = Store(tmp_path / "single")
+    await made.nodes.launch("n1")
+    yield made
+    await made.nodes.stop()
+
+
+async def test_the_documented_file_applies_once(store, tmp_path):
+    empty = await store.run("export")
+    planned = await store.apply(EXAMPLE, "--dry-run")
+    assert '+ buckets.photos.quota.size_bytes_max = "500GiB"' in planned
+    assert await store.run("export") == empty
+    assert (await store.apply(EXAMPLE)).splitlines()[:-1] == planned.splitlines()[:-1]
+    assert await store.apply("\ufeff" + EXAMPLE.replace("\n", "\r\n")) == "no changes\n"
+    s3 = S3Client(f"http://{store.s3}", "website", SECRET)
+    assert (await s3.get_bucket_cors(Bucket="photos"))["CORSRules"][0]["AllowedMethods"] == ["GET", "PUT"]
+    assert (await s3.get_bucket_tagging(Bucket="photos"))["TagSet"] == [{"Key": "team", "Value": "web"}]
+    assert "thumbnails" in (await s3.put_object(Bucket="photos", Key="thumbnails/a", Body=b"a"))["Expiration"]
+    await s3.close()
+    async with DynafsClient(store.nodes.url(), is_ring_aware=False) as visitor:
+        assert await visitor.get("photos", "thumbnails/a") == b"a"
+    assert (await store.apply(EXAMPLE.replace("500GiB", "1TiB"))).splitlines() == [
+        '- buckets.photos.quota.size_bytes_max = "500GiB"', '+ buckets.photos.quota.size_bytes_max = "1TiB"', "applied",
+    ]  # fmt: skip
+    assert "1.0 TiB" in await store.run("quota", "photos")
+    await store.nodes.stop()
+    audit = next(tmp_path.rglob("audit.log")).read_text()
+    assert '["keys","website","grants"]' in audit
+    assert SECRET not in audit
+
+
+async def test_an_export_recreates_everything_with_another_n(cluster, store):
+    async def on_three(*arguments):
+        code, out, err = await dynafs(*arguments, url=cluster.url())
+        assert code == 0, err
+        return out
+
+    Path("all.toml").write_text(EXAMPLE + UNUSUAL)
+    await on_three("apply", "-f", "all.toml")
+    await on_three("export", "-o", "out/all.toml", "--secrets", "out/secrets")
+    Path("out").rename("moved")
+    assert SECRET not in Path("moved/all.toml").read_text() + await on_three("export", "--json")
+    assert Path("moved/secrets/website").stat().st_mode & 0o777 == 0o600
+    for file in ("all.toml", "moved/all.toml"):
+        assert await on_three("apply", "-f", file, "--prune") == "no changes\n"
+    out = await store.run("apply", "-f", "moved/all.toml")
+    assert "r and w are ignored" in out
+    assert "everyone has more rights" in out
+    exported = tomllib.loads(await on_three("export"))
+    assert [exported["buckets"]["odd"].pop(field) for field in ("r", "w", "for_copies")] == [1, 3, 3]
+    assert tomllib.loads(await store.run("export")) == exported
+    await store.run("ls", "odd", token=f"website.{SECRET}")
+    await store.run("export", "-o", "back.toml")
+    assert await on_three("apply", "-f", "back.toml") == "no changes\n"
+
+
+def marked_problems(text):
+    """Return the beginnings of the errors that a file announces in its comments."""
+    lines = enumerate(text.split("\n"), 1)
+    return [f"  store.toml:{number}: {line.split('  # ')[1]}" for number, line in lines if "  # " in line]
+
+
+MALFORMED = f"""
+[bucket.a]  # bucket: unknown table
+[buckets.example.com]  # buckets.example.com: unknown setting
+[buckets.a]
+public = [  # buckets.a.public[1]: invalid value 'raed'
+  "get", "raed",
+]
+quota.size_bytes_max = "much"  # buckets.a.quota: 'much': write a size
+tags = {{ year = 2030 }}  # buckets.a.tags: expected `str`, got `int`
+[[buckets.a.lifecycle]]
+id = '''
+[buckets.b]'''
+[[buckets.a.lifecycle]]
+id = "b"
+prefx = "logs/"  # buckets.a.lifecycle[1].prefx: unknown setting
+[keys.one]
+secret = "{SECRET}"  # keys.one.secret: unknown setting
+secret_env = "{SECRET}"  # keys.one.secret_env: this environment variable is not set
+expires = "01/02/2030"  # keys.one.expires: use a date
+[keys.two]
+secret_file = "nowhere"  # keys.two.secret_file: nowhere cannot be read
+expires = 2030-01-01T00:00:00  # keys.two.expires: expected `datetime` with a timezone
+"""
+REFUSED = f"""
+[buckets.fine]
+[buckets."a b"]  # buckets."a b": use 1 to 63
+[buckets.photos]
+consistency = "available"  # buckets.photos.consistency: is strong and cannot be changed
+tags."aws:x" = ""  # buckets.photos.tags."aws:x": a tag key
+cors = [{{ origins = ["{"a" * 9000}"], methods = ["GET"] }}]  # buckets.photos.cors: a bucket keeps at most
+[buckets.new]
+w = 2  # buckets.new.w: use 1 to 1
+owner = "nobody"  # buckets.new.owner: there is no such access key
+[[buckets.new.cors]]
+origins = ["*"]
+methods = ["PATCH"]  # buckets.new.cors[0].methods: unsupported method
+[[buckets."logs.example.com".lifecycle]]
+id = "a"
+expire_days = 1  # buckets."logs.example.com".lifecycle[0].expire_days: an available bucket
+[keys.token]  # keys.token: the id token is reserved
+[keys.new]  # keys.new.secret: a new key needs one
+grants."a*b" = ["get"]  # keys.new.grants."a*b": name a bucket
+expires = 1970-01-01  # keys.new.expires: use a time after
+[keys.anonymous]
+rights = ["operate"]  # keys.anonymous.rights: requests without a key
+grants.fine = ["get"]  # keys.anonymous.grants.fine: set `public`
+"""
+
+
+async def test_all_problems_have_their_line_and_nothing_changes(store):
+    await store.apply(EXAMPLE)
+    before = await store.run("export")
+    for text, code in ((MALFORMED, 2), (REFUSED, 1)):
+        errors = (await store.apply(text, code=code)).splitlines()[1:]
+        for error, expected in zip(errors, marked_problems(text), strict=True):
+            assert error.startswith(expected)
+    assert "not valid TOML" in await store.apply("buckets:\n  - photos\n", code=2)
+    assert await store.run("export") == before
+
+
+async def test_only_prune_removes_what_is_omitted(store):
+    await store.apply(EXAMPLE)
+    async with DynafsClient(store.nodes.url(), TOKEN) as client:
+        await client.put("photos", "a", b"a")
+    before = await store.run("export")
+    assert "buckets.photos.public" in await store.apply("[buckets.photos]")
+    assert "add --yes" in await store.apply("[buckets.photos]", "--prune", code=2)
+    assert "the spec is empty" in await store.apply("", "--prune", "--yes", code=1)
+    assert "store.toml: buckets.photos: " in await store.apply("[buckets.new]", "--prune", "--yes", code=1)
+    assert await store.run("export") == before
+    assert '- buckets.photos.public = ["get"]' in await store.apply("buckets.photos.public = []")
+    await store.apply("[buckets.photos]", "--prune", "--yes")
+    left = json.loads(await store.run("export", "--json"))
+    assert (left["keys"], list(left["buckets"])) == ({}, ["photos"])
+    assert set(left["buckets"]["photos"]) == {"consistency", "conflict", "chunk_size_bytes"}
+
+
+async def test_generated_secrets_rights_and_rotation(store):
+    key = '[keys.ops]\nrights = ["operate"]\ngrants = { mine = ["admin"], made = ["create"] }\n'
+    await store.apply(key, "--generate-secrets", "secrets", "--dry-run")
+    assert not Path("secrets").exists()
+    await store.apply(key, "--generate-secrets", "secrets")
+    assert await store.apply(key, "--generate-secrets", "secrets") == "no changes\n"
+    token = "ops." + Path("secrets/ops").read_text().strip()
+    out = await store.apply(
+        '[buckets.mine]\n[buckets.other]\n[buckets.made]\ntags.a = ""', "--prune", token=token, code=1
+    )
+    assert "store.toml:2: buckets.other: the key lacks the right" in out
+    assert "store.toml:4: buckets.made.tags: the key lacks the right" in out
+    assert "the key that you are using" in out
+    assert "[buckets" not in await store.run("export", token=token)
+    assert "http.token" in await store.run("export", "--secrets", "all", token=token, code=1)
+    assert await store.apply(key + 'secret_env = "WEBSITE_SECRET"') == "~ keys.ops.secret\napplied\n"
+    await store.run("export", token=token, code=1)
+    await store.run("export", token=f"ops.{SECRET}")
+
+
+async def test_a_long_apply_takes_several_requests(store, monkeypatch):
+    monkeypatch.setattr("dynafs.provisioning.provisioner.REQUEST_S_MAX", 0)
+    monkeypatch.setattr("dynafs.provisioning.catalog.PAGE_BUCKETS", 2)
+    await store.apply('[keys.ops]\nrights = ["operate"]\ngrants."*" = ["admin"]\nsecret_env = "WEBSITE_SECRET"')
+    text = "keys.ops = { rights = [], grants = {} }\n" + "".join(f"[buckets.b{i}]\n" for i in range(5))
+    assert (await store.apply(text, token=f"ops.{SECRET}")).count("+ buckets") == 5
+    assert await store.apply(text) == "no changes\n"
+
+
+async def test_a_quorum_is_enough_except_to_delete_buckets(cluster):
+    await cluster.stop("n3")
+    async with DynafsClient(cluster.url()) as client:
+        await client.apply_spec(Spec({"old": BucketSpec(tags={"a": "b"})}))
+        with pytest.raises(ServerRefused, match="all nodes have to take part"):
+            await client.apply_spec(Spec({"new": BucketSpec()}), prune=True)
+        assert list((await client.export_spec()).buckets) == ["old"]
