@@ -17,7 +17,7 @@ MANAGED_FOLDER, ENDPOINT_FILE, CA_FILE = "managed", "endpoint.json", "ca.pem"
 class Endpoint(msgspec.Struct, frozen=True):
     """Paths are relative to the data directory if they are inside it, because a volume has another path on its host.
 
-    token_file: empty if the token is not in a file of its own. ca: the certificate to trust, empty without TLS.
+    token_file: empty if the token is not in a file of its own. ca: the cluster's own authority, if it is used.
     """
 
     url: str
@@ -36,10 +36,13 @@ def endpoint_of(settings: Settings) -> Endpoint:
     """Return the endpoint of a node with these settings."""
     http, data = settings.http, Path(settings.node.data_dir).absolute()
     scheme = "https" if http.has_tls else "http"
+    advertised = http.advertise or settings.node.advertise
 
     def url(address: str) -> str:
         host, port = split_address(address)
-        if is_unspecified(address):
+        if is_unspecified(address) and http.tls_certificate and advertised:
+            host = split_address(advertised)[0]  # the operator's certificate may not cover loopback
+        elif is_unspecified(address):
             host = "::1" if ":" in host else LOOPBACK
         return f"{scheme}://{joined(host, port)}"
 
@@ -47,8 +50,8 @@ def endpoint_of(settings: Settings) -> Endpoint:
         path = Path(file).absolute()
         return file and str(path.relative_to(data) if path.is_relative_to(data) else path)
 
-    s3 = settings.s3.listen
-    ca = portable(http.tls_certificate) or (CA_FILE if http.tls_auto else "")
+    s3 = settings.s3.listen or settings.s3.shared_listen
+    ca = CA_FILE if http.tls_auto and not http.tls_certificate else ""
     return Endpoint(url(http.listen), s3 and url(s3), portable(http.token_file), ca)
 
 

@@ -161,3 +161,13 @@ def test_node_with_a_settings_file_becomes_managed_and_keeps_its_cluster(tmp_pat
     assert managed.cluster == Launch(config).settings().cluster
     assert managed.http.token
     assert Launch(config, data).prepare() == managed
+
+
+async def test_credentials_name_the_host_of_the_operators_certificate(tmp_path):
+    s3 = ("s3.listen=", "s3.shared_listen=0.0.0.0:8480")
+    tls = ("http.tls_certificate=chain.pem", "http.tls_key=key.pem")
+    Launch(data=tmp_path, assignments=(*s3, *tls), advertise="192.0.2.1").prepare()
+    _, out, _ = await dynafs("credentials", "--data", tmp_path)
+    assert "DYNAFS_URL=https://192.0.2.1:8080" in out
+    assert "AWS_ENDPOINT_URL=https://192.0.2.1:8480" in out
+    assert "chain.pem" not in out, "a server's chain cannot replace the trusted authorities"
