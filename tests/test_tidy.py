@@ -103,6 +103,7 @@ UNREAD = {
     "secret_previous_file": "config sets cluster.secret_previous from it",
     "token_file": "config sets http.token from it",
     "insecure": "config refuses a public address without it; there is nothing left to decide",
+    "allow_plain": "config refuses a public address without it or TLS",
 }
 
 
