@@ -65,6 +65,7 @@ from dynafs.operations.census import Census
 from dynafs.operations.changes import Changes
 from dynafs.operations.copies import CopyInspector
 from dynafs.operations.explain import Explainer
+from dynafs.operations.health_metrics import HealthMetrics
 from dynafs.operations.join_tokens import JoinTokens
 from dynafs.operations.maintenance import Maintenance
 from dynafs.operations.newcomers import Newcomers
@@ -293,6 +294,7 @@ class Services:
         self.activity = ActivitySurvey(self.cluster, ActivityLog(metrics.http, clock.wall_ms))
         self.audit, self.key_usage = AuditSurvey(self.cluster, RecentEntries()), KeyUsage(self.cluster, clock)
         self.restart_checks = RestartChecks(self.cluster, self.status)
+        self.health_metrics = HealthMetrics(self.cluster, self._store, self.disk, jobs, clock)
         self.node_jobs = NodeJobs(self.cluster, jobs)
         keys = self._ground.keys
         self.trust = NodeTrust(

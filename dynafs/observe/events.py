@@ -9,6 +9,9 @@ import sys
 from typing import Any
 
 import structlog
+from structlog.typing import EventDict
+
+from dynafs.observe import metrics
 
 #: Library messages are cut to this many characters.
 LIBRARY_MESSAGE_SIZE_MAX = 2000
@@ -118,6 +121,7 @@ def configure_logs(level: str, style: str, **bound: Any) -> None:
             structlog.contextvars.merge_contextvars,
             structlog.processors.add_log_level,
             structlog.processors.TimeStamper(fmt="iso", utc=True),
+            _count_internal_error,
             structlog.processors.format_exc_info,
             renderer,
         ],
@@ -128,6 +132,13 @@ def configure_logs(level: str, style: str, **bound: Any) -> None:
     structlog.contextvars.bind_contextvars(**bound)
     logging.captureWarnings(capture=True)
     logging.getLogger().handlers = [_LibraryLog(logging.WARNING)]
+
+
+def _count_internal_error(_logger: object, _method: str, event: EventDict) -> EventDict:
+    # Only unexpected errors are logged with a traceback.
+    if event["level"] == "error" and event.get("exc_info"):
+        metrics.internal_errors.inc()
+    return event
 
 
 class _LibraryLog(logging.Handler):

@@ -14,8 +14,8 @@ SUFFIXES = {"counter": "_total", "gauge": "", "histogram": "_bucket"}
 INTRODUCTION = """
 `GET /metrics` of each node, in Prometheus' text format. Counters start at 0 when a node starts.
 
-Watch `dynafs_quorum_lost_total` (clients got 503), `dynafs_peers_up` below the number of other nodes,
-`dynafs_disk_bytes`, and `dynafs_job_failures_total` and `dynafs_task_failures_total`, which should stay at 0.
+[Alerts and dashboard](../operating/alerts.md) has the Prometheus setup. Prometheus stores the label `job` as
+`exported_job`.
 """
 
 

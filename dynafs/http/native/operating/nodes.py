@@ -36,6 +36,7 @@ class NodeRoutes:
 
     async def metrics(self, _: PlainCall) -> web.StreamResponse:
         """Return the metrics in the text format of Prometheus."""
+        self._services.health_metrics.update(is_ready=self._services.readiness() == "ready")
         return web.Response(body=metrics.render(), headers={"Content-Type": "text/plain; version=0.0.4"})
 
     async def activity(self, _: PlainCall) -> web.StreamResponse:

@@ -1,0 +1,37 @@
+"""Metrics that describe a node's state. They are updated for each scrape, without asking any peer."""
+
+from dynafs.jobs.job import JobRegistry
+from dynafs.membership import DiskHistory
+from dynafs.membership.cluster import Cluster
+from dynafs.observe import metrics
+from dynafs.operations.disk_status import disk_status
+from dynafs.operations.rollback_report import disk_problem
+from dynafs.ports import Clock, Store
+
+WATERMARKS = ("", "soft", "hard", "reserve")
+
+
+class HealthMetrics:
+    """Exports what `ring check` would report about this node."""
+
+    def __init__(self, cluster: Cluster, store: Store, disk: DiskHistory, jobs: JobRegistry, clock: Clock) -> None:
+        self._cluster, self._store, self._disk, self._jobs, self._clock = cluster, store, disk, jobs, clock
+        self._started_ms = clock.wall_ms()
+
+    def update(self, *, is_ready: bool) -> None:
+        """Set the gauges. This works with a failed disk, too."""
+        cluster, disk = self._cluster, disk_status(self._store, None)
+        metrics.ready.set(is_ready)
+        metrics.start_time.set(self._started_ms / 1000)
+        metrics.clock_time.set(self._clock.wall_ms() / 1000)
+        metrics.copies.set(cluster.view.n)
+        metrics.ring_changing.set(not cluster.view.is_stable)
+        metrics.member_up.clear()
+        for node in cluster.view.nodes:
+            metrics.member_up.labels(node).set(cluster.is_up(node))
+        metrics.disk_watermark.set(WATERMARKS.index(self._store.reached_mark()))
+        metrics.disk_problem.set(bool(disk.index or disk_problem(cluster, self._disk)))
+        metrics.damaged_chunks.set(disk.quarantined)
+        for name, job in self._jobs.by_name.items():
+            metrics.job_queued.labels(name).set(job.status.queued)
+            metrics.job_failures.labels(name, "internal_error")  # shows 0 for a job that has never failed
