@@ -1,14 +1,32 @@
 #!/bin/sh
-# make-secrets.sh [DIRECTORY]: the secrets of compose.yaml, and a certificate for this machine's 127.0.0.1.
-# Containers read them as another user, so the files are readable and the directory is not. Default: secrets, beside
-# this script.
+# make-secrets.sh [--containers] [DIRECTORY]: a cluster secret, an HTTP token, and a certificate for 127.0.0.1.
+# The secrets get mode 600. Containers read them as another user, so --containers gives them mode 444 inside a private
+# directory. It is implied for the directories of compose.yaml: $DYNAFS_SECRETS, and the default, configs/secrets.
 set -eu
-directory=${1:-$(dirname "$0")/secrets}
+fail() { echo "$1" >&2; exit 1; }
+
+mode=600
+if [ "${1:-}" = --containers ]; then mode=444; shift; fi
+case "$#:${1:-}" in
+  0: | 1:[!-]*) ;;
+  *) fail "usage: make-secrets.sh [--containers] [DIRECTORY]" ;;
+esac
+default=$(dirname "$0")/secrets
+directory=${1:-$default}
 mkdir -p -m 700 "$directory"
+if [ "$directory" -ef "$default" ] || [ "$directory" -ef "${DYNAFS_SECRETS:-}" ]; then mode=444; fi
+
 cd "$directory"
-[ ! -e cluster-secret ] || { echo "$directory has secrets already" >&2; exit 1; }
+for file in cluster-secret http-token tls-key.pem tls.pem; do
+  [ ! -e $file ] || fail "$directory has secrets already: $file"
+done
+if [ $mode = 444 ] && [ -n "$(find . -prune \( -perm -010 -o -perm -001 \))" ]; then
+  fail "other users could read the secrets; run: chmod 700 $directory"
+fi
+umask 077
 openssl rand -hex 32 > cluster-secret
 openssl rand -hex 32 > http-token
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 365 -subj /CN=dynafs \
   -addext subjectAltName=DNS:localhost,DNS:n1,DNS:n2,DNS:n3,IP:127.0.0.1 -keyout tls-key.pem -out tls.pem 2> /dev/null
-chmod 444 cluster-secret http-token tls-key.pem tls.pem
+chmod $mode cluster-secret http-token tls-key.pem
+chmod 444 tls.pem

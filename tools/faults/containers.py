@@ -276,7 +276,7 @@ def main() -> None:
     install()
     WORK.mkdir(parents=True, exist_ok=True)
     if not SECRETS.exists():
-        subprocess.run([ROOT / "configs/make-secrets.sh", SECRETS], check=True)
+        subprocess.run([ROOT / "configs/make-secrets.sh", "--containers", SECRETS], check=True)
     docker = Docker()
     try:
         docker.start()
