@@ -1,0 +1,45 @@
+{{/* The settings that the chart decides. Kubernetes expands $(VARIABLE). */}}
+{{- define "dynafs.settings" -}}
+{{- $domain := include "dynafs.domain" . }}
+node.name: $(POD_NAME)
+node.zone: $(POD_NAME)
+# With 0.0.0.0, gossip would look up the pod's name, and DNS may still have its previous address.
+node.listen: $(POD_IP):7400
+node.advertise: $(POD_NAME).{{ $domain }}:7400
+node.gossip_port: 7500
+http.listen: 0.0.0.0:8080
+http.advertise: $(POD_NAME).{{ $domain }}:8080
+http.token_file: /etc/dynafs/secrets/http-token
+{{- if .Values.plainHttp }}
+http.allow_plain: true
+{{- else }}
+http.tls_certificate: /etc/dynafs/tls/tls.crt
+http.tls_key: /etc/dynafs/tls/tls.key
+{{- end }}
+s3.listen: 0.0.0.0:8480
+cluster.id: {{ include "dynafs.name" . }}
+cluster.secret_file: /etc/dynafs/secrets/cluster-secret
+cluster.founding_quorum: all
+cluster.n: {{ .Values.founding.copies }}
+{{- $members := list }}
+{{- range until (int .Values.founding.members) }}
+  {{- $pod := printf "%s-%d" (include "dynafs.name" $) . }}
+  {{- $members = append $members (printf "{node='%s', zone='%s', address='%s.%s:7400'}" $pod $pod $pod $domain) }}
+{{- end }}
+cluster.members: "[{{ join ", " $members }}]"
+{{- end }}
+
+{{- define "dynafs.args" -}}
+{{- $settings := include "dynafs.settings" . | fromYaml }}
+{{- range $section, $fields := .Values.settings }}
+  {{- range $field, $value := $fields }}
+    {{- $key := print $section "." $field }}
+    {{- if hasKey $settings $key }}{{ fail (printf "remove settings.%s: the chart sets it" $key) }}{{ end }}
+    {{- $_ := set $settings $key $value }}
+  {{- end }}
+{{- end -}}
+- serve
+{{- range $key, $value := $settings }}
+- {{ printf "--set=%s=%s" $key (kindIs "string" $value | ternary $value (toJson $value)) | quote }}
+{{- end }}
+{{- end }}

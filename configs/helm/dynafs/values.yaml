@@ -1,0 +1,54 @@
+# See dynafs/docs/operating/kubernetes.md.
+
+image:
+  # Required. No image is published: build the Dockerfile and push it to your registry.
+  repository: ""
+  # Default: the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# Required: a Secret with the keys cluster-secret and http-token.
+existingSecret: ""
+
+tls:
+  # A Secret with tls.crt and tls.key. Required unless plainHttp is set.
+  existingSecret: ""
+  # Its key with the certificate authority, for the `dynafs` command in a pod.
+  caKey: ca.crt
+# Serve clients without TLS, behind an ingress or mesh that provides it. Authentication stays on.
+plainHttp: false
+
+# Pods beyond the founding members wait for `dynafs ring stage join`. Remove a pod from the ring before you scale down.
+replicas: 3
+
+# The first ring. Never change these after the installation: use `replicas` and `dynafs ring stage`.
+founding:
+  members: 3
+  copies: 3
+
+persistence:
+  size: 100Gi
+  # Empty: the default class. Prefer local disks, since dynafs replicates by itself.
+  storageClass: ""
+
+# Further settings by section, for example {s3: {domains: [s3.example.com]}}. No secrets: these become arguments.
+settings: {}
+
+service:
+  type: ClusterIP
+  annotations: {}
+clusterDomain: cluster.local
+
+antiAffinity:
+  # Each pod is its own zone in the ring. With false, several copies may end up on one machine.
+  required: true
+  topologyKey: kubernetes.io/hostname
+
+resources:
+  requests: {cpu: 500m, memory: 512Mi}
+  limits: {memory: 1Gi}
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podAnnotations: {}
