@@ -14,6 +14,7 @@ TYPED_TOOLS = (
     "tools/clients/programs/pgbackrest.py",
     "tools/clients/programs/terraform_aws.py",
     "tools/dependencies.py",
+    "tools/deploy",
     "tools/faults/quick_rekey",
     "tools/faults/setup",
     "tools/reference/surface.py",

@@ -1,0 +1,71 @@
+"""The files in configs/ match the product. `tools/dev test-deploy` runs them with the real programs."""
+
+import os
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from dynafs import __version__
+from dynafs.config import load_settings
+
+ROOT = Path(__file__).parents[2]
+CONFIGS = ROOT / "configs"
+RUNBOOK = "dynafs/docs/operating/alerts.md"
+
+
+@pytest.mark.parametrize("name", ["alerts.yaml", "dashboard.json"])
+def test_queries_name_existing_metrics(name):
+    used = set(re.findall(r"dynafs_\w+", (CONFIGS / "monitoring" / name).read_text()))
+    assert used
+    assert used <= set(re.findall(r"\| `(dynafs_\w+)`", (ROOT / "dynafs/docs/reference/metrics.md").read_text()))
+
+
+def test_every_alert_has_a_runbook_section_and_a_rule_test():
+    rules = (CONFIGS / "monitoring/alerts.yaml").read_text()
+    alerts = re.findall(r"- alert: (\w+)", rules)
+    assert re.findall(r"runbook_url: (\S+)", rules) == [f"{RUNBOOK}#{alert.lower()}" for alert in alerts]
+    assert re.findall(r"^### (\w+)", (ROOT / RUNBOOK).read_text(), re.MULTILINE) == alerts
+    assert set(re.findall(r"Dynafs\w+", (ROOT / "tools/deploy/rules.py").read_text())) == set(alerts)
+
+
+def test_chart_has_the_version_of_the_package():
+    assert f'appVersion: "{__version__}"' in (CONFIGS / "helm/dynafs/Chart.yaml").read_text()
+
+
+def make_secrets(*arguments, **environment):
+    command = [CONFIGS / "make-secrets.sh", *arguments]
+    return subprocess.run(command, env=os.environ | environment, capture_output=True, text=True, check=False)
+
+
+def test_node_accepts_generated_secrets(tmp_path):
+    assert make_secrets(tmp_path).returncode == 0
+    text = (CONFIGS / "three-nodes/n1.toml").read_text().replace("/run/secrets/tls_certificate", f"{tmp_path}/tls.pem")
+    for secret, name in {
+        "tls_key": "tls-key.pem",
+        "http_token": "http-token",
+        "cluster_secret": "cluster-secret",
+    }.items():
+        text = text.replace(f"/run/secrets/{secret}", str(tmp_path / name))
+    (tmp_path / "n1.toml").write_text(text)
+    assert load_settings(tmp_path / "n1.toml", {}).http.token == (tmp_path / "http-token").read_text().strip()
+
+
+def test_secrets_for_containers_are_readable_inside_a_private_directory(tmp_path):
+    make_secrets("--containers", tmp_path / "a")
+    make_secrets(tmp_path / "b", DYNAFS_SECRETS=str(tmp_path / "b"))
+    for folder in (tmp_path / "a", tmp_path / "b"):
+        assert [path.stat().st_mode & 0o777 for path in (folder, *folder.iterdir())] == [0o700, *[0o444] * 4]
+
+
+def test_readable_secrets_never_go_into_an_open_directory(tmp_path):
+    tmp_path.chmod(0o755)
+    assert "chmod 700" in make_secrets(tmp_path, DYNAFS_SECRETS=str(tmp_path)).stderr
+    assert not list(tmp_path.iterdir())
+
+
+def test_existing_secrets_are_kept(tmp_path):
+    (tmp_path / "tls-key.pem").write_text("mine")
+    assert make_secrets(tmp_path).returncode == 1
+    assert [path.read_text() for path in tmp_path.iterdir()] == ["mine"]

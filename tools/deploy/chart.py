@@ -1,0 +1,133 @@
+"""The Helm chart, without a Kubernetes cluster."""
+
+import importlib
+import re
+import secrets
+import shutil
+import sys
+from pathlib import Path
+from typing import Any
+
+from tools.deploy.pods import Network, Pod
+from tools.deploy.processes import CONFIGS, CommandFailed, run, stop, wait_until
+
+CHART = CONFIGS / "helm/dynafs"
+#: The folder in which kubernetes-validate and its YAML parser are installed.
+LIBRARIES = "libraries"
+REQUIRED = "image.repository=dynafs,existingSecret=secrets,tls.existingSecret=tls"
+SINGLE = (
+    "replicas=1,founding.members=1,founding.copies=1,tls.existingSecret=,plainHttp=true,antiAffinity.required=false,"
+    "settings.s3.domains={s3.example.com},settings.storage.cache_size_bytes=67108864,persistence.storageClass=local"
+)
+#: {values: part of the error}
+REFUSED = {
+    "image.repository=": "no image is published",
+    "existingSecret=": "set existingSecret",
+    "tls.existingSecret=": "set either",
+    "plainHttp=true": "set either",
+    "replicas=2": "at least founding.members",
+    "founding.copies=4": "must not exceed",
+    "settings.cluster.n=1": "the chart sets it",
+    "replicaCount=5": "replicaCount",
+}
+
+
+def _render(release: str, values: str) -> Any:
+    """Lint, render and validate the chart; return its StatefulSet."""
+    options = ("--namespace", "storage", "--set", REQUIRED, "--set", values)
+    manifests = list(importlib.import_module("yaml").safe_load_all(run("helm", "template", release, CHART, *options)))
+    run("helm", "lint", "--strict", CHART, *options)
+    schemas = importlib.import_module("kubernetes_validate.utils")
+    [stateful_set] = (one for one in manifests if one["kind"] == "StatefulSet")
+    for manifest in manifests:
+        schemas.validate(manifest, schemas.latest_version(), strict=True)
+        selector = manifest["spec"]["selector"]
+        assert (
+            selector.get("matchLabels", selector).items()
+            <= stateful_set["spec"]["template"]["metadata"]["labels"].items()
+        )
+    return stateful_set
+
+
+def _refusal(values: str) -> str:
+    try:
+        _render("dynafs", values)
+    except CommandFailed as error:
+        return str(error).partition("\n")[2]
+    return ""
+
+
+def _make_secrets(work: Path) -> None:
+    for folder in ("secrets", "tls"):
+        (work / folder).mkdir()
+    for name in ("cluster-secret", "http-token"):
+        (work / "secrets" / name).write_text(secrets.token_hex(32))
+    run(
+        "openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=dynafs",
+        "-addext", "subjectAltName=DNS:*.dynafs-peers.storage.svc.cluster.local",
+        "-keyout", work / "tls/tls.key", "-out", work / "tls/tls.crt",
+    )  # fmt: skip
+    shutil.copy(work / "tls/tls.crt", work / "tls/ca.crt")
+
+
+def _start(*pods: Pod) -> None:
+    for pod in pods:
+        pod.start()
+    for pod in pods:
+        pod.wait_for("livenessProbe")
+        pod.wait_for("readinessProbe")
+
+
+def _trust_new_key(pod: Pod) -> str:
+    """Run the command that `ring check` proposes for a member with an empty disk."""
+    try:
+        pod.dynafs("ring", "check")
+    except CommandFailed as error:
+        if found := re.search(r"dynafs (ring trust [^`\n]+)", str(error)):
+            return pod.dynafs(*found[1].split())
+    return ""
+
+
+def _check_cluster(network: Network, work: Path) -> None:
+    installed, scaled = _render("dynafs", "replicas=3"), _render("dynafs", "replicas=4")
+    assert installed["spec"] | {"replicas": 4} == scaled["spec"], "scaling must not restart the pods"
+    pods = [Pod(scaled, ordinal, network, work) for ordinal in range(4)]
+    first, added, contents = pods[0], pods[3], secrets.token_hex(1_000_000)
+    _start(*pods[:3])
+    (work / "file").write_text(contents)
+    first.dynafs("put", work / "file", "demo/file")
+
+    _start(added)
+    wait_until("an added pod is staged", lambda: first.dynafs("ring", "stage", "join", added.name))
+    first.dynafs("ring", "commit", "--yes")
+    first.dynafs("ring", "transfers", "--wait")
+
+    for pod in pods:
+        pod.process.kill()
+        pod.process.wait()
+    _start(*pods)
+    wait_until("all pods are back at new addresses", lambda: first.dynafs("ring", "check"))
+
+    stop(first.process)
+    shutil.rmtree(first.volumes / "data")
+    first.start()
+    wait_until("a pod with an empty volume is trusted", lambda: _trust_new_key(added))
+    first.wait_for("readinessProbe")
+    wait_until("no copy is missing", lambda: added.dynafs("census"))
+    first.dynafs("get", "demo/file", work / "copy")
+    assert (work / "copy").read_text() == contents
+
+
+def check(work: Path) -> None:
+    """Check invalid values, a single pod without TLS, and a cluster that grows, moves and loses a volume."""
+    sys.path.append(str(work / LIBRARIES))
+    for values, reason in REFUSED.items():
+        assert reason in _refusal(values), values
+    print(f"{len(REFUSED)} invalid sets of values are refused")
+    _make_secrets(work)
+    network = Network(work)
+    single = Pod(_render("single", SINGLE), 0, network, work)
+    _start(single)
+    single.dynafs("key", "create", "admin", "--allow", "*=admin")
+    stop(single.process)
+    _check_cluster(network, work)
