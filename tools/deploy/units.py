@@ -6,7 +6,9 @@ import shlex
 import socket
 from pathlib import Path
 
-from tools.deploy.processes import CONFIGS, DYNAFS, WAIT_S, curl, run, start, wait_until
+import pytest
+
+from tools.deploy.processes import CONFIGS, DYNAFS, WAIT_S, CommandFailed, curl, run, start, wait_until
 
 #: On the scale of `systemd-analyze security --threshold`, where 100 is no protection.
 EXPOSURE_MAX = 20
@@ -18,7 +20,7 @@ class Service:
     """A started unit."""
 
     def __init__(self, unit: Path, instance: str = "") -> None:
-        self._text = unit.read_text().replace("%i", instance)
+        self._text = unit.read_text().replace("%i", instance).replace("\\\n", " ")
         assignments = self._values("Environment")
         for name in self._values("EnvironmentFile"):
             if (file := Path(name.removeprefix("-"))).exists():
@@ -27,8 +29,11 @@ class Service:
         self._socket.bind("")  # the kernel chooses an abstract name
         self._socket.settimeout(WAIT_S)
         assignments.append(f"NOTIFY_SOCKET=@{self._socket.getsockname()[1:].decode()}")
-        command = ("setpriv", "--no-new-privs", "--bounding-set=-all", *shlex.split(*self._values("ExecStart")))
-        self.process = start(unit.stem + instance, *command, env=dict(one.split("=", 1) for one in assignments))
+        environment = dict(one.split("=", 1) for one in assignments)
+        for line in self._values("ExecStartPre"):
+            run(*shlex.split(line), env=environment)
+        command = ("setpriv", "--no-new-privs", "--bounding-set=-all", *shlex.split(self._values("ExecStart")[0]))
+        self.process = start(unit.stem + instance, *command, env=environment)
 
     def _values(self, key: str) -> list[str]:
         return re.findall(rf"^{key}=(.*)", self._text, re.MULTILINE)
@@ -64,6 +69,12 @@ def _listeners(address: str) -> int:
     return run("ss", "--listening", "--tcp", "--numeric").split().count(address)
 
 
+def _expect_no_second_cluster(unit: Path, instance: str) -> None:
+    with pytest.raises(CommandFailed, match="\nno node in"):
+        Service(unit, instance)
+    print(f"empty disk {instance} is refused without a join token")
+
+
 def _check_one_node(root: Path) -> None:
     service = Service(root / "dynafs.service")
     service.expect("READY=1")
@@ -83,6 +94,7 @@ def _check_disks(root: Path) -> None:
     print("an unmounted disk is refused")
     for disk in disks.iterdir():
         run("mount", "-t", "tmpfs", "-o", "size=1g,mode=755", "tmpfs", disk)
+    _expect_no_second_cluster(unit, "2")
     first, dynafs = Service(unit, "1"), (*DYNAFS, "--data", str(disks / "1"))
     first.expect("READY=1")
     (root / "etc/dynafs/2.env").write_text(f"DYNAFS_JOIN_TOKEN={run(*dynafs, 'join-token')}\n")
@@ -96,6 +108,9 @@ def _check_disks(root: Path) -> None:
 
     first.stop()
     second.stop()
+    run("mount", "-t", "tmpfs", "tmpfs", disks / "1")
+    _expect_no_second_cluster(unit, "1")
+    run("umount", disks / "1")
     run("ip", "address", "add", f"{PUBLIC_HOST}/32", "dev", "lo")
     page = (CONFIGS.parent / "dynafs/docs/operating/systemd.md").read_text().replace("host1.example.com", PUBLIC_HOST)
     public = re.findall(r"^    (DYNAFS_(?:ADVERTISE|\w+_SHARED_LISTEN)=\S+)", page, re.MULTILINE)
