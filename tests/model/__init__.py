@@ -40,6 +40,8 @@ When the ring changes (`dynafs.ring.transition`):
 12. During the change, R owners of each ring have to promise, and a version is accepted by the ring of its promises. An
     old owner that has a promise above its version prepares and accepts that version again before others copy from it:
     else they could show it, and later what the promise was made for.
+13. The new ring may have a higher N. Each set of owners is counted with its own R and W, anew for every message: the
+    chosen ones at the N that they were chosen for, else W = N // 2 + 1 and R = N + 1 - W.
 
 `python -m tests.model --help` runs it. Each plant breaks one rule and is found. Breaking rule 12 shows in one of a
 hundred thousand histories only; the simulator has two scenarios for it (`promise-while-the-ring-changes`).

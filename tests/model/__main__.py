@@ -18,18 +18,21 @@ def main() -> int:
     parser.add_argument("--first", type=int, default=0, metavar="SEED", help="the first seed")
     parser.add_argument("--seed", type=int, help="run this seed only and show its history")
     parser.add_argument("--ring", action="store_true", help="with --seed: let the ring change")
+    parser.add_argument("--copies", action="store_true", help="raise N in every history")
     parser.add_argument("--plant", choices=sorted(PLANTS), help="break a rule; the search should fail")
     arguments = parser.parse_args()
     planted.update([arguments.plant] if arguments.plant else [])
     if arguments.seed is not None:
-        return _show(arguments.seed, is_moving=arguments.ring)
+        return _show(arguments.seed, is_moving=arguments.ring, is_raising=arguments.copies)
     deadline_s, counts = time.monotonic() + 60 * arguments.minutes, Counter[str]()
+    options = [" --copies"] if arguments.copies else ["", " --ring", " --copies"]
     for number in count():
-        seed, is_moving = arguments.first + number // 2, bool(number % 2)
-        run = Run(seed, is_moving=is_moving)
+        seed, option = arguments.first + number // len(options), options[number % len(options)]
+        kind = {"is_moving": option == " --ring", "is_raising": option == " --copies"}
+        run = Run(seed, **kind)
         if not is_linearizable(run.history()):
-            print(f"--seed {seed}{' --ring' * is_moving}: no order explains what clients saw")
-            return _show(seed, is_moving=is_moving)
+            print(f"--seed {seed}{option}: no order explains what clients saw")
+            return _show(seed, **kind)
         counts["histories"] += 1
         counts.update(f"{one.plan.kind} {one.result.what}" for one in run.seen)
         if time.monotonic() > deadline_s:
@@ -38,8 +41,8 @@ def main() -> int:
     return 0
 
 
-def _show(seed: int, *, is_moving: bool) -> int:
-    run = Run(seed, is_moving=is_moving)
+def _show(seed: int, *, is_moving: bool, is_raising: bool) -> int:
+    run = Run(seed, is_moving=is_moving, is_raising=is_raising)
     history = run.history()
     print(run.profile)
     for operation in history:

@@ -142,7 +142,7 @@ class Coordinator:
             refused += replies.count(Refusal.PROMISED)
         if "restamp-after-silence" in planted:
             refused += replies.missing
-        if refused >= replies.quorum.w:
+        if refused >= replies.quorum.of(replies.view.readers).w:
             return (yield from self.write(value))
         return (yield from self.decide(lambda _: value, Attempts(set(), {stamp}), is_blind=True))
 
@@ -163,6 +163,9 @@ class Coordinator:
             if not found.held:
                 return UNKNOWN
             newest = _newest(found.seen)
+            quorum = found.quorum.of(found.view.readers)
+            if newest.stamp == ZERO and quorum.r < quorum.w and len(found.view.writers) == 1:
+                return Result("value", 0)  # a file that never existed needs no W holders
             if found.is_held(newest.stamp) or (repaired := (yield Message(repair, newest))).is_stored:
                 return Result("value", newest.value)
             if repaired.count(Refusal.PROMISED):

@@ -14,6 +14,19 @@ class Quorum(NamedTuple):
     r: int
     w: int
 
+    def of(self, owners: Sequence[int]) -> "Quorum":
+        """Return the numbers that apply to a set of owners."""
+        n = len(owners)
+        return self if n == self.n or "old-numbers-kept" in planted else Quorum(n, n - n // 2, n // 2 + 1)
+
+
+class FixedQuorum(Quorum):
+    """Numbers that ignore a change of N, for a plant."""
+
+    def of(self, owners: Sequence[int]) -> Quorum:
+        """Return the same numbers for any owners."""
+        return self
+
 
 class View(NamedTuple):
     """One state of the ring. A read needs r of the readers, a write w in each set of writers."""
@@ -40,12 +53,13 @@ class Replies:
     def held(self) -> list[Held]:
         """What the readers hold, nothing if fewer than r of them replied."""
         held = self._held(self.view.readers)
-        return held if len(held) >= self.quorum.r else []
+        return held if len(held) >= self.quorum.of(self.view.readers).r else []
 
     @property
     def promised(self) -> list[Held]:
         """What the owners hold that have promised, nothing if fewer than r of each ring did."""
-        return self.seen if all(len(self._held(nodes)) >= self.quorum.r for nodes in self.view.writers) else []
+        is_met = all(len(self._held(nodes)) >= self.quorum.of(nodes).r for nodes in self.view.writers)
+        return self.seen if is_met else []
 
     @property
     def seen(self) -> list[Held]:
@@ -58,14 +72,16 @@ class Replies:
     def is_held(self, newest: tuple[int, str]) -> bool:
         """Return whether enough owners hold the version with this stamp."""
         return all(
-            sum(one.version.stamp == newest for one in self._held(nodes)) >= self.quorum.w
+            sum(one.version.stamp == newest for one in self._held(nodes)) >= self.quorum.of(nodes).w
             for nodes in self.view.writers
         )
 
     @property
     def is_stored(self) -> bool:
         """Whether enough owners stored the version."""
-        return all(sum(self.of.get(node) is True for node in nodes) >= self.quorum.w for nodes in self.view.writers)
+        return all(
+            sum(self.of.get(node) is True for node in nodes) >= self.quorum.of(nodes).w for nodes in self.view.writers
+        )
 
     def count(self, refusal: Refusal) -> int:
         """Return how many nodes refused for this reason."""
@@ -74,7 +90,7 @@ class Replies:
     @property
     def missing(self) -> int:
         """Owners that did not reply."""
-        return self.quorum.n - len(self.of)
+        return len(self.view.readers) - len(self.of)
 
 
 class RingChange:
@@ -88,6 +104,8 @@ class RingChange:
         self._settle = settle
         #: old owners without a promise from before the change that may still lead to a write
         self.settled = set[int]()
+        #: a node that learns of the change only when its own message is refused
+        self.uninformed: int | None = None
         old = tuple(range(quorum.n))
         self._nodes, self._quorum, self._old, self._new = nodes, quorum, old, new
         self._views = [
@@ -110,7 +128,8 @@ class RingChange:
         """Do something that brings the change forward, if it is possible."""
         what = draw.randrange(4)
         if what == 0:
-            self.catch_up(draw.randrange(len(self._nodes)))
+            if (node := draw.randrange(len(self._nodes))) != self.uninformed:
+                self.catch_up(node)
         elif what == 1 and self._decided < len(self._views) - 1 and self._may_advance():
             self._decided += 1
         elif self._decided == 1:
@@ -131,11 +150,13 @@ class RingChange:
                 self._pulled[taker].add(giver)
 
     def _may_advance(self) -> bool:
-        n, r, w = self._quorum
+        old, new = self._quorum, self._quorum.of(self._new)
         if self._decided == 1 and "switched-before-pulled" not in planted:
             # Every read quorum of the new owners has one that has pulled from every write quorum of the old ones.
-            return n - sum(len(givers) > n - w for givers in self._pulled.values()) < r
+            w = new.w if "sources-by-new-ring" in planted else old.w
+            return sum(len(givers) <= old.n - w for givers in self._pulled.values()) < new.r
         if self._decided == 2:
             # The old owners that have not learned of the switch are too few for a read quorum.
+            r = new.r if "last-step-by-new-r" in planted else old.r
             return sum(self._nodes[node].ring < 2 for node in self._old) < r
         return True

@@ -11,13 +11,15 @@ from typing import NamedTuple
 
 from dynafs.sim.checks.linearizability import Operation
 from tests.model.coordinator import UNKNOWN, Clocks, Coordinator, Result, Step
-from tests.model.owner import Kind, Message, Owner, Refusal
-from tests.model.ring import Quorum, Replies, RingChange
+from tests.model.owner import Kind, Message, Owner, Refusal, planted
+from tests.model.ring import FixedQuorum, Quorum, Replies, RingChange
 
 QUORUMS = (
     Quorum(3, 2, 2), Quorum(3, 2, 2), Quorum(3, 1, 3), Quorum(3, 3, 1), Quorum(3, 2, 3), Quorum(3, 3, 2),
     Quorum(4, 2, 3), Quorum(4, 3, 2), Quorum(5, 3, 3), Quorum(5, 2, 4),
 )  # fmt: skip
+#: Further quorums from which N is raised.
+SMALL_QUORUMS = (Quorum(1, 1, 1), Quorum(1, 1, 1), Quorum(2, 1, 2), Quorum(2, 2, 1), Quorum(2, 2, 2))
 
 
 class Planned(NamedTuple):
@@ -86,14 +88,22 @@ class _Sent(NamedTuple):
 class Run:
     """One run of a seed."""
 
-    def __init__(self, seed: int, *, is_moving: bool = False) -> None:
-        """is_moving: the ring changes, and no disk is lost."""
+    def __init__(self, seed: int, *, is_moving: bool = False, is_raising: bool = False) -> None:
+        """is_moving: the ring changes, and no disk is lost. is_raising: likewise, to a ring with a higher N."""
         self._draw = draw = random.Random(seed)
-        self.profile = profile = _draw_profile(draw, is_duel=draw.random() < 0.4)
+        profile = _draw_profile(draw, is_duel=draw.random() < 0.4)
+        if is_raising and draw.random() < 0.6:
+            profile = profile._replace(quorum=draw.choice(SMALL_QUORUMS))
+        self.profile, is_moving = profile, is_moving or is_raising
         count = profile.quorum.n + (draw.randint(1, 3) if is_moving else 0)
         self._owners = [Owner() for _ in range(count)]
-        new = draw.sample(range(count), profile.quorum.n) if is_moving else range(count)
+        n = draw.randint(profile.quorum.n + 1, count) if is_raising else profile.quorum.n
+        new = draw.sample(range(count), n) if is_moving else range(count)
         self._ring = RingChange(self._owners, profile.quorum, new, self._settle)
+        # A node that misses the whole change shows whether its last step came too early.
+        self._far = draw.choice((None, draw.randrange(profile.quorum.n))) if is_raising else None
+        self._ring.uninformed = self._far
+        self._moves = draw.choice((1, 4, 12)) if is_raising else 1
         self._clocks = Clocks([draw.choice((0, 0, 2, 6, 20)) for _ in range(count)])
         self._plans = _draw_plans(draw, profile)
         self.seen: list[Running] = []
@@ -104,7 +114,7 @@ class Run:
         self._has_lost = False
         shares = (
             (profile.merges, self._merge), (profile.restarts, self._restart),
-            (0.25, lambda: self._ring.move(draw)) if is_moving else (profile.lost_disks, self._lose_disk),
+            (0.25, self._move) if is_moving else (profile.lost_disks, self._lose_disk),
             (0.01, self._stop_coordinator), (0.01 * profile.calm, self._lose_message),
         )  # fmt: skip
         limits = accumulate(share for share, _ in shares)
@@ -134,7 +144,9 @@ class Run:
 
     def _begin(self, plan: Planned) -> None:
         draw, profile, me = self._draw, self.profile, self._draw.randrange(len(self._owners))
-        coordinator, (n, r, w), view = Coordinator(me, self._clocks), profile.quorum, self._ring.view_of(me)
+        coordinator, view = Coordinator(me, self._clocks), self._ring.view_of(me)
+        n, r, w = profile.quorum.of(view.readers)
+        quorum = FixedQuorum(n, r, w) if "numbers-fixed-at-start" in planted else profile.quorum
         can_skip_read = r == w and 2 * w == n + 1 and view.writers == (view.readers,) and me in view.readers
         match plan.kind:
             case "b" if can_skip_read and self._owners[me].is_complete:
@@ -148,7 +160,7 @@ class Run:
         slow = draw.choice((0, 0, 0.3, 0.7))
         if profile.is_duel:
             slow = 0.3 * (plan.kind == "r") if self.seen else 0.7
-        running = Running(plan, step, me, self._clocks.now, slow, Replies(profile.quorum, view))
+        running = Running(plan, step, me, self._clocks.now, slow, Replies(quorum, view))
         self.seen.append(running)
         self._live.append(running)
         self._send(running, next(step))
@@ -160,10 +172,12 @@ class Run:
         if message.kind is Kind.ACCEPT:
             # The owners that promised are those of this ring.
             view = running.replies.view
-        running.round, running.replies = running.round + 1, Replies(self.profile.quorum, view)
+        running.round, running.replies = running.round + 1, Replies(running.replies.quorum, view)
         message = message._replace(ring=view.version)
         self._wire += [
-            _Sent(running, running.round, owner, message, self._draw.random() < running.slow) for owner in view.targets
+            _Sent(running, running.round, owner, message, self._draw.random() < running.slow)
+            for owner in view.targets
+            if (owner == self._far) == (running.coordinator == self._far) or self._draw.random() < 0.5
         ]
 
     def _deliver(self) -> None:
@@ -179,6 +193,10 @@ class Run:
         if running is not None and number == running.round:
             running.replies.of[owner] = reply
 
+    def _move(self) -> None:
+        for _ in range(self._moves):
+            self._ring.move(self._draw)
+
     def _settle(self, me: int) -> None:
         """Have a node decide which version stands, unless it does so already."""
         if any(one.plan.kind == "s" and one.coordinator == me for one in self._live):
@@ -192,7 +210,8 @@ class Run:
     def _advance(self, running: Running) -> None:
         """Let a coordinator go on with the replies that it has, usually when there are enough or no more will come."""
         is_waiting = any(sent.running is running and sent.round == running.round for sent in self._wire)
-        is_enough = sum(not isinstance(one, Refusal) for one in running.replies.of.values()) >= self.profile.quorum.w
+        needed = max(running.replies.quorum.of(nodes).w for nodes in running.replies.view.writers)
+        is_enough = sum(not isinstance(one, Refusal) for one in running.replies.of.values()) >= needed
         if is_waiting and self._draw.random() < (0.6 if is_enough else 1 - 0.02 * self.profile.calm):
             return
         try:

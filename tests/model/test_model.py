@@ -14,7 +14,10 @@ FOUND_BY = {
     "covering-counts-as-ack": 321,
     "cut-lineage-passes": 76160,
     "ignore-promise": 2875,
+    "last-step-by-new-r": 592,
     "lost-disk-forgets": 2875,
+    "numbers-fixed-at-start": 252,
+    "old-numbers-kept": 213,
     "old-ring-accepted": 5276,
     "no-lineage": 56,
     "promise-counts-as-newer": 180,
@@ -22,11 +25,13 @@ FOUND_BY = {
     "repaired-below-newer": 75079,
     "replaced-version-denied": 2998,
     "restamp-after-silence": 1064,
+    "sources-by-new-ring": 1458,
     "switched-before-pulled": 60,
     "unlearned-stands-before": 4089,
 }
 #: Plants that show only while the ring changes.
 OF_RING = ("old-ring-accepted", "switched-before-pulled")
+OF_COPIES = ("last-step-by-new-r", "numbers-fixed-at-start", "old-numbers-kept", "sources-by-new-ring")
 
 
 @pytest.mark.parametrize("is_moving", [False, True], ids=["one ring", "ring changes"])
@@ -37,13 +42,18 @@ def test_no_history_breaks_the_register(is_moving: bool, effort: int) -> None:
         assert is_linearizable(history), f"tools/dev model --seed {seed}{' --ring' * is_moving}"
 
 
+def test_no_history_breaks_the_register_while_n_is_raised() -> None:
+    for seed in range(1000):
+        assert is_linearizable(Run(seed, is_raising=True).history()), f"tools/dev model --seed {seed} --copies"
+
+
 @pytest.mark.parametrize("plant", PLANTS)
 def test_broken_rule_is_found(plant: str) -> None:
     """A history that no order explains appears as soon as a rule is broken, and only then."""
-    seed, is_moving = FOUND_BY[plant], plant in OF_RING
-    assert is_linearizable(Run(seed, is_moving=is_moving).history())
+    seed, kind = FOUND_BY[plant], {"is_moving": plant in OF_RING, "is_raising": plant in OF_COPIES}
+    assert is_linearizable(Run(seed, **kind).history())
     planted.add(plant)
     try:
-        assert not is_linearizable(Run(seed, is_moving=is_moving).history())
+        assert not is_linearizable(Run(seed, **kind).history())
     finally:
         planted.clear()
