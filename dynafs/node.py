@@ -120,6 +120,7 @@ class Node:
         self._protect_index(directory)
         register = self.services.register
         credentials.ring_version, credentials.on_key_refused = lambda: register.state.version, self._on_key_refused
+        credentials.on_accepted = lambda peer: register.note_later_ring(name, peer.node, peer.ring_version)
         await self._start_gossip()
         self._on_members(self.services.addresses)
         self.listener = PeerListener(

@@ -81,7 +81,7 @@ class Source:
         if refill is None:
             self.damage = self.damage or "its node has not run with this index"
             return
-        # A node that founded its cluster alone never records a refill as complete.
+        # In 0.1, a node that founded its cluster alone never recorded a refill as complete.
         is_alone = not self.peers if self.ring is None else self.ring.ring.n == 1
         state = msgspec.json.decode(refill, type=RefillState)
         if not state.is_complete and (state.is_lost or not is_alone):

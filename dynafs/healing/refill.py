@@ -67,7 +67,8 @@ class Refill:
         self._cluster, self._store, self._disk, self._consensus, self._merge = cluster, store, disk, consensus, merge
         self._note_loss, self._zombies, self._founding = note_loss, zombies, founding
         disk.observe(self._restart)
-        if not cluster.others:
+        self._founds_alone = disk.is_blank and not cluster.others
+        if self._founds_alone:
             disk.note_no_peers()
         self._task: asyncio.Task[None] | None = None
         #: peers that have answered since this node started
@@ -88,6 +89,9 @@ class Refill:
             self.start()
 
     async def _work(self) -> None:
+        # Else a lone founder would take its disk for a new one at its first restart with peers.
+        while self._founds_alone and self._disk.is_first and not await self._try(self._disk.complete()):  # noqa: ASYNC110
+            await asyncio.sleep(RETRY_S_MAX)
         if self._disk.must_refill:
             await self._run()
         while True:

@@ -104,7 +104,9 @@ class RingRegister:
 
     def _read(self) -> Answer[RingReply]:
         is_pending = self.pending is not None
-        return Answer(RingReply(self.state.version, is_pending, self.is_reliable), encode_ring_state(self.state))
+        # A ring of one may have been founded anew on an empty disk. Its node knows nobody to ask; peers must tell it.
+        is_reliable = self.is_reliable and len(self.view.nodes) > 1
+        return Answer(RingReply(self.state.version, is_pending, is_reliable), encode_ring_state(self.state))
 
     @property
     def is_reliable(self) -> bool:
@@ -131,6 +133,16 @@ class RingRegister:
         self.refusal = KeyRefusal(by, version, reason)
         log.warning("node.shut_out", peer=by, reason=reason)
         self._store.put_fact(REFUSAL_FACT, msgspec.json.encode(self.refusal)).add_done_callback(_ignore_outcome)
+
+    def note_later_ring(self, me: str, by: str, version: int) -> None:
+        """Stop serving if a peer has a ring that needed this node's vote, until this node has it.
+
+        The only member of a ring votes on every successor. If it knows of none, it has lost its disk and founded a
+        second cluster from its settings.
+        """
+        if self.view.nodes == (me,) and version > (self.refusal or self.state).version and self.pending is None:
+            self.refusal = KeyRefusal(by, version, f"the cluster has ring version {version}, which {me} has lost")
+            log.warning("node.shut_out", peer=by, reason=self.refusal.reason)
 
     def check_admitted(self) -> None:
         """Raise RingBehind while this node is shut out."""

@@ -46,12 +46,15 @@ class Credentials:
         self.ring_version: Callable[[], int] = lambda: 0
         #: called when a peer refuses this node's key
         self.on_key_refused: Callable[[Hello, Refusal], None] = lambda *_: None
+        #: called with every peer that this node accepts, even if that peer then refuses this node
+        self.on_accepted: Callable[[Hello], None] = lambda _: None
         #: {callee: number of the next attempt}, 0 for others
         self._next: dict[str, int] = {}
 
     def calling(self, callee: str, lane: str) -> CallerHandshake | PlainCaller:
         """Return the handshake of a connection to be opened. callee: the node expected there, empty for any."""
-        hello, random_bytes = msgspec.structs.replace(self.me, lane=lane), self._clock.random_bytes(RANDOM_SIZE_BYTES)
+        hello = msgspec.structs.replace(self.me, lane=lane, ring_version=self.ring_version())
+        random_bytes = self._clock.random_bytes(RANDOM_SIZE_BYTES)
         is_sealed, secret = self._attempts[self._next.get(callee, 0)]
         if is_sealed:
             return CallerHandshake(secret, random_bytes, hello, callee, self._identity)
@@ -88,3 +91,4 @@ class Credentials:
         key = None if isinstance(done, PlainCaller | PlainListener) else done.theirs.key
         if problem := self._judge(done.theirs.node, key, done.secret == self._secrets[0]):
             raise RemoteProtocolError(problem)
+        self.on_accepted(done.theirs)

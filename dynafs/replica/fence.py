@@ -41,6 +41,9 @@ class Fence:
         current = self._register.state.version
         if ring_version < current:
             raise RingOutdated(f"request sent by ring version {ring_version}, current is {current}", version=current)
+        if ring_version > current:
+            self._register.note_later_ring(self._me, "another member", ring_version)
+            self._register.check_admitted()
 
     def is_member(self, node: str) -> bool:
         """Return whether a node is in the current ring or in the next one."""

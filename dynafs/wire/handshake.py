@@ -54,7 +54,7 @@ class Hello(msgspec.Struct, frozen=True, array_like=True):
 
     lane: "control" for small messages, "bulk" for chunk bytes. seal: its setting. path: the addresses of caller and
     listener as this side sees them, when both are loopback addresses, else empty. key: by which this side signs the
-    handshake, empty for nodes from before there were keys.
+    handshake, empty for nodes from before there were keys. ring_version: of a caller, 0 if it does not say.
     """
 
     wire_version: int
@@ -65,6 +65,7 @@ class Hello(msgspec.Struct, frozen=True, array_like=True):
     seal: str = "auto"
     path: str = ""
     key: bytes = b""
+    ring_version: int = 0
 
 
 class Session(NamedTuple):

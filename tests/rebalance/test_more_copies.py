@@ -3,6 +3,7 @@
 import asyncio
 import json
 import os
+import shutil
 import sys
 from itertools import count
 
@@ -12,7 +13,7 @@ from dynafs.api.buckets import NewBucket
 from dynafs.client import DynafsClient
 from dynafs.node import Node
 from tests.support.local_cluster import SECRET
-from tests.support.lost_nodes import FILES, request, run, wait_for
+from tests.support.lost_nodes import FILES, request, run, trust_as_advised, wait_for
 from tests.support.ports import free_port
 from tests.support.releases import release
 
@@ -128,6 +129,19 @@ async def test_one_node_of_the_last_release_grows_to_three_copies(home, tmp_path
         assert [(one.policy.r, one.policy.w) for one in made] == [(2, 2), (2, 2), (1, 3)]
     assert (await request(home, "n2", "/v1/files/new/f", "PUT", data=b"x"))[0] == 201
     assert (await request(home, "n2", "/v1/files/own/f", "PUT", data=b"x"))[0] == 503
+    await replace_disk_of_founder(home)
+
+
+async def replace_disk_of_founder(cluster):
+    """With its old settings and an empty disk, the founder must not serve as a new cluster of one."""
+    shutil.rmtree(cluster.path / "n1")
+    await cluster.launch("n1")
+    await wait_for(cluster, "ring check", "this node is shut out")
+    for method in ("GET", "PUT"):
+        assert (await request(cluster, "n1", "/v1/files/demo/f10", method))[0] == 503
+    await trust_as_advised(cluster, "n1", at="n2")
+    await wait_for(cluster, "ring status --json", '"has_quorum": ?true')
+    assert await request(cluster, "n1", "/v1/files/demo/f200000?r=3") == (200, FILES["f200000"])
 
 
 async def test_newcomer_of_an_earlier_wire_version_is_refused(home) -> None:
