@@ -34,6 +34,7 @@ def main(
     plant: Annotated[str | None, typer.Option(help="Plant this bug; exit code 0 if it is found.")] = None,
     jobs: Annotated[int | None, typer.Option(min=1, help="Processes. Default: all cores.")] = None,
     *,
+    raises_n: Annotated[bool, typer.Option("--copies", help="Raise N in every random plan.")] = False,
     trace: Annotated[bool, typer.Option("--trace", help="With --seed or --plan: print every event.")] = False,
     names: Annotated[bool, typer.Option("--list", help="List scenarios and plants.")] = False,
 ) -> None:
@@ -48,13 +49,15 @@ def main(
     elif seed is not None and scenario is not None:
         _run_one(lambda show: run_scenario(scenario, seed, show), trace=trace, plant=plant)
     elif seed is not None:
-        _run_one(lambda show: run_plan(draw_plan(seed), show), trace=trace, plant=plant)
+        _run_one(lambda show: run_plan(draw_plan(seed, raises_n=raises_n), show), trace=trace, plant=plant)
     elif trace:
         _refuse("--trace needs --seed or --plan: the trace of many seeds would be too much to read")
     else:
         count = seeds or (PLANT_SEEDS if plant else 100)
-        found = sweep(range(first, first + count), scenario, plant, minutes=minutes, jobs=jobs, console=out)
-        _report(found, count, scenario, plant)
+        found = sweep(
+            range(first, first + count), scenario, plant, minutes=minutes, jobs=jobs, console=out, raises_n=raises_n
+        )
+        _report(found, count, scenario, plant, raises_n=raises_n)
 
 
 def _check_name(option: str, name: str | None, known: list[str]) -> None:
@@ -110,7 +113,7 @@ def _run_one(run: Callable[[Callable[[str], None] | None], Outcome], *, trace: b
     out.print("every promise held")
 
 
-def _report(found: Sweep, count: int, scenario: str | None, plant: str | None) -> None:
+def _report(found: Sweep, count: int, scenario: str | None, plant: str | None, *, raises_n: bool) -> None:
     out.print(
         f"{found.seeds} seeds, {found.virtual_s:.0f} virtual s in {found.real_s:.1f} s: "
         f"{found.speed:.0f} times real time on each core, {found.events} events"
@@ -123,28 +126,27 @@ def _report(found: Sweep, count: int, scenario: str | None, plant: str | None) -
     seed, outcome = found.failed
     extra = "".join(f" --{name} {value}" for name, value in (("scenario", scenario), ("plant", plant)) if value)
     out.print(f"seed {seed} BROKE {outcome.failure}")
-    out.print(f"replay: tools/dev sim --seed {seed}{extra} --trace")
+    out.print(f"replay: tools/dev sim --seed {seed}{extra}{' --copies' * raises_n} --trace")
     if plant:
         out.print(f"the plant {plant} was found by seed {seed}")
         raise typer.Exit(0)
     if scenario is None:
-        _shrink(seed, outcome, plant)
+        _shrink(draw_plan(seed, raises_n=raises_n), outcome, plant)
     raise typer.Exit(EXIT_BROKEN)
 
 
-def _shrink(seed: int, outcome: Outcome, plant: str | None) -> None:
+def _shrink(plan: Plan, outcome: Outcome, plant: str | None) -> None:
     """Shrink the failing plan and save it to a file."""
 
     def fails(plan: Plan) -> bool:
         with planted(plant):
             return run_plan(plan).checker == outcome.checker
 
-    plan = draw_plan(seed)
     with out.status("shrinking the failing plan"):
         smaller = Shrinker(fails).shrink(plan)
         with planted(plant):
             failure = run_plan(smaller).failure
-    path = Path(f"sim-seed-{seed}.json")
+    path = Path(f"sim-seed-{plan.options.seed}.json")
     path.write_bytes(msgspec.json.format(msgspec.json.encode(smaller), indent=1))
     shape = "{} nodes, {} steps, {} faults"
     out.print(f"smaller: {shape.format(*plan.size)} -> {shape.format(*smaller.size)}: {failure}")

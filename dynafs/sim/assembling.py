@@ -30,6 +30,16 @@ async def put_part(services: Services, session: UploadSession, upload_id: str, n
     await services.multipart.put_part(upload_id, number, session, BodyInfo(len(data)), pieces)
 
 
+async def complete_upload(services: Services, upload_id: str, target: Target) -> Receipt:
+    """Complete an upload."""
+    try:
+        current = await services.multipart.find(upload_id)
+        done, _ = await services.multipart.complete(upload_id, current, Write(target.file, quorum=target.quorum))
+    except NotFound:
+        raise RequestInvalid("upload", "it was aborted, or its bucket deleted") from None
+    return Receipt(Version(Stamp.parse(done.result), VersionKind.FILE, etag=done.etag), done.stored_on)
+
+
 async def put_in_parts(
     client: SimClient,
     history: History,
@@ -44,14 +54,6 @@ async def put_in_parts(
     repeated through all of them while its outcome is unknown. abort_after_s: from the completion to an abort through
     the last node, or if negative, the other way round; 0: none."""
     body = history.new_body(value, size_bytes)
-
-    async def complete(services: Services) -> Receipt:
-        try:
-            current = await services.multipart.find(upload_id)
-            done, _ = await services.multipart.complete(upload_id, current, Write(target.file, quorum=target.quorum))
-        except NotFound:
-            raise RequestInvalid("upload", "it was aborted, or its bucket deleted") from None
-        return Receipt(Version(Stamp.parse(done.result), VersionKind.FILE, etag=done.etag), done.stored_on)
 
     async def abort() -> None:
         await asyncio.sleep(max(abort_after_s, 0.0))
@@ -69,7 +71,9 @@ async def put_in_parts(
 
     aborting = asyncio.create_task(abort()) if abort_after_s else None
     await asyncio.sleep(max(-abort_after_s, 0.0))
-    is_done = await client.write(nodes[0], target, value, complete, others=nodes[1:])
+    is_done = await client.write(
+        nodes[0], target, value, partial(complete_upload, upload_id=upload_id, target=target), others=nodes[1:]
+    )
     if aborting is not None:
         await aborting
     return is_done

@@ -8,11 +8,13 @@ from dynafs.ring.change import Change
 from dynafs.ring.plan import make_plan
 from dynafs.ring.transition import RingState
 from dynafs.sim.environment.world import World
-from dynafs.sim.errors import PromiseBroken
+from dynafs.sim.errors import PromiseBroken, SimulationStuck
 from dynafs.sim.plan import RingChange
 
 #: An operator's timeout in virtual seconds.
 PATIENCE_S = 20.0
+#: Attempts to raise the number of copies, a second apart: among the faults, and after them.
+RAISES_MAX, LAST_RAISES_MAX = 10, 1500
 
 
 class Decisions:
@@ -64,11 +66,39 @@ def propose(world: World, name: str, state: RingState) -> "asyncio.Task[None]":
 async def operate(world: World, changes: tuple[RingChange, ...], seed: int) -> None:
     """Order all ring changes of a plan, each at its time."""
     rng = random.Random(f"{seed} operators")  # noqa: S311
-    await asyncio.gather(*(_ask(world, change, random.Random(rng.random())) for change in changes))  # noqa: S311
+    await asyncio.gather(*(_order(world, change, random.Random(rng.random())) for change in changes))  # noqa: S311
+
+
+async def finish_raises(world: World, changes: tuple[RingChange, ...]) -> None:
+    """If faults have kept the ring from the plan's number of copies, end them and raise it. Raises SimulationStuck."""
+    order = max(changes, key=lambda one: one.copies, default=None)
+    if order is None or world.ring_state.reading_ring.n >= order.copies:
+        return
+    world.end_faults()
+    if not await _raise_copies(world, order, random.Random(world.options.seed), LAST_RAISES_MAX):  # noqa: S311
+        raise SimulationStuck(f"the ring does not reach {order.copies} copies")
+
+
+async def _order(world: World, order: RingChange, rng: random.Random) -> None:
+    await asyncio.sleep(order.at_s - world.loop.time())
+    if order.kind == "copies":
+        await _raise_copies(world, order, rng, RAISES_MAX)
+    else:
+        await _ask(world, order, rng)
+
+
+async def _raise_copies(world: World, order: RingChange, rng: random.Random, attempts: int) -> bool:
+    """Repeat an order until reads use a ring with its number of copies; return whether they do."""
+    for _ in range(attempts):
+        if world.ring_state.reading_ring.n >= order.copies:
+            return True
+        if world.ring_state.next_ring is None:
+            await _ask(world, order, rng)
+        await asyncio.sleep(1.0)
+    return False
 
 
 async def _ask(world: World, order: RingChange, rng: random.Random) -> None:
-    await asyncio.sleep(order.at_s - world.loop.time())
     if not world.nodes[order.node].is_running:
         return
     state = world.nodes[order.node].services.consensus.state
@@ -90,6 +120,11 @@ def _changes(order: RingChange, state: RingState, world: World, rng: random.Rand
     waiting = [name for name in world.names if name not in members]
     one = rng.choice(members)
     match order.kind:
+        case "copies":
+            count = rng.randint(max(order.copies - len(members), 0), len(waiting))
+            joins = [Change("join", name) for name in waiting[:count]]
+            leaves = [Change("leave", one)] if len(members) + len(joins) > order.copies and rng.random() < 0.5 else []
+            return [*joins, *leaves, Change("copies", "", copies=order.copies)]
         case "join" if waiting:
             return [Change("join", name) for name in waiting[: rng.choice([1, len(waiting)])]]
         case "leave" if len(members) > state.ring.n:

@@ -17,7 +17,7 @@ FaultKind = Literal[
     "kill", "absence", "power_cut", "pause", "partition", "one_way", "clog", "slow_link", "slow_disk", "full_disk",
     "filling_disk", "sync_failure", "clock_jump", "storm", "rot", "lost_disk", "restored_disk", "lost_log",
 ]  # fmt: skip
-ChangeKind = Literal["join", "leave", "replace", "weight", "zone", "cancel"]
+ChangeKind = Literal["join", "leave", "replace", "weight", "zone", "cancel", "copies"]
 #: Faults that destroy durable data. Only one node in a run has them: quorums promise no more.
 DAMAGE: tuple[FaultKind, ...] = ("rot", "lost_disk")
 PASSING: tuple[FaultKind, ...] = (
@@ -26,6 +26,9 @@ PASSING: tuple[FaultKind, ...] = (
 )  # fmt: skip
 SIZES_BYTES = (30, 200, 256, 257, 1024, 1500, 5000, 12_000)
 PART_SIZES_BYTES = (700, 1024, 2048, 2500, 5000)
+#: The numbers of copies that a plan goes through, and the share of plans that raise it.
+RAISES = ((1, 2), (1, 3), (1, 3), (2, 3), (3, 4), (3, 5), (1, 2, 3), (3, 4, 5))
+RAISING_SHARE = 0.15
 
 
 class Step(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -62,11 +65,12 @@ class Fault(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class RingChange(msgspec.Struct, frozen=True):
-    """A ring change that an operator orders from a node at at_s, if it is possible then."""
+    """A ring change that an operator orders from a node at at_s, if it is possible then. copies: the new N."""
 
     at_s: float
     kind: ChangeKind
     node: str
+    copies: int = 0
 
 
 class Plan(msgspec.Struct, frozen=True):
@@ -90,28 +94,59 @@ class Plan(msgspec.Struct, frozen=True):
         return self.options.nodes, sum(map(len, self.clients)), len(self.faults) + len(self.changes)
 
 
-def draw_plan(seed: int) -> Plan:
-    """Draw an experiment. The kinds of faults are drawn first, so that some runs have only one kind."""
-    options = draw_options(seed)
+def draw_plan(seed: int, *, raises_n: bool = False) -> Plan:
+    """Draw an experiment. The kinds of faults are drawn first, so that some runs have only one kind.
+
+    raises_n: the number of copies changes, as it does in some plans anyway.
+    """
+    options, raises = _draw_copies(draw_options(seed), is_certain=raises_n)
     rng = random.Random(f"{seed} plan")  # noqa: S311
     names = [f"n{i}" for i in range(1, options.nodes + 1)]
-    duration_s = rng.uniform(10, 40)
+    duration_s = rng.uniform(6, 16) if raises else rng.uniform(10, 40)
     other = rng.choice([(2, 2), (1, 3), (3, 1), (3, 3), (2, 3)])
     buckets = {"plain": (options.r, options.w), "other": other}
     available: dict[str, Literal["last-writer-wins", "keep-both"]] = {}
     if rng.random() < 0.5:
         available = {"loose": "last-writer-wins", "both": "keep-both"}
         buckets |= {name: rng.choice([(1, 2), (2, 2), (2, 3)]) for name in available}
-    drawn = [_draw_client(rng, options, names, buckets, duration_s) for _ in range(rng.randint(2, 6))]
-    clients = _draw_assemblies(seed, _draw_conditions(seed, drawn, available), available)
+    buckets = {name: (min(r, options.n), min(w, options.n)) for name, (r, w) in buckets.items()}
+    client_count = rng.randint(2, 4 if raises else 6)
+    drawn = [_draw_client(rng, options, names, buckets, duration_s) for _ in range(client_count)]
+    clients = _draw_assemblies(seed, _draw_conditions(seed, drawn, available, is_certain=bool(raises)), available)
     w_min = min(w for _, w in buckets.values())
     faults = _draw_rollbacks(seed, _draw_faults(rng, names, duration_s, w_min), names, duration_s, w_min)
     if any(fault.kind not in PASSING for fault in faults):
         clients = tuple(_without_single_copies(steps) for steps in clients)
     options, changes = _draw_changes(options, names, duration_s)
+    if raises:
+        options, changes = _draw_raises(options, raises, changes, names, duration_s)
     guests, aging = _draw_guests(seed, names, duration_s)
     buckets |= dict.fromkeys(guests, (options.r, options.w))
     return Plan(options, buckets, (*clients, *guests.values()), faults, available, changes, aging)
+
+
+def _draw_copies(options: WorldOptions, *, is_certain: bool) -> tuple[WorldOptions, Sequence[int]]:
+    """Draw the founding number of copies, and those that it is raised to."""
+    rng = random.Random(f"{options.seed} copies")  # noqa: S311
+    if rng.random() >= RAISING_SHARE and not is_certain:
+        return options, ()
+    n, *raises = rng.choice(RAISES)
+    options = options.with_nodes(raises[-1] + rng.choice([0, 0, 1]))
+    return replace(options, n=n, r=min(options.r, n), w=min(options.w, n)), raises
+
+
+def _draw_raises(
+    options: WorldOptions, raises: Sequence[int], others: Sequence[RingChange], names: list[str], duration_s: float
+) -> tuple[WorldOptions, tuple[RingChange, ...]]:
+    """Add the raises to the other changes, early enough to meet clients and faults. Some are cancelled."""
+    rng = random.Random(f"{options.seed} raises")  # noqa: S311
+    changes, at_s = list(others), 0.5
+    for copies in raises:
+        at_s += rng.uniform(0, duration_s / 2)
+        changes.append(RingChange(round(at_s, 3), "copies", rng.choice(names), copies))
+        if rng.random() < 0.2:
+            changes.append(RingChange(round(at_s + rng.uniform(0, 0.5), 3), "cancel", rng.choice(names)))
+    return replace(options, founders=options.founders or options.n), tuple(sorted(changes, key=lambda one: one.at_s))
 
 
 def _without_single_copies(steps: Sequence[Step]) -> tuple[Step, ...]:
@@ -120,11 +155,11 @@ def _without_single_copies(steps: Sequence[Step]) -> tuple[Step, ...]:
 
 
 def _draw_conditions(
-    seed: int, clients: Sequence[tuple[Step, ...]], available: Collection[str]
+    seed: int, clients: Sequence[tuple[Step, ...]], available: Collection[str], *, is_certain: bool
 ) -> tuple[tuple[Step, ...], ...]:
-    """Make some writes to strong buckets conditional, in two of three plans."""
+    """Make some writes to strong buckets conditional, in two of three plans unless that is certain."""
     rng = random.Random(f"{seed} conditions")  # noqa: S311
-    share = rng.choice([0.0, 0.3, 0.8])
+    share = rng.choice([0.3, 0.8] if is_certain else [0.0, 0.3, 0.8])
 
     def drawn(step: Step) -> Step:
         is_swap = step.kind in ("put", "delete") and step.bucket not in available and rng.random() < share

@@ -24,6 +24,7 @@ from dynafs.sim.checks.checkers import (
     newest_of,
 )
 from dynafs.sim.checks.chunks_in_use import ChunksInUseKept
+from dynafs.sim.checks.copies_made import CopiesMade
 from dynafs.sim.checks.history import History
 from dynafs.sim.checks.leftovers import leftovers
 from dynafs.sim.client import SimClient, Target
@@ -35,8 +36,8 @@ from dynafs.sim.environment.world import HEALING, World
 from dynafs.sim.errors import PromiseBroken, SimulationError, SimulationStuck
 from dynafs.sim.faults import FaultInjector
 from dynafs.sim.guard import sealed
-from dynafs.sim.operators import Decisions, operate
-from dynafs.sim.plan import Plan, Step
+from dynafs.sim.operators import Decisions, finish_raises, operate
+from dynafs.sim.plan import PASSING, Plan, Step
 
 #: Virtual seconds in which all running work must end after the last fault.
 QUIET_MAX_S = 60.0
@@ -87,6 +88,7 @@ def run_plan(plan: Plan, show: Callable[[str], None] | None = None) -> Outcome:
         seed = plan.options.seed
         injector = FaultInjector(world, seed, min((r for r, _ in plan.buckets.values()), default=plan.options.r))
         await asyncio.gather(injector.run(plan.faults), operate(world, plan.changes, seed), *clients)
+        await finish_raises(world, plan.changes)
 
     return run_script(plan.options, script, [fault.kind for fault in plan.faults], show)
 
@@ -101,7 +103,7 @@ def run_script(
         trace = Trace(asyncio.get_running_loop().time, show)
         trace.capture_logs()
         world, history = World(options, trace), History(bodies=options.bodies)
-        watch = asyncio.create_task(_watch_limits(world))
+        watch = asyncio.create_task(_watch_limits(world, is_intact=set(faults) <= set(PASSING)))
         try:
             world.start()
             await world.wait_connected()
@@ -253,7 +255,7 @@ async def _read_all(world: World, history: History) -> None:
     reader = SimClient(world, history, "last reader")
     for name in sorted(history.files):
         bucket, _, path = name.partition("/")
-        target = Target(bucket, path, r=world.options.n)
+        target = Target(bucket, path, r=world.ring_state.ring.n)
         for node in world.names:
             await _retry(partial(reader.get, node, target), f"{name} stays unreadable through {node}")
     for bucket in sorted({name.partition("/")[0] for name in history.files}):
@@ -293,11 +295,13 @@ async def _wait_quiet(world: World) -> None:
         job.resume()
 
 
-async def _watch_limits(world: World) -> None:
-    decisions, chunks = Decisions(), ChunksInUseKept(world)
+async def _watch_limits(world: World, *, is_intact: bool) -> None:
+    decisions, chunks, copies = Decisions(), ChunksInUseKept(world), CopiesMade(world)
     for turn in count():
         if turn % CHUNKS_EVERY == 0:
             chunks.check()
+            if is_intact:
+                copies.check()
         check_limits(world)
         for name in world.running:
             decisions.add(world.nodes[name].services.consensus.state)

@@ -80,7 +80,7 @@ class Shrinker:
     def _fewer_nodes(self, plan: Plan) -> Plan:
         """Remove the last node, and use the first one in its place."""
         options = plan.options
-        if options.nodes <= options.n:
+        if options.nodes <= max([options.n, *(change.copies for change in plan.changes)]):
             return plan
         last = f"n{options.nodes}"
 
@@ -96,13 +96,7 @@ class Shrinker:
             if len(nodes := tuple(dict.fromkeys(map(other, fault.nodes)))) == len(fault.nodes)
         )
         changes = tuple(msgspec.structs.replace(change, node=other(change.node)) for change in plan.changes)
-        smaller = replace(
-            options,
-            nodes=options.nodes - 1,
-            founders=min(options.founders, options.nodes - 1),
-            clock_offsets_ms={node: ms for node, ms in options.clock_offsets_ms.items() if node != last},
-            clock_drifts={node: drift for node, drift in options.clock_drifts.items() if node != last},
-        )
+        smaller = options.with_nodes(options.nodes - 1)
         fewer = msgspec.structs.replace(plan, options=smaller, clients=clients, faults=faults, changes=changes)
         return self._try(fewer, plan)
 

@@ -43,17 +43,19 @@ class Sweep:
         return self.virtual_s / max(self.core_s, 1e-9)
 
 
-def run_seed(seed: int, scenario: str | None = None, plant: str | None = None) -> Outcome:
+def run_seed(seed: int, scenario: str | None = None, plant: str | None = None, *, raises_n: bool = False) -> Outcome:
     """Run one seed of a scenario, or of the random plans if no scenario is named."""
     with planted(plant):
-        return run_scenario(scenario, seed) if scenario else run_plan(draw_plan(seed))
+        return run_scenario(scenario, seed) if scenario else run_plan(draw_plan(seed, raises_n=raises_n))
 
 
-def _run_some(seeds: range, scenario: str | None, plant: str | None) -> tuple[list[tuple[int, Outcome]], float]:
+def _run_some(
+    seeds: range, scenario: str | None, plant: str | None, *, raises_n: bool
+) -> tuple[list[tuple[int, Outcome]], float]:
     started_s = time.perf_counter()
     outcomes: list[tuple[int, Outcome]] = []
     for seed in seeds:
-        outcomes.append((seed, run_seed(seed, scenario, plant)))
+        outcomes.append((seed, run_seed(seed, scenario, plant, raises_n=raises_n)))
         if outcomes[-1][1].failure:
             break
     return outcomes, time.perf_counter() - started_s
@@ -61,7 +63,7 @@ def _run_some(seeds: range, scenario: str | None, plant: str | None) -> tuple[li
 
 def sweep(
     seeds: range, scenario: str | None = None, plant: str | None = None,
-    *, minutes: float | None = None, jobs: int | None = None, console: Console | None = None,
+    *, minutes: float | None = None, jobs: int | None = None, console: Console | None = None, raises_n: bool = False,
 ) -> Sweep:  # fmt: skip
     """Run seeds in order on `jobs` processes (default: all cores) until all passed or one failed.
 
@@ -82,7 +84,7 @@ def sweep(
         with suppress(KeyboardInterrupt):
             while result.failed is None and time.perf_counter() < deadline_s:
                 parts = _take(waiting, jobs - len(running))
-                running |= {pool.submit(_run_some, part, scenario, plant) for part in parts}
+                running |= {pool.submit(_run_some, part, scenario, plant, raises_n=raises_n) for part in parts}
                 if not running:
                     break
                 done, running = wait(running, return_when=FIRST_COMPLETED)

@@ -75,6 +75,12 @@ FOUND_BY = {
     "overwrite-adds-a-sibling": "overwrite-without-a-context",
     "replaced-file-expires": "old-files-replaced-while-deleted",
     "expired-by-unchecked-clock": "clock-ahead-deletes-nothing",
+    "empty-founder-answers": "founder-is-lost-after-copies-are-raised",
+    "old-numbers-kept": "copies-are-raised-twice",
+    "numbers-fixed-at-start": "uploads-span-raising-copies",
+    "sources-by-new-ring": "only-holder-is-down-while-copies-are-raised",
+    "last-step-by-new-r": "lone-reader-misses-raising-copies",
+    "own-records-not-pulled": "uploads-span-raising-copies",
     "parts-deleted-before-upload": "upload-aborted-while-completed",
 }
 #: Scenarios that simulate the hours in which much data moves.

@@ -1,7 +1,7 @@
 """The options of a simulated world."""
 
 import random
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from dynafs.sim.environment.caps import draw_caps
 from dynafs.sim.environment.disk import DiskConditions
@@ -28,6 +28,17 @@ class WorldOptions:
     one_round_writes: bool = True
     caps: dict[str, int] = field(default_factory=dict)
     bodies: int = 0
+
+    def with_nodes(self, nodes: int) -> "WorldOptions":
+        """Return the same world with another number of nodes."""
+        names = {f"n{i}" for i in range(1, nodes + 1)}
+        return replace(
+            self,
+            nodes=nodes,
+            founders=min(self.founders, nodes),
+            clock_offsets_ms={node: ms for node, ms in self.clock_offsets_ms.items() if node in names},
+            clock_drifts={node: drift for node, drift in self.clock_drifts.items() if node in names},
+        )
 
     @property
     def patience(self) -> int:

@@ -44,6 +44,7 @@ from tests.sim.mutants.assembling_plants import ASSEMBLING_PLANTS
 from tests.sim.mutants.blind_plants import BLIND_PLANTS
 from tests.sim.mutants.bucket_plants import BUCKET_PLANTS
 from tests.sim.mutants.condition_plants import CONDITION_PLANTS
+from tests.sim.mutants.copies_plants import COPIES_PLANTS
 from tests.sim.mutants.ring_plants import RING_PLANTS
 from tests.sim.mutants.rollback_plants import ROLLBACK_PLANTS
 
@@ -282,6 +283,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     **BUCKET_PLANTS,
     **BLIND_PLANTS,
     **CONDITION_PLANTS,
+    **COPIES_PLANTS,
     **RING_PLANTS,
     **ROLLBACK_PLANTS,
 }
