@@ -86,7 +86,7 @@ class ClusterSettings(Section, frozen=True):
     secret_previous_file: str = ""
     """File that has the secret before, instead of `secret_previous`."""
     n: Copies = 3
-    """Copies of every file record and chunk. Fixed for the lifetime of the cluster."""
+    """Copies of all data when the cluster is founded. Keep it as it is; `dynafs ring stage copies` adds copies."""
     partitions: Annotated[int, Meta(ge=1, le=PARTITION_COUNT_MAX)] = 1024
     """Slices of the hash space: a power of two up to 65536. Fixed for the lifetime of the cluster."""
     members: tuple[MemberSettings, ...] = ()
