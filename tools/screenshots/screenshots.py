@@ -142,7 +142,7 @@ async def shoot_cluster(studio: Studio) -> None:
         async with session.get("/v1/ring/plan") as response:
             plan = await response.json()
         await session.post("/v1/ring/commit", json={"hash": plan["hash"]})
-        page = await studio.open("cluster", {"width": 1200, "height": 760})
+        page = await studio.open("cluster", {"width": 1200, "height": 900})
         await expect(page.get_by_text("n4 joined")).to_be_visible(timeout=JOIN_MS_MAX)
         await page.get_by_role("button", name="Count copies now").click()
         await expect(page.locator(".health")).to_contain_text("Everything has its 3 copies", timeout=JOIN_MS_MAX)
