@@ -1,14 +1,17 @@
 """`dynafs apply` and `dynafs export`."""
 
+import asyncio
 import json
 import tomllib
 from pathlib import Path
 
 import pytest
 
-from dynafs.api.spec import BucketSpec, Spec
+from dynafs.api.operating.ring_changes import SetCopies
+from dynafs.api.spec import BucketSpec, KeySpec, Spec
 from dynafs.client import DynafsClient
-from dynafs.errors import ServerRefused
+from dynafs.errors import NotFound, ServerRefused
+from dynafs.gateway.authorization import ROOT_KEY
 from tests.cli.in_process import dynafs
 from tests.s3.conftest import S3Client
 from tests.support.local_cluster import LocalCluster
@@ -235,3 +238,28 @@ async def test_a_quorum_is_enough_except_to_delete_buckets(cluster):
         with pytest.raises(ServerRefused, match="all nodes have to take part"):
             await client.apply_spec(Spec({"new": BucketSpec()}), prune=True)
         assert list((await client.export_spec()).buckets) == ["old"]
+
+
+async def test_a_key_that_is_revoked_during_an_apply_stays_revoked(store):
+    await store.apply(EXAMPLE)
+    provisioner = store.nodes.nodes["n1"].services.provisioner
+    spec = Spec({}, {"first": KeySpec(secret=SECRET), "website": KeySpec(name="renamed")})
+    plan = await provisioner.plan(spec, ROOT_KEY, prune=False)
+    await store.run("key", "revoke", "website", "--yes")
+    with pytest.raises(NotFound) as caught:
+        await provisioner.apply(plan, [])
+    assert caught.value.message.startswith("stopped at keys.website")
+    assert list((await provisioner.export()).access_keys) == ["first"]
+
+
+async def test_an_export_still_applies_after_the_copies_are_raised(make_cluster):
+    cluster = make_cluster(count=3, n=2, r=1, w=2)
+    await cluster.start()
+    async with DynafsClient(cluster.url()) as client:
+        await client.apply_spec(Spec({"usual": BucketSpec(), "own": BucketSpec(r=2, w=2)}))
+        before = await client.export_spec()
+        await client.commit_ring((await client.stage(SetCopies(3))).hash)
+        while (await client.ring_status()).n != 3:
+            await asyncio.sleep(0.1)
+        for spec in (before, await client.export_spec()):
+            assert (await client.apply_spec(spec, prune=True)).changes == []

@@ -22,7 +22,7 @@ async def test_node_that_ends_and_returns_is_seen(open_page: OpenPage, expect: A
     await nodes.kill("n3")
     try:
         await expect(health).to_contain_text("n3")
-        await expect(page.get_by_role("row", name="n3")).to_contain_text("Down")
+        await expect(page.locator(".ring-and-nodes").get_by_role("row", name="n3")).to_contain_text("Down")
     finally:
         await nodes.start("n3")
     await expect(health).to_contain_text("All 3 nodes are up")

@@ -10,7 +10,7 @@ from dynafs.files.cors import Cors, CorsRule
 from dynafs.http.s3.documents import document, parse
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.subresources.cors_rules import rules_in
-from tests.s3.conftest import refusal
+from tests.s3.conftest import TOKEN, refusal
 
 PAGE = "https://app.example.com"
 RULES = [
@@ -94,3 +94,21 @@ def test_wildcards_stand_for_any_text() -> None:
     for origin, fits in (("ab", True), ("a.b", True), ("a", False), ("abc", False), ("c", True), ("cc", False)):
         assert rule.fits(origin, "GET", ["x-y"]) is fits, origin
     assert not rule.fits("c", "GET", ["y"])
+
+
+async def test_a_native_edit_keeps_the_rules_that_s3_has_set(own, session) -> None:
+    server, client = own
+    rule = {
+        "ID": "all", "AllowedOrigins": [PAGE], "AllowedMethods": ["PUT", "GET"], "AllowedHeaders": ["X-*"],
+        "ExposeHeaders": ["ETag"], "MaxAgeSeconds": 0,
+    }  # fmt: skip
+    await client.put_bucket_cors(Bucket="own", CORSConfiguration={"CORSRules": [rule]})
+    url, headers = f"{server.cluster.url()}/v1/buckets/own/cors", {"Authorization": f"Bearer {TOKEN}"}
+    async with session.get(url, headers=headers) as response:
+        body, headers["If-Match"] = await response.json(), response.headers["ETag"]
+    for status in (200, 412):
+        body["rules"].append({"origins": ["*"], "methods": ["GET"]})
+        async with session.put(url, json=body, headers=headers) as response:
+            assert response.status == status
+    added = {"AllowedOrigins": ["*"], "AllowedMethods": ["GET"]}
+    assert (await client.get_bucket_cors(Bucket="own"))["CORSRules"] == [rule, added]
