@@ -31,6 +31,8 @@ Subject = Literal["cluster", "activity", "jobs", "files"]
 #: Seconds between two summaries of a subject.
 PERIOD_S = 2.0
 WATCHERS_MAX = 256
+#: Stored data that makes a difference in the summary of a node.
+STORED_STEP_BYTES = 1 << 20
 
 
 class Watcher:
@@ -139,7 +141,8 @@ class Changes:
         reports, hints = await asyncio.gather(self._surveyor.ask(), self._inspector.hints())
         nodes = [
             (node, one.problem, one.epoch, one.is_draining, one.is_whole, one.started_ms,
-             _rounded(one.stored_bytes), one.disk.dead_bytes, one.disk.space and _rounded(one.disk.space.free_bytes))
+             one.stored_bytes // STORED_STEP_BYTES, _rounded(one.stored_bytes), one.disk.dead_bytes,
+             one.disk.space and _rounded(one.disk.space.free_bytes))
             for node, one in reports.items()
         ]  # fmt: skip
         report = self._census.report
