@@ -149,7 +149,7 @@ class Node:
         if remembered is None or remembered.version <= state.version or state.ring.n > 1:
             return state
         # With a lost or outdated index, a founder would take itself for the whole cluster and ask nobody.
-        await self.store.put_fact(RING_FACT, encode_ring_state(remembered))
+        await store_ring_state(self.store, remembered)
         return remembered
 
     def _protect_index(self, directory: DataDirectory) -> None:
@@ -322,7 +322,7 @@ class Node:
         elif known != self._ring_digest:
             raise StoreRefused(
                 "cluster.members, cluster.n or cluster.partitions differ from those the data was stored under; "
-                "restore the former settings"
+                "restore the former settings, and add members or copies with `dynafs ring stage`"
             )
 
     async def stop(self) -> None:

@@ -1,10 +1,11 @@
 """Raising the number of copies: whether all nodes can take part, and what becomes of the buckets' quorums."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 
 from dynafs.api.operating.ring import PlannedQuorum
 from dynafs.errors import ChangeRefused
 from dynafs.quorum import QuorumPolicy
+from dynafs.rebalance.policy_survey import PolicySurvey
 from dynafs.ring.plan import Plan
 from dynafs.ring.transition import RingState
 from dynafs.wire.ring import VARIABLE_N_SINCE
@@ -31,17 +32,20 @@ def check_versions(state: RingState, plan: Plan, wire_version: Callable[[str], i
         raise ChangeRefused(what, f"start {', '.join(unknown)} first: the version of every member has to be checked")
 
 
-def planned_quorums(plan: Plan, default: QuorumPolicy, buckets: Mapping[str, QuorumPolicy]) -> list[PlannedQuorum]:
-    """Return the quorums before and after a plan, the default first."""
+async def planned_quorums(plan: Plan, policies: PolicySurvey) -> tuple[int, list[PlannedQuorum]]:
+    """Return the default w after a plan and, if it changes n, all quorums before and after. Raises ReadQuorumLost."""
+    default, w = policies.default, policies.default.at(plan.after.n).w
+    if plan.after.n == plan.before.n:
+        return w, []
 
     def numbers(policy: QuorumPolicy) -> tuple[int, int, int, int]:
         before, after = policy.at(plan.before.n), policy.at(plan.after.n)
         return before.r, before.w, after.r, after.w
 
     groups = {numbers(default): list[str]()}
-    for name, policy in buckets.items():
+    for name, policy in (await policies.by_bucket()).items():
         groups.setdefault(numbers(policy), []).append(name)
-    return [
+    return w, [
         PlannedQuorum(*group, group == numbers(default), len(names), names[:NAMED_BUCKETS_MAX])
         for group, names in groups.items()
     ]

@@ -35,12 +35,13 @@ class PolicySurvey:
 
     def __init__(self, lister: ListingReader, buckets: Buckets) -> None:
         self._lister, self._buckets = lister, buckets
+        self.default = buckets.own_quorum
 
     async def by_bucket(self) -> dict[str, QuorumPolicy]:
         """Return the quorum of every bucket. Raises ReadQuorumLost."""
         found, after = {}, b""
         while True:
-            page = await self._lister.page("", "", "", after, PAGE_BUCKETS, self._buckets.own_quorum)
+            page = await self._lister.page("", "", "", after, PAGE_BUCKETS, self.default)
             for name, _ in page.files:
                 with suppress(NotFound):  # deleted since the page was read
                     found[name] = self._buckets.quorum(await self._buckets.find(name))
@@ -51,11 +52,11 @@ class PolicySurvey:
     async def in_use(self) -> QuorumsInUse:
         """Return the strong quorums. Raises ReadQuorumLost."""
         strong = [one for one in (await self.by_bucket()).values() if not one.is_available]
-        return QuorumsInUse([self._buckets.own_quorum, *strong])
+        return QuorumsInUse([self.default, *strong])
 
     async def in_use_or_default(self) -> QuorumsInUse:
         """Return the same, or the cluster's default if buckets cannot be read: too few nodes are up for it then."""
         try:
             return await self.in_use()
         except ReadQuorumLost:
-            return QuorumsInUse([self._buckets.own_quorum])
+            return QuorumsInUse([self.default])

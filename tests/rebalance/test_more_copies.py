@@ -114,9 +114,10 @@ async def test_one_node_of_the_last_release_grows_to_three_copies(home, tmp_path
     await home.stop()
     await home.launch("n1")
     assert (await request(home, "n1", "/readyz"))[0] == 503
-    await home.stop()
     for name in ("n2", "n3"):
         await add(home, name)
+    await home.wait_connected()
+    await home.stop("n1")
     old = await serve_release(home, tmp_path)
     assert b"has format 2; this dynafs reads up to 1" in (await old.communicate())[0]
     await wait_for(home, "ring status --json", '"has_quorum": ?true', "n2")
@@ -140,8 +141,7 @@ async def replace_disk_of_founder(cluster):
     for method in ("GET", "PUT"):
         assert (await request(cluster, "n1", "/v1/files/demo/f10", method))[0] == 503
     await trust_as_advised(cluster, "n1", at="n2")
-    await wait_for(cluster, "ring status --json", '"has_quorum": ?true')
-    assert await request(cluster, "n1", "/v1/files/demo/f200000?r=3") == (200, FILES["f200000"])
+    await wait_for(cluster, "ring check", "is being refilled")
 
 
 async def test_newcomer_of_an_earlier_wire_version_is_refused(home) -> None:

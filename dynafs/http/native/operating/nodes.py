@@ -51,9 +51,9 @@ class NodeRoutes:
         """Return the cluster's parameters, and which nodes this one can reach."""
         services, cluster = self._services, self._services.settings.cluster
         is_up = {member.node: services.cluster.membership.is_up(member.node) for member in services.ring.members}
-        quorum = services.own_quorum.at(services.cluster.view.n)
+        n, default = services.cluster.view.n, services.buckets.default
         return json_response(ClusterView(
-            cluster.id, services.settings.node.name, quorum.n, quorum.r, quorum.w, services.has_quorum(), is_up,
+            cluster.id, services.settings.node.name, n, default.r, default.w, services.has_quorum(), is_up,
             services.disk.is_complete,
         ))  # fmt: skip
 

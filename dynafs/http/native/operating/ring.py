@@ -220,13 +220,9 @@ class RingRoutes:
         return sum(stored.values()) // max(sum(loads[node] for node in stored), 1)
 
     async def _report(self, state: RingState, plan: Plan) -> RingPlan:
-        services, copy_size_bytes = self._services, await self._copy_size_bytes(state)
-        own, quorums = services.own_quorum, []
-        if plan.after.n != plan.before.n:
-            quorums = planned_quorums(plan, own, await services.policies.by_bucket())
-        return plan_report(
-            state, plan, seen_by=self._me, w=own.at(plan.after.n).w, copy_size_bytes=copy_size_bytes, quorums=quorums
-        )
+        w, quorums = await planned_quorums(plan, self._services.policies)
+        copy_size_bytes = await self._copy_size_bytes(state)
+        return plan_report(state, plan, seen_by=self._me, w=w, copy_size_bytes=copy_size_bytes, quorums=quorums)
 
 
 async def _plan_of(state: RingState) -> Plan:
