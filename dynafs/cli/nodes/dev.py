@@ -66,7 +66,7 @@ async def _run(paths: dict[int, Path], port: int, data: Path, done: Sequence[str
             out.say(f"n{number}  {scheme}://127.0.0.1:{port + number - 1}  pid {process.pid}  log {data}/n{number}.log")
         if authority is not None:
             out.say(f"their certificate is signed by {authority}: curl --cacert {authority}, or DYNAFS_CA={authority}")
-        for line in (*done, *await s3_lines(data, authority)):
+        for line in (*done, *await s3_lines(data, authority, min(paths))):
             out.say(line)
         await stop
         return 0

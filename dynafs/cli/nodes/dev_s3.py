@@ -13,10 +13,10 @@ KEY_ID = "dev"
 CREATED, EXISTS = 201, 409
 
 
-async def s3_lines(data: Path, authority: Path | None) -> list[str]:
+async def s3_lines(data: Path, authority: Path | None, number: int = 1) -> list[str]:
     """Return what S3 clients need to use the cluster in a directory; make their access key if there is none.
 
-    authority: PEM file of the authority that signed the nodes' certificate, None without TLS.
+    authority: PEM file of the authority that signed the nodes' certificate, None without TLS. number: of a live node.
     Nothing for a cluster without S3, or without the key because too few nodes are up.
     """
     plan = read_plan(data)
@@ -25,13 +25,14 @@ async def s3_lines(data: Path, authority: Path | None) -> list[str]:
     trust = True if authority is None else ssl.create_default_context(cafile=authority)
     scheme = "http" if authority is None else "https"
     key = NewKey(id=KEY_ID, name="dynafs dev", secret=plan.s3_secret, grants={"*": ("admin",)})
+    url = f"{scheme}://127.0.0.1:{plan.port + number - 1}/v1/keys"
     async with (
         aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=trust)) as session,
-        session.post(f"{scheme}://127.0.0.1:{plan.port}/v1/keys", data=msgspec.json.encode(key)) as response,
+        session.post(url, data=msgspec.json.encode(key)) as response,
     ):
         if response.status not in (CREATED, EXISTS):
             return []
-    return _lines(f"{scheme}://127.0.0.1:{s3_port(1, plan.port)}", plan.s3_secret, authority)
+    return _lines(f"{scheme}://127.0.0.1:{s3_port(number, plan.port)}", plan.s3_secret, authority)
 
 
 def _lines(url: str, secret: str, authority: Path | None) -> list[str]:

@@ -92,6 +92,10 @@ def with_dev(path: Path, programs: Path) -> None:
     _destroy(int(pid), path / ".dynafs/n1")
     load.use(*urls[1:])
     load.verify()
+    operator.type([
+        "dynafs dev --add", "export DYNAFS_URL=http://127.0.0.1:8081", "dynafs ring stage replace n1 n4", *lines[-2:],
+    ])  # fmt: skip
+    _wait_for(host, "dynafs census --deep")
 
 
 def _first_files(host: Host, ca: Path | None) -> Load:
