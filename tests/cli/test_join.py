@@ -35,9 +35,9 @@ def redirected(token, port):
     return msgspec.structs.replace(JoinToken.decode(token), address=f"127.0.0.1:{port}").encode()
 
 
-async def prepare(data, token=None):
+async def prepare(data, token=None, *assignments):
     ports = [f"{section}.listen=127.0.0.1:{free_port(also=[100])}" for section in ("node", "http", "s3")]
-    return await asyncio.to_thread(Launch(data=data, assignments=tuple(ports), join=token).prepare)
+    return await asyncio.to_thread(Launch(data=data, assignments=(*ports, *assignments), join=token).prepare)
 
 
 @asynccontextmanager
@@ -137,6 +137,25 @@ async def test_a_member_with_a_pinned_key_is_replaced_at_another_address(tmp_pat
                     await asyncio.sleep(0.05)
                 while cluster.nodes["n2"].services.cluster.view.addresses.get("n3") != settings.node.listen:
                     await asyncio.sleep(0.05)
+    finally:
+        await cluster.stop()
+
+
+async def test_a_survivor_without_a_majority_replaces_both_other_members(tmp_path):
+    cluster, lost = LocalCluster(tmp_path), ("n2", "n3")
+    await cluster.start()
+    try:
+        async with DynafsClient(cluster.url()) as client, asyncio.timeout(30):
+            for name in lost:
+                await client.trust_node(name, (await client.ring_status())["keys"][name])
+            await cluster.stop(*lost)
+            for name in lost:
+                token, listen = await issue(cluster, "--replace", name), cluster.settings(name).node.listen
+                settings = await prepare(tmp_path / f"new-{name}", token, f"node.listen={listen}", "node.gossip_port=0")
+                cluster.nodes[name] = Node(settings)
+                await cluster.nodes[name].start()
+            while (await client.ring_status()).problems:
+                await asyncio.sleep(0.05)
     finally:
         await cluster.stop()
 

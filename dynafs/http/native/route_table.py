@@ -184,7 +184,7 @@ TRUST = Resource(TrustRoutes, (
 ))  # fmt: skip
 
 JOINING = Resource(JoinRoutes, (
-    Route("POST", "/v1/join-tokens", Action.OPERATE, JoinRoutes.issue, "Issue a join token; needs http.token",
+    Route("POST", "/v1/join-tokens", Action.ISSUE_JOIN_TOKEN, JoinRoutes.issue, "Issue a join token",
           IssuedJoinToken, 201, takes=JsonBody(NewJoinToken, '{"lasts_s": 3600}', is_required=False)),
 ))  # fmt: skip
 

@@ -3,8 +3,6 @@
 from aiohttp import web
 
 from dynafs.api.operating.join_tokens import NewJoinToken
-from dynafs.errors import JoinRefused
-from dynafs.http.access.callers import TOKEN_ID
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call
@@ -19,7 +17,4 @@ class JoinRoutes:
 
     async def issue(self, call: Call[None, NoQuery, NewJoinToken]) -> web.StreamResponse:
         """Return a new join token."""
-        if call.caller.key.id != TOKEN_ID:
-            # It yields http.token and the cluster secret, which would outlive the revocation of an access key.
-            raise JoinRefused("an access key cannot issue join tokens; use the admin token (http.token)")
         return json_response(await self._tokens.issue(call.body.lasts_s, call.body.replaces or ""), 201)
