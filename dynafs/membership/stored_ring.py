@@ -75,8 +75,8 @@ def _lost_part(settings: Settings) -> str:
         return ""
     problem = f"is from another generation of {data}" if has_index else "is missing or empty"
     return (
-        f"{home / 'index'} {problem}, and with a single copy no other node has its records; put the index back, or "
-        f"give up this node's files with `dynafs storage rebuild-index --from-scratch`{restore_advice(data)}"
+        f"{home / 'index'} {problem}, and with a single copy no other node has its records; mount its disk or put "
+        f"it back{restore_advice(data)}. `dynafs storage rebuild-index --from-scratch` gives up this node's files"
     )
 
 

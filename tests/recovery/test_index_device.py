@@ -65,6 +65,25 @@ async def test_either_device_counts_as_the_disk(make_cluster, session, part, fau
     await read_back(cluster, FILES | files, "n3")
 
 
+async def test_replaced_index_that_returns_is_set_aside(make_cluster, device, tmp_path) -> None:
+    """As when its device was not mounted for one start."""
+    cluster, ssd = make_cluster(timeouts={"request_s": 0.5}), device / "n3"
+    await cluster.launch("n1", "n2")
+    await cluster.start("n3", **index_in(ssd))
+    await store(cluster, FILES)
+    await cluster.nodes["n3"].store.progress.set_aside()
+    await cluster.stop("n3")
+    ssd.rename(device / "first")
+    await cluster.launch("n3", **index_in(ssd))
+    await cluster.stop("n3")
+    shutil.rmtree(ssd)
+    await cluster.start("n3", **index_in((device / "first").rename(ssd)))
+    await read_back(cluster, FILES, "n3")
+    assert len(list(ssd.glob("aside-*/index"))) == 1
+    await dynafs("storage", "export", *cluster.path.glob("n3/aside-*"), "--to", tmp_path / "out")
+    assert (tmp_path / "out/demo/large").read_bytes() == FILES["large"]
+
+
 async def test_single_copy_needs_both_of_its_own_devices(make_cluster) -> None:
     cluster = make_cluster(count=2, n=1, r=1, w=1)
     ssd = cluster.path / "ssd"
