@@ -129,6 +129,11 @@ def test_planted_bug_is_found(name: str) -> None:
     print(f"found by seed {found.failed[0]}: {found.failed[1].failure}")
 
 
+def test_missing_copies_are_noticed_before_repair_makes_them() -> None:
+    with planted("chunks-not-pulled"):
+        assert run_scenario("power-cut-in-every-step-of-raising-copies", 1).checker == "copies"
+
+
 def test_failing_plan_is_made_smaller() -> None:
     """The smaller plan still fails, and has less of everything."""
     name = "stamp-not-raised"

@@ -48,7 +48,7 @@ async def _expect_recovered(stage: Stage, *lost: str) -> None:
     for name in reversed(stage.world.running):
         for number in range(8):
             expect(await stage.get(name, f"f{number}"), "a read fails after the recovery")
-    expect(await stage.put("n1", "after", "v", LARGE), "a write fails after the recovery")
+    expect(await stage.put(stage.world.running[0], "after", "v", LARGE), "a write fails after the recovery")
     # The runner starts all nodes in the end, and simulated connections have no keys that would shut these out.
     _replace_disks(stage, *lost)
 
@@ -200,3 +200,22 @@ async def one_disk_and_one_machine_are_gone(stage: Stage) -> None:
     await asyncio.sleep(10.0)
     await _recover(stage, "n1", "n4")
     await _expect_recovered(stage, "n3")
+
+
+@scenario(WorldOptions(nodes=5, founders=1, n=1, r=1, w=1, partitions=8), faults=("lost_disk",))
+async def majority_lost_while_copies_are_raised(stage: Stage) -> None:
+    """Just after reads switch from one copy to three, the only voter is lost, or both newcomers are."""
+    world = stage.world
+    await _fill(stage)
+    await change(stage, Change("join", "n2"), Change("join", "n3"), Change("copies", "", copies=3))
+    while world.nodes["n2"].services.cluster.view.reading_ring.n == 1:  # noqa: ASYNC110  virtual time
+        await asyncio.sleep(0.001)
+    survivor, *lost = ("n2", "n1") if world.options.seed % 2 else ("n1", "n2", "n3")
+    world.cut_power(*lost)
+    await asyncio.sleep(10.0)
+    await _recover(stage, survivor, "n4", "n5")
+    await _expect_recovered(stage, *lost)
+    expect(world.ring_state.ring.n == 3, "the recovery went back to one copy")
+    # Nobody calls an expelled founder, so it needs the ring from a seed, like any new node.
+    await stage.client.ask("n1", lambda services: services.register.learn(world.ring_state))
+    resume_jobs(stage)
