@@ -88,6 +88,10 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 2
+            {{- if eq (int .Values.founding.members) 1 }}
+            # On an empty volume, a sole founder serves as a new cluster until its peers have found its new address.
+            initialDelaySeconds: 60
+            {{- end }}
           lifecycle:
             # Keeps serving until the Service has stopped sending new connections.
             preStop:
