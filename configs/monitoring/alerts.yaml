@@ -77,7 +77,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "A disk of {{ $labels.instance }} is over 80% full, or past its soft mark"
+          summary: "The data disk of {{ $labels.instance }} is over 80% full, or a disk is past its soft mark"
           runbook_url: dynafs/docs/operating/alerts.md#dynafsdiskfilling
 
       - alert: DynafsDiskFull
