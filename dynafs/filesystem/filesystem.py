@@ -15,7 +15,7 @@ from fsspec.asyn import sync_wrapper
 from fsspec.callbacks import DEFAULT_CALLBACK, Callback
 
 from dynafs.api.keys import UrlToSign
-from dynafs.client import DynafsClient, LocalSource, open_source
+from dynafs.client import DynafsClient
 from dynafs.client.requests.retries import for_each
 from dynafs.config import HttpSettings
 from dynafs.config.user_files import user_path
@@ -23,7 +23,7 @@ from dynafs.errors import ServerRefused
 from dynafs.filesystem.entries import folders_between, split
 from dynafs.filesystem.file import DynafsFile
 from dynafs.filesystem.os_errors import os_error, os_errors
-from dynafs.filesystem.part_writer import Deferred, PartWriter
+from dynafs.filesystem.part_writer import PartWriter
 from dynafs.filesystem.reading import ReadingFileSystem
 from dynafs.filesystem.session import Session
 
@@ -50,7 +50,7 @@ class DynafsFileSystem(ReadingFileSystem):
     async def _pipe_file(self, path: str, value: bytes, mode: str = "overwrite", **_: Any) -> None:
         """mode: "create" stores the file only if there is none. Raises FileExistsError."""
         writer = PartWriter(self.session, self._strip_protocol(path), is_new=mode == "create")
-        await (self._defer(writer, bytes(value)) if self._defers else writer.put_whole(bytes(value)))
+        await writer.put_whole(bytes(value))
 
     async def _put_file(
         self, lpath: str, rpath: str, mode: str = "overwrite", callback: Callback = DEFAULT_CALLBACK, **_: Any
@@ -60,24 +60,9 @@ class DynafsFileSystem(ReadingFileSystem):
         if await to_thread(local.is_dir):
             return
         callback.set_size((await to_thread(local.stat)).st_size)
-        if self._defers:
-            with open_source(local) as source:
-                await self._defer(PartWriter(self.session, path, is_new=is_new), source, callback)
-            return
         client = await self.session.open(path)
         with os_errors(path):
             await client.upload(*split(path), local, is_new=is_new, on_progress=callback.relative_update)
-
-    @property
-    def _defers(self) -> bool:
-        """Whether uploads wait for a transaction. Its commit blocks, which the caller's own event loop cannot."""
-        return bool(self._intrans) and not self.asynchronous
-
-    async def _defer(
-        self, writer: PartWriter, source: bytes | LocalSource, callback: Callback = DEFAULT_CALLBACK
-    ) -> None:
-        await writer.send_all(source, callback.relative_update)
-        self.transaction.files.append(Deferred(self.loop, writer))
 
     async def _cp_file(self, path1: str, path2: str, planned: list[tuple[str, str]] | None = None, **_: Any) -> None:
         """The contents stay where they are: both files refer to them. planned: gets the names instead of a copy."""

@@ -2,7 +2,6 @@
 
 import errno
 import io
-import os
 import pickle
 from contextlib import suppress
 
@@ -10,7 +9,6 @@ import fsspec
 import pytest
 from fsspec.asyn import sync
 
-from dynafs.client.part_upload import PART_SIZE_BYTES
 from tests.support.fsspec_coroutines import mv_file
 
 
@@ -33,19 +31,18 @@ def test_pickled_or_sized_reader_keeps_to_its_version(fs, folder: str) -> None:
 
 
 @pytest.mark.parametrize("fails", [False, True])
-def test_transaction_defers_every_upload(fs, folder: str, tmp_path, fails: bool) -> None:
-    large = os.urandom(PART_SIZE_BYTES + 1)
-    (tmp_path / "large").write_bytes(large)
+def test_transaction_defers_only_opened_files(fs, folder: str, fails: bool) -> None:
     with suppress(ZeroDivisionError), fs.transaction:
-        fs.pipe({f"{folder}/a.txt": b"a"})
-        fs.write_bytes(f"{folder}/b", b"")
-        fs.put(str(tmp_path / "large"), f"{folder}/c")
-        with fs.open(f"{folder}/now", "wb", autocommit=True) as file:
+        fs.pipe(f"{folder}/temporary", b"piped")
+        fs.mv(f"{folder}/temporary", f"{folder}/a")
+        with fs.open(f"{folder}/b", "wb", autocommit=True) as file:
             file.write(b"now")
-        assert fs.find(folder) == [f"{folder}/now"]
+        with fs.open(f"{folder}/c", "wb") as file:
+            file.write(b"later")
+        assert fs.find(folder) == [f"{folder}/a", f"{folder}/b"]
         if fails:
             raise ZeroDivisionError
-    assert [*fs.cat(f"{folder}/*").values()] == ([b"now"] if fails else [b"a", b"", large, b"now"])
+    assert [*fs.cat(f"{folder}/*").values()] == [b"piped", b"now", *([] if fails else [b"later"])]
 
 
 @pytest.mark.parametrize("size", [3, 250_000])
