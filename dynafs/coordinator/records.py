@@ -123,11 +123,13 @@ class ReplicatedRecords:
         place = file_hash(key)
         owners, readers = self._cluster.owners(place), self._cluster.view.readers(place)
         answered = [node for node in fold.answered if node in readers]
-        if plan.record.newest is None and len(answered) < fold.r:
+        # During a ring change, a read of all live nodes includes owners that are not readers.
+        needed = min(fold.r, len(readers))
+        if plan.record.newest is None and len(answered) < needed:
             live_count = len(self._cluster.live_preference_list(place))
             if live_count > fold.r:
                 return await self.read(key, policy.asking(r=live_count))
-            raise ReadQuorumLost(fold.r, answered, fold.failed)
+            raise ReadQuorumLost(needed, answered, fold.failed)
         stale = tuple(node for node in plan.stale if node in owners)
         if stale:
             self._repair_later(key, RepairPlan(plan.record, plan.holders, stale))

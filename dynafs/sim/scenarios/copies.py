@@ -204,3 +204,26 @@ async def lone_reader_misses_raising_copies(stage: Stage) -> None:
     await asyncio.sleep(10.0)
     await stage.client.put("n1", target, "new", SMALL)
     expect(await stage.client.get("n3", target), "a read with R = 1 needs another node")
+
+
+@scenario(HOME)
+async def available_bucket_while_copies_are_raised(stage: Stage) -> None:
+    """The founder alone can say that a file is absent, also when newcomers reply first. A write that only newcomers
+    acknowledged survives a cancel."""
+    world, client, target = stage.world, stage.client, Target("loose", "f")
+    policy = BucketPolicy(r=1, w=1, consistency="available")
+    stage.history.available[target.bucket] = policy.conflict
+    await client.ask("n1", lambda services: services.buckets.make(target.bucket, policy))
+    stop_jobs(stage, "ring")
+    await raise_copies(stage, 3)
+    for _ in range(50):  # earns the budget for a hedged read
+        expect(await client.get("n2", target), "a read fails with all nodes up")
+    world.pause("n1", 0.5)
+    expect(await client.get("n2", target), "a read of an absent file fails because the founder is slow")
+    expect(await client.get("n2", Target(target.bucket, target.path, r=3)), "R exceeds the owners of the old ring")
+    world.partition(["n1"], ["n2", "n3"])
+    await asyncio.sleep(10.0)
+    expect(not await client.get("n2", target), "newcomers that have not pulled say that a file is absent")
+    expect(await client.put("n2", target, "v", MIDDLE), "an available write needs the founder")
+    await client.ask("n1", lambda services: services.consensus.propose(services.consensus.state.cancelled()))
+    resume_jobs(stage)
