@@ -67,6 +67,13 @@ async def provision(services: Services, managed: ManagedDirectory, wanted: Provi
     # A node that joined later cannot know what has been revoked or deleted since the cluster was founded.
     if all(member.node != services.settings.node.name for member in services.settings.cluster.members):
         return
+    if not (managed.path / PROVISIONED_FILE).exists():
+        while services.disk.is_blank and (wanted.key or wanted.buckets):  # noqa: ASYNC110
+            await asyncio.sleep(RETRY_S)
+        # Nor can a founder that lost this record with its disk.
+        if services.disk.is_lost:
+            (managed.path / ACCESS_KEY_FILE).unlink(missing_ok=True)
+            return
     while True:
         with suppress(QuorumError, OutcomeUnknown, Overloaded, BucketClosing):
             await _create(services, managed, wanted)
