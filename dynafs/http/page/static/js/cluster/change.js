@@ -59,7 +59,7 @@ function stageSection(status, plan, draw) {
     staged.length > 0 && h("ul", { class: "staged" }, staged, h("li", {}, h("button", { class: "plain", onclick: () => clear(draw) }, "Discard these changes"))),
     h("ul", { class: "members" }, rows),
     h("p", { class: "row" }, `${counted(plan.n, "copy", "copies")} of every file`, h("button", { class: "plain", onclick: () => raiseCopies(plan, draw) }, "More copies…")),
-    joins.length > 0 ? h("p", { class: "row" }, joins) : h("p", { class: "soft" }, "To add a node, start it with the cluster's secret and the address of any node; it appears here."),
+    joins.length > 0 ? h("p", { class: "row" }, joins) : h("p", { class: "soft" }, "To add a node, run ", h("code", {}, "dynafs join-token"), " on a member and ", h("code", {}, "dynafs serve --data DIR --join TOKEN"), " on the new machine. It then appears here."),
   );
 }
 
