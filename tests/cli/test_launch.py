@@ -1,6 +1,9 @@
 """The settings and secrets that options, variables and a data directory add up to."""
 
+import os
 import socket
+import subprocess
+import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -171,3 +174,20 @@ async def test_credentials_name_the_host_of_the_operators_certificate(tmp_path):
     assert "DYNAFS_URL=https://192.0.2.1:8080" in out
     assert "AWS_ENDPOINT_URL=https://192.0.2.1:8480" in out
     assert "chain.pem" not in out, "a server's chain cannot replace the trusted authorities"
+
+
+@pytest.mark.parametrize("name", ["DYNAFS_LISTEN", "DYNAFS_ADVERTISE"])
+async def test_a_settings_file_ignores_variables_that_would_be_invalid_with_data(tmp_path, monkeypatch, name):
+    monkeypatch.setenv(name, "0.0.0.0:8080")
+    code, output = await command("config", "check", settings_file(tmp_path, "n = 1"))
+    assert code == 0, output
+
+
+@pytest.mark.parametrize("option", ["--data={}", "--data={}/new/data", "--set=storage.index_dir={}/index"])
+def test_config_check_names_an_unwritable_directory(tmp_path, option):
+    (closed := tmp_path / "closed").mkdir(0o500)
+    unprivileged = ["setpriv", "--bounding-set=-all"] if os.geteuid() == 0 else []
+    line = [sys.executable, "-m", "dynafs", "config", "check", option.format(closed)]
+    variables = os.environ | port_variables() | {"DYNAFS_DATA": str(tmp_path / "data")}
+    done = subprocess.run([*unprivileged, *line], env=variables, capture_output=True, text=True, check=False)
+    assert (done.returncode, "cannot write" in done.stderr) == (2, True), done.stderr

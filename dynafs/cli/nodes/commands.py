@@ -51,7 +51,7 @@ OffsetOption = Annotated[
 AdvertiseOption = Annotated[
     str,
     typer.Option(
-        "--advertise", metavar="HOST", envvar="DYNAFS_ADVERTISE", callback=advertised_host,
+        "--advertise", metavar="HOST", envvar="DYNAFS_ADVERTISE",
         help="With --data: where other machines reach this one. Opens all ports, with HTTPS; remembered.",
     ),
 ]  # fmt: skip
@@ -82,6 +82,12 @@ def launch_of(
     for option in ("listen", "port_offset", "advertise", "join"):
         if data is None and is_given(context, option):
             fail(f"--{option.replace('_', '-')} needs --data; use --set to override a settings file", EXIT_USAGE)
+    if data is None:
+        listen = advertise = ""  # their variables may serve another purpose, such as a template of the settings file
+    try:
+        advertise = advertised_host(advertise)
+    except typer.BadParameter as error:
+        fail(f"--advertise: {error.message}", EXIT_USAGE)
     if (listen := listen.strip("[]")) and not is_address(joined(listen, 1)):
         fail(f"--listen: use a host without a port, not {excerpt(listen)}; --port-offset changes ports", EXIT_USAGE)
     if join is None and (file := os.environ.get("DYNAFS_JOIN_TOKEN_FILE")):

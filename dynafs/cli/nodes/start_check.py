@@ -5,6 +5,7 @@ The check writes nothing and takes no lock, so it can run beside the node that i
 
 import asyncio
 import errno
+import os
 import socket
 from pathlib import Path
 
@@ -24,6 +25,7 @@ from dynafs.observe.events import configure_logs
 from dynafs.peers.asking import ask_at
 from dynafs.peers.credentials import Credentials
 from dynafs.storage.directory import KEY_FILE, read_identity, read_node_key
+from dynafs.storage.index_home import index_home_of
 from dynafs.system import SystemClock
 from dynafs.wire.handshake import WIRE_VERSION, Hello
 from dynafs.wire.identity import Identity
@@ -84,6 +86,8 @@ def _check(settings: Settings, found: StartCheck, *, with_peers: bool) -> None:
     found.data_dir = str(path.resolve())
     if settings.node.data_dir.startswith("~"):
         found.warnings.append(f"node.data_dir is {found.data_dir}, not in a home directory; set it to that path")
+    for directory in dict.fromkeys((path, index_home_of(settings))):
+        _check_writable(directory.absolute(), found)
     check_disks(settings)
     identity = read_identity(path, settings.cluster.id, settings.node.name)
     if not with_peers:
@@ -97,6 +101,14 @@ def _check(settings: Settings, found: StartCheck, *, with_peers: bool) -> None:
         )
     else:
         asyncio.run(_check_peers(settings, Identity(read_node_key(path / KEY_FILE)), found))
+
+
+def _check_writable(directory: Path, found: StartCheck) -> None:
+    existing = next(one for one in (directory, *directory.parents) if os.path.lexists(one))
+    if not existing.is_dir():
+        found.problems.append(f"{existing} is not a directory")
+    elif not os.access(existing, os.W_OK | os.X_OK):
+        found.problems.append(f"user {os.getuid()} cannot write to {existing}; check its owner, mode and mount options")
 
 
 def _check_address(address: str, found: StartCheck, *, is_shared: bool = False) -> None:
