@@ -16,6 +16,7 @@ from dynafs.http import HttpServer, take_descriptors
 from dynafs.membership import Discovery, DiskHistory, Gossip, Liveness, RingRegister, SelfStatus
 from dynafs.membership.discovery import ClusterParameters, find_cluster
 from dynafs.membership.disk_history import STATE_FACT, first_state
+from dynafs.membership.former_cluster import may_have_former_cluster, wait_for_former_member
 from dynafs.membership.gossip import GossipObserver, NodeInfo
 from dynafs.membership.own_address import OwnAddress
 from dynafs.membership.peer_keys import PeerKeys
@@ -98,6 +99,9 @@ class Node:
         new_generation = clock.random_bytes(GENERATION_SIZE_BYTES).hex()
         check_disks(settings)
         remembered = ring_outside_index(settings)
+        caller = None
+        if remembered is None and may_have_former_cluster(settings):
+            caller = await wait_for_former_member(settings, self._credentials(self._ring_digest, None))
         directory = open_directory(settings, new_generation)
         identity = Identity(directory.node_key(clock.random_bytes(KEY_SIZE_BYTES)))
         self.store = open_store_in(directory, settings.storage, clock.wall_ms)
@@ -114,7 +118,7 @@ class Node:
         others = {m.node: m.address for m in settings.cluster.members if m.node != name}
         self.pool = PeerPool(credentials, others, settings.timeouts, clock, settings.limits.peer_calls_max)
         generation = directory.identity.generation
-        self.services = Services(settings, self._ground(generation))
+        self.services = Services(settings, self._ground(generation, caller))
         self.services.dispatcher.register(AskIntroduction, lambda peer, *_: self._introduce(peer))
         self.services.register.observe(self._on_ring)
         self._protect_index(directory)
@@ -161,19 +165,21 @@ class Node:
         checkpointer = Checkpointer(writer, register, self.store.progress, self.clock)
         checkpointer.schedule(self.services.jobs, storage.checkpoint_interval_s)
 
-    def _credentials(self, ring_digest: bytes, identity: Identity, judge: Judge = lambda *_: "") -> Credentials:
+    def _credentials(self, ring_digest: bytes, identity: Identity | None, judge: Judge = lambda *_: "") -> Credentials:
         """Return what this node proves itself with. ring_digest: empty while it has yet to learn the ring, or to ask
         any node. judge: of its peers."""
         settings = self.settings
         me = Hello(self._wire_version, settings.cluster.id, settings.node.name, "control", ring_digest)
         return Credentials(me, self._secrets, self.clock, settings.peers, identity, judge)
 
-    def _ground(self, generation: str) -> Ground:
+    def _ground(self, generation: str, caller: Hello | None) -> Ground:
         """Return what the services need. generation: of the data directory; a node that lost its disk has a new one,
-        and acts under a new name in version vectors."""
+        and acts under a new name in version vectors. caller: a member that has shown a later ring."""
         node, cluster = self.settings.node, self.settings.cluster
         disk = DiskHistory(self.store, generation)
         register = RingRegister(RingState.first(self.ring), self.store, self.clock, disk)
+        if caller is not None:
+            register.note_later_ring(node.name, caller.node, caller.ring_version)
         membership = Liveness(node.name, register, self.pool.is_up, lambda: self.pool.wire_versions)
         _, port = split_address(node.advertise or self.settings.peer_listen)
         info = NodeInfo(port=str(port), zone=node.zone, wire=str(self._wire_version))

@@ -109,6 +109,9 @@ class ClusterSettings(Section, frozen=True):
     founding_quorum: Literal["majority", "all"] = "majority"
     """Members that must be up before nodes with empty disks serve as a new cluster. With "all", replaced disks are
     never mistaken for a new cluster while the members that have the data are down."""
+    founding_wait_s: Annotated[float, Meta(ge=0, le=DAY_S)] = 10.0
+    """Time that a sole founder on an empty disk listens for members of a cluster that it founded before. It does not
+    wait on loopback, unless node.advertise is set. 0 turns the check off."""
 
 
 class PeerSettings(Section, frozen=True):

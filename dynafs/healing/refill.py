@@ -67,7 +67,7 @@ class Refill:
         self._cluster, self._store, self._disk, self._consensus, self._merge = cluster, store, disk, consensus, merge
         self._note_loss, self._zombies, self._founding = note_loss, zombies, founding
         disk.observe(self._restart)
-        self._founds_alone = disk.is_blank and not cluster.others
+        self._founds_alone = disk.is_blank and not cluster.others and not founding.has_unknown_peers
         if self._founds_alone:
             disk.note_no_peers()
         self._task: asyncio.Task[None] | None = None
@@ -145,6 +145,8 @@ class Refill:
         return node not in self._disk.pulled and self._cluster.is_up(node)
 
     def _is_enough(self) -> bool:
+        if self._founding.has_unknown_peers:
+            return False
         if all(node in self._disk.pulled for node in self._cluster.others):
             return True
         return not self._disk.is_lost and self._founding.is_allowed(self._answered)

@@ -21,6 +21,11 @@ class Founding:
         self._grace_s = settings.timeouts.connect_s + settings.timeouts.reconnect_max_s
         self._grace_until_s: float | None = None
 
+    @property
+    def has_unknown_peers(self) -> bool:
+        """Whether this node is alone in its ring, but has been told of a later one."""
+        return not self._cluster.others and self._register.refusal is not None
+
     def is_allowed(self, answered: Collection[str]) -> bool:
         """Return whether the absent members may be skipped. answered: peers that know no earlier disk of this node."""
         cluster = self._cluster

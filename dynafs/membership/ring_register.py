@@ -130,6 +130,9 @@ class RingRegister:
         not end this: nodes that are shut out together could form a quorum of their own."""
         if by not in self.view.nodes or version <= (self.refusal or self.state).version:
             return
+        self._shut_out(by, version, reason)
+
+    def _shut_out(self, by: str, version: int, reason: str) -> None:
         self.refusal = KeyRefusal(by, version, reason)
         log.warning("node.shut_out", peer=by, reason=reason)
         self._store.put_fact(REFUSAL_FACT, msgspec.json.encode(self.refusal)).add_done_callback(_ignore_outcome)
@@ -141,8 +144,7 @@ class RingRegister:
         second cluster from its settings.
         """
         if self.view.nodes == (me,) and version > (self.refusal or self.state).version and self.pending is None:
-            self.refusal = KeyRefusal(by, version, f"the cluster has ring version {version}, which {me} has lost")
-            log.warning("node.shut_out", peer=by, reason=self.refusal.reason)
+            self._shut_out(by, version, f"the cluster has ring version {version}, which {me} has lost")
 
     def check_admitted(self) -> None:
         """Raise RingBehind while this node is shut out."""

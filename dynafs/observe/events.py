@@ -29,6 +29,7 @@ CATALOGUE = {
     "node.swept": "a rolled-back node has removed the files that were deleted in the meantime",
     "node.refilled": "a node with an empty or rolled-back disk has pulled the records of its peers",
     "node.refill_delayed": "pulling records from a peer failed and will be retried (debug)",
+    "node.founding": "the disk is empty; the node listens `wait_s` for former peers before it founds a cluster",
     "node.seeking": "the node has no members in its settings and asks its seeds for the cluster to join",
     "node.waiting": "the node has found its cluster but is not in the ring; `next` has the commands that add it",
     "node.draining": "the node is being taken out of service; it still serves requests",

@@ -1,0 +1,85 @@
+"""Whether the sole founder of a cluster, on an empty disk, starts for the first time or has lost its disk.
+
+Its settings name nobody to ask. But members that joined later keep dialing its address, so it listens before it opens
+the data directory. A start that is refused or killed meanwhile has founded nothing.
+"""
+
+import asyncio
+from pathlib import Path
+
+from dynafs.config import Settings, is_loopback, split_address
+from dynafs.errors import DynafsError, RemoteProtocolError, StoreRefused
+from dynafs.observe.events import get_logger
+from dynafs.peers.accepting import stop_accepting
+from dynafs.peers.connection import FramedConnection
+from dynafs.peers.credentials import Credentials
+from dynafs.storage.directory import IDENTITY_FILE
+from dynafs.wire.handshake import Hello
+from dynafs.wire.handshake_messages import Exchange, HandshakeMessage
+
+log = get_logger()
+
+
+def may_have_former_cluster(settings: Settings) -> bool:
+    """Return whether a node is about to found a cluster alone, at an address that other nodes may know."""
+    node, cluster = settings.node, settings.cluster
+    if [member.node for member in cluster.members] != [node.name] or not cluster.founding_wait_s:
+        return False
+    is_reachable = bool(node.advertise) or not is_loopback(settings.peer_listen)
+    return is_reachable and not Path(node.data_dir, IDENTITY_FILE).exists()
+
+
+async def wait_for_former_member(settings: Settings, credentials: Credentials) -> Hello | None:
+    """Return the hello of the first caller that has a later ring, None if none calls in time.
+
+    Raises StoreRefused for a caller that this node could never connect to, and OSError.
+    """
+    loop, wait_s = asyncio.get_running_loop(), settings.cluster.founding_wait_s
+    found: asyncio.Future[Hello] = loop.create_future()
+    server = await loop.create_server(lambda: _Caller(credentials, found), *split_address(settings.peer_listen))
+    try:
+        log.info("node.founding", wait_s=wait_s)
+        return await asyncio.wait_for(found, wait_s)
+    except TimeoutError:
+        return None
+    except RemoteProtocolError as error:
+        raise StoreRefused(
+            f"{settings.node.data_dir} holds no data, but {error.message}. Mount this node's disk; if it is lost, run "
+            f"`dynafs join-token --replace {settings.node.name}` on a member and start with --join. To found a new "
+            "cluster anyway, add --set cluster.founding_wait_s=0"
+        ) from None
+    finally:
+        await stop_accepting(server)
+
+
+class _Caller(FramedConnection):
+    """Reads the first message of a handshake and hangs up. The caller dials again."""
+
+    def __init__(self, credentials: Credentials, found: "asyncio.Future[Hello]") -> None:
+        super().__init__()
+        self._credentials, self._found = credentials, found
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        """Close a silent connection when the wait ends."""
+        super().connection_made(transport)
+        self._found.add_done_callback(lambda _: self.abort())
+
+    def on_handshake(self, message: HandshakeMessage) -> None:
+        """End the wait, unless the caller is a newcomer that was merely started before the founder."""
+        self.abort()
+        if not isinstance(message, Exchange) or self._found.done():
+            return
+        try:
+            handshake = self._credentials.answering(message, "")
+            handshake.on_message(message)
+        except RemoteProtocolError as error:
+            # Without the lost secret, a member cannot be authenticated. So this evidence only prevents a first start.
+            problem = f"a node at {self.address.rpartition(':')[0]} expects an existing cluster here ({error.message})"
+            self._found.set_exception(RemoteProtocolError(problem))
+            return
+        if handshake.theirs is not None and handshake.theirs.ring_version > 1:
+            self._found.set_result(handshake.theirs)
+
+    def on_violation(self, error: DynafsError) -> None:  # noqa: ARG002
+        """Ignore other protocols, such as health probes."""
+        self.abort()
