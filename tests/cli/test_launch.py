@@ -1,5 +1,6 @@
 """The settings and secrets that options, variables and a data directory add up to."""
 
+import asyncio
 import os
 import socket
 import subprocess
@@ -11,7 +12,8 @@ import pytest
 from dynafs.cli.nodes.launch import Launch
 from dynafs.config import load_settings
 from dynafs.errors import ConfigError, StoreRefused
-from dynafs.storage.directory import DataDirectory
+from dynafs.storage import open_store_in
+from dynafs.storage.index_home import open_directory
 from tests.cli.in_process import dynafs
 from tests.support.managed_node import port_variables
 from tests.support.stored_files import command
@@ -20,8 +22,11 @@ SECRET = "a secret for tests only"
 
 
 def start_once(launch):
+    async def create_store():
+        await open_store_in(open_directory(settings, "00"), settings.storage, lambda: 0).close()
+
     settings = launch.prepare()
-    DataDirectory(launch.data, settings.cluster.id, settings.node.name, "00").close()
+    asyncio.run(create_store())
     return settings
 
 
@@ -155,7 +160,7 @@ def test_minimal_settings_file(tmp_path):
 
 def test_node_with_a_settings_file_becomes_managed_and_keeps_its_cluster(tmp_path):
     config, data = settings_file(tmp_path, "n = 1\nr = 1\nw = 1"), tmp_path / "data"
-    DataDirectory(data, "dynafs", "n1", "00").close()
+    start_once(Launch(config))
     with pytest.raises(ConfigError, match="add the --config"):
         Launch(data=data).prepare()
     with pytest.raises(ConfigError, match="but --data is"):
