@@ -47,6 +47,7 @@ POSITION_FILE, ASIDE_PREFIX = "position", "aside-"
 SETTINGS_FILE = "settings.toml"
 CA_KEY_FILE, CERTIFICATE_FILE = "ca-key.pem", "tls.pem"
 CHECKPOINTS_FOLDER, SNAPSHOT_FOLDER, INDEX_DRAFT = "checkpoints", "index.snapshot", "index.new"
+MOVING_FILE = "moving"
 KEY_SIZE_BYTES = 32
 #: The format of a new directory, and the highest one that this version reads. A directory gets format 2 with the first
 #: feature that 0.1.0 would misread; until then its node can be downgraded.
@@ -58,7 +59,7 @@ OUR_ENTRIES = frozenset(
     {LOCK_FILE, IDENTITY_FILE, KEY_FILE, "audit.log", "dynafs.new", "attach.sock", "index", "segments", "lost+found"}
     | {MANAGED_FOLDER, SETTINGS_FILE, BALLAST_FILE, RING_FILE}
     | {CA_FILE, CA_KEY_FILE, CERTIFICATE_FILE}
-    | {CHECKPOINTS_FOLDER, SNAPSHOT_FOLDER, INDEX_DRAFT}
+    | {CHECKPOINTS_FOLDER, SNAPSHOT_FOLDER, INDEX_DRAFT, MOVING_FILE}
 )
 
 

@@ -4,12 +4,13 @@ Problem: two devices can be lost, swapped or restored independently, and an inde
 
 Rule: `owner.json` beside a separate index names the generation of its data directory. An index of another node is
 refused. One of another generation is set aside, and the disk counts as lost. Within a generation, the position file
-exposes an index that went back in time, and the index exposes segments that did.
+exposes an index that went back in time, and the index exposes segments that did. A move marks both copies with a
+file `moving`; of those, only the one that the identity names is valid.
 """
 
 import os
 import shutil
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import msgspec
@@ -21,6 +22,7 @@ from dynafs.storage.directory import (
     BALLAST_FILE,
     IDENTITY_FILE,
     INDEX_DRAFT,
+    MOVING_FILE,
     DataDirectory,
     Identity,
     locked,
@@ -58,6 +60,8 @@ def index_home_of(settings: Settings) -> Path:
 def has_index_of(home: Path, data: Path, identity: Identity | None) -> bool:
     """Return whether `home` has the index of a data directory. Raises StoreRefused."""
     if identity is None or not data_files(home / "index"):
+        return False
+    if (home / MOVING_FILE).exists() and home.resolve() != Path(identity.index_dir or data).resolve():
         return False
     return home == data or _is_paired(home, identity)
 
@@ -138,9 +142,16 @@ class SplitDirectory(DataDirectory):
 def open_directory(settings: Settings, new_generation: str) -> DataDirectory:
     """Open or create the directories of a node. Raises StoreRefused, OSError."""
     check_index_home(settings)
+    return _open_unchecked(settings, new_generation)
+
+
+def _open_unchecked(settings: Settings, new_generation: str) -> DataDirectory:
     data, home = Path(settings.node.data_dir), index_home_of(settings)
     kind = DataDirectory if home == data else SplitDirectory
-    return kind(data, settings.cluster.id, settings.node.name, new_generation, home)
+    directory = kind(data, settings.cluster.id, settings.node.name, new_generation, home)
+    with suppress(OSError):
+        (home / MOVING_FILE).unlink()
+    return directory
 
 
 def move_aside(index: Path) -> Path | None:
@@ -184,14 +195,19 @@ def move_index(settings: Settings, new_generation: str) -> Path | None:
             make_durably(path)
             stack.enter_context(locked(path))
         draft = draft_copy(former / "index", home, stack)
+        for path in (former, home):
+            write_durably(path / MOVING_FILE, b"")
         move_aside(home / "index")
         if home != data:
             _write_owner(home, identity)
         draft.rename(home / "index")
         sync_directory(home)
-    with open_directory(settings, new_generation):
+    # This records the new place in the identity, which commits the move.
+    with _open_unchecked(settings, new_generation):
         shutil.rmtree(former / INDEX_DRAFT, ignore_errors=True)
         shutil.rmtree((former / "index").rename(former / INDEX_DRAFT))
+        sync_directory(former)
+        (former / MOVING_FILE).unlink()
         if former != data:
             for name in (BALLAST_FILE, OWNER_FILE):
                 (former / name).unlink(missing_ok=True)

@@ -8,6 +8,7 @@ import subprocess
 import pytest
 
 from dynafs.errors import StoreRefused
+from dynafs.storage.index_home import move_index
 from tests.cli.in_process import dynafs
 from tests.support.file_requests import get, put
 from tests.support.processes import NodeEnded
@@ -157,3 +158,25 @@ async def test_missing_mount_is_one_error_and_creates_nothing(make_cluster, tmp_
         await cluster.launch("n1", storage={"require_mount": True, "index_dir": str(unmounted)})
     assert [*unmounted.iterdir(), *device.iterdir()] == []
     await cluster.start(storage={"require_mount": True})
+
+
+@pytest.mark.parametrize(("obstacle", "is_moved"), [("dynafs.new", False), ("index.new", True)])
+async def test_copy_left_by_an_interrupted_move_is_never_used(make_cluster, obstacle, is_moved) -> None:
+    """The obstacle stops the move while both places have the index, before or after the new one is recorded."""
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    inside, outside, blocked = index_in(""), index_in(cluster.path / "ssd"), cluster.path / "n1" / obstacle
+    await cluster.start()
+    await cluster.stop()
+    (blocked.touch if is_moved else blocked.mkdir)()
+    with pytest.raises((OSError, StoreRefused)):
+        move_index(cluster.settings("n1", **outside), "unused")
+    (blocked.unlink if is_moved else blocked.rmdir)()
+    current, stale = (outside, inside) if is_moved else (inside, outside)
+    await cluster.start(**current)
+    await store(cluster, FILES)
+    await cluster.stop()
+    with pytest.raises(StoreRefused, match="move-index"):
+        await cluster.launch("n1", **stale)
+    move_index(cluster.settings("n1", **stale), "unused")
+    await cluster.start(**stale)
+    await read_back(cluster, FILES)
