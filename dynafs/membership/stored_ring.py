@@ -10,10 +10,10 @@ from dynafs.config import Settings
 from dynafs.errors import DynafsError, StoreRefused
 from dynafs.membership.ring_register import STATE_FACT
 from dynafs.ring.transition import RingState
-from dynafs.storage.checkpoints import restore_advice
+from dynafs.storage.checkpoints import latest_checkpoint, restore_advice
 from dynafs.storage.directory import RING_FILE, read_identity, write_durably
 from dynafs.storage.disk import Index
-from dynafs.storage.index.index_files import data_files
+from dynafs.storage.index.index_files import data_files, is_older
 from dynafs.storage.index.read_only_index import ReadOnlyIndex
 from dynafs.storage.index_home import check_index_home, has_index_of, index_home_of
 from dynafs.wire.ring import decode_ring_state, encode_ring_state
@@ -71,9 +71,17 @@ def _lost_part(settings: Settings) -> str:
             f"{data} is empty although {home} has an index, and no other node has its chunks; mount its disk, or save "
             f"the small files with `dynafs storage export` and empty {home}"
         )
-    if identity is None or has_index_of(home, data, identity):
+    if identity is None:
         return ""
-    problem = f"is from another generation of {data}" if has_index else "is missing or empty"
+    if has_index_of(home, data, identity):
+        checkpoint = latest_checkpoint(data, identity.generation)
+        if checkpoint is None or not is_older(home / "index", checkpoint.path / "index"):
+            return ""
+        return (
+            f"{home / 'index'} is truncated or out of date: it lacks records that its checkpoint has"
+            f"{restore_advice(data)}. To start without those files instead, delete {checkpoint.path}"
+        )
+    problem = f"is not the current index of {data}" if has_index else "is missing or empty"
     return (
         f"{home / 'index'} {problem}, and with a single copy no other node has its records; mount its disk or put "
         f"it back{restore_advice(data)}. `dynafs storage rebuild-index --from-scratch` gives up this node's files"

@@ -3,8 +3,8 @@
 Problem: with a single copy, only the index knows which chunks make up a file.
 
 Rule: a checkpoint replaces the previous one only after all its rows were read back. The last one from before a loss
-(an earlier generation) stays for a week, because its successors lack what was lost. Tables are immutable, so those
-that the previous checkpoint has are not copied again.
+(an earlier generation) stays for another week, because its successors lack what was lost. Tables are immutable, so
+those that the previous checkpoint has are not copied again.
 
 Alternatives: RocksDB's own checkpoint consists of hard links, which share every bad sector with the live index.
 """
@@ -25,6 +25,8 @@ from dynafs.storage.index.read_only_index import ReadOnlyIndex
 from dynafs.storage.os_errors import translate
 
 EARLIER_GENERATION_KEPT_MS = 7 * 86_400_000
+#: In a checkpoint of an earlier generation. Its modification time is when that week began.
+SUPERSEDED_FILE = "superseded"
 STEP_SIZE_BYTES = 1 << 20
 #: What a row counts for besides its value, so that small rows are paced too.
 ROW_COST_BYTES = 256
@@ -51,6 +53,11 @@ def checkpoints_in(data: Path) -> list[Checkpoint]:
             with suppress(ValueError):
                 found.append(Checkpoint(round(datetime.fromisoformat(named[1]).timestamp() * 1000), named[2], path))
     return sorted(found, reverse=True)
+
+
+def latest_checkpoint(data: Path, generation: str) -> Checkpoint | None:
+    """Return the newest checkpoint of a generation."""
+    return next((one for one in checkpoints_in(data) if one.generation == generation), None)
 
 
 def restore_advice(data: Path) -> str:
@@ -88,13 +95,15 @@ class CheckpointWriter:
 
     def latest(self) -> Checkpoint | None:
         """Return the newest checkpoint of the current generation."""
-        generation = self._directory.identity.generation
-        return next((one for one in checkpoints_in(self._data) if one.generation == generation), None)
+        return latest_checkpoint(self._data, self._directory.identity.generation)
 
     def take(self, now_ms: int) -> Generator[int, None, None]:
         """Take a checkpoint, yielding the bytes of each step. Raises StoreError."""
         generation, previous = self._directory.identity.generation, self.latest()
         try:
+            if previous is not None:
+                # Expired checkpoints must not take the room of the new one.
+                self._prune(previous, now_ms)
             # The snapshot itself writes, and a failed write makes the index reopen.
             self._check_room(0)
             make_durably(self._links)
@@ -109,7 +118,7 @@ class CheckpointWriter:
             time = f"{datetime.fromtimestamp(now_ms // 1000, UTC):%Y%m%dT%H%M%S}.{now_ms % 1000:03}Z"
             path = self._draft.rename(self._draft.with_name(f"{time}-{generation}"))
             sync_directory(path.parent)
-            self._prune(Checkpoint(now_ms, generation, path))
+            self._prune(Checkpoint(now_ms, generation, path), now_ms)
         except OSError as error:
             raise translate(error, "write a checkpoint") from error
         finally:
@@ -132,12 +141,11 @@ class CheckpointWriter:
         if usage.free - size_bytes < (1 - self._usage_max) * usage.total:
             raise StoreFull("no room for a checkpoint below storage.soft_mark; free some space")
 
-    def _prune(self, new: Checkpoint) -> None:
-        found = checkpoints_in(self._data)
-        earlier = [one for one in found if one.generation != new.generation][:1]
-        kept = [new, *(one for one in earlier if new.taken_ms - one.taken_ms < EARLIER_GENERATION_KEPT_MS)]
-        for one in found:
-            if one not in kept:
+    def _prune(self, latest: Checkpoint, now_ms: int) -> None:
+        for one in checkpoints_in(self._data):
+            if one != latest and (
+                one.generation == latest.generation or now_ms - _supersede(one, now_ms) >= EARLIER_GENERATION_KEPT_MS
+            ):
                 shutil.rmtree(one.path.rename(self._draft))
 
     def _remove_drafts(self) -> None:
@@ -147,6 +155,15 @@ class CheckpointWriter:
     def remove_all(self) -> None:
         """Delete all checkpoints."""
         shutil.rmtree(self._draft.parent, ignore_errors=True)
+
+
+def _supersede(checkpoint: Checkpoint, now_ms: int) -> float:
+    """Mark a checkpoint as superseded, and return the time at which that was first done."""
+    mark = checkpoint.path / SUPERSEDED_FILE
+    if not mark.exists():
+        mark.touch(mode=0o600)
+        os.utime(mark, (now_ms / 1000, now_ms / 1000))
+    return mark.stat().st_mtime * 1000
 
 
 def _reuse(file: Path, previous: Checkpoint, target: Path) -> bool:

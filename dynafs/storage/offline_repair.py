@@ -107,8 +107,9 @@ def restore_checkpoint(
         with closing(RocksIndex(draft, settings.cache_size_bytes, settings.write_buffer_size_bytes)) as index:
             forget_places(index)
             rebuild(index, PosixSegments(directory.segments_path))
-        directory.renew(os.urandom(GENERATION_SIZE_BYTES).hex())
+        # In this order: in a new generation, the old index would no longer be compared with its checkpoint.
         aside = move_aside(directory.index_path)
+        directory.renew(os.urandom(GENERATION_SIZE_BYTES).hex())
         draft.rename(directory.index_path)
         sync_directory(directory.index_home)
     if is_alone:

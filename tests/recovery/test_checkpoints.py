@@ -3,11 +3,15 @@
 import asyncio
 import os
 import shutil
+from contextlib import closing
 
 import pytest
 
 from dynafs.cli.nodes.dev_settings import prepare_newcomer
 from dynafs.client import DynafsClient
+from dynafs.storage.checkpoints import CheckpointWriter, checkpoints_in
+from dynafs.storage.directory import DataDirectory
+from dynafs.storage.index.rocks_index import RocksIndex
 from tests.cli.in_process import dynafs
 from tests.support.file_requests import get
 from tests.support.processes import NodeEnded
@@ -123,3 +127,39 @@ async def test_founder_with_more_copies_refills_instead_of_restoring(tmp_path, s
         await cluster.launch("n2")
         await cluster.wait_ready("n1", "n2")
         await read_back(cluster, FILES)
+
+
+@pytest.mark.parametrize("fault", ["truncated manifest", "old copy"])
+async def test_index_that_is_older_than_its_checkpoint_does_not_start(tmp_path, fault) -> None:
+    """The node would collect the chunks of the files that it has forgotten, and replace the checkpoint."""
+    async with running(tmp_path) as cluster:
+        index, config = cluster.data("n1") / "index", cluster.configs["n1"]
+        old = shutil.copytree(index, tmp_path / "old")
+        await store(cluster, FILES)
+        assert await take_checkpoint(cluster) == ""
+        await store(cluster, {"later": b"later"})
+        await cluster.kill("n1")
+        if fault == "old copy":
+            shutil.rmtree(index)
+            old.rename(index)
+        else:
+            (manifest,) = old.glob("MANIFEST-*")
+            os.truncate(index / manifest.name, manifest.stat().st_size)
+        with pytest.raises(NodeEnded, match="restore-index"):
+            await cluster.start()
+        assert "restore-index" in (await dynafs("storage", "rebuild-index", "--config", config))[2]
+        assert (await dynafs("storage", "restore-index", "--config", config, "--yes"))[0] == 0
+        await cluster.start()
+        await read_back(cluster, FILES)
+
+
+def test_checkpoint_from_before_each_loss_stays_for_a_week_after_it(tmp_path) -> None:
+    with (
+        DataDirectory(tmp_path, "cluster", "n1", "a") as directory,
+        closing(RocksIndex(directory.index_path, 1 << 20, 1 << 20)) as index,
+    ):
+        writer = CheckpointWriter(directory, index.checkpoint, 1.0)
+        for day, kept in ((1, "a"), (30, "ba"), (32, "cba"), (36, "cba"), (38, "cb"), (40, "c")):
+            directory.renew(kept[0])
+            list(writer.take(day * 86_400_000))
+            assert "".join(one.generation for one in checkpoints_in(tmp_path)) == kept

@@ -1,5 +1,6 @@
 """The files of a closed index. CURRENT names the manifest, which lists the tables (*.sst); *.log has newer writes."""
 
+from contextlib import suppress
 from pathlib import Path
 
 CURRENT_FILE = "CURRENT"
@@ -22,6 +23,22 @@ def current_manifest(index: Path) -> Path | None:
     except OSError:
         return None
     return next((one for one in manifests(index) if named == current_naming(one)), None)
+
+
+def is_older(index: Path, copy: Path) -> bool:
+    """Return whether an index has gone back behind an earlier copy of itself; False if that cannot be told.
+
+    A manifest only grows, until one with a higher number replaces it.
+    """
+    then, now = _manifest_position(copy), _manifest_position(index)
+    return then is not None and now is not None and now < then
+
+
+def _manifest_position(index: Path) -> tuple[int, int] | None:
+    with suppress(OSError, ValueError):
+        if (manifest := current_manifest(index)) is not None:
+            return int(manifest.name.removeprefix("MANIFEST-")), manifest.stat().st_size
+    return None
 
 
 def current_naming(manifest: Path) -> bytes:
