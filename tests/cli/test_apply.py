@@ -2,7 +2,9 @@
 
 import asyncio
 import json
+import sys
 import tomllib
+from asyncio.subprocess import PIPE, STDOUT
 from pathlib import Path
 
 import pytest
@@ -16,6 +18,7 @@ from tests.cli.in_process import dynafs
 from tests.s3.conftest import S3Client
 from tests.support.local_cluster import LocalCluster
 from tests.support.ports import free_port
+from tests.support.processes import ROOT
 
 TOKEN, SECRET = "a-token-of-good-length", "the-secret-of-the-website"
 PAGE = Path(__file__).parents[2] / "dynafs/docs/operating/apply.md"
@@ -200,6 +203,21 @@ async def test_only_prune_removes_what_is_omitted(store):
     left = json.loads(await store.run("export", "--json"))
     assert (left["keys"], list(left["buckets"])) == ({}, ["photos"])
     assert set(left["buckets"]["photos"]) == {"consistency", "conflict", "chunk_size_bytes"}
+
+
+async def test_prune_removes_nothing_that_was_created_during_its_question(store):
+    await store.apply(EXAMPLE)
+    Path("store.toml").write_text("[buckets.photos]")
+    process = await asyncio.create_subprocess_exec(
+        sys.executable, "-m", "dynafs", "apply", "-f", Path("store.toml").absolute(), "--prune",
+        "--url", store.nodes.url(), "--token", TOKEN, cwd=ROOT, stdin=PIPE, stdout=PIPE, stderr=STDOUT,
+    )  # fmt: skip
+    await process.stdout.readuntil(b"Apply these changes?")
+    await store.run("key", "create", "meanwhile")
+    before = await store.run("export")
+    out, _ = await process.communicate(b"y\n")
+    assert await store.run("export") == before
+    assert (process.returncode, b"run the command again" in out) == (1, True)
 
 
 async def test_generated_secrets_rights_and_rotation(store):

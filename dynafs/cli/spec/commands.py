@@ -3,7 +3,8 @@
 import os
 import secrets
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Annotated, NoReturn
 
@@ -90,10 +91,16 @@ def apply(
     outcome = talk(url, token, ca, compare, as_json=as_json)
     if outcome.changes and not dry_run:
         if prune and not yes and any(one.action == "remove" for one in outcome.changes):
-            _print_changes(outcome, err)
-            confirm("Apply these changes?")
+            _confirm(outcome, lambda: talk(url, token, ca, partial(send, dry_run=True), as_json=as_json))
         outcome = talk(url, token, ca, change, as_json=as_json)
     show(outcome, lambda found: _print_outcome(file, found, dry_run=dry_run), as_json=as_json)
+
+
+def _confirm(shown: SpecOutcome, compare_again: Callable[[], SpecOutcome]) -> None:
+    _print_changes(shown, err)
+    confirm("Apply these changes?")
+    if compare_again().changes != shown.changes:
+        fail("buckets or keys have changed meanwhile; nothing was applied, run the command again", EXIT_REFUSED)
 
 
 def _read(name: str) -> SpecFile:
