@@ -77,11 +77,12 @@ class Watermarks:
         """Measure the file system and what is left below the hard mark. None if the disk fails."""
         try:
             total_bytes, free_bytes = self._disk.room_bytes()
+            _, index_free_bytes = self._disk.index_room_bytes() or (None, None)
             below_mark = free_bytes - int(total_bytes * (1 - self._marks["hard"]))
             writable_bytes = 0 if self.level in ("hard", "reserve") else max(below_mark, 0)
         except OSError:
             return None
-        return DiskSpace(total_bytes, free_bytes, writable_bytes, self._disk.file_system())
+        return DiskSpace(total_bytes, free_bytes, writable_bytes, self._disk.file_system(), index_free_bytes)
 
     def check(self, *, is_for_others: bool = False) -> None:
         """Raise StoreFull if there is no room for new contents, or with is_for_others, for hints."""

@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import re
 import shutil
 import subprocess
 
@@ -115,6 +116,8 @@ async def test_full_or_unmounted_index_device_stops_writes(make_cluster, session
     assert await upload() == 201
     (device / "other").write_bytes(bytes(shutil.disk_usage(device).free - (2 << 20)))
     await until(upload, 507)
+    _, out, _ = await dynafs("ring", "status", url=cluster.url())
+    assert re.search(r"index device of n1: [12]\.\d MiB free", out)
     (device / "other").unlink()
     await until(upload, 201)
     await asyncio.to_thread(subprocess.run, ["umount", "--lazy", device], check=True)

@@ -46,6 +46,7 @@ class MemberStatus(Result, frozen=True):
     dead_bytes: the part of `bytes` that compaction has yet to free, as of its latest run; null before the first.
     http: HOST:PORT for clients. problem: code of why it did not answer, else empty.
     disk_bytes, free_bytes: of its file system; null if it is down or runs 0.1.0, whose `bytes` omit the index.
+    index_free_bytes: of its separate index device, if it has one.
     """
 
     node: str
@@ -65,6 +66,7 @@ class MemberStatus(Result, frozen=True):
     dead_bytes: Count | None = None
     disk_bytes: Count | None = None
     free_bytes: Count | None = None
+    index_free_bytes: Count | None = None
 
 
 class Capacity(Result, frozen=True):

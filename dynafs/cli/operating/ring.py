@@ -70,6 +70,9 @@ def _print_space(nodes: list[MemberStatus]) -> None:
         sizes = (node.bytes, node.dead_bytes, node.free_bytes, node.disk_bytes)
         table.add_row(node.node, *("?" if node.problem or size is None else human_size(size) for size in sizes))
     out.print(table)
+    for node in nodes:
+        if node.index_free_bytes is not None:
+            out.say(f"index device of {node.node}: {human_size(node.index_free_bytes)} free")
 
 
 def _print_capacity(found: Capacity) -> None:

@@ -71,12 +71,13 @@ class ReadPulled(Question[Pulled], frozen=True):
 
 class DiskSpace(msgspec.Struct, frozen=True, array_like=True):
     """The file system of a node's chunks. writable_bytes: left below the hard mark. file_system: equal for nodes that
-    share it, empty if unknown."""
+    share it, empty if unknown. index_free_bytes: of `storage.index_dir`, if that is set."""
 
     total_bytes: Count
     free_bytes: Count
     writable_bytes: Count
     file_system: str
+    index_free_bytes: Count | None = None
 
 
 class DiskStatus(msgspec.Struct, frozen=True, array_like=True):
