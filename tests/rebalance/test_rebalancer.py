@@ -164,6 +164,9 @@ async def test_former_member_cannot_bring_deleted_files_back(make_cluster, sessi
 
     cluster.nodes["n4"] = Node(cluster.settings("n4"))
     await cluster.nodes["n4"].start()
+    # Otherwise the walk may hand the records over before the first commit.
+    walk = f"{cluster.url('n4')}/v1/jobs/walk"
+    assert (await post(session, f"{walk}/pause"))[0] == 202
     status, plan = await post(session, f"{cluster.url()}/v1/ring/stage", kind="join", node="n4")
     assert status == 200, plan
     refusals = 0
@@ -171,6 +174,7 @@ async def test_former_member_cannot_bring_deleted_files_back(make_cluster, sessi
         while (reply := await post(session, f"{cluster.url()}/v1/ring/commit", hash=plan["hash"]))[0] != 200:
             assert reply[1]["error"]["code"] == "newcomer_holds_records", reply
             refusals += 1
+            await post(session, f"{walk}/resume")
             await asyncio.sleep(0.1)
     assert refusals
     await wait_over(session, cluster, 3)
