@@ -18,6 +18,8 @@ DAY_MS = 86_400_000
 RULES_MAX = 100
 RULE_ID_SIZE_MAX, PREFIX_SIZE_MAX = 255, 1024
 Days = Annotated[int, Meta(ge=1, le=36_500)]
+KEPT_VERSIONS_MAX = 100
+KeptVersions = Annotated[int, Meta(ge=1, le=KEPT_VERSIONS_MAX)]
 
 
 class LifecycleRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -26,6 +28,10 @@ class LifecycleRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
     id: unique in the bucket. expire_days: days without a write after which a file is deleted. expire_on: date from
     which on every file is deleted, also one that is written later. abort_uploads_days: days after which an upload in
     parts is deleted if it is not complete. Days end at midnight UTC. is_filter: S3 clients see the prefix in a Filter.
+
+    For versioned buckets: noncurrent_days: days after it was replaced or deleted at which a version is removed.
+    keep_noncurrent: so many of a file's newest noncurrent versions stay, however old they are. expire_markers: remove
+    a delete marker once it is all that is left of a file.
     """
 
     id: Annotated[str, Meta(min_length=1, max_length=RULE_ID_SIZE_MAX)]
@@ -35,16 +41,25 @@ class LifecycleRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
     expire_on: date | None = None
     abort_uploads_days: Days | None = None
     is_filter: bool = True
+    noncurrent_days: Days | None = None
+    keep_noncurrent: KeptVersions | None = None
+    expire_markers: bool | None = None
 
     @property
     def has_action(self) -> bool:
         """Whether it does anything while it is enabled."""
-        return (self.expire_days, self.expire_on, self.abort_uploads_days) != (None, None, None)
+        of_versions = self.noncurrent_days, self.keep_noncurrent, self.expire_markers
+        return any((self.expire_days, self.expire_on, self.abort_uploads_days, *of_versions))
 
     @property
     def expires_files(self) -> bool:
         """Whether it deletes files."""
         return self.is_enabled and (self.expire_days is not None or self.expire_on is not None)
+
+    @property
+    def expires_versions(self) -> bool:
+        """Whether it removes noncurrent versions."""
+        return self.is_enabled and (self.noncurrent_days is not None or self.keep_noncurrent is not None)
 
     def problems(self) -> Iterator[tuple[str, str]]:
         """Yield (field, what is wrong with it)."""
@@ -74,9 +89,13 @@ class Due(NamedTuple):
 _ONE_ACTION = {"anyOf": [
     {"required": ["expire_days"], "properties": {"expire_days": {"type": "integer"}, "expire_on": {"type": "null"}}},
     {"required": ["expire_on"], "properties": {"expire_on": {"type": "string"}, "expire_days": {"type": "null"}}},
-    {"required": ["abort_uploads_days"], "properties": {
-        "abort_uploads_days": {"type": "integer"}, "expire_days": {"type": "null"}, "expire_on": {"type": "null"},
-    }},
+    *(
+        {"required": [name], "properties": {name: kind, "expire_days": {"type": "null"}, "expire_on": {"type": "null"}}}
+        for name, kind in {
+            "abort_uploads_days": {"type": "integer"}, "noncurrent_days": {"type": "integer"},
+            "keep_noncurrent": {"type": "integer"}, "expire_markers": {"const": True},
+        }.items()
+    ),
 ]}  # fmt: skip
 _Rule = Annotated[LifecycleRule, Meta(extra_json_schema=_ONE_ACTION)]
 LifecycleRules = Annotated[tuple[_Rule, ...], Meta(max_length=RULES_MAX, extra_json_schema={"uniqueItems": True})]
@@ -131,6 +150,26 @@ class Lifecycle(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             if rule.expires_files and path.startswith(rule.prefix)
         )
 
+    def version_due(self, path: str, replaced_ms: int, newer: int) -> Due | None:
+        """Return when a noncurrent version is removed, None if no rule applies.
+
+        replaced_ms: when its successor was created. newer: the number of newer noncurrent versions of the file.
+        """
+        return _earliest(
+            Due(_end_of_days(replaced_ms, rule.noncurrent_days) if rule.noncurrent_days else replaced_ms, rule.id)
+            for rule in self.rules
+            if rule.expires_versions and path.startswith(rule.prefix) and newer >= (rule.keep_noncurrent or 0)
+        )
+
+    def marker_due(self, path: str, created_ms: int) -> Due | None:
+        """Return when a delete marker without older versions is removed, None if no rule applies. As in S3, a rule
+        that expires files also removes such a marker when a file of its age would be due."""
+        return _earliest(
+            Due(created_ms if rule.expire_markers else rule.expires_ms(created_ms), rule.id)
+            for rule in self.rules
+            if (rule.expires_files or (rule.is_enabled and rule.expire_markers)) and path.startswith(rule.prefix)
+        )
+
     def upload_due(self, path: str, began_ms: int) -> Due | None:
         """Return when an upload of a file is deleted unless it is complete, None if no rule applies."""
         return _earliest(
@@ -142,6 +181,14 @@ class Lifecycle(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     def file_prefixes(self) -> list[str]:
         """Return the prefixes of all files that rules delete; none begins with another one."""
         return _shortest(rule.prefix for rule in self.rules if rule.expires_files)
+
+    def history_prefixes(self) -> list[str]:
+        """Return the same for files whose noncurrent versions or delete markers are removed."""
+        return _shortest(
+            rule.prefix
+            for rule in self.rules
+            if rule.expires_files or rule.expires_versions or (rule.is_enabled and rule.expire_markers)
+        )
 
     def upload_prefixes(self) -> list[str]:
         """Return the same for uploads."""
