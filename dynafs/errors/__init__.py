@@ -117,6 +117,14 @@ from dynafs.errors.store import (
     StoreFull,
     StoreRefused,
 )
+from dynafs.errors.versions import (
+    ClocksDisagree,
+    LockNotEnabled,
+    RetentionInvalid,
+    VersionIdInvalid,
+    VersionIsMarker,
+    VersionLocked,
+)
 
 __all__ = [
     "AnswerUnexpected",
@@ -132,6 +140,7 @@ __all__ = [
     "ChunkMissing",
     "ChunkUnavailable",
     "ClockSkewed",
+    "ClocksDisagree",
     "ConfigError",
     "ContentMismatch",
     "DigestMismatch",
@@ -147,6 +156,7 @@ __all__ = [
     "KeyReused",
     "LocalProtocolError",
     "LockHeld",
+    "LockNotEnabled",
     "MethodNotAllowed",
     "NameInvalid",
     "NewcomerHoldsRecords",
@@ -189,6 +199,7 @@ __all__ = [
     "RequestTooLarge",
     "RequestUnderWay",
     "RestartRefused",
+    "RetentionInvalid",
     "RingBehind",
     "RingChanged",
     "RingError",
@@ -210,6 +221,9 @@ __all__ = [
     "TooManyActors",
     "TooManySiblings",
     "Unauthorized",
+    "VersionIdInvalid",
+    "VersionIsMarker",
+    "VersionLocked",
     "VersionNotSupported",
     "WriteQuorumLost",
     "failure_code",

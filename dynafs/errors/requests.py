@@ -170,8 +170,12 @@ class NotFound(DynafsError):
 
     code = "not_found"
 
-    def __init__(self, what: str, name: str) -> None:
+    def __init__(self, what: str, name: str, marker_id: str = "") -> None:
+        """marker_id: the version id of the delete marker that hides a file."""
         super().__init__(f"{what} not found: {name}", what=what, name=name)
+        self.marker_id = marker_id
+        if marker_id:
+            self.evidence["marker_id"] = marker_id
 
 
 class MethodNotAllowed(DynafsError):

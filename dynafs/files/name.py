@@ -7,6 +7,7 @@ from typing import Self
 from urllib.parse import quote
 
 from dynafs.errors import NameInvalid
+from dynafs.files.history.ids import ID_PATTERN
 
 #: In UTF-8. Swift and S3 have the same limit.
 PATH_SIZE_BYTES_MAX = 1024
@@ -16,6 +17,19 @@ BUCKET_PATTERN = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}")
 #: Buckets of the cluster's own records. Their names do not match BUCKET_PATTERN, so clients cannot access them.
 KEYS_BUCKET, UPLOADS_BUCKET, OUTCOMES_BUCKET = ".keys", ".uploads", ".outcomes"
 SYSTEM_BUCKETS = frozenset({KEYS_BUCKET, UPLOADS_BUCKET, OUTCOMES_BUCKET})
+#: Before a bucket's name: the bucket of its noncurrent versions, which clients cannot name either.
+ROWS_PREFIX = "~"
+_ROWS_KEY_PREFIX = ROWS_PREFIX.encode()
+
+
+def rows_bucket(bucket: str) -> str:
+    """Return the bucket that holds the rows of a client's bucket. Their paths are the file's path, NUL, and an id."""
+    return ROWS_PREFIX + bucket
+
+
+def file_key(key: bytes) -> bytes:
+    """Return the key of the file that a row belongs to; any other key as it is."""
+    return key[1:].rpartition(b"\0")[0] if key.startswith(_ROWS_KEY_PREFIX) else key
 
 
 @lru_cache(maxsize=1024)
@@ -74,6 +88,25 @@ class FileName:
         """Return the name of the record of a request that may be repeated."""
         return cls(OUTCOMES_BUCKET, key_id)
 
+    def row(self, row_id: str) -> "FileName":
+        """Return the name of the row of this file's version with an internal id."""
+        return FileName(rows_bucket(self.bucket), f"{self.path}\0{row_id}")
+
+    @property
+    def is_row(self) -> bool:
+        """Whether this names the record of a noncurrent version."""
+        return self.bucket.startswith(ROWS_PREFIX)
+
+    @property
+    def file(self) -> "FileName":
+        """The file that a row belongs to; any other name as it is."""
+        return FileName.from_key(file_key(self.key)) if self.is_row else self
+
+    @property
+    def row_id(self) -> str:
+        """The internal id in the name of a row, empty for other names."""
+        return self.path.rpartition("\0")[2] if self.is_row else ""
+
     @property
     def key(self) -> bytes:
         """Bucket NUL path: hashed for placement and sorted in listings."""
@@ -86,8 +119,8 @@ class FileName:
         return cls(bucket.decode(), path.decode())
 
     def __str__(self) -> str:
-        """Return bucket/path."""
-        return f"{self.bucket}/{self.path}"
+        """Return bucket/path, and for a row also its id."""
+        return f"{self.file} (version {self.row_id})" if self.is_row else f"{self.bucket}/{self.path}"
 
 
 def check_key(key: bytes) -> None:
@@ -101,6 +134,11 @@ def check_key(key: bytes) -> None:
     if bucket in SYSTEM_BUCKETS:
         if not path or len(key) > SYSTEM_PATH_SIZE_BYTES_MAX:
             raise NameInvalid("key", f"a record of the cluster has a name of {len(key)} bytes")
+    elif bucket.startswith(ROWS_PREFIX):
+        path, _, row_id = path.rpartition("\0")
+        FileName.parse(bucket.removeprefix(ROWS_PREFIX), path)
+        if not ID_PATTERN.fullmatch(row_id):
+            raise NameInvalid("key", "the name of a row has no version id")
     elif bucket:
         check_bucket(bucket)
         _check_path(path, len(key) - len(bucket) - len(separator))

@@ -3,6 +3,9 @@
 import re
 
 from dynafs.errors import RequestInvalid
+from dynafs.files.history.fields import History
+from dynafs.files.history.ids import ID_PATTERN
+from dynafs.files.history.locks import NO_LOCK, UNTIL_MS_MAX
 from dynafs.files.layout import RUNS_MAX
 from dynafs.files.manifest import CHUNK_ID_SIZE_BYTES, PAGE_CHUNKS
 from dynafs.files.name import check_key
@@ -21,6 +24,21 @@ def check_record(key: bytes, record: Record) -> None:
         _check_texts(version)
         if is_client_file:
             _check_sizes(version)
+        if version.history is not None:
+            _check_history(version.history)
+
+
+def _check_history(history: History) -> None:
+    note = history.note
+    if not 0 <= history.number <= history.revision or history.older < 0:
+        raise RequestInvalid("version", "its number, revision or count of older versions is out of range")
+    if history.null_id and not ID_PATTERN.fullmatch(history.null_id):
+        raise RequestInvalid("version", "the id of its null version is malformed")
+    if note is not None and (not ID_PATTERN.fullmatch(note.row_id) or _CONTROL.search(note.tags)):
+        raise RequestInvalid("version", "its note is malformed")
+    for lock in (history.lock, NO_LOCK if note is None else note.lock):
+        if lock.retention is not None and not 0 <= lock.retention.until_ms <= UNTIL_MS_MAX:
+            raise RequestInvalid("version", "its retain-until date is out of range")
 
 
 def _check_texts(version: Version) -> None:

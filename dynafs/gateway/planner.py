@@ -27,7 +27,7 @@ class Planner:
 
     async def target(self, write: Write, policy: StoredPolicy) -> Target:
         """Return the target of a write in a bucket of this policy. Raises PolicyRefused, ReadQuorumLost."""
-        name, condition, request, replaces, (r, w, consistency), _ = write
+        name, condition, request, replaces, (r, w, consistency), _, _, _ = write
         quorum = self._buckets.quorum(policy, r, w, consistency, is_write=True)
         if replaces is Replaces.CURRENT:
             replaces = await self._current(name, quorum) if policy.keeps_both else None

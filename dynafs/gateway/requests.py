@@ -7,6 +7,7 @@ from dynafs.causality import Context
 from dynafs.contents.outcomes import RequestKey
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.files import FileName
+from dynafs.files.history.locks import NO_LOCK, Lock
 from dynafs.files.write_condition import WriteCondition
 
 
@@ -33,7 +34,9 @@ class Write(NamedTuple):
 
     request: the idempotency key. replaces: in a keep-both bucket, the versions of a context that the client has read,
     or the current ones; with None, a write adds a sibling and a delete removes all versions. creates_bucket: a missing
-    bucket is created with the default policy, except by a delete or a multipart completion.
+    bucket is created with the default policy, except by a delete or a multipart completion. lock: of the new version;
+    without a retention it gets the bucket's default. marks_missing: in a versioned bucket, a delete adds a marker even
+    if there is no file.
     """
 
     name: FileName
@@ -42,20 +45,25 @@ class Write(NamedTuple):
     replaces: Context | Replaces | None = None
     quorum: QuorumOverride = NO_OVERRIDE
     creates_bucket: bool = False
+    lock: Lock = NO_LOCK
+    marks_missing: bool = False
 
 
 class CopySource(NamedTuple):
     """The file that a copy reads. session: see `FileGateway.stat`. is_moved: it is deleted after the copy. request: the
-    idempotency key of that delete."""
+    idempotency key of that delete. version_id: None for the current version."""
 
     name: FileName
     session: str | None = None
     is_moved: bool = False
     request: RequestKey | None = None
+    version_id: str | None = None
 
 
 class Written(NamedTuple):
-    """A confirmed write. is_available: its bucket is, so the client needs a session token to be sure to read it."""
+    """A confirmed write. is_available: its bucket is, so the client needs a session token to be sure to read it.
+    source_version_id: of the version that a copy has read."""
 
     receipt: Receipt
     is_available: bool
+    source_version_id: str = ""

@@ -57,15 +57,15 @@ def encode_record(record: Record) -> bytes:
 
 
 def _fields_of(version: Version) -> Version | tuple[object, ...]:
-    """Return what to encode. A version without a lineage, and a manifest without runs, have the same bytes as before
-    these existed, so that the digests of stored records stay equal."""
+    """Return what to encode. A version without a lineage or a history, and a manifest without runs, have the same
+    bytes as before these existed, so that the digests of stored records stay equal."""
     manifest = version.manifest
     is_short = manifest is not None and not manifest.runs
-    if version.lineage is not None and not is_short:
+    if version.history is not None and not is_short:
         return version
     fields = msgspec.structs.astuple(version)
-    if version.lineage is None:
-        fields = fields[:-1]
+    if version.history is None:
+        fields = fields[: -2 if version.lineage is None else -1]
     if manifest is not None and is_short:
         short = msgspec.structs.astuple(manifest)[:-1]
         fields = (*fields[:_MANIFEST], short, *fields[_MANIFEST + 1 :])

@@ -1,0 +1,49 @@
+"""Object Lock: the retention and the legal hold of one version."""
+
+from enum import StrEnum
+
+import msgspec
+
+from dynafs.errors import RetentionInvalid
+
+#: The end of the year 9999: later dates cannot be shown.
+UNTIL_MS_MAX = 253_402_300_799_999
+
+
+class RetentionMode(StrEnum):
+    """GOVERNANCE: an administrator can bypass the retention. COMPLIANCE: nobody can."""
+
+    GOVERNANCE = "governance"
+    COMPLIANCE = "compliance"
+
+
+class Retention(msgspec.Struct, frozen=True, array_like=True):
+    """Keeps a version until a time, in Unix milliseconds."""
+
+    mode: RetentionMode
+    until_ms: int
+
+    def check(self, now_ms: int) -> None:
+        """Raise RetentionInvalid unless a client may set this retention now."""
+        if self.until_ms <= now_ms:
+            raise RetentionInvalid("retention", "the retain-until date must be in the future")
+        if self.until_ms > UNTIL_MS_MAX:
+            raise RetentionInvalid("retention", "the retain-until date must be before the year 10000")
+
+    def binds(self, now_ms: int, *, bypasses_governance: bool) -> bool:
+        """Return whether this retention forbids a request to remove its version, or to weaken the retention."""
+        return now_ms < self.until_ms and not (bypasses_governance and self.mode == RetentionMode.GOVERNANCE)
+
+    def is_kept_by(self, other: "Retention | None") -> bool:
+        """Return whether another retention is the same or an extension of this one."""
+        return other is not None and other.mode == self.mode and other.until_ms >= self.until_ms
+
+
+class Lock(msgspec.Struct, frozen=True, array_like=True):
+    """What protects a version from removal. legal_hold: None if it was never set."""
+
+    retention: Retention | None = None
+    legal_hold: bool | None = None
+
+
+NO_LOCK = Lock()
