@@ -193,7 +193,7 @@ class DataDirectory:
 
     def open_position(self) -> PositionFile:
         """Open the position file until the directory is closed."""
-        file = PositionFile(self.path / POSITION_FILE)
+        file = PositionFile(self.path / POSITION_FILE, self.index_path)
         self._opened.callback(file.close)
         return file
 

@@ -17,7 +17,7 @@ from dynafs.storage.directory import (
     sync_directory,
     write_durably,
 )
-from dynafs.storage.disk import FAMILIES, Index
+from dynafs.storage.disk import FAMILIES
 from dynafs.storage.index.index_files import CURRENT_FILE, current_manifest, current_naming, data_files
 from dynafs.storage.index.listing_rows import build_listing_rows
 from dynafs.storage.index.read_only_index import ReadOnlyIndex
@@ -29,10 +29,10 @@ from dynafs.storage.progress import has_reached
 from dynafs.storage.recovery import forget_places, rebuild
 
 
-def is_index_behind(path: Path, index: Index) -> bool:
+def is_index_behind(path: Path, index: ReadOnlyIndex) -> bool:
     """Return whether a data directory's index lacks confirmed writes. RocksDB opens a truncated log or manifest without
     an error. Raises StoreError."""
-    with closing(PositionFile(path / POSITION_FILE, is_read_only=True)) as file:
+    with closing(PositionFile(path / POSITION_FILE, index.path, is_read_only=True)) as file:
         return file.noted is not None and not has_reached(index, file.noted)
 
 

@@ -4,6 +4,9 @@ The file is overwritten in place after each commit and synced only at intervals.
 and a lower bound after a power cut: a torn log tail, which was never confirmed, raises no alarm. It also contains its
 own inode number and birth time, which a copy made with cp, rsync or tar does not preserve.
 
+A second entry has the size of RocksDB's manifest at the last sync. A truncated manifest loses flushed tables, but the
+index still has the last position if that is in the newest log.
+
 Errors are ignored: a missing or outdated file only weakens the check, and must not stop a full disk from deleting.
 """
 
@@ -15,11 +18,15 @@ from contextlib import suppress
 from pathlib import Path
 
 from dynafs.ports.progress import Doubt, Position
+from dynafs.storage.index.index_files import manifest_position
 
 RUN_SIZE_BYTES = 8
 #: Run, commits, inode and birth time of the file, whether the store was closed. A CRC-32 follows.
 _LAYOUT = struct.Struct(f"<{RUN_SIZE_BYTES}sQ20s?")
 _CRC_SIZE_BYTES = 4
+#: Run, number and size of the manifest. A CRC-32 follows.
+_MANIFEST_LAYOUT, _MANIFEST_OFFSET = struct.Struct(f"<{RUN_SIZE_BYTES}sQQ"), 64
+_UNREACHABLE_COMMITS = 1 << 62
 #: From statx(2).
 _AT_EMPTY_PATH, _STATX_BTIME, _STATX_SIZE_BYTES, _STX_BTIME = 0x1000, 0x800, 256, slice(80, 92)
 
@@ -27,7 +34,9 @@ _AT_EMPTY_PATH, _STATX_BTIME, _STATX_SIZE_BYTES, _STX_BTIME = 0x1000, 0x800, 256
 class PositionFile:
     """An open position file. noted: its position at the start. doubt: set if it is a copy."""
 
-    def __init__(self, path: Path, *, is_read_only: bool = False) -> None:
+    def __init__(self, path: Path, index: Path, *, is_read_only: bool = False) -> None:
+        """index: not yet opened for writing, which replaces its manifest."""
+        self._index = index
         self.noted: Position | None = None
         self.doubt: Doubt | None = None
         self._written: Position | None = None
@@ -35,25 +44,49 @@ class PositionFile:
         with suppress(OSError):
             self._fd = os.open(path, (os.O_RDONLY if is_read_only else os.O_CREAT | os.O_RDWR) | os.O_CLOEXEC, 0o600)
             self._file_id = _file_id(self._fd)
-            self._load(os.pread(self._fd, _LAYOUT.size + _CRC_SIZE_BYTES, 0))
+            self._load()
 
-    def _load(self, data: bytes) -> None:
-        if data[_LAYOUT.size :] != _crc(data[: _LAYOUT.size]):
+    def _load(self) -> None:
+        if (data := self._read(_LAYOUT.size, 0)) is None:
             return
-        run, commits, file_id, was_closed = _LAYOUT.unpack_from(data)
+        run, commits, file_id, was_closed = _LAYOUT.unpack(data)
+        if self._is_manifest_truncated(run):
+            # Stored, because opening the index destroys the evidence.
+            commits = _UNREACHABLE_COMMITS
+            self._write(_LAYOUT.pack(run, commits, file_id, was_closed), 0)
+            self.sync()
         self.noted = Position(run.hex(), commits)
         if file_id != self._file_id:
             self.doubt = Doubt.COLD_COPY if was_closed else Doubt.LIVE_COPY
 
+    def _is_manifest_truncated(self, last_run: bytes) -> bool:
+        data, now = self._read(_MANIFEST_LAYOUT.size, _MANIFEST_OFFSET), manifest_position(self._index)
+        if data is None or now is None:
+            return False
+        run, number, size_bytes = _MANIFEST_LAYOUT.unpack(data)
+        return bool(run == last_run and now[0] == number and now[1] < size_bytes)
+
+    def _read(self, size_bytes: int, offset: int) -> bytes | None:
+        data = os.pread(self._fd, size_bytes + _CRC_SIZE_BYTES, offset)
+        return data[:size_bytes] if data[size_bytes:] == _crc(data[:size_bytes]) else None
+
+    def _write(self, data: bytes, offset: int) -> None:
+        with suppress(OSError):
+            os.pwrite(self._fd, data + _crc(data), offset)
+
+    def _note_manifest(self) -> None:
+        # Synced, so that a power cut cannot leave the manifest shorter than its noted size.
+        if self._written is not None and (manifest := manifest_position(self._index, is_synced=True)) is not None:
+            self._write(_MANIFEST_LAYOUT.pack(bytes.fromhex(self._written.run), *manifest), _MANIFEST_OFFSET)
+
     def note(self, position: Position, *, is_closed: bool = False) -> None:
         """Overwrite the position, without a sync."""
         self._written = position
-        data = _LAYOUT.pack(bytes.fromhex(position.run), position.commits, self._file_id, is_closed)
-        with suppress(OSError):
-            os.pwrite(self._fd, data + _crc(data), 0)
+        self._write(_LAYOUT.pack(bytes.fromhex(position.run), position.commits, self._file_id, is_closed), 0)
 
     def sync(self) -> None:
         """Make the position durable."""
+        self._note_manifest()
         with suppress(OSError):
             os.fdatasync(self._fd)
 
@@ -61,6 +94,7 @@ class PositionFile:
         """Record that no commit follows the last position, and close the file."""
         if self._written is not None:
             self.note(self._written, is_closed=True)
+        self._note_manifest()
         fd, self._fd = self._fd, -1
         with suppress(OSError):
             os.close(fd)

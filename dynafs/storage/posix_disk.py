@@ -223,6 +223,7 @@ class PosixDisk:
         self._is_split = directory.index_home != directory.path
         self._index_home = directory.pin(directory.index_home) if self._is_split else self._path
         hold_index(directory)
+        position = directory.open_position()
         try:
             index_path = self._index_home / directory.index_path.name
             self.index = RocksIndex(index_path, settings.cache_size_bytes, settings.write_buffer_size_bytes)
@@ -232,7 +233,7 @@ class PosixDisk:
         self._ballast = Ballast(self._path / BALLAST_FILE, 0) if self._is_split else self.index.ballast
         self._ballast.make_room()
         self.segments = PosixSegments(self._path / directory.segments_path.name)
-        self.root = PosixRoot(directory, self.index.checkpoint)
+        self.root = PosixRoot(directory, position, self.index.checkpoint)
         self._loop = asyncio.get_running_loop()
         self._readers = ThreadPoolExecutor(READER_THREADS, thread_name_prefix="store-read")
 

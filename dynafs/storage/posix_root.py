@@ -12,7 +12,7 @@ from dynafs.ports.progress import Position
 from dynafs.storage.directory import ASIDE_PREFIX, IDENTITY_FILE, DataDirectory, new_aside, sync_directory
 from dynafs.storage.index.index_files import data_files, manifests
 from dynafs.storage.os_errors import translate
-from dynafs.storage.position_file import RUN_SIZE_BYTES
+from dynafs.storage.position_file import RUN_SIZE_BYTES, PositionFile
 
 log = get_logger()
 
@@ -34,9 +34,9 @@ def hold_index(directory: DataDirectory) -> None:
 class PosixRoot:
     """The DiskRoot of a data directory whose index is open."""
 
-    def __init__(self, directory: DataDirectory, checkpoint: Callable[[Path], None]) -> None:
+    def __init__(self, directory: DataDirectory, position: PositionFile, checkpoint: Callable[[Path], None]) -> None:
         """checkpoint: writes a copy of the index to a new directory. Raises StoreError."""
-        self._directory, self._checkpoint, self._file = directory, checkpoint, directory.open_position()
+        self._directory, self._checkpoint, self._file = directory, checkpoint, position
         self.run = os.urandom(RUN_SIZE_BYTES).hex()
         self.noted, self.doubt = self._file.noted, self._file.doubt
         try:

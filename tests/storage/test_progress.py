@@ -33,6 +33,8 @@ async def test_lost_writes_are_noticed_and_a_torn_tail_is_not(tmp_path, damage):
         shutil.copytree(data / "index", tmp_path / "older")
         await store.put_fact("second", b"2")
         shutil.copytree(data / "index", tmp_path / "killed")
+        position = (data / "position").read_bytes()
+    (data / "position").write_bytes(position)
     shutil.rmtree(data / "index")
     (tmp_path / ("older" if damage == "older index" else "killed")).rename(data / "index")
     (log,) = data.glob("index/*.log")
@@ -47,6 +49,29 @@ async def test_lost_writes_are_noticed_and_a_torn_tail_is_not(tmp_path, damage):
         async with opened(data) as store:
             assert (store.progress.doubt is None) == (store.fact("second") == b"2") == (damage == "torn tail")
             await store.put_fact("third", b"3")
+
+
+@pytest.mark.parametrize("is_truncated", [True, False])
+async def test_truncated_manifest_is_noticed_although_the_newest_log_survives(tmp_path, is_truncated):
+    data = tmp_path / "data"
+    async with opened(data) as store:
+        (manifest,) = data.glob("index/MANIFEST-*")
+        size_bytes = manifest.stat().st_size
+        await store.put_fact("flushed", b"1")
+        await store.progress.set_aside()  # flushes the index
+        await store.put_fact("logged", b"2")
+        await store.progress.sync()
+        shutil.copytree(data / "index", tmp_path / "killed")
+        position = (data / "position").read_bytes()
+    (data / "position").write_bytes(position)
+    shutil.rmtree(data / "index")
+    (tmp_path / "killed").rename(data / "index")
+    if is_truncated:
+        os.truncate(manifest, size_bytes)
+    for _ in range(2):
+        async with opened(data) as store:
+            assert store.fact("logged") == b"2"
+            assert (store.progress.doubt is not None) == (store.fact("flushed") is None) == is_truncated
 
 
 async def test_replaced_directory_fails_writes_and_is_left_alone(tmp_path):

@@ -1,5 +1,6 @@
 """The files of a closed index. CURRENT names the manifest, which lists the tables (*.sst); *.log has newer writes."""
 
+import os
 from contextlib import suppress
 from pathlib import Path
 
@@ -30,14 +31,19 @@ def is_older(index: Path, copy: Path) -> bool:
 
     A manifest only grows, until one with a higher number replaces it.
     """
-    then, now = _manifest_position(copy), _manifest_position(index)
+    then, now = manifest_position(copy), manifest_position(index)
     return then is not None and now is not None and now < then
 
 
-def _manifest_position(index: Path) -> tuple[int, int] | None:
+def manifest_position(index: Path, *, is_synced: bool = False) -> tuple[int, int] | None:
+    """Return the number and size of the current manifest, None if it is missing. is_synced: make that size durable."""
     with suppress(OSError, ValueError):
         if (manifest := current_manifest(index)) is not None:
-            return int(manifest.name.removeprefix("MANIFEST-")), manifest.stat().st_size
+            size_bytes = manifest.stat().st_size
+            if is_synced:
+                with manifest.open("rb") as file:
+                    os.fdatasync(file)
+            return int(manifest.name.removeprefix("MANIFEST-")), size_bytes
     return None
 
 

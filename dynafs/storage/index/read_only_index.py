@@ -31,7 +31,7 @@ class ReadOnlyIndex(Index):
     def __init__(self, path: Path, *, is_salvage: bool = False, scratch: Path | None = None) -> None:
         """is_salvage: ignore the manifest, and read whatever tables there are. scratch: replaces $TMPDIR.
         Raises OSError."""
-        self._path, self._scratch = path.absolute(), tempfile.TemporaryDirectory(prefix="dynafs-", dir=scratch)
+        self.path, self._scratch = path.absolute(), tempfile.TemporaryDirectory(prefix="dynafs-", dir=scratch)
         self._tables: dict[str, Any] = {}
         self.manifest: Path | None = None
         self.damage = ""
@@ -39,14 +39,14 @@ class ReadOnlyIndex(Index):
             self.damage = "the index is missing"
             return
         if is_salvage:
-            links, self.damage = self._link(data_files(self._path)), "the index was read without its manifest"
+            links, self.damage = self._link(data_files(self.path)), "the index was read without its manifest"
             with suppress(Exception):
                 Rdict.repair(str(links), _options())
             self._open(links, DBRecoveryMode.skip_any_corrupted_record())
             return
-        current = current_manifest(self._path)
-        for manifest in sorted(manifests(self._path), key=lambda one: one != current):
-            links = self._link([*data_files(self._path), manifest])
+        current = current_manifest(self.path)
+        for manifest in sorted(manifests(self.path), key=lambda one: one != current):
+            links = self._link([*data_files(self.path), manifest])
             (links / CURRENT_FILE).write_bytes(current_naming(manifest))
             # The first mode rejects a damaged log; the second skips the damage.
             self.damage = self._open(links, DBRecoveryMode.tolerate_corrupted_tail_records())
@@ -58,9 +58,9 @@ class ReadOnlyIndex(Index):
     def has_unread_files(self) -> bool:
         """Return whether a salvage could find more: no manifest is usable, or it does not list all tables."""
         if self.manifest is None:
-            return bool(data_files(self._path))
+            return bool(data_files(self.path))
         listed = {Path(one["name"]).name for one in self._tables["records"].live_files()}
-        return any(table.name not in listed for table in self._path.glob("*.sst"))
+        return any(table.name not in listed for table in self.path.glob("*.sst"))
 
     def _link(self, files: list[Path]) -> Path:
         links = Path(tempfile.mkdtemp(dir=self._scratch.name))
@@ -79,7 +79,7 @@ class ReadOnlyIndex(Index):
             database = Rdict(str(links), options, families, AccessType.read_only(error_if_log_file_exist=False))
             self._tables = {name: database.get_column_family(name) for name in families}
         except Exception as error:  # noqa: BLE001  the library has no class of its own
-            return str(error).replace(str(links), str(self._path))
+            return str(error).replace(str(links), str(self.path))
         return ""
 
     def get(self, family: str, key: bytes) -> bytes | None:
