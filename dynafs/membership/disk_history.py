@@ -95,6 +95,8 @@ class DiskHistory:
     def is_suspect(self) -> bool:
         """Whether the disk may hold deleted files, or is gone. Read for every request."""
         progress = self.progress
+        if self._state.is_complete and progress.doubt is None:
+            return bool(progress.failure)
         return bool(progress.failure) or (not self.is_complete and self.may_hold_deleted)
 
     @property

@@ -44,13 +44,12 @@ class Watermarks:
     @property
     def level(self) -> str:
         """The highest mark that disk usage has reached: "soft", "hard" or "reserve"; empty below all."""
-        level = self._measured_level()
-        return "reserve" if self._disk.is_exhausted else level
+        if self._free_bytes <= self._enough_bytes or self._loop.time() - self._asked_s > FREE_SPACE_VALID_S:
+            self._measure()
+        return "reserve" if self._disk.is_exhausted else self._level
 
-    def _measured_level(self) -> str:
+    def _measure(self) -> None:
         now_s = self._loop.time()
-        if self._free_bytes > self._enough_bytes and now_s - self._asked_s <= FREE_SPACE_VALID_S:
-            return self._level
         if now_s - self._asked_s > FREE_SPACE_VALID_S:
             self._asked_s = now_s
             self._total_bytes, self._free_bytes = self._disk.room_bytes()
@@ -71,7 +70,6 @@ class Watermarks:
             else:
                 log.warning("disk.freed", mark=level, free_bytes=self._free_bytes)
             self._level = level
-        return level
 
     def space(self) -> DiskSpace | None:
         """Measure the file system and what is left below the hard mark. None if the disk fails."""

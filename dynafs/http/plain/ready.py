@@ -85,7 +85,7 @@ def rendered(status: int, fields: Mapping[str, str], body: bytes, *, is_head: bo
     has_length = status not in _BODILESS
     if has_length and (body or not is_head):
         fields.setdefault("Content-Length", str(len(body)))
-    lines = [f"{name}: {value}" for name, value in fields.items()]
+    lines = list(map(": ".join, fields.items()))
     if not "".join(lines).isprintable():
         return None
     head = "\r\n".join([_STATUS_LINES[status], *lines, "\r\n"]).encode()
