@@ -24,6 +24,23 @@ class Action(Enum):
     LIST_PARTS = "s3:ListMultipartUploadParts", Right.WRITE
     ABORT_UPLOAD = "s3:AbortMultipartUpload", Right.WRITE
 
+    #: `get` is not enough: a public link must stop working when its file is deleted or replaced.
+    GET_VERSION = "s3:GetObjectVersion", Right.READ
+    GET_VERSION_METADATA = "s3:GetObjectVersionAttributes", Right.READ
+    GET_VERSION_ACL = "s3:GetObjectVersionAcl", Right.READ, _OWN_KEY
+    PUT_VERSION_ACL = "s3:PutObjectVersionAcl", Right.WRITE
+    GET_VERSION_TAGS = "s3:GetObjectVersionTagging", Right.READ, _OWN_KEY
+    PUT_VERSION_TAGS = "s3:PutObjectVersionTagging", Right.WRITE
+    DELETE_VERSION_TAGS = "s3:DeleteObjectVersionTagging", Right.WRITE
+    DELETE_VERSION = "s3:DeleteObjectVersion", Right.PURGE
+    GET_RETENTION = "s3:GetObjectRetention", Right.READ, _OWN_KEY
+    #: Setting or extending it; anything else also takes BYPASS_GOVERNANCE.
+    PUT_RETENTION = "s3:PutObjectRetention", Right.WRITE, _OWN_KEY
+    BYPASS_GOVERNANCE = "s3:BypassGovernanceRetention", Right.ADMIN, _OWN_KEY
+    GET_LEGAL_HOLD = "s3:GetObjectLegalHold", Right.READ, _OWN_KEY
+    PUT_LEGAL_HOLD = "s3:PutObjectLegalHold", Right.WRITE, _OWN_KEY
+    LIFT_LEGAL_HOLD = "s3:PutObjectLegalHold", Right.ADMIN, _OWN_KEY
+
     LIST_FILES = "s3:ListBucket", Right.LIST
     LIST_VERSIONS = "s3:ListBucketVersions", Right.LIST
     LIST_UPLOADS = "s3:ListBucketMultipartUploads", Right.WRITE
@@ -38,6 +55,8 @@ class Action(Enum):
     GET_LOCATION = "s3:GetBucketLocation", Right.LIST
     GET_VERSIONING = "s3:GetBucketVersioning", Right.LIST
     PUT_VERSIONING = "s3:PutBucketVersioning", Right.ADMIN
+    GET_OBJECT_LOCK = "s3:GetBucketObjectLockConfiguration", Right.READ, _OWN_KEY
+    PUT_OBJECT_LOCK = "s3:PutBucketObjectLockConfiguration", Right.ADMIN, _OWN_KEY
     GET_BUCKET_ACL = "s3:GetBucketAcl", Right.READ, _OWN_KEY
     PUT_BUCKET_ACL = "s3:PutBucketAcl", Right.ADMIN, _OWN_KEY
     GET_POLICY = "s3:GetBucketPolicy", Right.READ, _OWN_KEY

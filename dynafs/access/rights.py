@@ -1,13 +1,13 @@
 """Rights: what a route needs and a key grants."""
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from enum import StrEnum
 from typing import Literal, get_args
 
-#: get: read files whose names the client has. list: see the names. read: both. write: put and delete files. admin: all
-#: of these, and make, change or delete the bucket. create: make buckets, and do all of these in the ones that the key
-#: has made.
-BucketRight = Literal["get", "list", "read", "write", "admin", "create"]
+#: get: read files whose names the client has. list: see the names. read: both. write: put and delete files. purge:
+#: remove versions and delete markers for good. admin: all of these, and make, change or delete the bucket. create: make
+#: buckets, and do all of these in the ones that the key has made.
+BucketRight = Literal["get", "list", "read", "write", "purge", "admin", "create"]
 #: inspect: metrics, census, jobs, where copies lie. operate: inspect, read chunks of any file, and change the ring,
 #: nodes, jobs and keys.
 ClusterRight = Literal["inspect", "operate"]
@@ -20,6 +20,7 @@ class Right(StrEnum):
     LIST = "list"
     READ = "read"
     WRITE = "write"
+    PURGE = "purge"
     ADMIN = "admin"
     CREATE = "create"
     INSPECT = "inspect"
@@ -38,6 +39,7 @@ ALLOWED_BY: dict[Right, frozenset[str]] = {
     Right.LIST: frozenset({"list", "read", "admin"}),
     Right.READ: frozenset({"read", "admin"}),
     Right.WRITE: frozenset({"write", "admin"}),
+    Right.PURGE: frozenset({"purge", "admin"}),
     Right.ADMIN: frozenset({"admin"}),
     Right.CREATE: frozenset({"create", "admin"}),
     Right.INSPECT: frozenset({"inspect", "operate"}),
@@ -54,3 +56,8 @@ def given_by(rights: Iterable[BucketRight]) -> frozenset[Right]:
     """Return everything that these rights allow in a bucket."""
     granted = frozenset(rights)
     return frozenset(one for one in IN_BUCKETS if not ALLOWED_BY[one].isdisjoint(granted))
+
+
+def names_of(held: Container[Right]) -> tuple[BucketRight, ...]:
+    """Return rights for a response. Clients from before `purge` reject that name, so `admin` only implies it."""
+    return tuple(one for one in BUCKET_RIGHTS if Right(one) in held and not (one == "purge" and Right.ADMIN in held))

@@ -19,6 +19,7 @@ import msgspec
 
 from dynafs.access import ANONYMOUS_ID, AccessKey, SecretSealer
 from dynafs.access.sealed_secret import NONCE_SIZE_BYTES
+from dynafs.access.stored_key import decode_key, encode_key
 from dynafs.catalog.listing import ListingReader
 from dynafs.causality import Stamp
 from dynafs.coordinator.commit import UNSTAMPED, Committer
@@ -50,7 +51,6 @@ PAGE_KEYS = 1000
 UNKNOWN_MAX = 20
 #: Times that a change is tried while others change the same key.
 ATTEMPTS_MAX = 20
-_decoder = msgspec.msgpack.Decoder(AccessKey)
 
 
 class KnownKey(NamedTuple):
@@ -145,7 +145,7 @@ class AccessKeys:
         return known
 
     def _opened(self, data: bytes) -> KnownKey | None:
-        key = _decoder.decode(data)
+        key = decode_key(data)
         if not key.sealed_secret:
             return KnownKey(key, "") if key.id == ANONYMOUS_ID else None
         secret = self._sealer.open(key.id, key.sealed_secret)
@@ -167,7 +167,7 @@ class AccessKeys:
         newest = (await self._records.read(FileName.of_access_key(key_id).key, self._policy)).newest
         if newest is None or newest.inline is None:
             raise NotFound("key", key_id)
-        return _decoder.decode(newest.inline)
+        return decode_key(newest.inline)
 
     async def all(self) -> list[AccessKey]:
         """Return all keys by id. Raises ReadQuorumLost."""
@@ -240,7 +240,7 @@ class AccessKeys:
         """
         for _ in range(ATTEMPTS_MAX):
             newest = (await self._records.read(FileName.of_access_key(key_id).key, self._policy)).newest
-            found = None if newest is None or newest.inline is None else _decoder.decode(newest.inline)
+            found = None if newest is None or newest.inline is None else decode_key(newest.inline)
             changed = change(found)
             if changed is None or changed == found:
                 return found
@@ -259,7 +259,7 @@ class AccessKeys:
 
     def _draft(self, key: AccessKey) -> Version:
         upload_id = self._clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
-        return Version(UNSTAMPED, VersionKind.FILE, upload_id, inline=msgspec.msgpack.encode(key))
+        return Version(UNSTAMPED, VersionKind.FILE, upload_id, inline=encode_key(key))
 
     def with_secret(self, key: AccessKey, secret: str) -> AccessKey:
         """Return a key with this secret sealed into it."""

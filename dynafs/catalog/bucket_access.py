@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 
 from dynafs.access import ANONYMOUS_ID, AccessKey, BucketRight, Right
-from dynafs.access.rights import BUCKET_RIGHTS, IN_BUCKETS
+from dynafs.access.rights import IN_BUCKETS, names_of
 from dynafs.catalog.access_keys import AccessKeys
 from dynafs.catalog.buckets import MAKER, Buckets
 from dynafs.errors import NotFound
@@ -54,8 +54,8 @@ class BucketAccess:
             held |= await self._rights_of_everyone(bucket)
             with suppress(NotFound):
                 if await self._buckets.maker(bucket) == key.id:
-                    return BUCKET_RIGHTS
-        return tuple(one for one in BUCKET_RIGHTS if Right(one) in held)
+                    return names_of(IN_BUCKETS)
+        return names_of(held)
 
     async def _rights_of_everyone(self, bucket: str) -> frozenset[Right]:
         known = await self._keys.find(ANONYMOUS_ID)

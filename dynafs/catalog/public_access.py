@@ -11,7 +11,7 @@ import msgspec
 
 from dynafs.access import ANONYMOUS_ID, AccessKey, BucketRight, Right
 from dynafs.access.key import covers, new_anonymous_key
-from dynafs.access.rights import BUCKET_RIGHTS, given_by
+from dynafs.access.rights import given_by, names_of
 from dynafs.catalog.access_keys import AccessKeys
 from dynafs.catalog.buckets import Buckets
 from dynafs.errors import BucketClosing, DynafsError, NotFound, RequestInvalid
@@ -42,8 +42,7 @@ class PublicAccess:
         known = await self._keys.find(ANONYMOUS_ID)
         if known is None or known.key.is_expired(self._clock.wall_ms()):
             return [()] * len(buckets)
-        held = [known.key.rights_in(bucket) for bucket in buckets]
-        return [tuple(one for one in BUCKET_RIGHTS if Right(one) in rights) for rights in held]
+        return [names_of(known.key.rights_in(bucket)) for bucket in buckets]
 
     async def replace(self, bucket: str, rights: Sequence[BucketRight], *, is_operator: bool = False) -> None:
         """Grant everyone these rights and no others; without any, the bucket is private. Other nodes apply it after at
