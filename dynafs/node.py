@@ -124,6 +124,7 @@ class Node:
         self._protect_index(directory)
         register = self.services.register
         credentials.ring_version, credentials.on_key_refused = lambda: register.state.version, self._on_key_refused
+        credentials.is_upgrade_final = lambda: register.state.is_upgrade_final
         credentials.on_accepted = lambda peer: register.note_later_ring(name, peer.node, peer.ring_version)
         await self._start_gossip()
         self._on_members(self.services.addresses)
@@ -277,7 +278,7 @@ class Node:
         """Connect to new members, and disconnect nodes whose keys the ring does not accept any more."""
         self.keys.on_learned(before, state)
         self._on_members(self.services.addresses)
-        if state.keys != before.keys:
+        if state.keys != before.keys or state.is_upgrade_final != before.is_upgrade_final:
             self.pool.check()
             self.listener.check()
         if state.keys.gossip_salt != before.keys.gossip_salt:

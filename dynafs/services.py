@@ -12,10 +12,12 @@ from dynafs.catalog.bucket_deletion import BucketDeleter
 from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.catalog.bucket_writes import BucketWrites
 from dynafs.catalog.buckets import Buckets
+from dynafs.catalog.commit_modes import CommitModes
 from dynafs.catalog.listing import ListingReader
 from dynafs.catalog.public_access import PublicAccess
 from dynafs.catalog.quotas import Quotas
 from dynafs.catalog.usage import UsageReader
+from dynafs.catalog.versioning import VersioningSwitch
 from dynafs.causality import HybridClock
 from dynafs.config import Settings
 from dynafs.contents.assembly import AssemblyServices
@@ -127,6 +129,7 @@ class Services:
         self._store, self.clock = ground.store, ground.clock
         self._compose_ground()
         self._compose_requests()
+        self._compose_switch()
         self._compose_gateway()
         self._compose_replica()
         self._compose_healing()
@@ -178,7 +181,7 @@ class Services:
         self.committer = Committer(self.cluster, self.records, store, self.stamps, clock, self.throttle, decider, blind)
         self.context_tokens = ContextTokens(token_key(cluster.secret, cluster.id))
         self.buckets = Buckets(self.cluster, self.records, self.committer, cluster.n, settings.bucket_policy, clock)
-        self.bucket_writes = BucketWrites(self.cluster, self.buckets)
+        self.bucket_writes = BucketWrites(self.cluster, self.buckets, self.committer.gate)
         self._promised = PromisedRecords(decider, self.buckets.quorum_of, settings.timeouts.request_s)
         self.seats = ByteBudget("upload seat", limits.upload_seat_bytes, wait_s)
         self.sending = ByteBudget("upload send", limits.upload_send_bytes, wait_s)
@@ -217,6 +220,15 @@ class Services:
             self.cluster, self.buckets, self.committer, self.lister, self.public_access, clock, self.own_quorum,
             self.uploads.end_all,
         )  # fmt: skip
+
+    def _compose_switch(self) -> None:
+        """Create what changes how buckets keep history."""
+        cluster, buckets, settings = self.cluster, self.buckets, self.bucket_settings
+        modes = CommitModes(cluster, buckets, settings, self.committer.gate, self.stamps, self.register, self.disk)
+        modes.register(self.dispatcher)
+        self.versioning = VersioningSwitch(
+            cluster, self.consensus, buckets, settings, modes, self.clock, self.settings.cluster.max_clock_skew_ms
+        )
 
     def _compose_gateway(self) -> None:
         """Create the file service that all APIs call."""

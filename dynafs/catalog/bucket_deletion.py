@@ -19,20 +19,19 @@ Tested in the simulator, where clients write to a bucket that others delete agai
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable
 
+from dynafs.catalog.all_members import ask_all_members, check_all_up
 from dynafs.catalog.buckets import Buckets, BucketState
 from dynafs.catalog.listing import ListingReader
 from dynafs.catalog.public_access import PublicAccess
 from dynafs.coordinator.commit import UNSTAMPED, Committer
 from dynafs.errors import (
     BucketClosing,
-    BucketInUse,
     BucketNotEmpty,
     DynafsError,
     NotSafe,
     PreconditionFailed,
-    failure_code,
 )
 from dynafs.files import FileName, StoredPolicy, Version, VersionKind
 from dynafs.jobs.tasks import note_failure
@@ -76,7 +75,7 @@ class BucketDeleter:
     async def check(self, bucket: str) -> None:
         """Raise BucketNotEmpty or NotSafe if a bucket cannot be deleted now, NotFound, QuorumError."""
         await self._check_empty(bucket, await self._buckets.find(bucket))
-        self._refuse(bucket, {node: "down" for node in self._cluster.others if not self._cluster.is_up(node)})
+        check_all_up(self._cluster, f"deleting bucket {bucket}")
 
     async def _delete(self, bucket: str) -> None:
         await self._buckets.find_open(bucket)
@@ -88,7 +87,7 @@ class BucketDeleter:
         try:
             await self._replace(bucket, state, closed.version, self._policy.asking(w=ALL_OWNERS))
             ring_version = self._cluster.view.version
-            await self._end_writes(bucket)
+            await ask_all_members(self._cluster, f"deleting bucket {bucket}", bucket, CloseBucket(bucket))
             await self._check_empty(bucket, state.policy)
             if self._cluster.view.version != ring_version:
                 raise NotSafe(f"deleting bucket {bucket}", ["the ring has just changed"])
@@ -107,25 +106,6 @@ class BucketDeleter:
             await self._committer.commit_if(FileName.of_bucket(bucket).key, draft, state.condition, policy)
         except PreconditionFailed:
             raise BucketClosing(bucket) from None
-
-    async def _end_writes(self, bucket: str) -> None:
-        """Return when no member of the ring writes files to the bucket that it found open."""
-        nodes = self._cluster.view.nodes
-        calls = [self._cluster.call(node, CloseBucket(bucket)) for node in nodes]
-        failed = {}
-        for node, result in zip(nodes, await asyncio.gather(*calls, return_exceptions=True), strict=True):
-            if isinstance(result, BaseException):
-                failed[node] = failure_code(result)
-        if BucketInUse.code in failed.values():
-            raise BucketInUse(bucket)
-        self._refuse(bucket, failed)
-
-    @staticmethod
-    def _refuse(bucket: str, failed: Mapping[str, str]) -> None:
-        """Raise NotSafe if there are nodes that cannot take part. failed: {node: reason}."""
-        if failed:
-            away = ", ".join(f"{node} ({reason})" for node, reason in failed.items())
-            raise NotSafe(f"deleting bucket {bucket}", [f"all nodes have to take part, also {away}"])
 
     async def _check_empty(self, bucket: str, policy: StoredPolicy) -> None:
         quorum = self._buckets.quorum(policy)

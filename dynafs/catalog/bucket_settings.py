@@ -125,6 +125,10 @@ class BucketSettings:
             return
         raise Overloaded(f"too many clients change the settings of bucket {bucket}")
 
+    async def swap(self, bucket: str, name: str, old: str, new: str) -> None:
+        """Replace a setting only if it still has the old value. Raises what `change` raises."""
+        await self.change(bucket, name, new, WriteCondition(if_match=f'"{setting_etag({name: old}, name)}"'))
+
     async def _version(self, bucket: str) -> Version:
         version = (await self._records.read(FileName.of_bucket(bucket).key, self._policy)).newest
         if version is None or not version.is_file:

@@ -12,6 +12,7 @@ import asyncio
 from types import TracebackType
 
 from dynafs.catalog.buckets import Buckets
+from dynafs.coordinator.commit_gate import CommitGate
 from dynafs.errors import BucketInUse, DynafsError, OutcomeUnknown
 from dynafs.files import StoredPolicy
 from dynafs.membership.cluster import Cluster
@@ -24,8 +25,8 @@ from dynafs.wire.messages import CloseBucket, Stored
 class BucketWrites:
     """Counts the requests of one node that write files."""
 
-    def __init__(self, cluster: Cluster, buckets: Buckets) -> None:
-        self._cluster, self.buckets = cluster, buckets
+    def __init__(self, cluster: Cluster, buckets: Buckets, gate: CommitGate) -> None:
+        self._cluster, self.buckets, self._gate = cluster, buckets, gate
         #: {bucket: requests under way}
         self._counts: dict[str, int] = {}
         #: {bucket: set when its last request ends}
@@ -71,6 +72,8 @@ class BucketWrites:
             # The peer waits for the reply twice as long.
             async with asyncio.timeout(self._cluster.timeout_s / 2):
                 await self.wait_for_end(bucket)
+                # Deletes are not counted here, but may add markers.
+                await self._gate.drain(bucket)
         except TimeoutError:
             raise BucketInUse(bucket) from None
         return Answer(Stored())

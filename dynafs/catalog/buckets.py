@@ -4,6 +4,8 @@ A policy never changes while its bucket exists, so members of the ring cache it 
 makes all of them drop it. Other nodes get no request then, so they read the policy each time. A bucket is created only
 if it does not exist, so of two clients that create it at the same time, one decides on its policy.
 
+How a bucket keeps history is cached with its policy; `versioning` makes all members drop it before a change.
+
 Raising the number of copies rewrites no record: a policy keeps the n for which its r and w were chosen.
 """
 
@@ -29,6 +31,7 @@ from dynafs.errors import (
 )
 from dynafs.files import BucketPolicy, FileName, Record, StoredPolicy, Version, VersionKind
 from dynafs.files.name import SYSTEM_BUCKETS
+from dynafs.files.versioning import Versioning, versioning_of
 from dynafs.files.write_condition import IF_ABSENT, WriteCondition
 from dynafs.jobs.tasks import SharedTasks
 from dynafs.membership.cluster import Cluster
@@ -54,17 +57,29 @@ def created_ms(version: Version) -> int:
 
 
 class _Known(NamedTuple):
-    """What never changes while a bucket exists. maker: see `MAKER`; empty if there is none."""
+    """What is cached of a bucket. maker: see `MAKER`; empty if there is none. versioning: None if it must be read."""
 
     policy: StoredPolicy
     maker: str
+    versioning: Versioning | None
 
 
 class BucketState(NamedTuple):
-    """A bucket's policy, and the version of its record. While the bucket is being deleted, the version has an ETag."""
+    """A bucket's policy, and the version of its record. While the bucket is being deleted, the version has an ETag.
+
+    doubt: why the record's versioning may be out of date, if it may.
+    """
 
     policy: StoredPolicy
     version: Version
+    doubt: ReadQuorumLost | None = None
+
+    @property
+    def versioning(self) -> Versioning:
+        """How the bucket keeps history. Raises ReadQuorumLost."""
+        if self.doubt is not None:
+            raise self.doubt
+        return versioning_of(self.version.metadata)
 
     @property
     def is_closing(self) -> bool:
@@ -123,7 +138,7 @@ class Buckets:
         #: attempts to find or create a bucket
         self._making = SharedTasks[StoredPolicy]()
         #: calls of `drop`; a read that began before one may return an old state, which must not be cached
-        self._drops = 0
+        self.drops = 0
 
     @property
     def default(self) -> BucketPolicy:
@@ -176,41 +191,59 @@ class Buckets:
         known = self._known.get(bucket)
         return known.maker if known is not None else (await self.read(bucket)).version.metadata.get(MAKER, "")
 
+    def cached_versioning(self, bucket: str) -> Versioning | None:
+        """Return how a bucket keeps history, None if that takes a read."""
+        known = self._known.get(bucket)
+        return None if known is None else known.versioning
+
+    async def versioning(self, bucket: str) -> Versioning:
+        """Return how a bucket keeps history; during a switch, the old way. Commits ask their `CommitGate` instead.
+        Raises NotFound, ReadQuorumLost."""
+        return self.cached_versioning(bucket) or versioning_of((await self.read(bucket)).version.metadata)
+
     async def find_open(self, bucket: str) -> StoredPolicy:
         """Return the policy of a bucket that takes files. Raises NotFound, ReadQuorumLost, BucketClosing."""
         known = self._known.get(bucket)
         if known is not None:
             return known.policy
         state = await self.read(bucket)
+        await self.check_open(bucket, state)
+        return state.policy
+
+    async def check_open(self, bucket: str, state: BucketState) -> None:
+        """Raise BucketClosing while a bucket is being deleted; reopen it if that was given up. Raises QuorumError."""
         if state.is_closing:
             if self._clock.wall_ms() - state.version.stamp.wall_ms < CLOSING_MS_MAX:
                 raise BucketClosing(bucket)
             await self.reopen(bucket, state)
-        return state.policy
 
     async def read(self, bucket: str) -> BucketState:
         """Return the bucket's state, past the cache. Raises NotFound, ReadQuorumLost."""
-        drops = self._drops
-        version = (await self._read(FileName.of_bucket(bucket).key)).newest
+        drops = self.drops
+        record, doubt = await self._read(FileName.of_bucket(bucket).key)
+        version = record.newest
         if version is None or not version.is_file or version.inline is None:
             raise NotFound("bucket", bucket)
         policy = msgspec.json.decode(version.inline, type=StoredPolicy)
-        state = BucketState(_chosen_for(policy, policy.n or self._founding.n), version)
-        if not state.is_closing and drops == self._drops and self._cluster.is_member:
-            self._known[bucket] = _Known(state.policy, version.metadata.get(MAKER, ""))
+        if policy.is_available or not self._cluster.view.state.has_history:
+            doubt = None
+        state = BucketState(_chosen_for(policy, policy.n or self._founding.n), version, doubt)
+        if not state.is_closing and drops == self.drops and self._cluster.is_member:
+            versioning = None if doubt or state.versioning.switch_id else state.versioning
+            self._known[bucket] = _Known(state.policy, version.metadata.get(MAKER, ""), versioning)
             if len(self._known) > CACHED_MAX:
                 self._known.popitem(last=False)
         return state
 
     def drop(self, bucket: str) -> None:
         """Drop what is cached of a bucket: the next request reads its state."""
-        self._drops += 1
+        self.drops += 1
         self._known.pop(bucket, None)
         self._making.drop(bucket)
 
     def drop_all(self) -> None:
         """Drop what is cached of all buckets."""
-        self._drops += 1
+        self.drops += 1
         self._known.clear()
         self._making.drop_all()
 
@@ -222,15 +255,15 @@ class Buckets:
         except PreconditionFailed:
             raise BucketClosing(bucket) from None
 
-    async def _read(self, key: bytes) -> Record:
-        """Read a policy at a quorum. If that fails, any single copy will do, because a policy never changes."""
+    async def _read(self, key: bytes) -> tuple[Record, ReadQuorumLost | None]:
+        """Read a policy at a quorum. If that fails, return the error with any single copy: a policy never changes."""
         try:
-            return await self._records.read(key, self.own_quorum)
+            return await self._records.read(key, self.own_quorum), None
         except ReadQuorumLost as lost:
             record = await self._records.read(key, ANY_COPY)
             if record.newest is None:
                 raise lost from None
-            return record
+            return record, lost
 
     async def find_or_make(self, bucket: str) -> StoredPolicy:
         """Return the bucket's policy, and create the bucket with the default policy if it does not exist. Concurrent
@@ -246,6 +279,11 @@ class Buckets:
         except NotFound:
             return await self.make(bucket, self.default)
 
+    def check_policy(self, policy: BucketPolicy) -> None:
+        """Raise RequestInvalid unless a new bucket can have this policy."""
+        policy.check()
+        QuorumPolicy(self._cluster.view.n, policy.r, policy.w, policy.is_available).check()
+
     async def make(
         self, bucket: str, policy: BucketPolicy, settings: Mapping[str, str] = MappingProxyType({})
     ) -> StoredPolicy:
@@ -253,9 +291,8 @@ class Buckets:
 
         Raises BucketExists if it exists with another policy, RequestInvalid, BucketClosing, QuorumError.
         """
-        policy.check()
+        self.check_policy(policy)
         wanted = _chosen_for(policy, self._cluster.view.n)
-        QuorumPolicy(wanted.n, policy.r, policy.w, policy.is_available).check()
         try:
             found = await self.find_open(bucket)
         except NotFound:

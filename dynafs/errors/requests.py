@@ -233,6 +233,12 @@ class BucketClosing(DynafsError):
         super().__init__(f"bucket {bucket} is being deleted; try again in a moment", bucket=bucket)
 
 
+class BucketStateInvalid(DynafsError):
+    """The bucket's consistency, versioning mode or Object Lock rules out this change."""
+
+    code = "bucket_state_invalid"
+
+
 class QuotaExceeded(DynafsError):
     """The write would make the bucket larger than its quota; nothing was written. files, size_bytes: what it holds."""
 

@@ -29,6 +29,7 @@ STATUS: dict[type[errors.DynafsError], int] = {
     errors.MethodNotAllowed: 405,
     errors.BucketExists: 409,
     errors.BucketNotEmpty: 409,
+    errors.BucketStateInvalid: 409,
     errors.BucketInUse: 409,
     errors.BucketClosing: 503,
     errors.TooManySiblings: 409,

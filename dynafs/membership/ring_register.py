@@ -29,7 +29,7 @@ STATE_FACT, ACCEPTOR_FACT, HISTORY_FACT = "ring_state", "ring_acceptor", "ring_h
 #: Last version on which a node that lost its disk does not vote, because its earlier promises are lost.
 SILENCE_FACT = "ring_silence"
 REFUSAL_FACT = "ring_refusal"
-#: Directory format that keeps out versions which take the number of copies from their settings.
+#: Directory format that keeps out versions which take the number of copies from their settings, or drop history.
 RAISED_N_FORMAT = 2
 
 #: Called with the previous and the new ring state.
@@ -225,7 +225,7 @@ class RingRegister:
 
 async def store_ring_state(store: Store, state: RingState) -> None:
     """Make a ring state durable. Raises StoreError."""
-    if state.has_raised_n:
+    if state.is_upgrade_final:
         await store.progress.raise_format(RAISED_N_FORMAT)
     await store.put_fact(STATE_FACT, encode_ring_state(state))
 

@@ -63,6 +63,8 @@ CATALOGUE = {
     "download.aborted": "a download was aborted: a chunk was unavailable, or the client read too slowly",
     "bucket.made": "a bucket was created",
     "bucket.deleted": "an empty bucket was deleted",
+    "bucket.versioning_changed": "a bucket's versioning mode or Object Lock configuration was changed",
+    "bucket.switch_rolled_back": "a change of a bucket's versioning failed or took too long, and was rolled back",
     "bucket.left_closed": "a bucket was not deleted and could not be opened again; it takes files again after 30 s",
     "lifecycle.applied": "rules of a bucket have deleted files, or uploads that were not complete",
     "peer.connected": "an authenticated connection to a peer is open",

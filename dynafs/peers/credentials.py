@@ -11,6 +11,7 @@ from dynafs.wire.handshake import SEALED_SINCE, CallerHandshake, Hello, Listener
 from dynafs.wire.handshake_messages import HandshakeMessage, PlainHello, Refusal
 from dynafs.wire.handshake_v3 import PlainCaller, PlainListener
 from dynafs.wire.identity import Identity
+from dynafs.wire.ring import VARIABLE_N_SINCE
 
 #: Of private keys and nonces, each for one connection.
 RANDOM_SIZE_BYTES = 32
@@ -44,6 +45,8 @@ class Credentials:
             self._attempts.append((False, self._secrets[0]))
         #: returns the version of the ring by which the judge decides
         self.ring_version: Callable[[], int] = lambda: 0
+        #: returns whether the cluster holds data that nodes before `VARIABLE_N_SINCE` would damage
+        self.is_upgrade_final: Callable[[], bool] = lambda: False
         #: called when a peer refuses this node's key
         self.on_key_refused: Callable[[Hello, Refusal], None] = lambda *_: None
         #: called with every peer that this node accepts, even if that peer then refuses this node
@@ -88,6 +91,11 @@ class Credentials:
     def check(self, done: Handshake) -> None:
         """Raise RemoteProtocolError when the node at the other end of a handshake must not connect."""
         assert done.theirs is not None
+        if done.theirs.wire_version < VARIABLE_N_SINCE and self.is_upgrade_final():
+            raise RemoteProtocolError(
+                f"upgrade {done.theirs.node}: the cluster uses versioning or a raised number of copies, which need "
+                f"wire version {VARIABLE_N_SINCE}"
+            )
         key = None if isinstance(done, PlainCaller | PlainListener) else done.theirs.key
         if problem := self._judge(done.theirs.node, key, done.secret == self._secrets[0]):
             raise RemoteProtocolError(problem)

@@ -55,6 +55,7 @@ class RingState:
     staged: changes prepared by operators for the ring after the newest; no data has moved for them.
     keys: of nodes, and of those that were expelled. is_recovery: the transition is a `ring.recovery`.
     has_raised_n: a transition to more copies has begun at some time, so n may differ from the nodes' settings.
+    has_history: versioning was enabled in some bucket at some time, or is about to be.
 
     Invariant: `next_ring` is set exactly if the step is not STABLE.
     """
@@ -68,6 +69,7 @@ class RingState:
     keys: NodeKeys = field(default_factory=NodeKeys)
     is_recovery: bool = False
     has_raised_n: bool = False
+    has_history: bool = False
 
     def __post_init__(self) -> None:
         if (self.next_ring is None) != (self.step is Step.STABLE):
@@ -115,6 +117,15 @@ class RingState:
     def has_variable_n(self) -> bool:
         """Whether more copies are staged or were committed, which nodes that take n for fixed would misread."""
         return self.has_raised_n or any(change.kind == "copies" for change in self.staged)
+
+    @property
+    def is_upgrade_final(self) -> bool:
+        """Whether the cluster has used a feature that nodes before wire version 5 would lose data over."""
+        return self.has_raised_n or self.has_history
+
+    def with_history(self) -> "RingState":
+        """Return the state in which buckets may be versioned."""
+        return replace(self, version=self.version + 1, has_history=True)
 
     def readers(self, partition: int) -> tuple[str, ...]:
         """Return the owners to read from; a read needs r of them."""
@@ -183,7 +194,10 @@ class RingState:
             raise RingError(f"epoch {ring.epoch} was used before; the next one is {self.epoch_max + 1}")
         keys = self.keys.pinning({change.newcomer: change.key for change in self.staged}).pinning(presented)
         is_raised = self.has_raised_n or ring.n > self.ring.n
-        return RingState(self.version + 1, self.ring, Step.MOVING, ring, ring.epoch, keys=keys, has_raised_n=is_raised)
+        return RingState(
+            self.version + 1, self.ring, Step.MOVING, ring, ring.epoch, keys=keys, has_raised_n=is_raised,
+            has_history=self.has_history,
+        )  # fmt: skip
 
     def expelling(self, node: str, presented: Mapping[str, bytes], gossip_salt: bytes) -> "RingState":
         """Return the state in which a node is expelled, though it stays a member until a ring change without it.

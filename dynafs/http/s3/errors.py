@@ -108,6 +108,7 @@ _REFUSALS: Mapping[type[errors.DynafsError], tuple[int, str]] = {
     errors.FileChanged: (409, "OperationAborted"),
     errors.BucketExists: (409, "BucketAlreadyOwnedByYou"),
     errors.BucketNotEmpty: (409, "BucketNotEmpty"),
+    errors.BucketStateInvalid: (409, "InvalidBucketState"),
     errors.BucketInUse: (409, "OperationAborted"),
     errors.BucketClosing: (409, "OperationAborted"),
     errors.NotSafe: (503, "ServiceUnavailable"),

@@ -8,7 +8,7 @@ from dynafs.errors import LocalProtocolError, RemoteProtocolError
 from dynafs.wire.messages.chunks import ChunkReply, ChunkStates, ReadChunk, StatChunks, StoreChunk
 from dynafs.wire.messages.listings import CountFiles, FileCounts, ListRecords, ListReply, ReadRows, RowsReply
 from dynafs.wire.messages.message import Message, Stored
-from dynafs.wire.messages.operations import CloseBucket, OperatorRequest, Report, ReportRequest
+from dynafs.wire.messages.operations import CloseBucket, DrainCommits, Drained, OperatorRequest, Report, ReportRequest
 from dynafs.wire.messages.positions import KnownPosition, ReportPosition
 from dynafs.wire.messages.records import (
     CommitIf,
@@ -64,6 +64,7 @@ Request = (
     | OperatorRequest
     | ReportRequest
     | CloseBucket
+    | DrainCommits
 )
 Reply = (
     RecordReply
@@ -89,6 +90,7 @@ Reply = (
     | HintCounts
     | ScannedRecords
     | Report
+    | Drained
 )
 
 M = TypeVar("M")

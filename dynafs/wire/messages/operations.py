@@ -82,6 +82,25 @@ class CloseBucket(Question[Stored], frozen=True):
     bucket: str
 
 
+class Drained(Message, frozen=True):
+    """time: above all stamps that the node has issued, except on a lost disk; those are below lost_before."""
+
+    since: ClassVar[int] = 5
+
+    time: Count
+    lost_before: Count
+    ring_version: Count
+
+
+class DrainCommits(Question[Drained], frozen=True):
+    """Learn the ring state in the body, drop the bucket from the cache, and reply when its commits in flight have
+    ended. Rejected with `bucket_in_use` if that takes long."""
+
+    since: ClassVar[int] = 5
+
+    bucket: str
+
+
 #: Commands from operators, and what they read.
 OperatorRequest = SetDraining | RestartNode | LimitJob | CheckRestart
 ReportRequest = ReadActivity | ReadAudit | ReadKeyUses | ReadJobs | ControlJob

@@ -1,0 +1,37 @@
+"""Steps on a bucket that every member has to take, because each of them caches it."""
+
+import asyncio
+from collections.abc import Mapping
+
+from dynafs.errors import BucketInUse, NotSafe, failure_code
+from dynafs.membership.cluster import Cluster
+from dynafs.ports.peers import R
+from dynafs.wire.messages import Question
+
+
+def check_all_up(cluster: Cluster, doing: str) -> None:
+    """Raise NotSafe if a member is down. doing: the operation, for the message."""
+    _refuse(doing, {node: "down" for node in cluster.others if not cluster.is_up(node)})
+
+
+async def ask_all_members(
+    cluster: Cluster, doing: str, bucket: str, request: Question[R], body: bytes = b""
+) -> dict[str, R]:
+    """Return {member: its reply}. Raises BucketInUse if one is still writing, NotSafe if one fails otherwise."""
+    nodes, replies, failed = cluster.view.nodes, {}, {}
+    results = await asyncio.gather(*(cluster.call(node, request, body) for node in nodes), return_exceptions=True)
+    for node, result in zip(nodes, results, strict=True):
+        if isinstance(result, BaseException):
+            failed[node] = failure_code(result)
+        else:
+            replies[node] = result.message
+    if BucketInUse.code in failed.values():
+        raise BucketInUse(bucket)
+    _refuse(doing, failed)
+    return replies
+
+
+def _refuse(doing: str, failed: Mapping[str, str]) -> None:
+    if failed:
+        away = ", ".join(f"{node} ({reason})" for node, reason in failed.items())
+        raise NotSafe(doing, [f"all nodes have to take part, also {away}"])

@@ -1,0 +1,107 @@
+"""A member's side of `versioning`: the configuration that its commits follow, and draining them for a switch."""
+
+import asyncio
+from contextlib import suppress
+
+from msgspec.structs import replace
+
+from dynafs.catalog.bucket_settings import BucketSettings
+from dynafs.catalog.buckets import Buckets
+from dynafs.coordinator.commit_gate import CommitGate
+from dynafs.errors import BucketInUse, NotFound, PreconditionFailed, QuorumError, WriteQuorumLost
+from dynafs.files.versioning import UNVERSIONED, VERSIONING, Versioning
+from dynafs.jobs.tasks import SharedTasks
+from dynafs.membership import DiskHistory, RingRegister
+from dynafs.membership.cluster import Cluster
+from dynafs.observe.events import get_logger
+from dynafs.peers.dispatcher import Dispatcher
+from dynafs.ports import Answer
+from dynafs.replica.stamps import StampSource
+from dynafs.wire.messages import DrainCommits, Drained
+from dynafs.wire.ring import decode_ring_state
+
+log = get_logger()
+
+#: Between reads of a bucket that is being switched.
+POLL_S = 0.02
+
+
+class CommitModes:
+    """Looks up how buckets keep history, never with a result that a finished switch has replaced."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        buckets: Buckets,
+        settings: BucketSettings,
+        gate: CommitGate,
+        stamps: StampSource,
+        register: RingRegister,
+        disk: DiskHistory,
+    ) -> None:
+        self._cluster, self._buckets, self._settings, self._gate = cluster, buckets, settings, gate
+        self._stamps, self._register, self._disk = stamps, register, disk
+        self._reads = SharedTasks[tuple[int, Versioning]]()
+        gate.look_up = self._for_commit
+        # A virtual machine that is reverted to a snapshot gets its old cache back, too.
+        disk.observe(buckets.drop_all)
+
+    def register(self, dispatcher: Dispatcher) -> None:
+        """Answer peers that switch a bucket."""
+        dispatcher.register(DrainCommits, lambda _, request, body: self._drain(request.bucket, bytes(body)))
+
+    async def _drain(self, bucket: str, ring_state: bytes) -> Answer[Drained]:
+        await self._register.learn(decode_ring_state(ring_state))
+        # Until then, this node does not know whether it has lost a disk.
+        self._register.check_reliable()
+        self._buckets.drop(bucket)
+        try:
+            async with asyncio.timeout(self._cluster.timeout_s / 2):
+                await self._gate.drain(bucket)
+        except TimeoutError:
+            raise BucketInUse(bucket) from None
+        stamp = await self._stamps.next(above=0)
+        return Answer(Drained(stamp.time, self._disk.lost_before, self._cluster.view.version))
+
+    async def _for_commit(self, bucket: str) -> Versioning:
+        while (versioning := self._buckets.cached_versioning(bucket)) is None:
+            drops, versioning = await self._reads.run(bucket, self._read_for_commit)
+            # A drain during the read has not seen this commit.
+            if drops == self._buckets.drops:
+                break
+        return versioning
+
+    async def _read_for_commit(self, bucket: str) -> tuple[int, Versioning]:
+        drops = self._buckets.drops
+        try:
+            return drops, await self.settled(bucket)
+        except NotFound:
+            if self._cluster.view.state.has_history:
+                raise  # it could be created with Object Lock while the commit is in flight
+            return drops, UNVERSIONED
+        except QuorumError as error:
+            raise WriteQuorumLost(error.needed, error.answered, error.failures, "not_written") from error
+
+    async def settled(self, bucket: str) -> Versioning:
+        """Read a bucket's configuration once no switch is in progress. One that takes too long is rolled back: its
+        node may have crashed. Raises NotFound, BucketClosing, QuorumError."""
+        loop = self._cluster.loop
+        deadline_s = loop.time() + self._cluster.timeout_s / 2
+        while True:
+            state = await self._buckets.read(bucket)
+            versioning = state.versioning
+            if not versioning.switch_id:
+                if versioning.is_versioned:
+                    # Deletes add markers here, so they must not pass a deletion of the bucket either.
+                    await self._buckets.check_open(bucket, state)
+                return versioning
+            if loop.time() < deadline_s:
+                await asyncio.sleep(POLL_S)
+            else:
+                await self.roll_back(bucket, versioning)
+
+    async def roll_back(self, bucket: str, switching: Versioning) -> None:
+        """End a switch without its change, unless it has ended. Raises NotFound, BucketClosing, QuorumError."""
+        with suppress(PreconditionFailed):
+            await self._settings.swap(bucket, VERSIONING, switching.setting, replace(switching, switch_id="").setting)
+            log.info("bucket.switch_rolled_back", bucket=bucket)
