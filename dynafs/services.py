@@ -18,6 +18,7 @@ from dynafs.catalog.public_access import PublicAccess
 from dynafs.catalog.quotas import Quotas
 from dynafs.catalog.usage import UsageReader
 from dynafs.catalog.versioning import VersioningSwitch
+from dynafs.catalog.versions import VersionLister
 from dynafs.causality import HybridClock
 from dynafs.config import Settings
 from dynafs.contents.assembly import AssemblyServices
@@ -204,6 +205,7 @@ class Services:
         publisher = Publisher(self.committer, self.files, self.outcomes, self.quotas, clock)
         self.uploader = Uploader(self.committer, publisher, self.seats, chunker)
         self.lister = ListingReader(self.cluster, self.records, limits.listing_rows_max)
+        self.versions = VersionLister(self.lister)
         self.access_keys = AccessKeys(
             self.records, self.committer, self.lister, clock, self.own_quorum,
             SecretSealer(cluster.secret, [cluster.secret_previous] if cluster.secret_previous else []),

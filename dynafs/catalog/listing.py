@@ -17,8 +17,8 @@ text.
 """
 
 from bisect import bisect_right
-from collections.abc import Mapping
-from functools import partial
+from collections.abc import Mapping, Sequence
+from functools import lru_cache, partial
 from typing import NamedTuple
 
 from dynafs.catalog.row_pages import BEHIND, Page, RowSource
@@ -27,14 +27,19 @@ from dynafs.coordinator.ring_retry import with_current_ring
 from dynafs.files import FileName, Record, Version
 from dynafs.files.name import common_prefix
 from dynafs.files.version import EMPTY
+from dynafs.jobs.tasks import gather_bounded
 from dynafs.membership.cluster import Cluster
 from dynafs.quorum import QuorumPolicy, Verdict, WriteFold
 from dynafs.ring import file_hash
 from dynafs.ring.view import RingView
 from dynafs.wire.messages import ListRecords
+from dynafs.wire.messages.bulk import ROWS_MAX
+from dynafs.wire.messages.listings import PathRange
 
 #: Factor by which the page size grows after a round without results.
 GROWTH = 8
+#: Ranges that are merged concurrently; those whose replicas differ wait for further reads.
+MERGES_AT_ONCE = 32
 
 
 class Listing(NamedTuple):
@@ -60,6 +65,12 @@ class _Round(NamedTuple):
         """The numbers of the ring that is read."""
         return self.policy.at(self.view.reading_ring.n)
 
+    def listed(self, newest: Version | None) -> Version | None:
+        """Return a record's newest version if this listing shows it, else None."""
+        if newest is None or newest.is_file:
+            return newest
+        return newest if self.request.with_markers and newest.history is not None and newest.history.is_needed else None
+
 
 class _Candidate(NamedTuple):
     """A name that at least one node lists. known: {node: record}. agreed: the version to list if enough equal rows have
@@ -79,20 +90,44 @@ class ListingReader:
         self._source = RowSource(cluster)
 
     async def page(
-        self, bucket: str, prefix: str, delimiter: str, after: bytes, limit: int, policy: QuorumPolicy
+        self,
+        bucket: str,
+        prefix: str,
+        delimiter: str,
+        after: bytes,
+        limit: int,
+        policy: QuorumPolicy,
+        *,
+        with_markers: bool = False,
     ) -> Listing:
-        """Return up to `limit` files and folded prefixes after a position. Raises ReadQuorumLost if fewer than R owners
-        of any partition reply."""
-        draft = _Draft(prefix, delimiter, limit)
-        position: bytes | None = after
-        rows, is_skipping = limit + 1, True
-        while position is not None and not draft.is_full:
-            rows, room = min(rows, self._rows_max), draft.room
-            request = ListRecords(bucket, prefix, delimiter if is_skipping else "", position, rows, is_live=True)
+        """Return up to `limit` files and folded prefixes after a position. with_markers: tombstones with a delete
+        marker or a note count as files. Raises ReadQuorumLost if fewer than R owners of any partition reply."""
+        draft = _Draft(bucket, PathRange(prefix, delimiter, after, limit), limit + 1, with_markers=with_markers)
+        while not draft.is_done:
+            request = draft.request(self._rows_max)
             pages, view = await with_current_ring(self._cluster, partial(self._source.pages, request, policy))
-            position, is_skipping = await self._merge(_Round(request, pages, view, policy), draft)
-            rows = draft.room + 1 if draft.room < room else rows * GROWTH
-        return Listing(draft.files, draft.prefixes, position, draft.siblings)
+            await self._advance(_Round(request, pages, view, policy), draft)
+        return draft.listing()
+
+    async def pages(
+        self, bucket: str, ranges: Sequence[PathRange], policy: QuorumPolicy, *, with_markers: bool = False
+    ) -> list[Listing]:
+        """Return a `page` for each range; they share their round trips. Needs wire version 5."""
+        drafts = [_Draft(bucket, paths, paths.limit, with_markers=with_markers) for paths in ranges]
+        while pending := [draft for draft in drafts if not draft.is_done][:ROWS_MAX]:
+            requests = [draft.request(self._rows_max) for draft in pending]
+            found, view = await with_current_ring(self._cluster, partial(self._source.pages_of_each, requests, policy))
+            merges = (
+                self._advance(_Round(request, pages, view, policy), draft)
+                for request, pages, draft in zip(requests, found, pending, strict=True)
+            )
+            await gather_bounded(merges, min(len(pending), MERGES_AT_ONCE))
+        return [draft.listing() for draft in drafts]
+
+    async def _advance(self, of: _Round, draft: "_Draft") -> None:
+        room = draft.room
+        draft.position, draft.is_skipping = await self._merge(of, draft)
+        draft.rows = draft.room + 1 if draft.room < room else of.request.limit * GROWTH
 
     async def _merge(self, of: _Round, draft: "_Draft") -> tuple[bytes | None, bool]:
         """Add all names that these pages decide to the draft.
@@ -170,14 +205,17 @@ class ListingReader:
         newest = merged.newest
         if not _is_settled(of, one, newest):
             newest = (await self._records.read(key, of.policy)).newest
-        return (newest,) if newest is not None and newest.is_file else ()
+        return (newest,) if newest is not None and of.listed(newest) else ()
 
 
 class _Draft:
-    """The part of the listing that is decided."""
+    """The part of the listing that is decided, and the position, size and skipping of the next round."""
 
-    def __init__(self, prefix: str, delimiter: str, limit: int) -> None:
-        self._prefix, self._delimiter, self._limit = prefix, delimiter, limit
+    def __init__(self, bucket: str, paths: PathRange, rows: int, *, with_markers: bool) -> None:
+        self._bucket, self._with_markers = bucket, with_markers
+        self._prefix, self._delimiter, _, self._limit = paths
+        self.position: bytes | None = paths.after
+        self.rows, self.is_skipping = rows, True
         self.files: list[tuple[str, Version]] = []
         self.prefixes: list[str] = []
         self.siblings: dict[str, int] = {}
@@ -189,6 +227,20 @@ class _Draft:
     @property
     def is_full(self) -> bool:
         return self.room <= 0
+
+    @property
+    def is_done(self) -> bool:
+        return self.position is None or self.is_full
+
+    def request(self, rows_max: int) -> ListRecords:
+        delimiter, after = self._delimiter if self.is_skipping else "", self.position or b""
+        rows = min(self.rows, rows_max)
+        return ListRecords(
+            self._bucket, self._prefix, delimiter, after, rows, is_live=True, with_markers=self._with_markers
+        )
+
+    def listing(self) -> Listing:
+        return Listing(self.files, self.prefixes, self.position, self.siblings)
 
     def fold(self, path: str) -> str:
         return common_prefix(path, self._prefix, self._delimiter) if self._delimiter else ""
@@ -207,12 +259,12 @@ class _Agreement:
     so that the version needs no repair. Applies only to strong buckets while the ring is stable."""
 
     def __init__(self, of: _Round) -> None:
-        self._needed = of.quorum.needed
+        self._needed, self._listed = of.quorum.needed, of.listed
         self._is_possible = of.view.is_stable and not of.policy.is_available
-        nodes = {page.node for page in of.pages}
+        nodes = frozenset(page.node for page in of.pages)
         #: whether a row that all nodes return comes from enough owners in every partition
-        self._is_everywhere = self._is_possible and all(
-            len(owners & nodes) >= self._needed for owners in of.view.owner_sets
+        self._is_everywhere = (
+            self._is_possible and _fewest_owners(of.view.reading_ring.owner_sets, nodes) >= self._needed
         )
         self._tables = [page.records for page in of.pages]
 
@@ -224,19 +276,20 @@ class _Agreement:
         for table in self._tables:
             if table.get(path) is not first:
                 return None
-        return _newest_file(first)
+        return None if first is None else self._listed(first.newest)
 
     def of_some(self, known: Mapping[str, Record]) -> Version | None:
         """Return the version if all known records are equal and there are enough, else None."""
         if not self._is_possible or len(known) < self._needed:
             return None
         first, *others = known.values()
-        return _newest_file(first) if all(record is first for record in others) else None
+        return self._listed(first.newest) if all(record is first for record in others) else None
 
 
-def _newest_file(record: Record | None) -> Version | None:
-    newest = record.newest if record is not None else None
-    return newest if newest is not None and newest.is_file else None
+@lru_cache(maxsize=4)
+def _fewest_owners(owner_sets: frozenset[frozenset[str]], nodes: frozenset[str]) -> int:
+    """Return the fewest owners of any partition among these nodes. Cached, because each range of a round needs it."""
+    return min(len(owners & nodes) for owners in owner_sets)
 
 
 def _nodes_to_ask(of: _Round, one: _Candidate) -> list[str]:

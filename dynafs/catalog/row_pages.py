@@ -1,7 +1,7 @@
 """Pages of listing rows: requested from all nodes, decoded and checked."""
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, TypeVar
 
 import msgspec
@@ -14,14 +14,18 @@ from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring.view import RingView
-from dynafs.wire.messages import ListRecords, ListReply, ReadRows
+from dynafs.wire.messages import ListRanges, ListRecords, ListReply, RangePages, ReadRows
 from dynafs.wire.messages.bulk import ROWS_MAX
+from dynafs.wire.messages.listings import PathRange
+from dynafs.wire.messages.message import Message, Question
 from dynafs.wire.records import decode_record
 
 #: Appended to a prefix, it sorts after every path with that prefix; never part of UTF-8.
 BEHIND = b"\xff"
 T = TypeVar("T")
+R = TypeVar("R", bound=Message)
 _page_decoder = msgspec.msgpack.Decoder(list[tuple[str, bytes]])
+_pages_decoder = msgspec.msgpack.Decoder(list[tuple[list[tuple[str, bytes]], bool]])
 _rows_decoder = msgspec.msgpack.Decoder(list[bytes])
 #: {encoded row: record}: most owners return equal rows, which are decoded once
 _Known = dict[bytes, Record]
@@ -56,20 +60,57 @@ class RowSource:
         """Return the pages of all nodes in a ring view, and the view. Raises ReadQuorumLost if fewer than r owners of
         any partition reply."""
         request = msgspec.structs.replace(listing, ring_version=view.version)
-        futures = [self._cluster.call(node, request, is_bulk=True) for node in view.nodes]
-        pages, failures, known = [], {}, _Known()
+        known = _Known()
+
+        def read(node: str, reply: ListReply, body: bytes) -> Page:
+            if not isinstance(reply, ListReply):
+                raise RemoteProtocolError(f"{node} sent {type(reply).__name__} in reply to ListRecords")
+            return _read_page(node, request, reply, _decoded(_page_decoder, body), known)
+
+        return await self._ask_all(request, b"", read, policy, view), view
+
+    async def pages_of_each(
+        self, listings: Sequence[ListRecords], policy: QuorumPolicy, view: RingView
+    ) -> tuple[list[list[Page]], RingView]:
+        """Like `pages`, with one request per node for up to ROWS_MAX listings that differ only in their ranges."""
+        request = ListRanges(listings[0].bucket, view.version, listings[0].with_markers)
+        ranges = [PathRange(one.prefix, one.delimiter, one.after, one.limit) for one in listings]
+        known = _Known()
+
+        def read(node: str, _: RangePages, body: bytes) -> list[Page]:
+            pages = _decoded(_pages_decoder, body)
+            if len(pages) != len(listings):
+                raise RemoteProtocolError(f"{node} sent {len(pages)} pages for {len(listings)} ranges")
+            return [
+                _read_page(node, listing, ListReply(is_end, is_live=True), rows, known)
+                for listing, (rows, is_end) in zip(listings, pages, strict=True)
+            ]
+
+        of_nodes = await self._ask_all(request, msgspec.msgpack.encode(ranges), read, policy, view)
+        return [list(pages) for pages in zip(*of_nodes, strict=True)], view
+
+    async def _ask_all(
+        self,
+        request: Question[R],
+        body: bytes,
+        read: Callable[[str, R, bytes], T],
+        policy: QuorumPolicy,
+        view: RingView,
+    ) -> list[T]:
+        futures = [self._cluster.call(node, request, body, is_bulk=True) for node in view.nodes]
+        replied, failures = {}, {}
         for node, answer in zip(view.nodes, await asyncio.gather(*futures, return_exceptions=True), strict=True):
             try:
                 if isinstance(answer, BaseException):
                     raise answer
-                pages.append(_read_page(node, request, answer.message, bytes(answer.body), known))
+                replied[node] = read(node, answer.message, bytes(answer.body))
             except DynafsError as error:
                 failures[node] = failure_code(error)
-        replied, r = {page.node for page in pages}, policy.at(view.reading_ring.n).r
+        r = policy.at(view.reading_ring.n).r
         if min(sum(node in replied for node in owners) for owners in view.reading_ring.owner_sets) < r:
             metrics.quorum_lost.labels("list").inc()
             raise ReadQuorumLost(r, sorted(replied), failures)
-        return pages, view
+        return list(replied.values())
 
     async def rows(
         self, bucket: str, paths_of: Mapping[str, Sequence[str]], ring_version: int
@@ -97,12 +138,10 @@ class RowSource:
         return found
 
 
-def _read_page(node: str, request: ListRecords, reply: object, body: bytes, known: _Known) -> Page:
+def _read_page(node: str, request: ListRecords, reply: ListReply, rows: list[tuple[str, bytes]], known: _Known) -> Page:
     """Return a node's page. Raises RemoteProtocolError."""
-    if not isinstance(reply, ListReply):
-        raise RemoteProtocolError(f"{node} sent {type(reply).__name__} in reply to ListRecords")
     records: dict[str, Record] = {}
-    for path, data in _decoded(_page_decoder, body):
+    for path, data in rows:
         record = known.get(data)
         if record is None:
             record = known[data] = decode_record(data)

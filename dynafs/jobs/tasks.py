@@ -1,7 +1,7 @@
 """Tasks beside requests: bounded ones that no request waits for, and shared ones that several wait for."""
 
 import asyncio
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from typing import Any, Generic, TypeVar
 
 from dynafs.errors import DynafsError
@@ -80,6 +80,24 @@ class BoundedTasks:
         for task in self._tasks:
             task.cancel()
         await self.close()
+
+
+async def gather_bounded(work: Iterable[Awaitable[T]], at_once: int) -> list[T]:
+    """Return the results in order. An item is taken from `work` only when fewer than `at_once` are running, so pass a
+    generator. The first exception cancels the rest."""
+    numbered, results = enumerate(work), dict[int, T]()
+
+    async def run() -> None:
+        for number, one in numbered:
+            results[number] = await one
+
+    workers = [asyncio.create_task(run()) for _ in range(at_once)]
+    try:
+        await asyncio.gather(*workers)
+    finally:
+        for worker in workers:
+            worker.cancel()
+    return [results[number] for number in range(len(results))]
 
 
 def note_failure(task: "asyncio.Future[Any]", name: str = "request") -> None:

@@ -6,6 +6,7 @@ from typing import Protocol
 
 from dynafs.ports.progress import Progress
 from dynafs.ports.rows import Body, Hint, RecordPage, RecordScan, Reference, StoredChunk, Usage
+from dynafs.wire.messages.listings import PathRange
 from dynafs.wire.messages.ring import DiskSpace
 
 
@@ -43,6 +44,10 @@ class Records(Protocol):
 
         is_live: return the listing rows of records with files.
         """
+        ...
+
+    async def list_ranges(self, bucket: str, ranges: Sequence[PathRange], *, with_markers: bool) -> list[RecordPage]:
+        """Return a page of listing rows for each range. with_markers: include heads with a delete marker or a note."""
         ...
 
     async def scan_records(self, after: bytes, limit: int) -> RecordScan:

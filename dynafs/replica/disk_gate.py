@@ -30,7 +30,7 @@ CONFIRMING = (
     messages.StoreRecord | messages.StoreChunk | messages.StatChunks | messages.ScanRecords | messages.CompareRecords
 )
 COMMITS = messages.CommitVersion | messages.CommitIf
-READS = messages.ReadRecord | messages.PrepareRecord | messages.ListRecords | messages.ReadRows
+READS = messages.ReadRecord | messages.PrepareRecord | messages.ListRecords | messages.ListRanges | messages.ReadRows
 #: Requests that are combined with an earlier reply of this node into a quorum.
 QUORUM = READS | messages.StoreRecord
 

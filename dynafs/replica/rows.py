@@ -1,5 +1,7 @@
 """Listing rows and their counts: handlers for the node that merges a listing or adds up the counts."""
 
+from typing import TypeVar
+
 import msgspec
 
 from dynafs.errors import RequestInvalid
@@ -8,11 +10,22 @@ from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, ListedRecord, Store
 from dynafs.replica.fence import Fence
 from dynafs.storage.index.stored import stored_record
-from dynafs.wire.messages import CountFiles, FileCounts, ListRecords, ListReply, ReadRows, RowsReply
+from dynafs.wire.messages import (
+    CountFiles,
+    FileCounts,
+    ListRanges,
+    ListRecords,
+    ListReply,
+    RangePages,
+    ReadRows,
+    RowsReply,
+)
 from dynafs.wire.messages.bulk import ROWS_MAX
-from dynafs.wire.messages.listings import COUNTED_BUCKETS_MAX, COUNTED_SLICES
+from dynafs.wire.messages.listings import COUNTED_BUCKETS_MAX, COUNTED_SLICES, PathRange
 from dynafs.wire.records import encode_record
 
+T = TypeVar("T")
+_ranges_decoder = msgspec.msgpack.Decoder(list[PathRange])
 _paths_decoder = msgspec.msgpack.Decoder(list[str])
 
 
@@ -25,6 +38,7 @@ class RowService:
     def register(self, dispatcher: Dispatcher) -> None:
         """Register the handlers for listing requests."""
         dispatcher.register(ListRecords, lambda _, request, _body: self.page(request))
+        dispatcher.register(ListRanges, lambda _, request, body: self.pages(request, bytes(body)))
         dispatcher.register(ReadRows, lambda _, request, body: self.rows(request, bytes(body)))
         dispatcher.register(CountFiles, lambda _, request, body: self.count(request, bytes(body)))
 
@@ -32,24 +46,28 @@ class RowService:
         """Return a page of rows in path order. Raises ReplicaIncomplete, RingOutdated, RingBehind, StoreCorrupt."""
         self._fence.check_all_held()
         self._fence.check(request.ring_version)
-        limit = min(request.limit, self._rows_max)
-        page = await self._store.list_records(
-            request.bucket, request.prefix, request.delimiter, request.after, limit, is_live=request.is_live
-        )
+        paths = PathRange(request.prefix, request.delimiter, request.after, min(request.limit, self._rows_max))
+        if request.with_markers:
+            (page,) = await self._store.list_ranges(request.bucket, [paths], with_markers=True)
+        else:
+            page = await self._store.list_records(request.bucket, *paths, is_live=request.is_live)
         rows = page.records if request.is_live else [_before_version_3(row) for row in page.records]
         return Answer(ListReply(page.is_end, request.is_live), msgspec.msgpack.encode(rows))
+
+    async def pages(self, request: ListRanges, body: bytes) -> Answer[RangePages]:
+        """Return a page of rows for each range in the body. Raises RequestInvalid, and what `page` raises."""
+        self._fence.check_all_held()
+        self._fence.check(request.ring_version)
+        ranges = [one._replace(limit=min(one.limit, self._rows_max)) for one in _items("ranges", _ranges_decoder, body)]
+        pages = await self._store.list_ranges(request.bucket, ranges, with_markers=request.with_markers)
+        return Answer(RangePages(), msgspec.msgpack.encode(pages))
 
     def rows(self, request: ReadRows, body: bytes) -> Answer[RowsReply]:
         """Return the rows of the files whose paths are in the body. Raises RequestInvalid, ReplicaIncomplete,
         RingOutdated, RingBehind, StoreCorrupt."""
         self._fence.check_all_held()
         self._fence.check(request.ring_version)
-        try:
-            paths = _paths_decoder.decode(body)
-        except (msgspec.DecodeError, UnicodeDecodeError) as error:
-            raise RequestInvalid("body", f"not a list of paths: {error}") from None
-        if len(paths) > ROWS_MAX:
-            raise RequestInvalid("body", f"at most {ROWS_MAX} paths per request")
+        paths = _items("paths", _paths_decoder, body)
         held = [self._store.read_record(FileName(request.bucket, path).key) for path in paths]
         rows = [encode_record(_without_contents(stored_record(data))) for data in held]
         return Answer(RowsReply(), msgspec.msgpack.encode(rows))
@@ -65,6 +83,16 @@ class RowService:
             raise RequestInvalid("body", f"a byte for each of {COUNTED_SLICES} slices is needed")
         usages = await self._store.count_files(request.buckets, slices)
         return Answer(FileCounts([(files, size_bytes) for files, size_bytes in usages]))
+
+
+def _items(what: str, decoder: msgspec.msgpack.Decoder[list[T]], body: bytes) -> list[T]:
+    try:
+        items = decoder.decode(body)
+    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+        raise RequestInvalid("body", f"not a list of {what}: {error}") from None
+    if len(items) > ROWS_MAX:
+        raise RequestInvalid("body", f"at most {ROWS_MAX} {what} per request")
+    return items
 
 
 def _without_contents(record: Record) -> Record:

@@ -19,7 +19,7 @@ T = TypeVar("T")
 _places = msgspec.msgpack.Decoder(tuple[int, int, int])
 
 #: Contents of each family:
-#: records: bucket NUL path -> record. live: same keys -> listing row, only for records with files.
+#: records: bucket NUL path -> record. live: same keys -> listing row, only for records with files; `marker_rows`.
 #: by_partition: hash prefix and key -> digest of the record.
 #: chunks: id -> place. references: id + upload id -> time, bucket NUL path. quarantine: id -> place and time.
 #: hints: target and item -> time. trees: kind, level and number -> sum. node: facts about the node itself.

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 
 from dynafs.errors import DynafsError, StoreFull
 from dynafs.ports import Hint, RecordPage, RecordScan, Usage
@@ -14,12 +15,14 @@ from dynafs.storage.disk import Disk, ScanTooLong
 from dynafs.storage.index.bucket_counts import CACHED_ROWS_MAX, CountWrites, count_files
 from dynafs.storage.index.cached_rows import CachedRows
 from dynafs.storage.index.listing_rows import add_listing_row
+from dynafs.storage.index.marker_rows import MarkerWrites
 from dynafs.storage.index.merkle import RECORDS, SUMS_MAX, TreeWrites
 from dynafs.storage.index.row_codecs import encode_hint, hint_row
 from dynafs.storage.index.scans import (
     PROMISE,
     bucket_of,
     hint_targets,
+    list_ranges,
     list_records,
     promised_buckets,
     scan_hints,
@@ -30,6 +33,7 @@ from dynafs.storage.index.stored import decode_stored
 from dynafs.storage.progress import DiskProgress
 from dynafs.storage.recent_rows import RecentRows
 from dynafs.storage.watermarks import Watermarks
+from dynafs.wire.messages.listings import PathRange
 from dynafs.wire.records import listing_row
 
 _CEILING_KEY = b"clock_ceiling"
@@ -264,6 +268,7 @@ class RecordTable:
             self._sync_index()
         batch = self._index.batch()
         trees, counts = TreeWrites(self._index, self._sums.take()), CountWrites(self._index, self._counts.take())
+        markers = MarkerWrites(self._index, batch)
         for write in writes:
             if write.branch is not None:
                 trees.recount(RECORDS, write.branch)
@@ -275,6 +280,7 @@ class RecordTable:
                 place = file_hash(write.key)
                 had_record = trees.set_record(write.key, place, write.data, is_new=write.is_new)
                 row = add_listing_row(batch, write.key, write.data)
+                markers.set_record(write.key, write.data, has_file=bool(row), had_record=had_record)
                 counts.set_listing_row(write.key, place, row, had_record=had_record)
             if write.hint is not None:
                 batch.put("hints", hint_row(write.hint), encode_hint(write.hint))
@@ -309,6 +315,10 @@ class RecordTable:
             with suppress(ScanTooLong):
                 return list_records(self._index, bucket, prefix, delimiter, after, limit, is_live, is_brief=True)
         return await self._disk.read(list_records, self._index, bucket, prefix, delimiter, after, limit, is_live)
+
+    async def list_ranges(self, bucket: str, ranges: Sequence[PathRange], *, with_markers: bool) -> list[RecordPage]:
+        """Return a page of listing rows for each range. with_markers: include heads with a delete marker or a note."""
+        return await self._disk.read(partial(list_ranges, self._index, bucket, ranges, with_markers=with_markers))
 
     async def scan_records(self, after: bytes, limit: int) -> RecordScan:
         """Return up to `limit` records of all buckets after a key."""

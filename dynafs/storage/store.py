@@ -61,7 +61,7 @@ class LocalStore:
         self.promise = records.promise
         self.put_promise = records.put_promise
         self.scan_promises = records.scan_promises
-        self.list_records = records.list_records
+        self.list_records, self.list_ranges = records.list_records, records.list_ranges
         self.scan_records = records.scan_records
         self.count_files = records.count_files
         self.put_hint = records.put_hint

@@ -15,6 +15,7 @@ from itertools import islice
 from dynafs.errors import RemoteProtocolError
 from dynafs.storage.disk import Batch, Index
 from dynafs.storage.index.bucket_counts import build_counts
+from dynafs.storage.index.marker_rows import MarkerWrites
 from dynafs.wire.records import check_record, listing_row
 
 #: The state of `live`, stored in `node`. With any other value, `live` must be built.
@@ -58,8 +59,12 @@ def build_listing_rows(index: Index, *, is_forced: bool = False) -> None:
         rows = index.scan(family, b"")
         while page := list(islice(rows, _BUILD_ROWS)):
             batch = index.batch()
+            markers = MarkerWrites(index, batch)
             for key, data in page:
-                _set_row(batch, key, _stored_row(data) if family == "records" else b"")
+                row = _stored_row(data) if family == "records" else b""
+                _set_row(batch, key, row)
+                if family == "records":
+                    markers.set_record(key, data, has_file=bool(row), had_record=False)
             index.apply(batch)
     build_counts(index, is_forced=True)
     batch = index.batch()

@@ -7,8 +7,10 @@ from itertools import islice, takewhile
 from dynafs.files.name import common_prefix
 from dynafs.ports import Hint, ListedRecord, RecordPage, RecordScan, Reference, StoredChunk
 from dynafs.storage.disk import Index, decode_place
+from dynafs.storage.index.marker_rows import MARKED
 from dynafs.storage.index.row_codecs import decode_hint, decode_reference, hint_row, hints_start
 from dynafs.storage.index.stored import decode_stored, stored_record
+from dynafs.wire.messages.listings import PathRange
 from dynafs.wire.records import check_record
 
 #: A page ends at this size even if it has fewer rows than allowed, because records can contain whole files.
@@ -17,6 +19,7 @@ PAGE_SIZE_BYTES_MAX = 8 << 20
 PROMISE = b"promise:"
 #: Greater than any byte of UTF-8, and so after every key with a given prefix.
 LAST = b"\xff"
+_Scan = Generator[tuple[bytes, bytes], bytes | None]
 
 
 def list_records(
@@ -39,14 +42,51 @@ def list_records(
     rest is skipped. Tombstones before it are returned as well, for the comparison with other replicas, except with
     is_live.
     """
+    base, paths = bucket.encode() + b"\0", PathRange(prefix, delimiter, after, limit)
+    scan = (index.scan_briefly if is_brief else index.scan)("live" if is_live else "records", base + paths.start)
+    return _page(scan, next(scan, None), base, paths, is_live=is_live)
+
+
+def list_ranges(index: Index, bucket: str, ranges: Sequence[PathRange], *, with_markers: bool) -> list[RecordPage]:
+    """Return a page of listing rows for each range; once they add up to PAGE_SIZE_BYTES_MAX, the remaining pages are
+    empty and not at their end. with_markers: include `marker_rows`. Raises StoreCorrupt."""
+    pages: list[RecordPage] = []
+    room_bytes = PAGE_SIZE_BYTES_MAX
+    for paths in ranges:
+        page = (
+            _with_markers(index, bucket, paths) if with_markers else list_records(index, bucket, *paths, is_live=True)
+        )
+        for count, row in enumerate(page.records):
+            if room_bytes <= 0:
+                pages.append(RecordPage(page.records[:count], is_end=False))
+                return pages + [RecordPage([], is_end=False)] * (len(ranges) - len(pages))
+            room_bytes -= len(row.path) + len(row.data)
+        pages.append(page)
+    return pages
+
+
+def _with_markers(index: Index, bucket: str, paths: PathRange) -> RecordPage:
+    """Return a page of files and markers. One scan reads both: between two, a head could move from one to the other."""
     base = bucket.encode() + b"\0"
-    start, last = base + prefix.encode(), base + prefix.encode() + LAST
-    if after:
-        start = max(start, base + after + b"\0")
+    scan = index.scan("live", MARKED + base + paths.start)
+    markers = _page(scan, next(scan, None), MARKED + base, paths, is_live=True)
+    files = _page(scan, _next_row(scan, base + paths.start), base, paths, is_live=True)
+    first_of: dict[str, ListedRecord] = {}
+    ends = {page.records[-1].path for page in (markers, files) if page.records and not page.is_end}
+    for row in sorted(markers.records + files.records):
+        if len(first_of) >= paths.limit:
+            return RecordPage(list(first_of.values()), is_end=False)
+        first_of.setdefault(common_prefix(row.path, paths.prefix, paths.delimiter) or row.path, row)
+        if row.path in ends:
+            break
+    return RecordPage(list(first_of.values()), markers.is_end and files.is_end)
+
+
+def _page(scan: _Scan, row: tuple[bytes, bytes] | None, base: bytes, paths: PathRange, *, is_live: bool) -> RecordPage:
+    """Return the page that begins with a scan's current row. base: what precedes the path in a key."""
+    prefix, delimiter, _, limit = paths
     found: list[ListedRecord] = []
-    size_bytes, base_size = 0, len(base)
-    scan = (index.scan_briefly if is_brief else index.scan)("live" if is_live else "records", start)
-    row = next(scan, None)
+    size_bytes, base_size, last = 0, len(base), base + prefix.encode() + LAST
     while row is not None and row[0] <= last:
         if len(found) >= limit or size_bytes >= PAGE_SIZE_BYTES_MAX:
             return RecordPage(found, is_end=False)
@@ -62,7 +102,7 @@ def list_records(
     return RecordPage(found, is_end=True)
 
 
-def _next_row(scan: Generator[tuple[bytes, bytes], bytes | None], jump: bytes | None) -> tuple[bytes, bytes] | None:
+def _next_row(scan: _Scan, jump: bytes | None) -> tuple[bytes, bytes] | None:
     """Return the next row, or the first one from `jump` on; None at the end."""
     try:
         return scan.send(jump)

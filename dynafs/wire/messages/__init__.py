@@ -15,7 +15,16 @@ from dynafs.wire.messages.codec import (
     decode_request,
     encode_message,
 )
-from dynafs.wire.messages.listings import CountFiles, FileCounts, ListRecords, ListReply, ReadRows, RowsReply
+from dynafs.wire.messages.listings import (
+    CountFiles,
+    FileCounts,
+    ListRanges,
+    ListRecords,
+    ListReply,
+    RangePages,
+    ReadRows,
+    RowsReply,
+)
 from dynafs.wire.messages.message import Message, Question, R_co, Stored
 from dynafs.wire.messages.operations import (
     CheckRestart,
@@ -118,6 +127,7 @@ __all__ = [
     "LeafRows",
     "LearnRing",
     "LimitJob",
+    "ListRanges",
     "ListRecords",
     "ListReply",
     "Message",
@@ -130,6 +140,7 @@ __all__ = [
     "PulledRecords",
     "Question",
     "R_co",
+    "RangePages",
     "ReadActivity",
     "ReadAudit",
     "ReadChunk",

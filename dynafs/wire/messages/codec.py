@@ -6,7 +6,16 @@ import msgspec
 
 from dynafs.errors import LocalProtocolError, RemoteProtocolError
 from dynafs.wire.messages.chunks import ChunkReply, ChunkStates, ReadChunk, StatChunks, StoreChunk
-from dynafs.wire.messages.listings import CountFiles, FileCounts, ListRecords, ListReply, ReadRows, RowsReply
+from dynafs.wire.messages.listings import (
+    CountFiles,
+    FileCounts,
+    ListRanges,
+    ListRecords,
+    ListReply,
+    RangePages,
+    ReadRows,
+    RowsReply,
+)
 from dynafs.wire.messages.message import Message, Stored
 from dynafs.wire.messages.operations import CloseBucket, DrainCommits, Drained, OperatorRequest, Report, ReportRequest
 from dynafs.wire.messages.positions import KnownPosition, ReportPosition
@@ -50,6 +59,7 @@ Request = (
     | ReadChunk
     | StatChunks
     | ListRecords
+    | ListRanges
     | ReadRows
     | CountFiles
     | CommitVersion
@@ -72,6 +82,7 @@ Reply = (
     | ChunkReply
     | ChunkStates
     | ListReply
+    | RangePages
     | RowsReply
     | FileCounts
     | CommitReply

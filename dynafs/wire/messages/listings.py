@@ -1,6 +1,6 @@
 """Messages of listings. See `messages` for the rules."""
 
-from typing import ClassVar
+from typing import ClassVar, NamedTuple
 
 from dynafs.wire.messages.message import Count, Message, Question
 
@@ -16,7 +16,8 @@ class ListRecords(Question[ListReply], frozen=True):
     """Return the records of this bucket whose path starts with prefix and is greater than after, ascending.
 
     With a delimiter, rows after the first file of a common prefix are skipped. ring_version: as in ReadRecord. is_live:
-    leave out rows without contents; nodes that do not support it reply with all rows.
+    leave out rows without contents; nodes that do not support it reply with all rows. with_markers: with is_live,
+    include heads with a delete marker or a note; nodes that do not support it have none.
     """
 
     bucket: str
@@ -26,6 +27,37 @@ class ListRecords(Question[ListReply], frozen=True):
     limit: Count
     ring_version: int = 0
     is_live: bool = False
+    with_markers: bool = False
+
+
+class PathRange(NamedTuple):
+    """Which rows of a bucket to list; see ListRecords."""
+
+    prefix: str
+    delimiter: str
+    after: bytes
+    limit: Count
+
+    @property
+    def start(self) -> bytes:
+        """The lowest path in the range."""
+        return max(self.prefix.encode(), self.after + b"\0" if self.after else b"")
+
+
+class RangePages(Message, frozen=True):
+    """Body: [[[[path, encoded row]], whether no further row exists]] in the order requested."""
+
+    since: ClassVar[int] = 5
+
+
+class ListRanges(Question[RangePages], frozen=True):
+    """Like ListRecords with is_live, for many ranges at once. Body: [PathRange], at most 1024."""
+
+    since: ClassVar[int] = 5
+
+    bucket: str
+    ring_version: int = 0
+    with_markers: bool = False
 
 
 class RowsReply(Message, frozen=True):

@@ -1,0 +1,192 @@
+"""Version listings: a page of heads first, then the rows of as many files as fit, in one more round trip.
+
+Heads give the order of paths, the common prefixes and the latest versions. Their counts of noncurrent versions tell
+whose rows are needed, so the cost of a page does not depend on how many versions lie outside it. A listing is no
+snapshot, but it shows every version that exists throughout exactly once.
+"""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from dynafs.catalog.listing import Listing, ListingReader
+from dynafs.catalog.row_pages import BEHIND
+from dynafs.files import FileName, Version
+from dynafs.files.history.ids import NULL_ID, check_version_id
+from dynafs.files.history.rows import resolve, version_in
+from dynafs.files.name import common_prefix, rows_bucket
+from dynafs.quorum import QuorumPolicy
+from dynafs.wire.messages.listings import PathRange
+
+
+class Position(NamedTuple):
+    """A listing continues after this version, which need not exist any more. Without an id, it continues after all
+    versions of the path. A path in a common prefix stands for the whole prefix."""
+
+    path: str = ""
+    version_id: str = ""
+
+
+START = Position()
+
+
+class ListedVersion(NamedTuple):
+    """A version or delete marker, without its contents. version_id: as clients see it."""
+
+    path: str
+    version: Version
+    version_id: str
+    is_latest: bool
+    is_marker: bool
+
+    @classmethod
+    def of(cls, path: str, version: Version, *, is_latest: bool) -> "ListedVersion":
+        """Return the entry for a version. One without a history is the null version."""
+        return cls(path, version, version.version_id or NULL_ID, is_latest, version.is_marker)
+
+    @property
+    def position(self) -> Position:
+        """Its place in a listing. It has the internal id, because "null" moves when that version is replaced."""
+        return Position(self.path, self.version.internal_id)
+
+
+class VersionListing(NamedTuple):
+    """One page. versions: by path, newest first. after: where the next page starts, None at the end."""
+
+    versions: list[ListedVersion]
+    prefixes: list[str]
+    after: Position | None
+
+
+class Seek(NamedTuple):
+    """The versions of a file whose internal ids sort after some text."""
+
+    path: str
+    head: Version
+    after_id: str = ""
+
+    @property
+    def has_head(self) -> bool:
+        """Whether the current version is one of them."""
+        return self.head.is_version and (not self.after_id or self.head.internal_id > self.after_id)
+
+    @property
+    def older(self) -> int:
+        """The number of the file's noncurrent versions."""
+        return 0 if self.head.history is None else self.head.history.older
+
+    def rows(self, limit: int) -> PathRange:
+        """Return the range of rows that holds `limit` of them, even if the head's note removes one."""
+        has_note = self.head.history is not None and self.head.history.note is not None
+        prefix = f"{self.path}\0"
+        return PathRange(prefix, "", (prefix + max(self.after_id, self.head.internal_id)).encode(), limit + has_note)
+
+
+class VersionLister:
+    """Lists versions. Calls raise ReadQuorumLost, and VersionIdInvalid for a malformed position."""
+
+    def __init__(self, lister: ListingReader) -> None:
+        self._lister = lister
+
+    async def page(
+        self, bucket: str, prefix: str, delimiter: str, after: Position, limit: int, quorum: QuorumPolicy
+    ) -> VersionListing:
+        """Return up to `limit` versions, delete markers and common prefixes after a position."""
+        is_inside = bool(after.version_id and check_version_id(after.version_id))
+        if limit < 1:
+            return VersionListing([], [], None)
+        start = start_after(after.path, prefix, delimiter, is_included=is_inside)
+        heads = await self._lister.page(bucket, prefix, delimiter, start, limit + is_inside, quorum, with_markers=True)
+        seeks = [_seek(path, head, after) for path, head in heads.files]
+        versions = await self._first_versions(bucket, seeks, limit + 1, quorum)
+        if len(versions) + len(heads.prefixes) > limit:
+            return _truncated(versions, heads.prefixes, limit)
+        end = _end_of(heads)
+        if end is not None and versions and versions[-1].path == end.path:
+            end = versions[-1].position
+        return VersionListing(versions, heads.prefixes, end)
+
+    async def latest(
+        self, bucket: str, prefix: str, delimiter: str, after: str, limit: int, quorum: QuorumPolicy
+    ) -> VersionListing:
+        """Return the current version or delete marker of up to `limit` files and common prefixes after a path."""
+        start = start_after(after, prefix, delimiter)
+        heads = await self._lister.page(bucket, prefix, delimiter, start, limit, quorum, with_markers=True)
+        versions = [ListedVersion.of(path, head, is_latest=True) for path, head in heads.files if head.is_version]
+        return VersionListing(versions, heads.prefixes, _end_of(heads))
+
+    async def of_file(self, name: FileName, after_id: str, limit: int, quorum: QuorumPolicy) -> VersionListing:
+        """Return up to `limit` versions of one file after an id; from the newest on if that is empty."""
+        after = Position(name.path, after_id and check_version_id(after_id))
+        head = await self.head(name, quorum)
+        if head is None or limit < 1:
+            return VersionListing([], [], None)
+        versions = await self._first_versions(name.bucket, [_seek(name.path, head, after)], limit + 1, quorum)
+        return _truncated(versions, [], limit) if len(versions) > limit else VersionListing(versions, [], None)
+
+    async def head(self, name: FileName, quorum: QuorumPolicy) -> Version | None:
+        """Return a file's head as listings see it, None if it has no versions."""
+        heads = await self._lister.page(name.bucket, name.path, "", b"", 1, quorum, with_markers=True)
+        return next((head for path, head in heads.files if path == name.path and head.is_version), None)
+
+    async def find(
+        self, bucket: str, seeks: Sequence[Seek], limit: int, quorum: QuorumPolicy
+    ) -> list[list[ListedVersion]]:
+        """Return up to `limit` versions for each seek, newest first."""
+        found = [[ListedVersion.of(one.path, one.head, is_latest=True)] if one.has_head else [] for one in seeks]
+        short = [(one, some) for one, some in zip(seeks, found, strict=True) if one.older and len(some) < limit]
+        ranges = [one.rows(limit - len(some)) for one, some in short]
+        pages = await self._lister.pages(rows_bucket(bucket), ranges, quorum)
+        for (one, some), page in zip(short, pages, strict=True):
+            older = (version_in(row, one.head) for _, row in page.files)
+            some.extend(ListedVersion.of(one.path, version, is_latest=False) for version in older if version)
+            del some[limit:]
+        return found
+
+    async def _first_versions(
+        self, bucket: str, seeks: Sequence[Seek], wanted: int, quorum: QuorumPolicy
+    ) -> list[ListedVersion]:
+        """Return the versions of these files in order; all of them, or at least the first `wanted`."""
+        found: list[ListedVersion] = []
+        end = 0
+        while end < len(seeks) and len(found) < wanted:
+            start, expected = end, len(found)
+            while end < len(seeks) and expected < wanted:
+                expected += 1 + seeks[end].older
+                end += 1
+            for some in await self.find(bucket, seeks[start:end], wanted - len(found), quorum):
+                found += some
+        return found
+
+
+def start_after(path: str, prefix: str, delimiter: str, *, is_included: bool = False) -> bytes:
+    """Return the position of a listing of heads after a path, or after its common prefix if it has one. is_included:
+    just before the path instead."""
+    if path.startswith(prefix) and (folded := common_prefix(path, prefix, delimiter)):
+        return folded.encode() + BEHIND
+    start = path.encode()
+    return start[:-1] + bytes([start[-1] - 1]) + BEHIND if is_included and start and start[-1] else start
+
+
+def last_name(heads: Listing) -> str | None:
+    """Return the last path or common prefix of a page, None if no page follows."""
+    names = [path for path, _ in heads.files[-1:]] + heads.prefixes[-1:]
+    return None if heads.after is None else max(names, default=None)
+
+
+def _end_of(heads: Listing) -> Position | None:
+    name = last_name(heads)
+    return None if name is None else Position(name)
+
+
+def _seek(path: str, head: Version, after: Position) -> Seek:
+    if path != after.path:
+        return Seek(path, head)
+    # If the null version is gone, its place is unknown, and repeating versions is better than skipping some.
+    return Seek(path, head, resolve(head, NULL_ID) if after.version_id == NULL_ID else after.version_id)
+
+
+def _truncated(versions: list[ListedVersion], prefixes: list[str], limit: int) -> VersionListing:
+    last = sorted([one.path for one in versions] + prefixes)[limit - 1]
+    prefixes = [prefix for prefix in prefixes if prefix <= last]
+    versions = versions[: limit - len(prefixes)]
+    return VersionListing(versions, prefixes, Position(last) if last in prefixes[-1:] else versions[-1].position)
