@@ -14,6 +14,7 @@ from dynafs.catalog.bucket_writes import BucketWrites
 from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.commit_modes import CommitModes
 from dynafs.catalog.listing import ListingReader
+from dynafs.catalog.point_in_time import PastReader
 from dynafs.catalog.public_access import PublicAccess
 from dynafs.catalog.quotas import Quotas
 from dynafs.catalog.usage import UsageReader
@@ -39,6 +40,7 @@ from dynafs.errors import StoreFull
 from dynafs.expiry.leftovers import LeftoverKeeper
 from dynafs.expiry.lifecycle import LifecycleKeeper
 from dynafs.gateway import Authorizer, FileGateway, MultipartGateway
+from dynafs.gateway.history import HistoryGateway
 from dynafs.gateway.planner import Planner
 from dynafs.healing.anti_entropy import AntiEntropy
 from dynafs.healing.compaction import Compactor
@@ -237,6 +239,8 @@ class Services:
         planner = Planner(self.bucket_writes, self.records, self._ground.chunk_size_bytes)
         own_writes = OwnWriteReader(self.cluster, self.records)
         self.gateway = FileGateway(self.buckets, planner, self.uploader, self.assembly, own_writes, self.lister)
+        past = PastReader(self.lister, self.versions)
+        self.history = HistoryGateway(self.buckets, self.bucket_settings, self.versions, past, self.gateway, self.clock)
         self.multipart = MultipartGateway(planner, self.uploads, self.open_uploads, self.clock)
         self.authorize = Authorizer(self.bucket_access).authorize
         catalog = Catalog(

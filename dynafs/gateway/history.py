@@ -1,0 +1,173 @@
+"""The history service: version listings, files at a point in time, and restores."""
+
+import re
+from itertools import takewhile
+from typing import NamedTuple
+
+from dynafs.access import Action
+from dynafs.catalog.bucket_settings import BucketSettings
+from dynafs.catalog.buckets import Buckets
+from dynafs.catalog.point_in_time import Moment, PastFile, PastReader
+from dynafs.catalog.versions import START, ListedVersion, Position, VersionLister, VersionListing
+from dynafs.errors import BucketStateInvalid, NotFound, RequestInvalid
+from dynafs.files import FileName
+from dynafs.files.lifecycle import Lifecycle
+from dynafs.gateway.files import FileGateway
+from dynafs.gateway.requests import NO_OVERRIDE
+from dynafs.gateway.restore import Authorize, Restored, RestoreOutcome, Restorer
+from dynafs.jobs.tasks import gather_bounded
+from dynafs.ports import Clock
+from dynafs.quorum import QuorumPolicy
+
+__all__ = [
+    "START", "HistoryGateway", "ListedVersion", "PastListing", "Position", "Restore", "RestoreOutcome", "RestorePage",
+    "Restored", "VersionListing",
+]  # fmt: skip
+
+#: A page of a restore: its files, those in flight, and the time after which it starts no further one.
+RESTORED_FILES_MAX, RESTORED_AT_ONCE, RESTORE_PAGE_S = 1000, 64, 5.0
+#: When the restore started, and the last path that it has handled.
+_RESTORE_CURSOR = re.compile(r"([0-9]{1,16}):(.+)", re.DOTALL)
+
+
+class PastListing(NamedTuple):
+    """One page, which may be short or empty before the end. unavailable: paths whose state at that time was not kept.
+    after: the cursor of the next page, None at the end. warnings: why the listing may be incomplete."""
+
+    versions: list[ListedVersion]
+    prefixes: list[str]
+    unavailable: list[str]
+    after: str | None
+    warnings: list[str]
+
+
+class Restore(NamedTuple):
+    """What to restore. path: empty for the bucket, "a/" for a folder, "a" for that file and the folder "a/"."""
+
+    bucket: str
+    path: str
+    at_ms: int
+    is_dry_run: bool = False
+
+    @property
+    def folder(self) -> str:
+        """The prefix of the files below the path."""
+        return self.path and self.path.removesuffix("/") + "/"
+
+
+class RestorePage(NamedTuple):
+    """The results in path order; the rest as in `PastListing`."""
+
+    files: list[Restored]
+    after: str | None
+    warnings: list[str]
+
+
+class HistoryGateway:
+    """Reads and restores earlier versions. Calls raise NotFound for a missing bucket, QuorumError, and
+    VersionIdInvalid. Those with a time raise BucketStateInvalid if the bucket was never versioned."""
+
+    def __init__(
+        self,
+        buckets: Buckets,
+        settings: BucketSettings,
+        versions: VersionLister,
+        past: PastReader,
+        files: FileGateway,
+        clock: Clock,
+    ) -> None:
+        self._buckets, self._settings, self._versions = buckets, settings, versions
+        self._past, self._files, self._clock = past, files, clock
+
+    async def list_versions(
+        self, bucket: str, prefix: str, delimiter: str, after: Position, limit: int
+    ) -> VersionListing:
+        """Return up to `limit` versions, delete markers and common prefixes. Unversioned files are null versions."""
+        return await self._versions.page(bucket, prefix, delimiter, after, limit, await self._quorum(bucket))
+
+    async def list_latest(self, bucket: str, prefix: str, delimiter: str, after: str, limit: int) -> VersionListing:
+        """Return a listing that includes deleted files: the current version or delete marker of each path."""
+        return await self._versions.latest(bucket, prefix, delimiter, after, limit, await self._quorum(bucket))
+
+    async def versions_of(self, name: FileName, after_id: str, limit: int) -> VersionListing:
+        """Return up to `limit` versions of one file after an id; from the newest on if that is empty."""
+        return await self._versions.of_file(name, after_id, limit, await self._quorum(name.bucket))
+
+    async def list_at(
+        self, bucket: str, prefix: str, delimiter: str, after: str, limit: int, at_ms: int
+    ) -> PastListing:
+        """Return up to `limit` of the files and common prefixes that existed at a time."""
+        moment = await self._moment(bucket, at_ms)
+        page = await self._past.page(moment, prefix, delimiter, after, limit)
+        versions = [one.then for one in page.files if one.then is not None]
+        unavailable = [one.path for one in page.files if one.is_unavailable]
+        return PastListing(versions, page.prefixes, unavailable, page.after, await self._warnings(moment, prefix))
+
+    async def version_at(self, name: FileName, at_ms: int) -> ListedVersion:
+        """Return the version that was current at a time. Raises NotFound: of a "file" if there was none, of a
+        "version" if it was not kept."""
+        file = await self._past.file(await self._moment(name.bucket, at_ms), name.path)
+        if file is not None and file.is_unavailable:
+            raise NotFound("version", f"{name} at that time; its remaining history starts later")
+        if file is None or file.then is None:
+            raise NotFound("file", str(name))
+        return file.then
+
+    async def restore(self, wanted: Restore, after: str, limit: int, authorize: Authorize) -> RestorePage:
+        """Restore up to `limit` files after a cursor, which is empty at first. Raises RequestInvalid for another
+        cursor, and BucketStateInvalid unless versioning is enabled; errors of single files are in their results."""
+        await authorize(Action.LIST_VERSIONS, wanted.bucket, wanted.path)
+        await self._check_enabled(wanted.bucket)
+        now_ms, (started_ms, last_path) = self._clock.wall_ms(), _parse_cursor(after)
+        limit = min(max(limit, 1), RESTORED_FILES_MAX)
+        moment = await self._moment(wanted.bucket, wanted.at_ms)
+        warnings = await self._warnings(moment, wanted.path)
+        files, _, more = await self._past.page(moment, wanted.folder, "", last_path, limit)
+        if not after and wanted.path != wanted.folder and (itself := await self._past.file(moment, wanted.path)):
+            files.insert(0, itself)
+        restorer = Restorer(self._files, wanted.bucket, authorize, wanted.is_dry_run, started_ms)
+        end_s = self._clock.monotonic_s() + RESTORE_PAGE_S
+        in_time = takewhile(lambda one: one is files[0] or self._clock.monotonic_s() < end_s, files[:limit])
+        results = await gather_bounded(map(restorer.report, in_time), min(len(files), RESTORED_AT_ONCE))
+        is_end = more is None and len(results) == len(files)
+        return RestorePage(results, None if is_end else f"{started_ms or now_ms}:{results[-1].path}", warnings)
+
+    async def restore_version(
+        self, name: FileName, version_id: str, authorize: Authorize, *, is_dry_run: bool = False
+    ) -> Restored:
+        """Make a copy of one version current. Raises BucketStateInvalid unless versioning is enabled, and what
+        `FileGateway.stat` and `Restorer.restore` raise."""
+        await authorize(Action.GET_VERSION, name.bucket, name.path)
+        await self._check_enabled(name.bucket)
+        head = await self._versions.head(name, await self._quorum(name.bucket))
+        then = ListedVersion.of(name.path, await self._files.newest(name, version_id), is_latest=False)
+        if head is None:
+            raise NotFound("file", str(name))
+        restorer = Restorer(self._files, name.bucket, authorize, is_dry_run)
+        return await restorer.restore(PastFile(name.path, head, then, is_unavailable=False))
+
+    async def _quorum(self, bucket: str) -> QuorumPolicy:
+        return self._buckets.quorum(await self._buckets.find(bucket), *NO_OVERRIDE)
+
+    async def _moment(self, bucket: str, at_ms: int) -> Moment:
+        versioning = await self._buckets.versioning(bucket)
+        if not versioning.is_versioned:
+            raise BucketStateInvalid(f"bucket {bucket} has no history, because versioning was never enabled")
+        return Moment(bucket, at_ms, versioning, await self._quorum(bucket))
+
+    async def _check_enabled(self, bucket: str) -> None:
+        if not (await self._moment(bucket, 0)).versioning.is_enabled:
+            raise BucketStateInvalid(f"enable versioning in bucket {bucket} first, so that the restore can be undone")
+
+    async def _warnings(self, moment: Moment, prefix: str) -> list[str]:
+        lifecycle = Lifecycle.of(await self._settings.find(moment.bucket))
+        return list(moment.warnings(prefix, lifecycle, self._clock.wall_ms()))
+
+
+def _parse_cursor(cursor: str) -> tuple[int | None, str]:
+    if not cursor:
+        return None, ""
+    match = _RESTORE_CURSOR.fullmatch(cursor)
+    if match is None:
+        raise RequestInvalid("cursor", "use the cursor of the previous page of this restore")
+    return int(match[1]), match[2]

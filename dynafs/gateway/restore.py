@@ -1,0 +1,127 @@
+"""Restores: an earlier state of a file becomes its newest version.
+
+A restore only adds versions and delete markers, so another one can undo it. It skips files that are already as wanted,
+so it can be repeated after an interruption, and nodes keep no state for it. Each write is conditional on the head that
+was examined, so what a client writes meanwhile stays.
+"""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from enum import StrEnum
+from typing import NamedTuple
+
+from dynafs.access import Action
+from dynafs.catalog.point_in_time import PastFile
+from dynafs.contents.moves import UNCHANGED
+from dynafs.errors import DynafsError, NotFound, OutcomeUnknown, Overloaded, PeerError, PreconditionFailed, QuorumError
+from dynafs.files import FileName, Version
+from dynafs.files.write_condition import WriteCondition
+from dynafs.gateway.files import FileGateway
+from dynafs.gateway.requests import CopySource, Write
+
+#: Raises unless the client may take an action on a bucket and path.
+Authorize = Callable[[Action, str, str], Awaitable[None]]
+#: Pauses before the retries of a write, for example after its coordinator has died.
+RETRY_PAUSES_S = (0.1, 1.0)
+
+
+class RestoreOutcome(StrEnum):
+    """What a restore did to a file, or would do in a dry run."""
+
+    RESTORED = "restored"
+    DELETED = "deleted"
+    UNCHANGED = "unchanged"
+    UNAVAILABLE = "unavailable"
+    """Its state at that time was not kept, so it is left alone."""
+    CONFLICT = "conflict"
+    """It was written during the restore, so it is left alone."""
+    FAILED = "failed"
+
+
+class Restored(NamedTuple):
+    """The result for one file. version_id, size_bytes: of the version to bring back. new_version_id: of the version or
+    marker that was added."""
+
+    path: str
+    outcome: RestoreOutcome
+    version_id: str = ""
+    new_version_id: str = ""
+    size_bytes: int = 0
+    error: DynafsError | None = None
+
+
+class Restorer(NamedTuple):
+    """Restores files for one request. started_ms: files written after this are conflicts."""
+
+    gateway: FileGateway
+    bucket: str
+    authorize: Authorize
+    is_dry_run: bool
+    started_ms: int | None = None
+
+    async def report(self, file: PastFile) -> Restored:
+        """Like `restore`, with any error in the result."""
+        try:
+            return await self.restore(file)
+        except PreconditionFailed:
+            return _result(file, RestoreOutcome.CONFLICT)
+        except DynafsError as error:
+            return _result(file, RestoreOutcome.FAILED)._replace(error=error)
+
+    async def restore(self, file: PastFile) -> Restored:
+        """Give a file its earlier state. Raises PreconditionFailed if it was written meanwhile, and what `authorize`,
+        `FileGateway.copy` and `FileGateway.delete` raise."""
+        if file.is_unavailable:
+            return _result(file, RestoreOutcome.UNAVAILABLE)
+        if _is_restored(file, file.head):
+            return _result(file, RestoreOutcome.UNCHANGED)
+        if self.started_ms is not None and file.head.modified_ms > self.started_ms:
+            raise PreconditionFailed("version", file.head.etag)
+        for action in (Action.GET_VERSION, Action.PUT_FILE) if file.then else (Action.DELETE_FILE,):
+            await self.authorize(action, self.bucket, file.path)
+        result = _result(file, RestoreOutcome.RESTORED if file.then else RestoreOutcome.DELETED)
+        if self.is_dry_run:
+            return result
+        for pause_s in RETRY_PAUSES_S:
+            try:
+                return result._replace(new_version_id=await self._write(file))
+            except (OutcomeUnknown, QuorumError, PeerError, Overloaded):
+                await asyncio.sleep(pause_s)  # the condition lets at most one attempt take effect
+        return result._replace(new_version_id=await self._write(file))
+
+    async def _write(self, file: PastFile) -> str:
+        """Add the version or marker, and return its id."""
+        name = FileName(self.bucket, file.path)
+        write = Write(name, WriteCondition(upload_id=file.head.upload_id))
+        try:
+            if file.then is None:
+                written = await self.gateway.delete(write)
+            else:
+                source = CopySource(name, version_id=file.then.version.internal_id)
+                written = await self.gateway.copy(source, write, UNCHANGED)
+        except (PreconditionFailed, NotFound):
+            # An earlier attempt, or another restore, may have done it.
+            current, current_id = await self._current(name)
+            if _is_restored(file, current):
+                return current_id
+            raise
+        return written.receipt.version.version_id
+
+    async def _current(self, name: FileName) -> tuple[Version | None, str]:
+        try:
+            version = await self.gateway.newest(name)
+        except NotFound as error:
+            return None, error.marker_id
+        return version, version.version_id
+
+
+def _is_restored(file: PastFile, current: Version | None) -> bool:
+    if current is None or not current.is_file:
+        return file.then is None
+    return file.then is not None and file.then.version.contents == current.contents
+
+
+def _result(file: PastFile, outcome: RestoreOutcome) -> Restored:
+    if file.then is None:
+        return Restored(file.path, outcome)
+    return Restored(file.path, outcome, file.then.version_id, size_bytes=file.then.version.size_bytes)
