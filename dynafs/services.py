@@ -34,6 +34,10 @@ from dynafs.coordinator.blind_write import BlindWriter
 from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.coordinator.commit import Committer
 from dynafs.coordinator.decision import Decider
+from dynafs.coordinator.history.clocks import OwnerClocks
+from dynafs.coordinator.history.head_goal import HeadServices
+from dynafs.coordinator.history.rows import Rows
+from dynafs.coordinator.history.writer import HistoryWriter
 from dynafs.coordinator.promised_records import PromisedRecords
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import StoreFull
@@ -180,8 +184,8 @@ class Services:
         decider = self._decider = Decider(self.cluster, self.stamps, clock, self._promises)
         self.records = ReplicatedRecords(self.cluster, HedgeDelay(hedge_min_s), self.throttle, decider)
         self.chunks = ReplicatedChunks(self.cluster, store, self.chunk_service, HedgeDelay(hedge_min_s))
-        blind = BlindWriter(self.cluster, store, self.stamps, decider, may_skip_read=settings.node.one_round_writes)
-        self.committer = Committer(self.cluster, self.records, store, self.stamps, clock, self.throttle, decider, blind)
+        self.lister = ListingReader(self.cluster, self.records, limits.listing_rows_max)
+        self.committer = self._make_committer()
         self.context_tokens = ContextTokens(token_key(cluster.secret, cluster.id))
         self.buckets = Buckets(self.cluster, self.records, self.committer, cluster.n, settings.bucket_policy, clock)
         self.bucket_writes = BucketWrites(self.cluster, self.buckets, self.committer.gate)
@@ -206,7 +210,6 @@ class Services:
         self.quotas = Quotas(self.cluster, self.records, self.bucket_settings, self.usage)
         publisher = Publisher(self.committer, self.files, self.outcomes, self.quotas, clock)
         self.uploader = Uploader(self.committer, publisher, self.seats, chunker)
-        self.lister = ListingReader(self.cluster, self.records, limits.listing_rows_max)
         self.versions = VersionLister(self.lister)
         self.access_keys = AccessKeys(
             self.records, self.committer, self.lister, clock, self.own_quorum,
@@ -225,6 +228,15 @@ class Services:
             self.uploads.end_all,
         )  # fmt: skip
 
+    def _make_committer(self) -> Committer:
+        settings, cluster, store, decider = self.settings, self.cluster, self._store, self._decider
+        blind = BlindWriter(cluster, store, self.stamps, decider, may_skip_read=settings.node.one_round_writes)
+        clocks = OwnerClocks(cluster, self.clock, settings.cluster.max_clock_skew_ms)
+        clocks.register(self.dispatcher)
+        rows = Rows(self.records, decider, self.lister.next_row)
+        history = HistoryWriter(self.records, store, decider, HeadServices(rows, clocks, cluster.timeout_s))
+        return Committer(cluster, self.records, store, self.stamps, self.clock, self.throttle, decider, blind, history)
+
     def _compose_switch(self) -> None:
         """Create what changes how buckets keep history."""
         cluster, buckets, settings = self.cluster, self.buckets, self.bucket_settings
@@ -236,7 +248,7 @@ class Services:
 
     def _compose_gateway(self) -> None:
         """Create the file service that all APIs call."""
-        planner = Planner(self.bucket_writes, self.records, self._ground.chunk_size_bytes)
+        planner = Planner(self.bucket_writes, self.records, self.clock, self._ground.chunk_size_bytes)
         own_writes = OwnWriteReader(self.cluster, self.records)
         self.gateway = FileGateway(self.buckets, planner, self.uploader, self.assembly, own_writes, self.lister)
         past = PastReader(self.lister, self.versions)

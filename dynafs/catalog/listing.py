@@ -129,6 +129,11 @@ class ListingReader:
         draft.position, draft.is_skipping = await self._merge(of, draft)
         draft.rows = draft.room + 1 if draft.room < room else of.request.limit * GROWTH
 
+    async def next_row(self, row: FileName, policy: QuorumPolicy) -> FileName | None:
+        """Return the name of the next older row of the same file, None if there is none. Raises like `page`."""
+        page = await self.page(row.bucket, row.path.removesuffix(row.row_id), "", row.path.encode(), 1, policy)
+        return FileName(row.bucket, page.files[0][0]) if page.files else None
+
     async def _merge(self, of: _Round, draft: "_Draft") -> tuple[bytes | None, bool]:
         """Add all names that these pages decide to the draft.
 

@@ -95,7 +95,9 @@ class Assembly:
     async def commit(self, draft: Version) -> Receipt:
         """Make the draft the newest version of the target. Raises what `Publisher.publish` raises."""
         target = self._target
-        draft = msgspec.structs.replace(draft, stamp=UNSTAMPED, upload_id=self._upload_id, keeps_both=target.keeps_both)
+        draft = msgspec.structs.replace(
+            draft, stamp=UNSTAMPED, upload_id=self._upload_id, keeps_both=target.keeps_both, history=None
+        )
         await self._renew(draft)
         self._is_offered = True
         return await self._services.publisher.publish(target, draft, self._release)

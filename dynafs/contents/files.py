@@ -9,9 +9,12 @@ from dynafs.contents.download import Download
 from dynafs.coordinator.chunks import ChunkBytes, ReplicatedChunks
 from dynafs.coordinator.commit import UNSTAMPED, Committer
 from dynafs.coordinator.forwarding import Receipt
+from dynafs.coordinator.history.rows import read_version
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import NotFound
 from dynafs.files import FileName, Record, Version, VersionKind
+from dynafs.files.history.ids import check_version_id
+from dynafs.files.history.rule import check_is_file, no_file
 from dynafs.files.manifest import CHUNK_ID_SIZE_BYTES, PAGE_CHUNKS, split_ids
 from dynafs.files.write_condition import WriteCondition
 from dynafs.quorum import QuorumPolicy
@@ -44,8 +47,12 @@ class FileReader:
         """Return the file's record; at least one of its versions has contents. Raises like `newest`."""
         record = await self._records.read(name.key, policy)
         if not record.files:
-            raise NotFound("file", str(name))
+            raise no_file(name, record.newest)
         return record
+
+    async def read_version(self, name: FileName, version_id: str, policy: QuorumPolicy) -> Version:
+        """Return the version with a client's id. Raises VersionIdInvalid, VersionIsMarker, and like `newest`."""
+        return check_is_file(name, await read_version(self._records, name, check_version_id(version_id), policy))
 
     async def delete_if(
         self, name: FileName, policy: QuorumPolicy, condition: WriteCondition, upload_id: bytes = b""

@@ -75,10 +75,12 @@ async def copy_file(
     attributes: CopyAttributes,
     *,
     is_move: bool = False,
+    is_by_id: bool = False,
 ) -> Receipt:
     """Make the version of one file the newest one of another, or of the same one with other attributes.
 
-    source: its request key is that of the delete after a move. read: reads the source.
+    source: its request key is that of the delete after a move. read: reads the source. is_by_id: the client has named
+    the version, which need not be the current one.
     Raises NotFound, RequestInvalid for a file with concurrent versions, FileChanged, QuorumError, ChunkUnavailable, and
     what `Assembly.commit` raises.
     """
@@ -93,7 +95,7 @@ async def copy_file(
             )
         is_renamed = is_move and source.name.bucket == target.name.bucket
         version, target = record.files[0], target._replace(is_renamed=is_renamed)
-        if source.name == target.name:
+        if source.name == target.name and not (is_by_id and version.history is not None):
             target = _replacing_only(record, target)
         receipt = await _copy(services, source, await _with_attributes(version, attributes), target)
     elif source.request is not None and await services.outcomes.find(source.request) is not None:
@@ -110,7 +112,9 @@ def _replacing_only(record: Record, target: Target) -> Target:
         return target._replace(replaces=record.shown_context(SEEN_SIZE_BYTES_MAX))
     if target.policy.is_available:
         return target
-    condition = msgspec.structs.replace(target.condition or WriteCondition(), upload_id=record.files[0].upload_id)
+    condition = target.condition or WriteCondition()
+    if condition.upload_id is None:
+        condition = msgspec.structs.replace(condition, upload_id=record.files[0].upload_id)
     return target._replace(condition=condition)
 
 

@@ -142,7 +142,8 @@ class Outcomes:
         draft: the version, with an upload id of its own. A receipt of an earlier attempt has another one. Raises
         KeyReused, RequestUnderWay, OutcomeUnknown, QuorumError, NotSupported, and what `write` raises.
         """
-        digest = request.digest or _digest(name.key, *draft.contents)
+        lock = () if draft.history is None else (draft.lock,)
+        digest = request.digest or _digest(name.key, *draft.contents, *lock)
         condition, earlier = IF_ABSENT, await self._read(request.id)
         if earlier is not None:
             if (receipt := await self._result(earlier, digest)) is not None:

@@ -4,14 +4,28 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import NamedTuple
 
+import msgspec
+
 from dynafs.catalog.quotas import Quotas
 from dynafs.causality import Context
 from dynafs.contents.files import FileReader
 from dynafs.contents.outcomes import Outcomes, RequestKey
 from dynafs.coordinator.commit import UNSTAMPED, Committer
 from dynafs.coordinator.forwarding import Receipt
-from dynafs.errors import DynafsError, KeyReused, PreconditionFailed, QuotaExceeded, RequestUnderWay, WriteQuorumLost
+from dynafs.errors import (
+    ClocksDisagree,
+    DynafsError,
+    KeyReused,
+    LockNotEnabled,
+    PreconditionFailed,
+    QuotaExceeded,
+    RequestUnderWay,
+    WriteQuorumLost,
+)
 from dynafs.files import FileName, Version, VersionKind
+from dynafs.files.history.changes import Add
+from dynafs.files.history.fields import History
+from dynafs.files.history.locks import NO_LOCK, Lock
 from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
 from dynafs.files.write_condition import WriteCondition
 from dynafs.ports import Clock
@@ -24,7 +38,8 @@ class Target(NamedTuple):
     keeps_both: whether its bucket keeps concurrent versions. condition: on the file that is replaced. request: the
     idempotency key. replaces: context of the versions to replace in a keep-both bucket; with None, a new version
     replaces nothing and a delete everything. is_renamed: another name of this bucket is deleted for it, so the bucket
-    does not grow.
+    does not grow. lock: of the new version. marks_missing: the bucket is versioned, and a delete adds a marker even if
+    there is no file.
     """
 
     name: FileName
@@ -34,6 +49,8 @@ class Target(NamedTuple):
     request: RequestKey | None = None
     replaces: Context | None = None
     is_renamed: bool = False
+    lock: Lock = NO_LOCK
+    marks_missing: bool = False
 
 
 class Publisher:
@@ -67,6 +84,8 @@ class Publisher:
         `Committer.begin_context`. Raises QuotaExceeded, and what `Committer.commit`, `Committer.commit_if` and
         `Outcomes.write_once` raise.
         """
+        if target.lock != NO_LOCK:
+            draft = msgspec.structs.replace(draft, history=History(lock=target.lock))
         try:
             if target.request is None:
                 return await self._commit(target, draft, context)
@@ -96,6 +115,9 @@ class Publisher:
         return await self._committer.commit(target.name.key, draft, target.policy, context, seen=target.replaces)
 
     async def _delete(self, target: Target, upload_id: bytes = b"") -> Receipt:
+        if target.marks_missing:
+            marker = Add(Version(UNSTAMPED, VersionKind.TOMBSTONE, upload_id), target.condition, marks_missing=True)
+            return await self._committer.change(target.name.key, marker, target.policy)
         if target.condition is not None:
             return await self._files.delete_if(target.name, target.policy, target.condition, upload_id)
         return await self._files.delete(target.name, target.policy, target.replaces, upload_id)
@@ -108,4 +130,6 @@ class Publisher:
 def _is_not_written(error: DynafsError) -> bool:
     if isinstance(error, WriteQuorumLost):
         return error.evidence["outcome"] == "not_written"
-    return isinstance(error, PreconditionFailed | KeyReused | QuotaExceeded | RequestUnderWay)
+    return isinstance(
+        error, PreconditionFailed | KeyReused | QuotaExceeded | RequestUnderWay | LockNotEnabled | ClocksDisagree
+    )

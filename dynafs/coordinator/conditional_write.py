@@ -10,6 +10,9 @@ the file is read. Promises are made only for conditions that seem to hold.
 """
 
 import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import Self
 from weakref import WeakValueDictionary
 
 from dynafs.coordinator.decision import Decider, Goal
@@ -33,6 +36,19 @@ class Turns:
         self.found: Version | None = None
         self._since_s = float("-inf")
 
+    @asynccontextmanager
+    async def take(self, timeout_s: float) -> AsyncIterator[Self]:
+        """Wait for a turn. Raises Overloaded."""
+        try:
+            async with asyncio.timeout(timeout_s):
+                await self.lock.acquire()
+        except TimeoutError:
+            raise Overloaded("too many writes of this file are waiting") from None
+        try:
+            yield self
+        finally:
+            self.lock.release()
+
     def note(self, found: Version | None, since_s: float) -> None:
         """Record which version stood at some moment after a loop time; None: there was no file."""
         self.found, self._since_s = found, since_s
@@ -53,15 +69,8 @@ class ConditionalWriter:
     async def write(self, key: bytes, draft: Version, condition: WriteCondition, policy: QuorumPolicy) -> Receipt:
         """Make the draft the newest version if the condition holds. Raises what `Committer.commit_if` does."""
         turns, started_s = self._turns.setdefault(key, Turns()), asyncio.get_running_loop().time()
-        try:
-            async with asyncio.timeout(self._timeout_s):
-                await turns.lock.acquire()
-        except TimeoutError:
-            raise Overloaded("too many conditional writes of this file are waiting") from None
-        try:
+        async with turns.take(self._timeout_s):
             return await self._write(key, draft, condition, policy, turns, started_s)
-        finally:
-            turns.lock.release()
 
     async def _write(
         self,

@@ -41,13 +41,13 @@ from dynafs.errors import (
 )
 from dynafs.files.version import EMPTY, Record, Version
 from dynafs.membership.cluster import Cluster
-from dynafs.ports import Clock
+from dynafs.ports import Answer, Clock
 from dynafs.quorum import QuorumPolicy, Verdict, WriteFold
 from dynafs.replica.promises import PromiseBook
 from dynafs.replica.stamps import StampSource
 from dynafs.ring import file_hash
 from dynafs.ring.view import RingView
-from dynafs.wire.messages import PrepareRecord, StoreRecord
+from dynafs.wire.messages import PrepareRecord, RecordReply, StoreRecord
 from dynafs.wire.records import decode_record, encode_record
 
 #: Attempts of one decision; each one after the first means that another write was in the way.
@@ -90,6 +90,11 @@ class Goal:
         #: the next stamp must exceed this hybrid time
         self.above = 0
 
+    async def wanted(self, standing: "Standing", stamp: Stamp) -> Version | None:  # noqa: ARG002  for subclasses
+        """Return the version to write under a promised stamp, None to leave the one that stands. May take one request
+        timeout at most."""
+        return self.judge(standing.version)
+
     def offer(self, version: Version, *, is_unread: bool = False) -> None:
         """Note that the owners get this version now. is_unread: its stamp was made without reading R owners."""
         self.offered[version.stamp] = version
@@ -116,12 +121,13 @@ class Goal:
 
 class Standing(NamedTuple):
     """What the owners that promised hold. version: the newest, None if the file never existed. is_held: W owners have
-    it. context: of all their records."""
+    it. context: of all their records. clocks_ms: {owner: its wall clock}."""
 
     version: Version | None
     context: Context
     is_held: bool
     holders: list[str]
+    clocks_ms: Mapping[str, int]
 
     @property
     def lineage(self) -> Lineage:
@@ -152,7 +158,7 @@ class Decider:
     async def decide(self, goal: Goal) -> Decision:
         """Decide by the current ring. Raises WriteQuorumLost, OutcomeUnknown, ClockSkewed, and NotSupported if an owner
         runs a version without promises."""
-        # The rounds of an attempt take two timeouts at most, so that all of them end within `DECIDED_DEADLINES`.
+        # Both rounds of an attempt and `Goal.wanted` take one timeout at most, so it ends within `DECIDED_DEADLINES`.
         deadline_s = self._cluster.loop.time() + self._cluster.timeout_s
         try:
             return await with_current_ring(self._cluster, partial(self._decide_by, goal, deadline_s))
@@ -163,6 +169,11 @@ class Decider:
                 raise
             # For example a clock that is wrong. The owners have the version already, so it may take effect.
             raise _lost(goal, self._cluster.view, [], {self._cluster.me: error.code}) from error
+
+    async def try_store(self, goal: Goal, version: Version) -> bool:
+        """Store a stamped version in one round, without judging; return False if owners hold or have promised a later
+        stamp. It may take effect even then. Raises WriteQuorumLost."""
+        return await with_current_ring(self._cluster, partial(self._accept, goal, Record.of({}, [version]))) is not None
 
     async def _decide_by(self, goal: Goal, deadline_s: float, view: RingView) -> Decision:
         took_s = 0.0
@@ -215,12 +226,12 @@ class Decider:
             _check_is_contended(goal, view, fold)
             goal.above = max(goal.above, *(promised_time(error) for error in promises.errors.values()))
             return None
-        return _standing({node: decode_record(reply.body) for node, reply in promises.replies.items()}, goal, view)
+        return _standing(promises.replies, goal, view)
 
     async def _settle(self, goal: Goal, stamp: Stamp, standing: Standing, view: RingView) -> Decision | None:
         """Judge what stands, and store the result. Returns None if other writes were in the way."""
         newest, taken = standing.version, goal.taken(standing.lineage)
-        wanted = None if taken is not None else goal.judge(newest)
+        wanted = None if taken is not None else await goal.wanted(standing, stamp)
         if wanted is not None:
             version = standing.followed_by(wanted, stamp)
             goal.offer(version)
@@ -249,7 +260,9 @@ class Decider:
         return None
 
 
-def _standing(records: Mapping[str, Record], goal: Goal, view: RingView) -> Standing:
+def _standing(replies: Mapping[str, Answer[RecordReply]], goal: Goal, view: RingView) -> Standing:
+    records = {node: decode_record(reply.body) for node, reply in replies.items()}
+    clocks_ms = {node: reply.message.wall_ms for node, reply in replies.items() if reply.message.wall_ms}
     versions = {node: record.newest for node, record in records.items()}
     newest = max((one for one in versions.values() if one is not None), key=lambda one: one.stamp, default=None)
     holders = [node for node, one in versions.items() if newest is None or (one and one.stamp == newest.stamp)]
@@ -259,7 +272,7 @@ def _standing(records: Mapping[str, Record], goal: Goal, view: RingView) -> Stan
         held.add_ack(node)
     for record in records.values():
         context = join(context, record.context)
-    return Standing(newest, context, held.verdict is Verdict.MET, holders)
+    return Standing(newest, context, held.verdict is Verdict.MET, holders, clocks_ms)
 
 
 def _check_is_contended(goal: Goal, view: RingView, fold: WriteFold) -> None:

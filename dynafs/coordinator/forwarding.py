@@ -1,6 +1,7 @@
 """Forwarding of commits: a gateway that owns no copy of a file sends the version to an owner, which commits it."""
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from typing import NamedTuple
 
 import msgspec
@@ -8,7 +9,11 @@ import msgspec
 from dynafs.causality import Context, Stamp
 from dynafs.coordinator.ring_retry import VIEWS_MAX
 from dynafs.errors import (
+    BucketClosing,
+    ClocksDisagree,
+    ClockSkewed,
     DynafsError,
+    LockNotEnabled,
     NotFound,
     NotSupported,
     OutcomeUnknown,
@@ -20,21 +25,25 @@ from dynafs.errors import (
     PeerUnreachable,
     PreconditionFailed,
     RequestTooLarge,
+    RetentionInvalid,
     RingBehind,
     RingOutdated,
     TooManyActors,
     TooManySiblings,
+    VersionIsMarker,
+    VersionLocked,
     WriteQuorumLost,
     failure_code,
 )
+from dynafs.files.history.changes import Add, Change
 from dynafs.files.version import Version
 from dynafs.files.write_condition import WriteCondition
 from dynafs.membership.cluster import Cluster
-from dynafs.ports import Clock
+from dynafs.ports import Answer, Clock
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring import file_hash
-from dynafs.wire.messages import CommitIf, CommitVersion
-from dynafs.wire.records import encode_version
+from dynafs.wire.messages import CommitChange, CommitIf, CommitReply, CommitVersion
+from dynafs.wire.records import decode_version, encode_change, encode_version
 
 COMMIT_ID_SIZE_BYTES = 16
 #: Concurrent versions that a file may have; a client then has to resolve them before it can add another.
@@ -42,6 +51,19 @@ SIBLINGS_MAX = 32
 #: Error codes of a node that rejected a commit without starting it, and errors of calls that were never sent.
 NOT_STARTED = (RingOutdated.code, RingBehind.code, TooManyActors.code)
 NOT_SENT = (RequestTooLarge, PeerOverloaded, PeerOutdated)
+#: {code: class} of an owner's refusals whose evidence is their arguments.
+_REFUSALS: dict[str, Callable[..., DynafsError]] = {
+    kind.code: kind
+    for kind in (
+        BucketClosing,
+        ClocksDisagree,
+        LockNotEnabled,
+        NotFound,
+        PreconditionFailed,
+        VersionIsMarker,
+        VersionLocked,
+    )
+}
 
 
 class Receipt(NamedTuple):
@@ -62,6 +84,15 @@ class CommitRequest(NamedTuple):
     condition: WriteCondition | None = None
 
 
+class ChangeRequest(NamedTuple):
+    """A change of a file in a versioned bucket. decide_here: applies it at this node, if it is the owner to ask."""
+
+    key: bytes
+    change: Add | Change
+    policy: QuorumPolicy
+    decide_here: Callable[[], Awaitable[Receipt]]
+
+
 def coordinators(cluster: Cluster, place: bytes, policy: QuorumPolicy) -> Sequence[str]:
     """Return the nodes that may commit a file: its owners, in an available bucket also live fallbacks."""
     if policy.is_available:
@@ -80,7 +111,7 @@ class CommitForwarder:
     def __init__(self, cluster: Cluster, clock: Clock) -> None:
         self._cluster, self._clock = cluster, clock
 
-    async def forward(self, commit: CommitRequest, failures: dict[str, str]) -> Receipt:
+    async def forward(self, commit: CommitRequest | ChangeRequest, failures: dict[str, str]) -> Receipt:
         """Send a commit to the first reachable coordinator. When nodes reject it as sent by an old ring, fetch theirs
         and try again.
 
@@ -97,59 +128,103 @@ class CommitForwarder:
             await self._cluster.catch_up(ahead)
             if self._cluster.view is view:
                 break
-        if commit.condition is not None and PeerOutdated.code in rejected.values():
+        if (
+            isinstance(commit, CommitRequest)
+            and commit.condition is not None
+            and PeerOutdated.code in rejected.values()
+        ):
             raise conditions_unsupported()
         raise WriteQuorumLost(commit.policy.at(view.ring.n).w, [], rejected, "unknown" if is_open else "not_written")
 
-    async def _try_each(self, commit: CommitRequest, failures: dict[str, str]) -> tuple[Receipt | None, bool]:
+    async def _try_each(
+        self, commit: CommitRequest | ChangeRequest, failures: dict[str, str]
+    ) -> tuple[Receipt | None, bool]:
         """Try one coordinator after another, as long as the previous one has certainly not started the commit.
 
         Returns the receipt, None without one, and whether a node may have committed nevertheless. Adds to `failures`.
         Raises WriteQuorumLost or TooManySiblings when a node tried and failed.
         """
-        request, body = self._encoded(commit)
         untried = [
             node for node in coordinators(self._cluster, file_hash(commit.key), commit.policy) if node not in failures
         ]
         for node in sorted(untried, key=lambda one: not self._cluster.is_up(one)):
             try:
-                answer = await self._cluster.call(node, request, body, timeout_s=2 * self._cluster.timeout_s)
+                return await self._send(node, commit), False
+            except (ClockSkewed, WriteQuorumLost) as error:
+                if not _is_passed_on(commit, error):
+                    raise
+                failures[node] = ClockSkewed.code
             except PeerRefused as error:
                 failures[node] = error.remote_code
-                if error.remote_code not in NOT_STARTED:
+                if _is_passed_on(commit, error):
+                    failures[node] = ClockSkewed.code
+                elif error.remote_code not in NOT_STARTED:
                     raise _remote_error(error, commit.policy.at(self._cluster.ring.n)) from error
             except PeerError as error:
                 failures[node] = error.code
                 if not isinstance(error, NOT_SENT) and (not isinstance(error, PeerUnreachable) or error.is_sent):
                     return None, True
-            else:
-                stamped = msgspec.structs.replace(commit.draft, stamp=Stamp(*answer.message.stamp))
-                return Receipt(stamped, answer.message.stored_on), False
         return None, False
 
-    def _encoded(self, commit: CommitRequest) -> tuple[CommitVersion | CommitIf, bytes]:
+    async def _send(self, node: str, commit: CommitRequest | ChangeRequest) -> Receipt:
+        if isinstance(commit, ChangeRequest) and node == self._cluster.me:
+            return await commit.decide_here()
+        answer = await self._cluster.call(node, *self._encoded(commit), timeout_s=2 * self._cluster.timeout_s)
+        if isinstance(commit, ChangeRequest) or answer.body:
+            return Receipt(decode_version(answer.body), answer.message.stored_on)
+        stamped = msgspec.structs.replace(commit.draft, stamp=Stamp(*answer.message.stamp))
+        return Receipt(stamped, answer.message.stored_on)
+
+    def _encoded(self, commit: CommitRequest | ChangeRequest) -> tuple[CommitVersion | CommitIf | CommitChange, bytes]:
         """Return the message for a commit and its body. A new commit id lets a node detect repeated requests."""
-        policy, seen = commit.policy, None if commit.seen is None else dict(commit.seen)
+        policy, version = commit.policy, self._cluster.view.version
         commit_id = self._clock.random_bytes(COMMIT_ID_SIZE_BYTES)
-        version, body = self._cluster.view.version, encode_version(commit.draft)
         numbers = policy.n, policy.asked_r, policy.asked_w
+        if isinstance(commit, ChangeRequest):
+            body = encode_change(commit.change)
+            return CommitChange(commit.key, policy.r, policy.w, commit_id, version, *numbers), body
+        body, seen = encode_version(commit.draft), None if commit.seen is None else dict(commit.seen)
         if commit.condition is not None:
             return CommitIf(commit.key, commit.condition, policy.r, policy.w, commit_id, version, *numbers), body
         request = CommitVersion(commit.key, policy.r, policy.w, commit_id, policy.is_available, seen, version, *numbers)
         return request, body
 
 
+def _is_passed_on(commit: CommitRequest | ChangeRequest, error: DynafsError) -> bool:
+    """Return whether the next owner gets a change, because this one wrote nothing and its clock may be wrong. All
+    changes of a file go to the same owner, so clients could not avoid it."""
+    if not isinstance(commit, ChangeRequest):
+        return False
+    if failure_code(error) == ClockSkewed.code:
+        return True
+    lost = _remote_error(error, commit.policy) if isinstance(error, PeerRefused) else error
+    return (
+        isinstance(lost, WriteQuorumLost)
+        and lost.outcome == "not_written"
+        and ClockSkewed.code in lost.failures.values()
+    )
+
+
+def answer_of(receipt: Receipt) -> Answer[CommitReply]:
+    """Return the reply to a forwarded commit."""
+    version = receipt.version
+    reply = CommitReply(version.stamp, receipt.stored_on)
+    if version.history is None:
+        return Answer(reply)
+    return Answer(reply, encode_version(msgspec.structs.replace(version, inline=None, manifest=None, lineage=None)))
+
+
 def _remote_error(error: PeerRefused, policy: QuorumPolicy) -> DynafsError:
     """Return the error of the remote coordinator. An unexpected one leaves the outcome unknown."""
     evidence = error.remote
+    if (refusal := _REFUSALS.get(error.remote_code)) is not None:
+        with suppress(TypeError):  # other evidence than this release knows
+            return refusal(**evidence)
     match error.remote_code:
         case TooManySiblings.code:
             return TooManySiblings(SIBLINGS_MAX)
-        case PreconditionFailed.code:
-            etag = evidence.get("etag")
-            return PreconditionFailed(str(evidence.get("field")), None if etag is None else str(etag))
-        case NotFound.code:
-            return NotFound("file", str(evidence.get("name")))
+        case RetentionInvalid.code:
+            return RetentionInvalid("retention", error.remote_message.removeprefix("retention: "))
         case Overloaded.code:
             return Overloaded(f"{error.node} has too many writes of this file")
         case OutcomeUnknown.code:

@@ -8,6 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from dynafs.errors import BucketStateInvalid, RequestInvalid
+from dynafs.files.history.locks import RetentionMode as RetentionMode  # noqa: PLC0414  a re-export
 
 #: Its name among the settings of a bucket.
 VERSIONING = "versioning"
@@ -21,13 +22,6 @@ class VersioningMode(StrEnum):
     OFF = "off"
     ENABLED = "enabled"
     SUSPENDED = "suspended"
-
-
-class RetentionMode(StrEnum):
-    """An admin can bypass governance; nobody can bypass compliance."""
-
-    GOVERNANCE = "governance"
-    COMPLIANCE = "compliance"
 
 
 class DefaultRetention(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):

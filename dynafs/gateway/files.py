@@ -1,4 +1,4 @@
-"""The file service: stat, open, list, put, copy and delete."""
+"""The file service: stat, open, list, put, copy, delete, and changes of versions."""
 
 from collections.abc import AsyncIterator, Awaitable, Sequence
 from contextlib import suppress
@@ -10,14 +10,18 @@ from dynafs.catalog.listing import Listing, ListingReader
 from dynafs.contents.assembly import AssemblyServices
 from dynafs.contents.chunker import BodyInfo
 from dynafs.contents.download import Download
-from dynafs.contents.moves import CopyAttributes, copy_file
+from dynafs.contents.moves import Attributes, CopyAttributes, copy_file
 from dynafs.contents.own_writes import OwnWriteReader, wanted_write
 from dynafs.contents.upload import Uploader
 from dynafs.coordinator.chunks import ChunkBytes
-from dynafs.errors import OutcomeUnknown, PreconditionFailed
+from dynafs.errors import OutcomeUnknown, PreconditionFailed, RequestInvalid
 from dynafs.files import FileName, Record, Version
+from dynafs.files.history.changes import Change, Purge, SetTags
+from dynafs.files.history.ids import check_version_id
+from dynafs.files.history.locks import NO_LOCK, Lock
+from dynafs.files.history.rule import check_lockable
 from dynafs.gateway.planner import Planner
-from dynafs.gateway.requests import NO_OVERRIDE, CopySource, QuorumOverride, Write, Written
+from dynafs.gateway.requests import NO_OVERRIDE, CopySource, QuorumOverride, Replaces, Write, Written
 
 #: Attempts to change the attributes of a file that other clients write at the same time.
 AMEND_ATTEMPTS_MAX = 10
@@ -39,23 +43,31 @@ class FileGateway:
         self._buckets, self._planner, self._uploader, self._assembly = buckets, planner, uploader, assembly
         self._files, self._own_writes, self._lister = assembly.files, own_writes, lister
 
-    async def stat(self, name: FileName, override: QuorumOverride = NO_OVERRIDE, session: str | None = None) -> Record:
+    async def stat(
+        self,
+        name: FileName,
+        override: QuorumOverride = NO_OVERRIDE,
+        session: str | None = None,
+        version_id: str | None = None,
+    ) -> Record:
         """Return a file's record; its `files` are the newest version and any siblings.
 
-        session: the client's session token, whose write of the file the record must include. Raises NotFound,
-        SessionBehind.
+        session: the client's session token, whose write of the file the record must include. version_id: return a
+        record of only this version. Raises NotFound, SessionBehind, VersionIdInvalid, VersionIsMarker.
         """
         r, w, consistency = override
         quorum = self._buckets.quorum(await self._buckets.find(name.bucket), r, w, consistency)
+        if version_id is not None:
+            return Record.of({}, [await self._files.read_version(name, version_id, quorum)])
         if session is not None and quorum.is_available:
             own_write = wanted_write(session, name, self._assembly.clock.wall_ms())
             if own_write is not None:
                 return await self._own_writes.read(name, quorum, own_write)
         return await self._files.read(name, quorum)
 
-    async def newest(self, name: FileName) -> Version:
-        """Return a file's newest version, for APIs that cannot show siblings. Raises NotFound."""
-        return (await self.stat(name)).files[0]
+    async def newest(self, name: FileName, version_id: str | None = None) -> Version:
+        """Return a file's newest version or the one with an id, for APIs without siblings. Raises like `stat`."""
+        return (await self.stat(name, version_id=version_id)).files[0]
 
     def open(
         self, name: FileName, version: Version, ranges: Sequence[tuple[int, int]], client: Client | None = None
@@ -91,28 +103,64 @@ class FileGateway:
 
     async def copy(self, source: CopySource, write: Write, attributes: CopyAttributes) -> Written:
         """Copy or move a file without moving its chunks. Raises what `copy_file` raises."""
+        is_by_id, source_id = source.version_id is not None, source.version_id or ""
+        if is_by_id and source.is_moved:
+            raise RequestInvalid("version_id", "a move takes the current version; copy an older one instead")
         # Before the guard, so that a copy from a missing bucket does not create the target's.
         origin = await self._planner.target(
             Write(source.name, request=source.request), await self._buckets.find(source.name.bucket)
         )
-        read = partial(self.stat, source.name, write.quorum, source.session)
+
+        async def read() -> Record:
+            nonlocal source_id
+            record = await self.stat(source.name, write.quorum, source.session, source.version_id)
+            source_id = record.files[0].version_id or source_id
+            return record
+
         async with self._planner.guard(write) as policy:
             target = await self._planner.target(write, policy)
-            receipt = await copy_file(self._assembly, origin, target, read, attributes, is_move=source.is_moved)
-            return Written(receipt, policy.is_available)
+            receipt = await copy_file(
+                self._assembly, origin, target, read, attributes, is_move=source.is_moved, is_by_id=is_by_id
+            )
+            return Written(receipt, policy.is_available, source_id)
 
-    async def amend(self, name: FileName, attributes: CopyAttributes) -> Written:
-        """Change the attributes of a file, and retry if another client replaces it meanwhile. Raises the last attempt's
-        PreconditionFailed or OutcomeUnknown, and otherwise like `copy`."""
-        attempt = partial(self.copy, CopySource(name), Write(name), attributes)
+    async def amend(self, name: FileName, attributes: CopyAttributes, lock: Lock = NO_LOCK) -> Written:
+        """Change the attributes of a file, and retry if another client replaces it meanwhile. In a versioned bucket
+        this adds a version, with this lock. Raises the last attempt's PreconditionFailed or OutcomeUnknown, and
+        otherwise like `copy`."""
+        attempt = partial(self.copy, CopySource(name), Write(name, lock=lock), attributes)
         for _ in range(AMEND_ATTEMPTS_MAX - 1):
             with suppress(PreconditionFailed, OutcomeUnknown):
                 return await attempt()
         return await attempt()
 
     async def delete(self, write: Write) -> Written:
-        """Delete a file. Raises what `Publisher.delete` raises."""
+        """Delete a file; a versioned bucket keeps it under a delete marker. Raises what `Publisher.delete` raises."""
         # No guard: a tombstone in a deleted bucket loses nothing.
         policy = await self._buckets.find(write.name.bucket)
         receipt = await self._assembly.publisher.delete(await self._planner.target(write, policy))
         return Written(receipt, policy.is_available)
+
+    async def change(self, name: FileName, change: Change, override: QuorumOverride = NO_OVERRIDE) -> Version:
+        """Remove a version for good, or change its tags or its lock in place; return that version. A file in an
+        unversioned bucket counts as the null version. Raises VersionIdInvalid, and what `Committer.change` raises."""
+        if change.version_id is not None:
+            check_version_id(change.version_id)
+        quorum = self._buckets.quorum(await self._buckets.find(name.bucket), *override, is_write=True)
+        versioning = await self._buckets.versioning(name.bucket)
+        if not isinstance(change, Purge | SetTags):
+            check_lockable(name.bucket, versioning)
+        elif not versioning.is_versioned:
+            return await self._change_plain(name, change, override)
+        return (await self._assembly.committer.change(name.key, change, quorum)).version
+
+    async def _change_plain(self, name: FileName, change: Purge | SetTags, override: QuorumOverride) -> Version:
+        if isinstance(change, SetTags):
+            if change.version_id is not None:
+                await self.newest(name, change.version_id)
+            return (await self.amend(name, Attributes(tags=change.tags, keeps_date=True))).receipt.version
+        version = await self.newest(name, change.version_id)
+        if change.guard is not None:
+            raise PreconditionFailed("version", version.etag)
+        await self.delete(Write(name, change.condition, replaces=Replaces.CURRENT, quorum=override))
+        return version

@@ -1,6 +1,7 @@
 """The file service's multipart uploads."""
 
 from dynafs.contents.chunker import BodyInfo
+from dynafs.files.history.locks import NO_LOCK
 from dynafs.gateway.planner import Planner
 from dynafs.gateway.requests import Write
 from dynafs.multipart.open_uploads import OpenUploads
@@ -22,9 +23,10 @@ class MultipartGateway:
         self, write: Write, body: BodyInfo, checksum_algorithm: str = "", *, is_listed: bool = False
     ) -> tuple[str, UploadSession]:
         """Begin an upload; return its id and its state. body: of the whole file. See `UploadSession` for the other
-        parameters. Raises QuotaExceeded."""
+        parameters. Raises QuotaExceeded, LockNotEnabled, RetentionInvalid."""
         # A bucket that is being deleted waits for this, and then deletes its listed uploads.
         async with self._planner.guard(write) as policy:
+            await self._planner.check_lock(write)
             session = UploadSession(
                 bucket=write.name.bucket,
                 path=write.name.path,
@@ -35,6 +37,7 @@ class MultipartGateway:
                 has_md5_etags=body.has_md5_etag,
                 checksum_algorithm=checksum_algorithm,
                 is_listed=is_listed,
+                lock=None if write.lock == NO_LOCK else write.lock,
             )
             return await self._sessions.begin(session), session
 
@@ -46,4 +49,7 @@ class MultipartGateway:
         # An upload does not bring back a bucket that was deleted after it began.
         async with self._planner.guard(write._replace(creates_bucket=False)) as policy:
             target = await self._planner.target(write, policy)
+            if session.lock is not None:
+                # It was checked when the upload began; its date may have passed since.
+                target = target._replace(lock=session.lock)
             return await self._sessions.complete(upload_id, session, target, wanted), policy.is_available

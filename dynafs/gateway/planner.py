@@ -8,30 +8,48 @@ from dynafs.contents.publish import Target
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import RequestInvalid
 from dynafs.files import FileName, StoredPolicy
+from dynafs.files.history.locks import NO_LOCK
+from dynafs.files.history.rule import check_lockable
 from dynafs.files.manifest import FILE_CHUNKS_MAX
 from dynafs.gateway.requests import Replaces, Write
+from dynafs.ports import Clock
 from dynafs.quorum import QuorumPolicy
 
 
 class Planner:
     """Decides how files are stored."""
 
-    def __init__(self, writes: BucketWrites, records: ReplicatedRecords, chunk_size_bytes: int | None) -> None:
+    def __init__(
+        self, writes: BucketWrites, records: ReplicatedRecords, clock: Clock, chunk_size_bytes: int | None
+    ) -> None:
         """chunk_size_bytes: overrides that of every bucket."""
-        self._writes, self._buckets = writes, writes.buckets
+        self._writes, self._buckets, self._clock = writes, writes.buckets, clock
         self._records, self._chunk_size_bytes = records, chunk_size_bytes
 
     def guard(self, write: Write) -> BucketWrite:
         """Return a context in which the bucket of a write cannot be deleted. Its value is the bucket's policy."""
-        return self._writes.of(write.name.bucket, is_new=write.creates_bucket)
+        return self._writes.of(write.name.bucket, is_new=write.creates_bucket and write.lock == NO_LOCK)
 
     async def target(self, write: Write, policy: StoredPolicy) -> Target:
-        """Return the target of a write in a bucket of this policy. Raises PolicyRefused, ReadQuorumLost."""
-        name, condition, request, replaces, (r, w, consistency), _, _, _ = write
+        """Return the target of a write in a bucket of this policy. Raises PolicyRefused, ReadQuorumLost, and like
+        `check_lock`."""
+        name, condition, request, replaces, (r, w, consistency), _, lock, marks_missing = write
         quorum = self._buckets.quorum(policy, r, w, consistency, is_write=True)
         if replaces is Replaces.CURRENT:
             replaces = await self._current(name, quorum) if policy.keeps_both else None
-        return Target(name, quorum, policy.keeps_both, condition, request, replaces)
+        if lock is not NO_LOCK:
+            await self.check_lock(write)
+        marks_missing = marks_missing and (await self._buckets.versioning(name.bucket)).is_versioned
+        return Target(
+            name, quorum, policy.keeps_both, condition, request, replaces, lock=lock, marks_missing=marks_missing
+        )
+
+    async def check_lock(self, write: Write) -> None:
+        """Refuse the lock of a write before its body is sent. Raises LockNotEnabled, RetentionInvalid."""
+        if write.lock != NO_LOCK:
+            check_lockable(write.name.bucket, await self._buckets.versioning(write.name.bucket))
+        if write.lock.retention is not None:
+            write.lock.retention.check(self._clock.wall_ms())
 
     def plan(self, target: Target, policy: StoredPolicy, body: BodyInfo) -> UploadPlan:
         """Return the plan of an upload. Raises RequestInvalid, with `size_bytes_max`, if the file is too large."""

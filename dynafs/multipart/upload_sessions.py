@@ -29,6 +29,7 @@ from dynafs.contents.upload import Uploader
 from dynafs.coordinator.commit import UNSTAMPED
 from dynafs.errors import DynafsError, NotFound, RequestInvalid, RequestUnderWay
 from dynafs.files import FileName, Version, VersionKind
+from dynafs.files.history.locks import Lock
 from dynafs.files.name import UPLOADS_BUCKET
 from dynafs.files.version import ETAG_DIGEST
 from dynafs.jobs.tasks import BoundedTasks
@@ -52,7 +53,8 @@ class UploadSession(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
 
     metadata: as in `Version`. has_md5_etags: whether the ETags of its parts are their MD5, and that of the file is made
     of them as in S3. checksum_algorithm: that all parts have, in lower case, empty if they may differ. is_listed:
-    whether `OpenUploads` lists it. result: the stamp of its version once it is complete.
+    whether `OpenUploads` lists it. result: the stamp of its version once it is complete. lock: of that version, None
+    if the client asked for none.
     """
 
     bucket: str
@@ -68,6 +70,8 @@ class UploadSession(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
     stored_on: list[str] = []
     size_bytes: int = 0
     etag: str = ""
+    lock: Lock | None = None
+    version_id: str = ""
 
     @property
     def name(self) -> FileName:
@@ -211,7 +215,7 @@ class UploadSessions:
         version = receipt.version
         done = msgspec.structs.replace(
             session, result=str(version.stamp), stored_on=receipt.stored_on, size_bytes=version.size_bytes,
-            etag=version.etag,
+            etag=version.etag, version_id=version.version_id,
         )  # fmt: skip
         try:
             await asyncio.gather(self._store(upload_id, done), self._delist(upload_id, session))

@@ -29,7 +29,7 @@ UNAFFECTED = (
 CONFIRMING = (
     messages.StoreRecord | messages.StoreChunk | messages.StatChunks | messages.ScanRecords | messages.CompareRecords
 )
-COMMITS = messages.CommitVersion | messages.CommitIf
+COMMITS = messages.CommitVersion | messages.CommitIf | messages.CommitChange
 READS = messages.ReadRecord | messages.PrepareRecord | messages.ListRecords | messages.ListRanges | messages.ReadRows
 #: Requests that are combined with an earlier reply of this node into a quorum.
 QUORUM = READS | messages.StoreRecord

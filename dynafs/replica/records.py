@@ -111,7 +111,7 @@ class RecordService:
         newest = stored_record(data).newest
         if newest is not None and newest.stamp > stamp:
             raise Promised(newest.stamp.time)
-        return Answer(RecordReply(record_digest(data)), data)
+        return Answer(RecordReply(record_digest(data), wall_ms=self._stamps.wall_ms()), data)
 
     def store(self, peer: str, request: StoreRecord, body: bytes | bytearray) -> Storing:
         """Merge a record into the local one, and store the hint of the request."""

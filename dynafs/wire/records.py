@@ -13,6 +13,7 @@ from blake3 import blake3
 
 from dynafs.causality import Context
 from dynafs.errors import RemoteProtocolError
+from dynafs.files.history.changes import Add, Change
 from dynafs.files.version import EMPTY, Record, Version, VersionKind
 from dynafs.wire.checksummed import PREFIX_SIZE_BYTES, unwrap, wrap
 
@@ -42,6 +43,7 @@ _record_decoder: msgspec.msgpack.Decoder[_Plain] = msgspec.msgpack.Decoder(_Plai
 _sizes_decoder = msgspec.msgpack.Decoder(tuple[msgspec.Raw, list[_Size]])
 _context_decoder = msgspec.msgpack.Decoder(dict[str, int])
 _version_decoder = msgspec.msgpack.Decoder(Version)
+_change_decoder: msgspec.msgpack.Decoder[Add | Change] = msgspec.msgpack.Decoder(Add | Change)
 #: Positions of the fields that listing rows leave out, their replacement, and the kind of versions with a file.
 _CONTENTS = tuple(Version.__struct_fields__.index(name) for name in ("inline", "manifest"))
 _MANIFEST = Version.__struct_fields__.index("manifest")
@@ -133,6 +135,16 @@ def encode_version(version: Version) -> bytes:
 def decode_version(data: bytes | bytearray | memoryview) -> Version:
     """Return the version. Raises RemoteProtocolError if the bytes are damaged or not a version."""
     return _decode(_version_decoder, data)
+
+
+def encode_change(change: Add | Change) -> bytes:
+    """Return the bytes of a change of a versioned file, in the format of a record."""
+    return wrap(RECORD_FORMAT, _encoder.encode(change))
+
+
+def decode_change(data: bytes) -> Add | Change:
+    """Return the change. Raises RemoteProtocolError if the bytes are damaged or not a change."""
+    return _decode(_change_decoder, data)
 
 
 def record_digest(data: bytes) -> bytes:

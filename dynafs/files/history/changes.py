@@ -1,11 +1,21 @@
-"""The changes that a request can make to an existing version. A version_id of None names the current version."""
+"""The changes that a request can make to a versioned file. A version_id of None names the current version."""
 
 from enum import StrEnum
 
 import msgspec
 
 from dynafs.files.history.locks import Retention
+from dynafs.files.version import Version
 from dynafs.files.write_condition import WriteCondition
+
+
+class Add(msgspec.Struct, frozen=True, tag=True):
+    """Add a version, or a delete marker if the draft is a tombstone. condition: on the current version. marks_missing:
+    add a marker even if there is no file."""
+
+    draft: Version
+    condition: WriteCondition | None = None
+    marks_missing: bool = False
 
 
 class Guard(StrEnum):
@@ -16,12 +26,13 @@ class Guard(StrEnum):
 
 
 class Purge(msgspec.Struct, frozen=True, tag=True):
-    """Remove a version for good. condition: on that version."""
+    """Remove a version for good. condition: on that version. revision: which it must still have, 0 for any."""
 
     version_id: str
     bypasses_governance: bool = False
     guard: Guard | None = None
     condition: WriteCondition | None = None
+    revision: int = 0
 
 
 class SetTags(msgspec.Struct, frozen=True, tag=True):
@@ -47,4 +58,5 @@ class SetLegalHold(msgspec.Struct, frozen=True, tag=True):
 
 
 Amendment = SetTags | SetRetention | SetLegalHold
+#: A change of an existing version.
 Change = Purge | Amendment

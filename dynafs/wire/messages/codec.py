@@ -20,6 +20,8 @@ from dynafs.wire.messages.message import Message, Stored
 from dynafs.wire.messages.operations import CloseBucket, DrainCommits, Drained, OperatorRequest, Report, ReportRequest
 from dynafs.wire.messages.positions import KnownPosition, ReportPosition
 from dynafs.wire.messages.records import (
+    ClockReply,
+    CommitChange,
     CommitIf,
     CommitReply,
     CommitVersion,
@@ -28,6 +30,7 @@ from dynafs.wire.messages.records import (
     PrepareRecord,
     PulledRecords,
     PullRecords,
+    ReadClock,
     ReadRecord,
     ReapRecords,
     RecordReply,
@@ -65,6 +68,8 @@ Request = (
     | CommitVersion
     | PrepareRecord
     | CommitIf
+    | CommitChange
+    | ReadClock
     | HealingRequest
     | RingRequest
     | ReadPulled
@@ -86,6 +91,7 @@ Reply = (
     | RowsReply
     | FileCounts
     | CommitReply
+    | ClockReply
     | PulledRecords
     | Differing
     | LeafRows

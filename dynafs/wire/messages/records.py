@@ -14,11 +14,13 @@ NEWEST_SINCE = 4
 
 class RecordReply(Message, frozen=True):
     """digest: empty when there is no record. Body: the encoded record when requested, otherwise the encoded context
-    when `context_in_body`, for contexts that may be too large for a head."""
+    when `context_in_body`, for contexts that may be too large for a head. wall_ms: the owner's clock in the reply to
+    PrepareRecord, since wire version 5."""
 
     digest: bytes
     context: dict[str, int] = msgspec.field(default_factory=dict)
     context_in_body: bool = False
+    wall_ms: int = 0
 
 
 class ReadRecord(Question[RecordReply], frozen=True):
@@ -67,7 +69,8 @@ class PrepareRecord(Question[RecordReply], frozen=True):
 
 
 class CommitReply(Message, frozen=True):
-    """The write's stamp, and the nodes that had stored it when it was confirmed."""
+    """The write's stamp, and the nodes that had stored it when it was confirmed. Body, in a versioned bucket: the
+    version that was added, amended or removed, without its contents."""
 
     stamp: Stamp
     stored_on: list[str]
@@ -108,6 +111,33 @@ class CommitIf(Question[CommitReply], frozen=True):
     n: Count = 0
     asked_r: Count = 0
     asked_w: Count = 0
+
+
+class CommitChange(Question[CommitReply], frozen=True):
+    """Apply the change in the body to a file in a versioned bucket. The fields are as in CommitVersion."""
+
+    since: ClassVar[int] = 5
+
+    key: bytes
+    r: Count
+    w: Count
+    commit_id: bytes
+    ring_version: int
+    n: Count
+    asked_r: Count
+    asked_w: Count
+
+
+class ClockReply(Message, frozen=True):
+    """A node's wall clock, in Unix milliseconds."""
+
+    wall_ms: Count
+
+
+class ReadClock(Question[ClockReply], frozen=True):
+    """Return the wall clock."""
+
+    since: ClassVar[int] = 5
 
 
 class ScannedRecords(Message, frozen=True):

@@ -1,0 +1,45 @@
+"""The time according to a majority of a file's owners."""
+
+import asyncio
+from collections.abc import Mapping
+
+from dynafs.errors import ClocksDisagree
+from dynafs.files.history.times import AgreedTime, agreed_time
+from dynafs.jobs.tasks import note_failure
+from dynafs.membership.cluster import Cluster
+from dynafs.peers.dispatcher import Dispatcher
+from dynafs.ports import Answer, Clock
+from dynafs.ring import file_hash
+from dynafs.wire.messages import ClockReply, ReadClock
+
+
+class OwnerClocks:
+    """Compares the clocks of owners, and tells peers this node's."""
+
+    def __init__(self, cluster: Cluster, clock: Clock, max_clock_skew_ms: int) -> None:
+        self._cluster, self._clock, self._skew_ms = cluster, clock, max_clock_skew_ms
+
+    def register(self, dispatcher: Dispatcher) -> None:
+        """Register the handler that returns this node's clock."""
+        dispatcher.register(ReadClock, lambda _peer, _request, _body: Answer(ClockReply(self._clock.wall_ms())))
+
+    async def agree(self, key: bytes, known: Mapping[str, int]) -> AgreedTime:
+        """Return the time of a majority. known: {owner: its clock}; the others are asked only if these are too few or
+        disagree. Raises ClocksDisagree."""
+        sets = self._cluster.view.writers(file_hash(key))
+        count, clocks = max(map(len, sets)), dict(known)
+        if (now := agreed_time(clocks.values(), count, self._skew_ms)) is not None:
+            return now
+        others = sorted({node for owners in sets for node in owners} - clocks.keys())
+        calls = {node: self._cluster.call(node, ReadClock()) for node in others}
+        for call in calls.values():
+            call.add_done_callback(note_failure)
+        while calls:
+            await asyncio.wait(calls.values(), return_when=asyncio.FIRST_COMPLETED)
+            for node in [node for node, call in calls.items() if call.done()]:
+                call = calls.pop(node)
+                if not call.cancelled() and call.exception() is None:
+                    clocks[node] = call.result().message.wall_ms
+            if (now := agreed_time(clocks.values(), count, self._skew_ms)) is not None:
+                return now
+        raise ClocksDisagree(clocks)

@@ -1,0 +1,116 @@
+"""One decision of a head: what an owner does between the promise and the accept."""
+
+import asyncio
+from typing import NamedTuple
+
+from dynafs.causality import Stamp
+from dynafs.coordinator.decision import Goal, Standing, keep
+from dynafs.coordinator.history.clocks import OwnerClocks
+from dynafs.coordinator.history.rows import Rows
+from dynafs.errors import (
+    DynafsError,
+    NotFound,
+    Overloaded,
+    PreconditionFailed,
+    QuorumError,
+    VersionIsMarker,
+    VersionLocked,
+    WriteQuorumLost,
+)
+from dynafs.files import FileName, Version
+from dynafs.files.history.changes import Add, Change, Purge
+from dynafs.files.history.ids import NULL_ID
+from dynafs.files.history.rule import Rule, Step, adopted, no_version, target_id, without_note
+from dynafs.files.versioning import Versioning
+from dynafs.quorum import QuorumPolicy
+
+
+class HeadServices(NamedTuple):
+    """What the decision of a head uses. timeout_s: for all work on rows in one attempt."""
+
+    rows: Rows
+    clocks: OwnerClocks
+    timeout_s: float
+
+
+class HeadGoal(Goal):
+    """Applies a change to a head; without a change, only finishes its note.
+
+    A decision can end before the change is judged, because the head had to be settled or adopted first. Then there is
+    neither a result nor a refusal.
+    """
+
+    def __init__(
+        self,
+        services: HeadServices,
+        name: FileName,
+        policy: QuorumPolicy,
+        change: Add | Change | None,
+        versioning: Versioning,
+        settled: Version | None,
+    ) -> None:
+        """settled: a head that is known to have taken effect."""
+        super().__init__(name.key, policy, keep)
+        self._services, self._name, self._change, self._versioning = services, name, change, versioning
+        self._settled = None if settled is None else settled.stamp
+        # A plain write that failed before versioning was turned on must not surface above a head.
+        self.above = versioning.floor
+        #: {stamp of an attempt: the version that it adds, amends or removes}
+        self.results: dict[Stamp, Version] = {}
+        #: why the last attempt left the head alone; true only once the decision has settled that head
+        self.refusal: DynafsError | None = None
+
+    async def wanted(self, standing: Standing, stamp: Stamp) -> Version | None:
+        """Return the next head once the rows that it relies on are stored."""
+        self.refusal = None
+        try:
+            async with asyncio.timeout(self._services.timeout_s):
+                return await self._next_head(standing, stamp)
+        except (NotFound, PreconditionFailed, VersionIsMarker, VersionLocked) as error:
+            self.refusal = error
+            return None
+        except TimeoutError:
+            raise Overloaded("the owners of this file's older versions are too slow") from None
+        except QuorumError as error:
+            # The outcome of a change is that of its head, whatever became of a row.
+            outcome = "unknown" if self.offered else "not_written"
+            raise WriteQuorumLost(error.needed, error.answered, error.failures, outcome) from error
+
+    async def _next_head(self, standing: Standing, stamp: Stamp) -> Version | None:
+        name, head, change, rows = self._name, standing.version, self._change, self._services.rows
+        if head is not None and head.history is not None:
+            if not self._is_settled(standing):
+                return None
+            if head.history.note is not None:
+                await rows.apply_note(name, head.history, stamp, self.policy)
+                head = without_note(head)
+        if change is None:
+            return None if head is standing.version else head
+        row_id = target_id(name, head, change)
+        if head is not None and head.is_file and head.history is None:
+            return adopted(head)
+        rule = Rule(name, head, self._versioning, await self._services.clocks.agree(self.key, standing.clocks_ms))
+        step = rule.add(change.draft) if isinstance(change, Add) else await self._changed(rule, head, row_id, change)
+        if step.archive is not None:
+            await rows.store(name.row(step.archive.internal_id), step.archive, stamp, self.policy)
+        self.results[stamp] = step.result
+        return step.head
+
+    def _is_settled(self, standing: Standing) -> bool:
+        """Return whether the head has taken effect. One that a minority holds may yet be lost, so no row may be written
+        from it."""
+        return standing.is_held or (standing.version is not None and standing.version.stamp == self._settled)
+
+    async def _changed(self, rule: Rule, head: Version | None, row_id: str, change: Change) -> Step:
+        assert head is not None
+        name, rows = self._name, self._services.rows
+        target = await rows.version(name, head, row_id, self.policy)
+        if target is None:
+            # The row may be gone because another node has replaced the null version since the promise. Storing the
+            # head again proves that none has.
+            self.is_fresh = change.version_id == NULL_ID
+            raise no_version(name, change.version_id or row_id)
+        if not isinstance(change, Purge):
+            return rule.amend(target, change)
+        rule.check_purge(target, change)
+        return rule.purge(target, await rows.successor(name, head, self.policy) if target is head else None)

@@ -1,0 +1,82 @@
+"""Quorum reads and writes of rows."""
+
+from collections.abc import Awaitable, Callable
+
+from msgspec.structs import replace
+
+from dynafs.causality import Stamp
+from dynafs.coordinator.decision import Decider, Goal
+from dynafs.coordinator.records import ReplicatedRecords
+from dynafs.files import FileName, Version
+from dynafs.files.history.fields import History
+from dynafs.files.history.rows import is_below, resolve, version_in, with_note
+from dynafs.files.history.rule import no_version
+from dynafs.quorum import QuorumPolicy
+
+#: Returns the name of the row that follows another one of the same file, None if there is none.
+NextRow = Callable[[FileName, QuorumPolicy], Awaitable[FileName | None]]
+
+
+async def read_version(records: ReplicatedRecords, name: FileName, version_id: str, policy: QuorumPolicy) -> Version:
+    """Return the version or delete marker with a client's id. Raises NotFound, ReadQuorumLost."""
+    missing = ""
+    # Another null version may have replaced the one that the head named, so a missing row needs a second look.
+    while (head := (await records.read(name.key, policy)).newest) is not None:
+        row_id = resolve(head, version_id)
+        if row_id in ("", missing):
+            break
+        if (version := await _read(records, name.row(row_id), head, policy)) is not None:
+            return version
+        missing = row_id
+    raise no_version(name, version_id)
+
+
+async def _read(records: ReplicatedRecords, row: FileName, head: Version, policy: QuorumPolicy) -> Version | None:
+    if row.row_id == head.internal_id:
+        return head
+    return version_in((await records.read(row.key, policy)).newest, head)
+
+
+class Rows:
+    """The rows of files, for the owner that decides their heads. Calls raise QuorumError."""
+
+    def __init__(self, records: ReplicatedRecords, decider: Decider, next_row: NextRow) -> None:
+        self._records, self._decider, self._next_row = records, decider, next_row
+
+    async def version(self, name: FileName, head: Version, row_id: str, policy: QuorumPolicy) -> Version | None:
+        """Return the version with an internal id, current or not; None if there is none."""
+        return await _read(self._records, name.row(row_id), head, policy)
+
+    async def successor(self, name: FileName, head: Version, policy: QuorumPolicy) -> Version | None:
+        """Return the newest noncurrent version, None if there is none."""
+        if head.history is None or not head.history.older:
+            return None
+        row = name.row(head.internal_id)
+        while (following := await self._next_row(row, policy)) is not None:
+            if (version := await _read(self._records, following, head, policy)) is not None:
+                return version
+            row = following
+        return None
+
+    async def apply_note(self, name: FileName, history: History, stamp: Stamp, policy: QuorumPolicy) -> None:
+        """Make a row what the note of a head says. stamp: see `store`."""
+        note = history.note
+        assert note is not None
+        row = name.row(note.row_id)
+        before = None if note.is_removed else (await self._records.read(row.key, policy)).newest
+        if (after := with_note(before, note, history.revision)) is not None:
+            await self.store(row, after, stamp, policy)
+
+    async def store(self, row: FileName, version: Version, stamp: Stamp, policy: QuorumPolicy) -> None:
+        """Write a row, unless it has this revision or a later one.
+
+        stamp: the promise under which the head was read. A later head is only ever read under a greater promise, so
+        these stamps order rows as their revisions do, and one round is enough. If the row's owners have seen a greater
+        stamp, the revisions have to be compared.
+        """
+        assert version.history is not None
+        revision = version.history.revision
+        goal = Goal(row.key, policy, lambda held: version if is_below(held, revision) else None)
+        if not await self._decider.try_store(goal, replace(version, stamp=stamp, lineage=None)):
+            goal.above = stamp.time
+            await self._decider.decide(goal)

@@ -1,0 +1,101 @@
+"""Changes of versioned files at the owner that decides them."""
+
+from contextlib import suppress
+from weakref import WeakValueDictionary
+
+from msgspec.structs import replace
+
+from dynafs.coordinator.commit_gate import CommitGate
+from dynafs.coordinator.conditional_write import Turns
+from dynafs.coordinator.decision import Decider, Decision
+from dynafs.coordinator.forwarding import Receipt
+from dynafs.coordinator.history.head_goal import HeadGoal, HeadServices
+from dynafs.coordinator.records import ReplicatedRecords
+from dynafs.errors import (
+    DynafsError,
+    LockNotEnabled,
+    NotFound,
+    Overloaded,
+    PreconditionFailed,
+    ReadQuorumLost,
+    WriteQuorumLost,
+)
+from dynafs.files import FileName, Version
+from dynafs.files.history.changes import Add, Change
+from dynafs.files.history.rule import target_id
+from dynafs.files.versioning import UNVERSIONED, Versioning
+from dynafs.ports import Store
+from dynafs.quorum import QuorumPolicy
+from dynafs.storage.index.stored import stored_record
+
+#: Decisions for one change; all but the last one settle or adopt the head.
+DECISIONS_MAX = 8
+
+
+class HistoryWriter:
+    """Changes the heads and rows of files."""
+
+    def __init__(self, reader: ReplicatedRecords, store: Store, decider: Decider, services: HeadServices) -> None:
+        self._reader, self._store, self._decider, self._services = reader, store, decider, services
+        self._turns = WeakValueDictionary[bytes, Turns]()
+
+    async def write(self, key: bytes, change: Add | Change, policy: QuorumPolicy, gate: CommitGate) -> Receipt:
+        """Apply a change to a file that this node owns. Raises what `Committer.change` does."""
+        name = FileName.from_key(key)
+        async with self._turns.setdefault(key, Turns()).take(self._services.timeout_s) as turns:
+            with await gate.enter(key) as versioning:
+                if not versioning.is_versioned:
+                    if isinstance(change, Add) and change.draft.history is not None:
+                        raise LockNotEnabled(name.bucket)
+                    raise Overloaded(f"bucket {name.bucket} was replaced by an unversioned one")
+                await self._refuse_early(name, change, policy)
+                receipt = await self._write(name, change, policy, versioning, turns)
+            if _has_note(turns.found):
+                # The change has taken effect. If this fails, the next change or the walk finishes the note.
+                with suppress(DynafsError):
+                    await self._finish_note(name, policy, turns)
+            return receipt
+
+    async def finish_note(self, key: bytes, policy: QuorumPolicy) -> None:
+        """Apply the note of a head to its row, if it has one, and clear it. Raises DynafsError."""
+        async with self._turns.setdefault(key, Turns()).take(self._services.timeout_s) as turns:
+            await self._finish_note(FileName.from_key(key), policy, turns)
+
+    async def _refuse_early(self, name: FileName, change: Add | Change, policy: QuorumPolicy) -> None:
+        """Refuse a change after a read if the local head rules it out: a promise costs writes to disks."""
+        with suppress(NotFound, PreconditionFailed):
+            target_id(name, stored_record(self._store.latest_record(name.key)).newest, change)
+            return
+        try:
+            target_id(name, (await self._reader.read(name.key, policy)).newest, change)
+        except ReadQuorumLost as error:
+            raise WriteQuorumLost(error.needed, error.answered, error.failures, "not_written") from error
+
+    async def _write(
+        self, name: FileName, change: Add | Change, policy: QuorumPolicy, versioning: Versioning, turns: Turns
+    ) -> Receipt:
+        for _ in range(DECISIONS_MAX):
+            goal = HeadGoal(self._services, name, policy, change, versioning, turns.found)
+            decision = await self._decide(goal, turns)
+            head = decision.record.newest
+            if decision.is_written and head is not None and head.stamp in goal.results:
+                return Receipt(replace(goal.results[head.stamp], stamp=head.stamp), decision.stored_on)
+            if goal.refusal is not None and not decision.is_written:
+                raise goal.refusal
+        raise Overloaded("other nodes keep changing this file")
+
+    async def _finish_note(self, name: FileName, policy: QuorumPolicy, turns: Turns) -> None:
+        for _ in range(DECISIONS_MAX):
+            await self._decide(HeadGoal(self._services, name, policy, None, UNVERSIONED, turns.found), turns)
+            if not _has_note(turns.found):
+                return
+        raise Overloaded("other nodes keep changing this file")
+
+    async def _decide(self, goal: HeadGoal, turns: Turns) -> Decision:
+        decision = await self._decider.decide(goal)
+        turns.found = decision.record.newest
+        return decision
+
+
+def _has_note(head: Version | None) -> bool:
+    return head is not None and head.history is not None and head.history.note is not None

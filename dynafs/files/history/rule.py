@@ -1,0 +1,181 @@
+"""What a change makes of a head. Conditions and locks are judged here and nowhere else, for all APIs."""
+
+from datetime import UTC, datetime
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from dynafs.causality.stamp import hybrid_time
+from dynafs.errors import LockNotEnabled, NotFound, PreconditionFailed, VersionIsMarker, VersionLocked
+from dynafs.files.history.changes import Add, Amendment, Change, Guard, Purge, SetLegalHold, SetRetention, SetTags
+from dynafs.files.history.fields import History, Note
+from dynafs.files.history.ids import internal_id
+from dynafs.files.history.locks import NO_LOCK, Retention
+from dynafs.files.history.rows import amended, resolve, row_of
+from dynafs.files.history.times import AgreedTime
+from dynafs.files.name import FileName
+from dynafs.files.version import TAGS_FIELD, UNSTAMPED, Version, VersionKind
+from dynafs.files.versioning import Versioning
+
+
+class Step(NamedTuple):
+    """head: the next one. result: the version that is added, amended or removed. archive: a row that must be stored
+    before the head is."""
+
+    head: Version
+    result: Version
+    archive: Version | None = None
+
+
+def no_file(name: FileName, head: Version | None) -> NotFound:
+    """Return the error for a head that holds no file."""
+    return NotFound("file", str(name), head.version_id if head is not None and head.is_marker else "")
+
+
+def no_version(name: FileName, version_id: str) -> NotFound:
+    """Return the error for an unknown version id."""
+    return NotFound("version", f"{version_id} of {name}")
+
+
+def check_is_file(name: FileName, version: Version) -> Version:
+    """Return a version that was asked for by its id. Raises VersionIsMarker."""
+    if version.is_marker:
+        raise VersionIsMarker(str(name), version.version_id, version.modified_ms)
+    return version
+
+
+def check_lockable(bucket: str, versioning: Versioning) -> None:
+    """Raise LockNotEnabled unless the versions in a bucket can be locked."""
+    if not versioning.object_lock:
+        raise LockNotEnabled(bucket)
+
+
+def target_id(name: FileName, head: Version | None, change: Add | Change) -> str:
+    """Return the internal id of the version that a change applies to, empty if it adds one. Raises NotFound and
+    PreconditionFailed if the head alone rules the change out."""
+    is_file = head is not None and head.is_file
+    if isinstance(change, Add):
+        if change.condition is not None and (failure := change.condition.failure(head)):
+            raise failure
+        if not (is_file or change.draft.is_file or change.marks_missing):
+            raise no_file(name, head)
+        return ""
+    if change.version_id is None:
+        if head is None or not is_file:
+            raise no_file(name, head)
+        return head.internal_id
+    if head is None or not (row_id := resolve(head, change.version_id)):
+        raise no_version(name, change.version_id)
+    return row_id
+
+
+def adopted(plain: Version) -> Version:
+    """Return a plain file as the null version. This is a write of its own: until then its number, and so the name of
+    its row, changes whenever a repair renews its stamp."""
+    number = plain.number
+    return replace(plain, history=History(number, number, is_null=True, null_id=plain.internal_id, first=number))
+
+
+def without_note(head: Version) -> Version:
+    """Return a head after its note has reached the row."""
+    assert head.history is not None
+    return replace(head, history=replace(head.history, revision=head.history.revision + 1, note=None))
+
+
+class Rule:
+    """Judges a change of one head, which has no note and is no plain file."""
+
+    def __init__(self, name: FileName, head: Version | None, versioning: Versioning, now: AgreedTime) -> None:
+        self._name, self._versioning, self._now = name, versioning, now
+        self._head = head or Version(UNSTAMPED, VersionKind.TOMBSTONE)
+        before = self._head.history or History()
+        self._next = replace(before, revision=max(before.revision + 1, hybrid_time(now.latest_ms)))
+
+    def add(self, draft: Version) -> Step:
+        """Make a draft the current version; a tombstone becomes a delete marker. Raises LockNotEnabled."""
+        head, before, is_null = self._head, self._next, not self._versioning.is_enabled
+        lock, default = draft.lock, self._versioning.default_retention
+        if lock != NO_LOCK:
+            check_lockable(self._name.bucket, self._versioning)
+        if draft.is_file and lock.retention is None and default is not None:
+            lock = replace(lock, retention=Retention(default.mode, default.until_ms(self._now.latest_ms)))
+        # The null version that this replaces has no lock: a bucket with Object Lock cannot be suspended.
+        note = Note(before.null_id, is_removed=True) if is_null and before.null_id else None
+        number = before.revision
+        history = History(
+            number, number, is_null, not draft.is_file, lock,
+            older=max(before.older + head.is_version - (note is not None), 0),
+            null_id=internal_id(number, draft.upload_id) if is_null else before.null_id,
+            note=note, first=before.first or number,
+        )  # fmt: skip
+        version, is_kept = replace(draft, history=history), head.is_version and not (is_null and before.is_null)
+        return Step(version, version, row_of(head) if is_kept else None)
+
+    def check_purge(self, target: Version, change: Purge) -> None:
+        """Raise PreconditionFailed or VersionLocked unless a version may be removed."""
+        is_current = self._is_current(target)
+        holds = {
+            None: True,
+            Guard.NONCURRENT: not is_current,
+            Guard.LONE_MARKER: is_current and target.is_marker and not self._next.older,
+        }
+        if not holds[change.guard] or change.revision not in (0, (target.history or History()).revision):
+            raise PreconditionFailed("version", target.etag or None)
+        if change.condition is not None and (failure := change.condition.failure(target)):
+            raise failure
+        if target.lock.legal_hold:
+            raise VersionLocked(str(self._name), target.version_id, "it has a legal hold")
+        self._check_retention(target, None, bypasses_governance=change.bypasses_governance)
+
+    def purge(self, target: Version, successor: Version | None) -> Step:
+        """Remove a version that passed `check_purge`. successor: if it is the current one, the next older version."""
+        row_id, before = target.internal_id, self._next
+        # The current version may have a row, too: from an overwrite that failed, or from when it was noncurrent.
+        history = replace(
+            before, older=max(before.older - 1, 0), note=Note(row_id, is_removed=True),
+            null_id="" if before.null_id == row_id else before.null_id,
+        )  # fmt: skip
+        if not self._is_current(target):
+            return Step(replace(self._head, history=history), target)
+        if successor is None or (own := successor.history) is None:
+            empty = History(history.revision, note=history.note, first=history.first)
+            return Step(Version(UNSTAMPED, VersionKind.TOMBSTONE, history=empty), target)
+        history = replace(
+            history, number=own.number, is_null=own.is_null, is_marker=own.is_marker, lock=own.lock, has_row=True
+        )
+        return Step(replace(successor, history=history), target)
+
+    def amend(self, target: Version, change: Amendment) -> Step:
+        """Change the tags or the lock of a version. Raises VersionIsMarker, LockNotEnabled, RetentionInvalid,
+        VersionLocked."""
+        check_is_file(self._name, target)
+        tags, lock = target.metadata.get(TAGS_FIELD, ""), target.lock
+        if not isinstance(change, SetTags):
+            check_lockable(self._name.bucket, self._versioning)
+        match change:
+            case SetTags():
+                tags = change.tags
+            case SetLegalHold():
+                lock = replace(lock, legal_hold=change.is_on)
+            case SetRetention():
+                if change.retention is not None:
+                    change.retention.check(self._now.earliest_ms)
+                self._check_retention(target, change.retention, bypasses_governance=change.bypasses_governance)
+                lock = replace(lock, retention=change.retention)
+        version = amended(target, tags, lock, self._next.revision)
+        if self._is_current(target):
+            return Step(version, version)
+        note = Note(target.internal_id, tags=tags, lock=lock)
+        return Step(replace(self._head, history=replace(self._next, note=note)), version)
+
+    def _is_current(self, version: Version) -> bool:
+        return version.internal_id == self._head.internal_id
+
+    def _check_retention(self, target: Version, wanted: Retention | None, *, bypasses_governance: bool) -> None:
+        held = target.lock.retention
+        if held is None or held.is_kept_by(wanted):
+            return
+        if held.binds(self._now.earliest_ms, bypasses_governance=bypasses_governance):
+            until = datetime.fromtimestamp(held.until_ms // 1000, UTC)
+            reason = f"it has a {held.mode} retention until {until:%Y-%m-%dT%H:%M:%SZ}"
+            raise VersionLocked(str(self._name), target.version_id, reason)
