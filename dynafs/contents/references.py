@@ -164,7 +164,7 @@ class ReferenceNotifier:
 
 
 async def all_chunk_ids(files: FileReader, key: bytes, version: Version) -> AsyncIterator[tuple[bytes, ...]]:
-    """Yield the ids of a version's chunks and manifest pages, at most 1024 at a time."""
+    """Yield the ids of a version's chunks and manifest pages, at most 1024 at a time. key: of its file or row."""
     manifest = version.manifest
     if manifest is None:
         return
@@ -172,7 +172,7 @@ async def all_chunk_ids(files: FileReader, key: bytes, version: Version) -> Asyn
     for start in range(0, len(listed), PAGE_CHUNKS):
         yield listed[start : start + PAGE_CHUNKS]
     if manifest.paged:
-        name = FileName.from_key(key)
+        name = FileName.from_key(key).file
         for start in range(0, len(listed) * PAGE_CHUNKS, PAGE_CHUNKS):
             yield await files.chunk_ids(name, version, start, start + PAGE_CHUNKS)
 

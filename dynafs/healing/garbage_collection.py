@@ -28,7 +28,7 @@ from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.errors import DynafsError
 from dynafs.healing.handoff import Handoff
 from dynafs.healing.manifest_scan import ManifestScan
-from dynafs.healing.upload_lookup import UploadLookup
+from dynafs.healing.upload_lookup import Found, UploadLookup
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
@@ -118,7 +118,7 @@ class GarbageCollector:
                 if one in self._dead:
                     still_dead[one] = first_s
             elif found:
-                confirmations.append(self._keep(one, found))
+                confirmations.append(self._keep(one, known))
             elif now_s - first_s >= self._grace_s:
                 expired.append(one)
             elif has_room and len(still_dead) < DEAD_MAX:
@@ -153,7 +153,7 @@ class GarbageCollector:
             upload = one.key, one.upload_id
             try:
                 if known.holders[upload] or upload in known.unsure:
-                    await self._keep(one, known.holders[upload])
+                    await self._keep(one, known)
                 elif not is_within(one, now_ms, 1000 * self._grace_s):
                     await self._store.release_reference(one.chunk_id, one.upload_id)
             except DynafsError as error:
@@ -172,12 +172,16 @@ class GarbageCollector:
             elif outcome is not None:
                 raise outcome
 
-    async def _keep(self, reference: Reference, holders: list[str]) -> None:
+    async def _keep(self, reference: Reference, known: Found) -> None:
         """Confirm a reference if all owners hold the version.
 
         Otherwise a write or delete is under way: check again soon.
         """
-        if set(self._cluster.owners(file_hash(reference.key))) <= set(holders):
+        upload = reference.key, reference.upload_id
+        owners, holders = self._cluster.owners(file_hash(reference.key)), known.holders[upload]
+        # A row has as many owners as its head, but other ones.
+        is_settled = len(holders) >= len(owners) if upload in known.in_rows else set(owners) <= set(holders)
+        if is_settled:
             await self._store.confirm_reference(reference.chunk_id, reference.upload_id, reference.key)
             await self._handoff.hint_chunk(reference)
 

@@ -9,6 +9,9 @@ the chunk. A version that is committed behind the scan has just stored reference
 A record that is handed off could slip past the scan, so a handoff or a restart invalidates it. The scan needs no writes
 and keeps nothing on disk that a crash, a rollback or a downgrade could make wrong.
 
+A version may move from its head on one node to its row on another during the scan. The row is written first, and stays
+even if the version becomes current again. So the scan reads the heads of all members before it reads any rows.
+
 The scan restores the missing references of the chunks in question. The first one after a start does so for all chunks.
 """
 
@@ -16,11 +19,13 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
 from functools import partial
+from itertools import product
 from typing import TypeVar
 
 from dynafs.coordinator.chunks import HedgedChunkRead, ReplicatedChunks
 from dynafs.errors import ChunkUnavailable, DynafsError, PeerError
 from dynafs.files.manifest import split_ids
+from dynafs.files.name import ROWS_PREFIX
 from dynafs.healing.transfer import add_references
 from dynafs.jobs.job import Job
 from dynafs.membership.cluster import Cluster
@@ -35,6 +40,9 @@ PAGE_RECORDS = 256
 PAGE_REFERENCES = 512
 #: Attempts at each read, so that one lost message does not waste a long scan.
 ATTEMPTS_MAX = 3
+#: Ranges of keys, each of which is read on all members before the next. Rows sort last, and no key begins with 0xFF.
+ALL_KEYS = b"", b"\xff"
+PASSES = (b"", ROWS_PREFIX.encode()), (ROWS_PREFIX.encode(), b"\xff")
 
 
 class ManifestScan:
@@ -75,9 +83,11 @@ class ManifestScan:
         view = self._cluster.view
         probe = ScanManifests(b"", 0, view.version)
         tokens = {node: (await self._ask(node, probe)).message.handoff_token for node in view.nodes}
-        for node, token in tokens.items():
-            after: bytes | None = b""
-            while after is not None:
+        # The first switch to versioning changes the ring's version, which fails a scan that is under way.
+        passes = PASSES if view.state.has_history else [ALL_KEYS]
+        for (start, stop), (node, token) in product(passes, tokens.items()):
+            after: bytes | None = start
+            while after is not None and after < stop:
                 await self._job.step()
                 answer = await self._ask(node, ScanManifests(after, PAGE_RECORDS, view.version))
                 if answer.message.handoff_token != token:

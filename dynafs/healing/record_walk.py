@@ -23,6 +23,7 @@ from dynafs.contents.files import FileReader
 from dynafs.contents.references import all_chunk_ids, by_owner
 from dynafs.errors import DynafsError
 from dynafs.files import Version
+from dynafs.files.name import file_key
 from dynafs.healing.handoff import Handoff
 from dynafs.healing.tombstones import TombstoneReaper
 from dynafs.healing.transfer import RATE_BYTES_PER_S_MAX, ChunkRestorer, MissingCopy
@@ -115,7 +116,7 @@ class RecordWalk:
         try:
             for version in stored_record(self._store.read_record(key)).files:
                 async for ids in all_chunk_ids(self._files, key, version):
-                    await self._repair_copies(key, version, ids)
+                    await self._repair_copies(file_key(key), version, ids)
         except DynafsError as error:
             self.job.note(error)
 

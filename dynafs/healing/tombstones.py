@@ -8,7 +8,7 @@ older than `tombstone_grace_s` by its own clock, and no other node may hold any 
 can be under way. If one of them does not answer, the tombstone stays. An owner that missed the removal brings the
 tombstone back to the others, which is harmless: a missing record never counts as newer than an existing one.
 
-Nothing is reaped while the ring changes.
+Nothing is reaped while the ring changes. A head with a delete marker or a note is never reaped.
 
 Tested in the simulator with nodes that are down for long, delayed messages, and clocks that jump.
 """
@@ -19,6 +19,7 @@ from collections.abc import Sequence
 import msgspec
 
 from dynafs.errors import DynafsError, StoreCorrupt
+from dynafs.files.history.upkeep import is_reapable
 from dynafs.membership import DiskHistory
 from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
@@ -81,7 +82,7 @@ class TombstoneReaper:
         except StoreCorrupt:
             # The store has logged it. Other owners repair it; the tombstones beside it need not wait for that.
             return False
-        if not versions or any(one.is_file for one in versions):
+        if not versions or not all(map(is_reapable, versions)):
             return False
         # The promise goes with the record, so it has to be as old.
         newest_ms = max(promised_ms, *(one.stamp.wall_ms for one in versions))

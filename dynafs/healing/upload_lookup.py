@@ -1,7 +1,11 @@
-"""Upload lookup: which nodes still hold a version from an upload. Only those versions keep its chunks in use."""
+"""Upload lookup: which nodes still hold a version from an upload. Only those versions keep its chunks in use.
+
+A reference names the file, so the nodes of its head are asked first. The row of a noncurrent version can be on any
+member; it is written before the version leaves the head, so a lookup in this order cannot miss it.
+"""
 
 import asyncio
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 import msgspec
@@ -23,6 +27,8 @@ class Found(NamedTuple):
     holders: dict[Upload, list[str]]
     #: uploads for which at least one node did not answer
     unsure: set[Upload]
+    #: uploads whose holders have the version in a row
+    in_rows: set[Upload]
 
 
 class UploadLookup:
@@ -33,24 +39,36 @@ class UploadLookup:
         self._cluster, self._note = cluster, note
 
     async def find(self, uploads: Iterable[Upload], nodes_of: Callable[[bytes], Sequence[str]]) -> Found:
-        """Look up uploads at the nodes that `nodes_of` returns for the hash of each file's key, all at the same
-        time."""
-        found = Found({upload: [] for upload in uploads}, set())
+        """Look up uploads at the nodes that `nodes_of` returns for the hash of each file's key, then in the rows of all
+        members."""
+        found = Found({upload: [] for upload in uploads}, set(), set())
         uploads_of: dict[str, list[Upload]] = {}
         for upload in found.holders:
             for node in nodes_of(file_hash(upload[0])):
                 uploads_of.setdefault(node, []).append(upload)
-        requests = [
+        await self._look_up_all(uploads_of, found, in_rows=False)
+        view = self._cluster.view
+        if view.state.has_history:
+            rest = [upload for upload, holders in found.holders.items() if not holders]
+            up = [node for node in view.nodes if self._cluster.is_up(node)]
+            await self._look_up_all(dict.fromkeys(up, rest), found, in_rows=True)
+            found.in_rows.update(upload for upload in rest if found.holders[upload])
+            if len(up) < len(view.nodes):
+                found.unsure.update(rest)
+        return found
+
+    async def _look_up_all(self, uploads_of: Mapping[str, list[Upload]], found: Found, *, in_rows: bool) -> None:
+        request = FindUploads(scans_manifests=True, in_rows=in_rows)
+        pages = [
             (node, node_uploads[start : start + ROWS_MAX])
             for node, node_uploads in uploads_of.items()
             for start in range(0, len(node_uploads), ROWS_MAX)
         ]
-        await asyncio.gather(*(self._look_up(node, some, found) for node, some in requests))
-        return found
+        await asyncio.gather(*(self._look_up(node, request, some, found) for node, some in pages))
 
-    async def _look_up(self, node: str, uploads: list[Upload], found: Found) -> None:
+    async def _look_up(self, node: str, request: FindUploads, uploads: list[Upload], found: Found) -> None:
         try:
-            known = await self._ask(node, uploads)
+            known = await self._ask(node, request, uploads)
         except DynafsError as error:
             self._note(error)
             found.unsure.update(uploads)
@@ -58,6 +76,6 @@ class UploadLookup:
             for upload in known:
                 found.holders[upload].append(node)
 
-    async def _ask(self, node: str, uploads: list[Upload]) -> list[Upload]:
-        answer = await self._cluster.call(node, FindUploads(scans_manifests=True), msgspec.msgpack.encode(uploads))
+    async def _ask(self, node: str, request: FindUploads, uploads: list[Upload]) -> list[Upload]:
+        answer = await self._cluster.call(node, request, msgspec.msgpack.encode(uploads))
         return [uploads[row] for row in answer.message.rows if 0 <= row < len(uploads)]

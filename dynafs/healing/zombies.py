@@ -6,7 +6,8 @@ confirmed write, so the disk cannot simply be emptied.
 Rule: every node stores the stamp of the newest tombstone that it has reaped. A newer version is no zombie, since its
 tombstone would still exist. An older one is if an owner with an intact disk knows neither it nor an earlier version,
 and no such owner holds it. A full disk accepts tombstones but no files, so it is evidence only if all other owners are
-intact. Without evidence, everything stays. The whole store is set aside before the first removal.
+intact. Without evidence, everything stays. The whole store is set aside before the first removal. Delete markers
+and noncurrent versions count as files here.
 
 Tested by the scenarios in `sim.scenarios.rollback`, and with real nodes in `tests/recovery`.
 """
@@ -19,6 +20,7 @@ import msgspec
 
 from dynafs.causality.version_set import covers
 from dynafs.errors import ReplicaIncomplete, StoreCorrupt
+from dynafs.files.history.upkeep import is_reapable
 from dynafs.files.version import Record, Version
 from dynafs.membership import DiskHistory
 from dynafs.membership.cluster import Cluster
@@ -119,7 +121,7 @@ class ZombieSweep:
 def _old_files(data: bytes, reaped_ms: int) -> list[Version]:
     # A damaged record cannot spread, and the store has logged it.
     with suppress(StoreCorrupt):
-        return [version for version in stored_record(data).files if version.stamp.wall_ms <= reaped_ms]
+        return [one for one in stored_record(data).versions if not is_reapable(one) and one.stamp.wall_ms <= reaped_ms]
     return []
 
 

@@ -58,6 +58,10 @@ class Records(Protocol):
         """Free the space of replaced records from a key on. Return the key to continue at, None at the end."""
         ...
 
+    def row_of_upload(self, upload_id: bytes) -> bytes | None:
+        """Return the key of the local row with the noncurrent version from an upload, None if there is none."""
+        ...
+
     async def count_files(self, buckets: Sequence[str], slices: bytes) -> list[Usage]:
         """Return the usage of these buckets in some slices of the hash space. slices: one byte for each slice, 0 for
         those to leave out."""

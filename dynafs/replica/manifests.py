@@ -5,6 +5,7 @@ from contextlib import suppress
 import msgspec
 
 from dynafs.errors import StoreCorrupt
+from dynafs.files.name import file_key
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Store
 from dynafs.replica.fence import Fence
@@ -33,6 +34,6 @@ class ManifestService:
         for key, data in page.rows:
             # No reader can reach a chunk through a damaged record, and the other owners list their copies of it.
             with suppress(StoreCorrupt):
-                versions = stored_record(data).versions
-                rows += [ManifestRow(key, one.upload_id, one.manifest) for one in versions if one.manifest is not None]
+                file, versions = file_key(key), stored_record(data).versions
+                rows += [ManifestRow(file, one.upload_id, one.manifest) for one in versions if one.manifest]
         return Answer(ScannedManifests(page.after, self._hints.handoff_token), msgspec.msgpack.encode(rows))

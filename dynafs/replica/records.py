@@ -12,6 +12,7 @@ import msgspec
 from dynafs.causality.stamp import hybrid_time
 from dynafs.causality.version_set import covers
 from dynafs.errors import DynafsError, NewerStored, Promised, Replaced, RingOutdated
+from dynafs.files.history.upkeep import needs_room, survives
 from dynafs.files.validity import check_record
 from dynafs.files.version import Record, Version
 from dynafs.peers.dispatcher import Dispatcher
@@ -159,7 +160,7 @@ class RecordService:
             if self._store.read_record(key) == held_data:
                 return _done() if hint is None else self._store.put_hint(hint)
             return self._store.put_record(key, held_data, hint)
-        if incoming.newest is not None and incoming.newest.is_file and origin is not Origin.REFILL:
+        if needs_room(incoming.newest, held.newest) and origin is not Origin.REFILL:
             self._store.check_room(is_for_others=hint is not None)
         if incoming.absorbs(held):
             return self._releasing(self._store.put_record(key, data, hint), key, held.versions, incoming)
@@ -189,7 +190,11 @@ class RecordService:
     ) -> "asyncio.Future[None]":
         """Release the chunks of replaced versions when the write has ended; return its future. Any earlier, a collector
         could still find the version at every owner, and renew its references."""
-        gone = [version for version in before if version.manifest is not None and version not in after.versions]
+        gone = [
+            version
+            for version in before
+            if version.manifest is not None and version not in after.versions and not survives(version, after.newest)
+        ]
         if gone:
             stored.add_done_callback(lambda _: self._on_replaced(key, gone))
         return stored

@@ -6,7 +6,7 @@ from collections.abc import Callable
 import msgspec
 
 from dynafs.errors import ChunkMissing
-from dynafs.files.name import check_key
+from dynafs.files.name import check_key, file_key
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock, Reference, Store
 from dynafs.replica.fence import Fence
@@ -91,7 +91,12 @@ class ReferenceService:
             # The sender would remove a chunk with the last reference that it knows of. An error would stop that too,
             # but also its repairs, which ask the same question.
             return Answer(Standing(list(range(len(rows)))))
-        return Answer(Standing([number for number, row in enumerate(rows) if self._has_version(*row)]))
+        has = self._has_row if request.in_rows else self._has_version
+        return Answer(Standing([number for number, row in enumerate(rows) if has(*row)]))
+
+    def _has_row(self, key: bytes, upload_id: bytes) -> bool:
+        row_key = self._store.row_of_upload(upload_id)
+        return row_key is not None and file_key(row_key) == key and self._has_version(row_key, upload_id)
 
     def _has_version(self, key: bytes, upload_id: bytes) -> bool:
         held = {self._store.read_record(key), self._store.latest_record(key)}

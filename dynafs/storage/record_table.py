@@ -6,7 +6,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 
-from dynafs.errors import DynafsError, StoreFull
+from dynafs.errors import DynafsError, RemoteProtocolError, StoreFull
+from dynafs.files.history.upkeep import needs_room
 from dynafs.ports import Hint, RecordPage, RecordScan, Usage
 from dynafs.ports.progress import PEER_POSITION_FACT
 from dynafs.ring import file_hash
@@ -18,6 +19,7 @@ from dynafs.storage.index.listing_rows import add_listing_row
 from dynafs.storage.index.marker_rows import MarkerWrites
 from dynafs.storage.index.merkle import RECORDS, SUMS_MAX, TreeWrites
 from dynafs.storage.index.row_codecs import encode_hint, hint_row
+from dynafs.storage.index.row_uploads import row_of_upload
 from dynafs.storage.index.scans import (
     PROMISE,
     bucket_of,
@@ -34,7 +36,7 @@ from dynafs.storage.progress import DiskProgress
 from dynafs.storage.recent_rows import RecentRows
 from dynafs.storage.watermarks import Watermarks
 from dynafs.wire.messages.listings import PathRange
-from dynafs.wire.records import listing_row
+from dynafs.wire.records import decode_record
 
 _CEILING_KEY = b"clock_ceiling"
 _PEER_POSITION = PEER_POSITION_FACT.encode()
@@ -142,7 +144,8 @@ class RecordTable:
                 self._marks.check_reserve()
             except StoreFull:
                 # A smaller record frees space, and so does a tombstone of any size: chunks wait for it.
-                if len(data) >= len(self.latest_record(key)) and listing_row(data):
+                held = self.latest_record(key)
+                if len(data) >= len(held) and _adds_file(data, held):
                     raise
             self._marks.add(len(data))
         is_new = False
@@ -324,6 +327,10 @@ class RecordTable:
         """Return up to `limit` records of all buckets after a key."""
         return await self._disk.read(scan_records, self._index, after, limit)
 
+    def row_of_upload(self, upload_id: bytes) -> bytes | None:
+        """Return the key of the row with the noncurrent version from an upload, None if there is none."""
+        return row_of_upload(self._index, upload_id)
+
     async def count_files(self, buckets: Sequence[str], slices: bytes) -> list[Usage]:
         """Return the usage of these buckets in some slices of the hash space, as in `bucket_counts`."""
         return await self._disk.read(count_files, self._index, buckets, slices)
@@ -339,3 +346,10 @@ class RecordTable:
         if self._resync is not None:
             self._resync.cancel()
         await self._values.close()
+
+
+def _adds_file(data: bytes, held: bytes) -> bool:
+    try:
+        return any(needs_room(one, decode_record(held).newest) for one in decode_record(data).versions)
+    except RemoteProtocolError:
+        return True

@@ -63,6 +63,7 @@ class LocalStore:
         self.scan_promises = records.scan_promises
         self.list_records, self.list_ranges = records.list_records, records.list_ranges
         self.scan_records = records.scan_records
+        self.row_of_upload = records.row_of_upload
         self.count_files = records.count_files
         self.put_hint = records.put_hint
         self.remove_hint = records.remove_hint

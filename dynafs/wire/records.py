@@ -14,6 +14,7 @@ from blake3 import blake3
 from dynafs.causality import Context
 from dynafs.errors import RemoteProtocolError
 from dynafs.files.history.changes import Add, Change
+from dynafs.files.history.fields import History
 from dynafs.files.version import EMPTY, Record, Version, VersionKind
 from dynafs.wire.checksummed import PREFIX_SIZE_BYTES, unwrap, wrap
 
@@ -28,12 +29,26 @@ T = TypeVar("T")
 
 
 class _Size(msgspec.Struct, array_like=True, gc=False):
-    """The first fields of a version, up to its size."""
+    """A version, with only those fields decoded that its usage depends on."""
 
     stamp: msgspec.Raw
     kind: VersionKind
     upload_id: msgspec.Raw = msgspec.Raw()
     size_bytes: int = 0
+    content_type: msgspec.Raw = msgspec.Raw()
+    etag: msgspec.Raw = msgspec.Raw()
+    metadata: msgspec.Raw = msgspec.Raw()
+    inline: msgspec.Raw = msgspec.Raw()
+    manifest: msgspec.Raw = msgspec.Raw()
+    keeps_both: msgspec.Raw = msgspec.Raw()
+    lineage: msgspec.Raw = msgspec.Raw()
+    history: History | None = None
+
+    @property
+    def is_counted(self) -> bool:
+        """Whether it is a file. The row of a marker is none, and a head that has kept its row is counted there."""
+        history = self.history
+        return self.kind is VersionKind.FILE and (history is None or not (history.is_marker or history.has_row))
 
 
 _Plain = tuple[dict[str, int], list[Version]]
@@ -119,7 +134,7 @@ def file_sizes(row: bytes) -> list[int]:
         _, versions = _sizes_decoder.decode(memoryview(row)[PREFIX_SIZE_BYTES:])
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return []
-    return [version.size_bytes for version in versions if version.kind is VersionKind.FILE]
+    return [version.size_bytes for version in versions if version.is_counted]
 
 
 def check_record(data: bytes) -> None:

@@ -6,7 +6,7 @@ clients see, although every file has several copies, and a node also stores copi
 Rule: a node counts the rows of `live` by bucket and slice of the hash space. The slices are the branches of the
 checksum tree, so with up to COUNTED_SLICES partitions, each partition consists of whole slices. The node that asks
 selects one owner for each slice, which counts it. A row of counts has ROW_SLICES slices of one bucket. It is updated in
-the same batch as the records, so it always matches them.
+the same batch as the records, so it always matches them. Noncurrent versions count as files of their bucket.
 
 Alternatives: a single count per bucket and node cannot be added up, because it includes the copies of other nodes;
 counting only files whose first owner is this node requires a recount whenever the ring changes.
@@ -20,6 +20,7 @@ from itertools import chain, compress, groupby, islice, takewhile
 
 import msgspec
 
+from dynafs.files.name import rows_bucket
 from dynafs.ports import Usage
 from dynafs.ring import BRANCH_LEAVES, LEAF_COUNT, file_hash, leaf_of
 from dynafs.storage.disk import Batch, Index
@@ -84,9 +85,9 @@ def count_files(index: Index, buckets: Sequence[str], slices: bytes) -> list[Usa
 
 
 def _count(index: Index, bucket: str, slices: bytes) -> Usage:
-    start = _row_key(bucket.encode(), 0)[:-1]
+    heads, rows = (_row_key(name.encode(), 0)[:-1] for name in (bucket, rows_bucket(bucket)))
     files = size_bytes = 0
-    for key, value in _rows_from(index, start):
+    for key, value in chain(_rows_from(index, heads), _rows_from(index, rows)):
         counts, first = _decoded(value), key[-1] * ROW_SLICES
         selected = slices[first : first + ROW_SLICES]
         files += sum(compress(counts, selected))

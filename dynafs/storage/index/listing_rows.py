@@ -16,6 +16,7 @@ from dynafs.errors import RemoteProtocolError
 from dynafs.storage.disk import Batch, Index
 from dynafs.storage.index.bucket_counts import build_counts
 from dynafs.storage.index.marker_rows import MarkerWrites
+from dynafs.storage.index.row_uploads import index_upload
 from dynafs.wire.records import check_record, listing_row
 
 #: The state of `live`, stored in `node`. With any other value, `live` must be built.
@@ -32,6 +33,7 @@ def add_listing_row(batch: Batch, key: bytes, data: bytes) -> bytes:
 
 
 def _set_row(batch: Batch, key: bytes, row: bytes) -> None:
+    index_upload(batch, key, has_version=bool(row))
     if row:
         batch.put("live", key, row)
     else:

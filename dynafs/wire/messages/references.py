@@ -58,10 +58,12 @@ class Standing(Message, frozen=True):
 class FindUploads(Question[Standing], frozen=True):
     """Return which of these uploads have a current version on this node. Body: [(key, upload id)], at most 1024.
 
-    scans_manifests: the sender does so before it removes a chunk, as all nodes since wire version 5 do.
+    scans_manifests: the sender does so before it removes a chunk, as all nodes since wire version 5 do. in_rows:
+    look for noncurrent versions instead.
     """
 
     scans_manifests: bool = False
+    in_rows: bool = False
 
 
 class ManifestRow(NamedTuple):

@@ -110,10 +110,10 @@ async def _trust_references(self: ManifestScan, candidates: Collection[bytes]) -
 _ask_finder = UploadLookup._ask
 
 
-async def _count_silence_as_unused(self: UploadLookup, node: str, uploads: list[Upload]) -> list[Upload]:
+async def _count_silence_as_unused(self: UploadLookup, node: str, request: Any, uploads: list[Upload]) -> list[Upload]:
     """Treat a node that does not answer as one without the upload."""
     try:
-        return await _ask_finder(self, node, uploads)
+        return await _ask_finder(self, node, request, uploads)
     except DynafsError:
         return []
 

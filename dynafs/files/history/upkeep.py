@@ -1,0 +1,32 @@
+"""What a replica can tell about versions from one record alone: what it must keep, free, and accept on a full disk."""
+
+from dynafs.files.version import Version
+
+
+def is_reapable(version: Version) -> bool:
+    """Return whether this is a plain tombstone, which means the same as no record at all."""
+    return not version.is_file and (version.history is None or not version.history.is_needed)
+
+
+def survives(version: Version, successor: Version | None) -> bool:
+    """Return whether a version that was replaced in its record appears to live on, amended or in a row. This only saves
+    the collector a check: a wrong answer delays collection, and never loses a chunk."""
+    if successor is None or successor.history is None:
+        return False
+    if successor.upload_id == version.upload_id:
+        return True
+    return version.history is not None and successor.history.older > version.history.older
+
+
+def needs_room(incoming: Version | None, held: Version | None) -> bool:
+    """Return whether a full disk refuses a record. It accepts all steps of removing a version, which rewrite the head
+    and may first have to finish the note of an amendment."""
+    if incoming is None or not incoming.is_file:
+        return False
+    if incoming.history is None:
+        return True
+    history = incoming.history
+    # While versioning is suspended, a new version also removes one.
+    is_purge = history.note is not None and history.note.is_removed and history.number != history.revision
+    is_rewrite = held is not None and held.upload_id == incoming.upload_id
+    return not (is_purge or is_rewrite)
