@@ -157,9 +157,10 @@ class OperatorCalls(Connection):
         """Return the hints that all nodes store for others."""
         return await self.json("GET", "/v1/hints", Hints)
 
-    async def explain(self, bucket: str, path: str) -> Explanation:
-        """Return what every node holds of a file, and what repair does next."""
-        return await self.json("GET", f"/v1/explain/{quoted_name(bucket, path)}", Explanation)
+    async def explain(self, bucket: str, path: str, version_id: str | None = None) -> Explanation:
+        """Return what every node holds of a file or one of its versions, and what repair does next."""
+        query = None if version_id is None else {"version_id": version_id}
+        return await self.json("GET", f"/v1/explain/{quoted_name(bucket, path)}", Explanation, query=query)
 
 
 def _query_value(value: str | int | None) -> str:

@@ -15,6 +15,7 @@ from dynafs.files import FileName
 from dynafs.storage.directory import PRIVATE_DIRECTORY
 
 REPORT_FILE, PARTIAL_FILE, RENAMED_FOLDER = "_report.jsonl", "_partial", "_renamed"
+VERSIONS_FOLDER = "_versions"
 #: Characters of a path's end that a substitute name keeps.
 KEPT_LENGTH = 100
 #: The file system rejects the name, as opposed to failing.

@@ -2,6 +2,8 @@
 
 import msgspec
 
+from dynafs.files import FileName
+
 #: Entries listed by name; all are counted.
 NAMED_MAX = 200
 
@@ -20,7 +22,7 @@ class MissingCopy(msgspec.Struct, frozen=True):
 
 class CensusReport(msgspec.Struct):
     """The counts of one census. silent: {node that did not answer: error code}. missing_references: {node: number of
-    references that its good copies lack}."""
+    references that its good copies lack}. noncurrent: how many of `files` are noncurrent versions."""
 
     n: int
     is_deep: bool = False
@@ -33,6 +35,7 @@ class CensusReport(msgspec.Struct):
     lacking: list[MissingCopy] = []
     silent: dict[str, str] = {}
     missing_references: dict[str, int] = {}
+    noncurrent: int = 0
 
     @property
     def is_whole(self) -> bool:
@@ -52,4 +55,4 @@ def add(counts: Counts, copies: int) -> None:
 def shown(key: bytes) -> str:
     """Return a record's key in readable form."""
     bucket, _, path = key.decode(errors="replace").partition("\0")
-    return f"{bucket}/{path}" if bucket else f"bucket {path}"
+    return str(FileName(bucket, path)) if bucket else f"bucket {path}"

@@ -14,6 +14,7 @@ from dynafs.contents.files import FileReader
 from dynafs.contents.references import all_chunk_ids, by_owner
 from dynafs.errors import DynafsError, failure_code
 from dynafs.files import Version
+from dynafs.files.name import file_key
 from dynafs.files.version import EMPTY, Record
 from dynafs.membership.cluster import Cluster
 from dynafs.operations.census_report import CensusReport, MissingCopy, add, shown
@@ -118,10 +119,11 @@ class CopyCount:
             self._report.name(MissingCopy(shown(entry.key), entry.what, copies, lacking))
         if entry.version is not None:
             add(self._report.chunks, copies)
-        elif not entry.seen.files:
+        elif all(one.is_marker for one in entry.seen.files):
             self._report.deleted += 1
         elif not entry.key.startswith(b"\0"):
             add(self._report.files, copies)
+            self._report.noncurrent += file_key(entry.key) != entry.key
 
     async def _count_chunks(self, manifest: _Unsettled) -> None:
         """Count those chunks of a version that are not counted yet."""

@@ -8,7 +8,9 @@ from dynafs.catalog.buckets import Buckets
 from dynafs.contents.files import FileReader
 from dynafs.contents.references import all_chunk_ids
 from dynafs.errors import DynafsError, NotFound, ReadQuorumLost, failure_code
-from dynafs.files import FileName, Record
+from dynafs.files import FileName, Record, Version
+from dynafs.files.history.ids import NULL_ID, check_version_id
+from dynafs.files.history.rows import resolve
 from dynafs.files.version import EMPTY
 from dynafs.membership.cluster import Cluster
 from dynafs.operations.copies import CopyInspector
@@ -27,8 +29,26 @@ class Explainer:
     def __init__(self, cluster: Cluster, buckets: Buckets, files: FileReader, inspector: CopyInspector) -> None:
         self._cluster, self._buckets, self._files, self._inspector = cluster, buckets, files, inspector
 
-    async def explain(self, name: FileName) -> Explanation:
-        """Return the explanation. Nodes that do not answer are part of it; no error is raised for them."""
+    async def explain(self, name: FileName, version_id: str | None = None) -> Explanation:
+        """Explain the current version of a file, or the one with an id. Nodes that do not answer are part of the
+        explanation. Raises VersionIdInvalid, and NotFound for a null version that the file does not have."""
+        explanation, head = await self._explain(name)
+        if version_id is not None:
+            row_id = check_version_id(version_id)
+            if row_id == NULL_ID and not (row_id := resolve(head, NULL_ID) if head else ""):
+                raise NotFound("version", f"{name} (version {NULL_ID})")
+            if head is None or row_id != head.internal_id:
+                explanation, _ = await self._explain(name.row(row_id))
+        if head is not None and head.history is not None:
+            explanation.noncurrent = head.history.older
+            if head.history.note is not None:
+                explanation.next_steps.append("the next write, or the walk, completes a change of an older version.")
+        what = "all owners have complete copies" if explanation.versions else "no node has this file"
+        explanation.next_steps = explanation.next_steps or [f"nothing: {what}."]
+        return explanation
+
+    async def _explain(self, name: FileName) -> tuple[Explanation, Version | None]:
+        """Explain one record, a head or a row; also return its newest version."""
         try:
             policy = await self._buckets.quorum_of(name)
         except (NotFound, ReadQuorumLost):
@@ -42,10 +62,13 @@ class Explainer:
             merged = merged.merge(record) if isinstance(record, Record) else merged
         merged = merged.resolved()
         partition = partition_of(place, self._cluster.ring.partition_count)
+        file, newest = name.file, merged.newest
         explanation = Explanation(
-            self._cluster.me, name.bucket, name.path, partition, versions=[str(stamp) for stamp in merged.stamps]
+            self._cluster.me, file.bucket, file.path, partition, versions=[str(stamp) for stamp in merged.stamps]
         )
-        explanation.deleted = bool(merged.versions) and not merged.files
+        if newest is not None and newest.is_version:
+            explanation.version_id, explanation.is_delete_marker = newest.version_id, newest.is_marker
+        explanation.deleted = explanation.is_delete_marker or (bool(merged.versions) and not merged.files)
         owners = self._cluster.owners(place)
         for node, record, keeps_for in zip(holders, records, kept, strict=True):
             view = NodeCopy(node, "owner" if node in owners else "fallback", self._cluster.is_up(node), "")
@@ -56,7 +79,7 @@ class Explainer:
         await self._add_chunks(name, merged, explanation)
         quorum = policy.at(self._cluster.view.reading_ring.n)
         explanation.next_steps = list(_next_steps(explanation, quorum, len(merged.files)))
-        return explanation
+        return explanation, newest
 
     async def _record(self, node: str, key: bytes) -> Record | str:
         try:
@@ -114,8 +137,6 @@ def _next_steps(explanation: Explanation, policy: QuorumPolicy, files: int) -> l
     steps += [f"{node} lacks good copies of chunks: the next read, or anti-entropy, repairs them." for node in lacking]
     if files > 1:
         steps.append(f"{files} concurrent versions exist until one is written with the context of a GET.")
-    if explanation.deleted:
+    if explanation.deleted and not explanation.is_delete_marker:
         steps.append("the tombstone is removed when its grace period is over and every owner has it.")
-    return steps or [
-        f"nothing: {'all owners have complete copies' if explanation.versions else 'no node has this file'}."
-    ]
+    return steps

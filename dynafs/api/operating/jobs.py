@@ -70,7 +70,8 @@ class Census(Result, frozen=True):
     number: of the census since the node started. is_deep: whether every chunk was read and verified. deleted: count of
     tombstones. lacking: those with the fewest copies, at most 200. silent: {node: code of why it did not answer}.
     is_whole: whether everything has n good copies. missing_references: {node: number of references from files that its
-    chunks lack}; they endanger no data, and the job `walk` restores them.
+    chunks lack}; they endanger no data, and the job `walk` restores them. noncurrent: how many of `files` are
+    noncurrent versions. Delete markers count as `deleted`.
     """
 
     seen_by: str
@@ -87,3 +88,4 @@ class Census(Result, frozen=True):
     silent: dict[str, str]
     is_whole: bool
     missing_references: dict[str, int] = {}
+    noncurrent: Count = 0

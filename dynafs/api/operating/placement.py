@@ -28,7 +28,11 @@ class BadCopy(Result, frozen=True):
 
 
 class Explanation(Result, frozen=False):  # type: ignore[misc]
-    """Everything about one file. chunk_copies: {state: copies}. next_steps: sentences."""
+    """Everything about one file. chunk_copies: {state: copies}. next_steps: sentences.
+
+    versions: the stamps in its record. In a versioned bucket: version_id, of the version that is explained, and
+    noncurrent, the number of the file's noncurrent versions and markers.
+    """
 
     seen_by: str
     bucket: str
@@ -41,6 +45,9 @@ class Explanation(Result, frozen=False):  # type: ignore[misc]
     chunk_copies: dict[str, Count] = {}
     bad_copies: list[BadCopy] = []
     next_steps: list[str] = []
+    version_id: str = ""
+    is_delete_marker: bool = False
+    noncurrent: Count = 0
 
 
 class Place(Result, frozen=True):

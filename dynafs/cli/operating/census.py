@@ -93,6 +93,8 @@ def _print_report(report: Census) -> None:
         if copies == n or set(cells) != {"0"}:
             table.add_row(f"{copies} of {n}", *cells)
     out.print(table)
+    if report.noncurrent:
+        out.say(f"noncurrent versions among the files: {report.noncurrent}")
     seconds = (report.finished_unix_ms - report.started_unix_ms) / 1000
     out.say(f"deleted files: {report.deleted}; counted in {seconds:.1f} s")
     for node, code in report.silent.items():

@@ -22,10 +22,13 @@ def explain(
     token: TokenOption = "",
     ca: CaOption = "",
     as_json: JsonOption = False,
+    version_id: Annotated[
+        str | None, typer.Option("--version-id", metavar="ID", help="A version other than the current one.")
+    ] = None,
 ) -> None:
     """Show what each node holds of a file, and what repair does next. Exit code 1 if no node has it."""
     bucket, path = split_target(target)
-    found = talk(url, token, ca, lambda client: client.explain(bucket, path), as_json=as_json)
+    found = talk(url, token, ca, lambda client: client.explain(bucket, path, version_id), as_json=as_json)
     show(found, _print_page, as_json=as_json)
     if not found.versions:
         raise typer.Exit(EXIT_REFUSED)
@@ -35,7 +38,11 @@ def _print_page(found: Explanation) -> None:
     out.say(f"{found.bucket}/{found.path}  partition {found.partition}")
     count = len(found.versions)
     what = "deleted" if found.deleted else "not found" if not count else f"{count} version{'s' * (count > 1)}"
+    if found.version_id:
+        what = f"{'delete marker' if found.is_delete_marker else 'version'} {found.version_id}"
     out.say(f"{what}  {', '.join(found.versions)}")
+    if found.noncurrent:
+        out.say(f"noncurrent versions of the file: {found.noncurrent:,}; --version-id explains each")
     table = Table("node", "role", "up", "record", "versions", "hints for", box=None, pad_edge=False)
     for copy in found.nodes:
         hints = ", ".join(f"{node}: {number}" for node, number in copy.keeps_for.items())

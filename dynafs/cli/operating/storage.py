@@ -130,6 +130,9 @@ def export(
     copies: Annotated[
         int, typer.Option("--copies", metavar="N", min=1, help="cluster.n, for directories of dynafs 0.1.")
     ] = 1,
+    versions: Annotated[
+        bool, typer.Option("--versions", help="Also write noncurrent versions, to FOLDER/_versions/BUCKET/PATH/.")
+    ] = False,
 ) -> None:
     """Write all files of stopped nodes to FOLDER/BUCKET/PATH. The data directories are only read.
 
@@ -141,7 +144,7 @@ def export(
     counts, size_bytes = Counter[str](), 0
     try:
         with err.waiting("opening the directories") as show_progress:
-            for entry in export_files(directories, to, copies):
+            for entry in export_files(directories, to, copies, all_versions=versions):
                 counts[entry.outcome] += 1
                 size_bytes += entry.size_bytes
                 show_progress(f"{human_size(size_bytes)} exported")

@@ -108,6 +108,12 @@ class MetadataQuery(QuorumQuery, frozen=True):
     limit: ChunkRows = PAGE_CHUNKS
 
 
+class ExplainQuery(msgspec.Struct, frozen=True):
+    """Which version of a file to explain."""
+
+    version_id: VersionId | None = None
+
+
 class DrainQuery(msgspec.Struct, frozen=True):
     """How a node is drained."""
 

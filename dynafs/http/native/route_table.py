@@ -144,7 +144,8 @@ INSPECTION = Resource(InspectionRoutes, (
     Route("GET", "/v1/metadata/{bucket}/{path}", Action.GET_FILE_METADATA, InspectionRoutes.metadata,
           "Show a file's version and where its data lies", FileMetadata, 200, file_name, queries.MetadataQuery),
     Route("GET", "/v1/explain/{bucket}/{path}", Action.INSPECT, InspectionRoutes.explain,
-          "Explain which node holds what of a file, and what repair does next", Explanation, 200, file_name),
+          "Explain which node holds what of a file, and what repair does next", Explanation, 200, file_name,
+          queries.ExplainQuery),
     Route("GET", "/v1/ring/locate/{bucket}/{path}", Action.INSPECT, InspectionRoutes.locate,
           "List the nodes where a file belongs", Places, 200, file_name),
 ))  # fmt: skip

@@ -7,7 +7,7 @@ from dynafs.api.operating.placement import Place, Places
 from dynafs.files import FileName
 from dynafs.files.layout import Layout
 from dynafs.gateway import QuorumOverride
-from dynafs.http.native.queries import MetadataQuery
+from dynafs.http.native.queries import ExplainQuery, MetadataQuery
 from dynafs.http.responses import file_version, json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call
@@ -44,9 +44,9 @@ class InspectionRoutes:
             next=stop if stop < total else None,
         ))  # fmt: skip
 
-    async def explain(self, call: Call[FileName, NoQuery, None]) -> web.StreamResponse:
+    async def explain(self, call: Call[FileName, ExplainQuery, None]) -> web.StreamResponse:
         """Explain which node holds what of a file, and what repair does next, whether or not the file exists."""
-        return json_response(await self._services.explainer.explain(call.target))
+        return json_response(await self._services.explainer.explain(call.target, call.query.version_id))
 
     async def locate(self, call: Call[FileName, NoQuery, None]) -> web.StreamResponse:
         """List the nodes of a file's preference list, whether or not the file exists."""

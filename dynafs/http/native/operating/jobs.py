@@ -69,7 +69,7 @@ class JobRoutes:
             self._services.settings.node.name, job.status.runs, report.n, report.is_deep, report.started_unix_ms,
             report.finished_unix_ms, report.partitions, report.files, report.chunks, report.deleted,
             [MissingCopies(one.path, one.what, one.copies, one.nodes) for one in report.lacking], report.silent,
-            report.is_whole, report.missing_references,
+            report.is_whole, report.missing_references, report.noncurrent,
         ))  # fmt: skip
 
     async def hints(self, _: PlainCall) -> web.StreamResponse:
