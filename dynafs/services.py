@@ -291,7 +291,7 @@ class Services:
         self.expiry = LeftoverKeeper(self.cluster, self.lister, self.files, self.committer, jobs, self.own_quorum)
         self.lifecycle = LifecycleKeeper(
             self.cluster, store, self.lister, self.buckets, self.bucket_settings, self.files, self.uploads,
-            self.committer, jobs, self.own_quorum,
+            self.committer, jobs, self.own_quorum, self.versions,
         )  # fmt: skip
         self.reaper = TombstoneReaper(self.cluster, store, self.disk, self._promises, clock, healing.tombstone_grace_s)
         restorer = ChunkRestorer(self.cluster, self.files, self.chunks)

@@ -6,7 +6,8 @@ lack its newest version.
 Rule: each node goes through its own records a page at a time, and judges the files of which it is the first owner that
 is up. It deletes exactly the version that it has judged, so a newer one stays, whichever node has it. A file stays
 `GRACE_MS` longer than its rule says, so that clocks may be apart by minutes. A node whose clock is far ahead deletes
-nothing, because other nodes check it first.
+nothing, because other nodes check it first. In a versioned bucket this adds a delete marker; the first owner of the
+bucket's record removes its noncurrent versions (`versions`).
 
 Alternatives: listing a bucket at a quorum finds the same files, but each node would ask all others for all rows.
 
@@ -19,9 +20,11 @@ from collections.abc import AsyncIterator, Awaitable
 from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.listing import ListingReader
+from dynafs.catalog.versions import VersionLister
 from dynafs.contents.files import FileReader
 from dynafs.coordinator.commit import Committer
-from dynafs.errors import DynafsError, NotFound, PreconditionFailed
+from dynafs.errors import DynafsError, NotFound, PreconditionFailed, VersionLocked
+from dynafs.expiry.versions import Candidate, candidates
 from dynafs.files import FileName, Version
 from dynafs.files.lifecycle import SETTING, Due, Lifecycle
 from dynafs.files.name import UPLOADS_BUCKET
@@ -64,10 +67,11 @@ class LifecycleKeeper:
         committer: Committer,
         jobs: JobRegistry,
         policy: QuorumPolicy,
+        versions: VersionLister,
     ) -> None:
         """policy: quorum of the records of buckets."""
         self._cluster, self._store, self._lister, self._policy = cluster, store, lister, policy
-        self._buckets, self._settings = buckets, settings
+        self._buckets, self._settings, self._versions = buckets, settings, versions
         self._files, self._uploads, self._committer = files, uploads, committer
         self.job = jobs.add("lifecycle", self._apply, INTERVAL_S)
 
@@ -104,10 +108,21 @@ class LifecycleKeeper:
                     one = OpenUpload(*name.split("\0")[1:])
                     if await self._has_passed(rules.upload_due(one.path, one.began_unix_ms)):
                         await self._try(self._abort(bucket, one), "uploads", job, deleted)
+            async for candidate in self._candidates(bucket, rules, job):
+                if await self._has_passed(candidate.due(rules)):
+                    await self._try(self._purge(candidate), "versions", job, deleted)
         except DynafsError as error:
             job.note(error)
         if deleted:
-            log.info("lifecycle.applied", bucket=bucket, files=deleted["files"], uploads=deleted["uploads"])
+            counts = {what: deleted[what] for what in ("files", "uploads", "versions")}
+            log.info("lifecycle.applied", bucket=bucket, **counts)
+
+    async def _candidates(self, bucket: str, rules: Lifecycle, job: Job) -> AsyncIterator[Candidate]:
+        if self._is_first(FileName.of_bucket(bucket)) and (await self._buckets.versioning(bucket)).is_versioned:
+            policy = self._buckets.quorum(await self._buckets.find(bucket))
+            for prefix in rules.history_prefixes():
+                async for candidate in candidates(self._versions, bucket, prefix, policy, job):
+                    yield candidate
 
     async def _has_passed(self, due: Due | None) -> bool:
         """Return whether something is due for long enough. Raises ReadQuorumLost if this node's clock is far ahead."""
@@ -138,8 +153,8 @@ class LifecycleKeeper:
         """Wait for a deletion, and count it if it took place."""
         try:
             await deletion
-        except (NotFound, PreconditionFailed):
-            return  # another client has deleted or replaced it
+        except (NotFound, PreconditionFailed, VersionLocked):
+            return  # another client has deleted, replaced or locked it
         except DynafsError as error:
             job.note(error)
             return
@@ -160,6 +175,14 @@ class LifecycleKeeper:
             raise NotFound("file", str(name))
         policy = self._buckets.quorum(await self._buckets.find(name.bucket), is_write=True)
         await self._files.delete_if(name, policy, WriteCondition(upload_id=version.upload_id))
+
+    async def _purge(self, candidate: Candidate) -> None:
+        """Remove a version if it is still due. Raises NotFound, PreconditionFailed, VersionLocked, QuorumError."""
+        name = candidate.name
+        if not await self._has_passed(candidate.due(await self._rules_now(name.bucket))):
+            raise NotFound("version", str(name))
+        policy = self._buckets.quorum(await self._buckets.find(name.bucket), is_write=True)
+        await self._committer.change(name.key, candidate.purge, policy)
 
     async def _abort(self, bucket: str, one: OpenUpload) -> None:
         """Delete an upload if it is not complete, and still due. Raises NotFound, QuorumError."""

@@ -49,7 +49,7 @@ class LifecycleRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
     def has_action(self) -> bool:
         """Whether it does anything while it is enabled."""
         of_versions = self.noncurrent_days, self.keep_noncurrent, self.expire_markers
-        return any((self.expire_days, self.expire_on, self.abort_uploads_days, *of_versions))
+        return any(one is not None for one in (self.expire_days, self.expire_on, self.abort_uploads_days, *of_versions))
 
     @property
     def expires_files(self) -> bool:
@@ -93,7 +93,7 @@ _ONE_ACTION = {"anyOf": [
         {"required": [name], "properties": {name: kind, "expire_days": {"type": "null"}, "expire_on": {"type": "null"}}}
         for name, kind in {
             "abort_uploads_days": {"type": "integer"}, "noncurrent_days": {"type": "integer"},
-            "keep_noncurrent": {"type": "integer"}, "expire_markers": {"const": True},
+            "keep_noncurrent": {"type": "integer"}, "expire_markers": {"type": "boolean"},
         }.items()
     ),
 ]}  # fmt: skip
@@ -129,8 +129,10 @@ class Lifecycle(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     def changed(self, prefix: str, **fields: int | None) -> "Lifecycle":
         """Return the rules with other values in the first one for exactly this prefix, which may be a new one. It is
-        enabled, and days replace a date. A rule without any action is left out."""
-        old = next((rule for rule in self.rules if rule.prefix == prefix), None)
+        enabled, and days replace a date. A rule without any action is left out. Among several rules for the prefix,
+        those that have one of these values come first."""
+        same = (rule for rule in self.rules if rule.prefix == prefix)
+        old = max(same, key=lambda rule: any(getattr(rule, name) for name in fields), default=None)
         rule = old or LifecycleRule(id=free_id(one.id for one in self.rules), prefix=prefix)
         expire_on = None if "expire_days" in fields else rule.expire_on
         new = msgspec.structs.replace(rule, is_enabled=True, expire_on=expire_on, **fields)
@@ -156,7 +158,7 @@ class Lifecycle(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         replaced_ms: when its successor was created. newer: the number of newer noncurrent versions of the file.
         """
         return _earliest(
-            Due(_end_of_days(replaced_ms, rule.noncurrent_days) if rule.noncurrent_days else replaced_ms, rule.id)
+            Due(_end_of_days(replaced_ms, rule.noncurrent_days) if rule.noncurrent_days else 0, rule.id)
             for rule in self.rules
             if rule.expires_versions and path.startswith(rule.prefix) and newer >= (rule.keep_noncurrent or 0)
         )
@@ -165,7 +167,7 @@ class Lifecycle(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         """Return when a delete marker without older versions is removed, None if no rule applies. As in S3, a rule
         that expires files also removes such a marker when a file of its age would be due."""
         return _earliest(
-            Due(created_ms if rule.expire_markers else rule.expires_ms(created_ms), rule.id)
+            Due(0 if rule.expire_markers else rule.expires_ms(created_ms), rule.id)
             for rule in self.rules
             if (rule.expires_files or (rule.is_enabled and rule.expire_markers)) and path.startswith(rule.prefix)
         )

@@ -66,7 +66,7 @@ CATALOGUE = {
     "bucket.versioning_changed": "a bucket's versioning mode or Object Lock configuration was changed",
     "bucket.switch_rolled_back": "a change of a bucket's versioning failed or took too long, and was rolled back",
     "bucket.left_closed": "a bucket was not deleted and could not be opened again; it takes files again after 30 s",
-    "lifecycle.applied": "rules of a bucket have deleted files, or uploads that were not complete",
+    "lifecycle.applied": "rules of a bucket have deleted files, versions, or uploads that were not complete",
     "peer.connected": "an authenticated connection to a peer is open",
     "peer.disconnected": "the last connection to a peer ended",
     "peer.refused": "incoming connections were rejected: wrong secret, cluster, ring or format, or too many (paced)",

@@ -9,7 +9,7 @@ from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, U
 from dynafs.cli.output import show, talk
 from dynafs.cli.terminal import out
 from dynafs.client import DynafsClient
-from dynafs.files.lifecycle import LifecycleRule
+from dynafs.files.lifecycle import KEPT_VERSIONS_MAX, LifecycleRule
 
 
 def add_lifecycle_command(app: typer.Typer) -> None:
@@ -32,6 +32,20 @@ def lifecycle(
             "--abort-uploads-days", metavar="DAYS", help="Delete uploads in parts that are not complete by then."
         ),
     ] = "",
+    noncurrent_days: Annotated[
+        str,
+        typer.Option("--noncurrent-days", metavar="DAYS", help="Remove versions so long after they were replaced."),
+    ] = "",
+    keep_noncurrent: Annotated[
+        str,
+        typer.Option(
+            "--keep-noncurrent", metavar="COUNT", help="Keep a file's newest noncurrent versions, at any age."
+        ),
+    ] = "",
+    expire_markers: Annotated[
+        bool | None,
+        typer.Option("--expire-markers/--keep-markers", help="Remove delete markers that have no older versions."),
+    ] = None,
     url: UrlOption = DEFAULT_URL,
     token: TokenOption = "",
     ca: CaOption = "",
@@ -39,10 +53,18 @@ def lifecycle(
 ) -> None:
     """Show the rules that delete a bucket's files, or change the rule for a prefix.
 
-    Days end at midnight UTC. A file that is written again stays as long again.
+    Days end at midnight UTC. A file that is written again stays as long again. Without --noncurrent-days,
+    --keep-noncurrent removes all further versions at once.
     """
-    given = {"expire_days": expire_days, "abort_uploads_days": abort_days}
-    changes = {name: _parse_days(text) for name, text in given.items() if text}
+    given = {"expire_days": expire_days, "abort_uploads_days": abort_days, "noncurrent_days": noncurrent_days}
+    changes = {name: _parse_number(text, "days", 36_500) for name, text in given.items() if text}
+    if keep_noncurrent:
+        changes["keep_noncurrent"] = _parse_number(keep_noncurrent, "versions", KEPT_VERSIONS_MAX)
+    elif noncurrent_days == "none":
+        # On its own the count would remove more versions than before, not fewer.
+        changes["keep_noncurrent"] = None
+    if expire_markers is not None:
+        changes["expire_markers"] = expire_markers or None
 
     async def work(client: DynafsClient) -> Bucket:
         found = await client.bucket(bucket)
@@ -51,11 +73,11 @@ def lifecycle(
     show(talk(url, token, ca, work, as_json=as_json), _print_rules, as_json=as_json)
 
 
-def _parse_days(text: str) -> int | None:
+def _parse_number(text: str, unit: str, most: int) -> int | None:
     if text == "none":
         return None
-    if not (text.isascii() and text.isdigit() and 0 < int(text[:6]) <= 36_500 and len(text) <= 5):
-        raise typer.BadParameter(f"{text[:50]!r}: write a number of days from 1 to 36500, or none")
+    if not (text.isascii() and text.isdigit() and 0 < int(text[:6]) <= most and len(text) <= 5):
+        raise typer.BadParameter(f"{text[:50]!r}: write a number of {unit} from 1 to {most}, or none")
     return int(text)
 
 
@@ -72,6 +94,12 @@ def _in_words(rule: LifecycleRule) -> str:
         actions.append(f"deleted {rule.expire_days} days after their last write")
     if rule.expire_on is not None:
         actions.append(f"deleted from {rule.expire_on} on")
+    if rule.noncurrent_days or rule.keep_noncurrent:
+        which = f" beyond the newest {rule.keep_noncurrent}" if rule.keep_noncurrent else ""
+        when = f"after {rule.noncurrent_days} days" if rule.noncurrent_days else "at once"
+        actions.append(f"noncurrent versions{which} removed {when}")
+    if rule.expire_markers is not None:
+        actions.append(f"expired delete markers {'removed' if rule.expire_markers else 'left to other clauses'}")
     if rule.abort_uploads_days is not None:
         actions.append(f"uploads deleted after {rule.abort_uploads_days} days")
     return ", ".join(actions)

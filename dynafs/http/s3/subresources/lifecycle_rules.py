@@ -8,7 +8,17 @@ from urllib.parse import quote
 import msgspec
 
 from dynafs.errors import RequestInvalid
-from dynafs.files.lifecycle import RULE_ID_SIZE_MAX, RULES_MAX, Days, Due, Lifecycle, LifecycleRule, free_id
+from dynafs.files.lifecycle import (
+    KEPT_VERSIONS_MAX,
+    RULE_ID_SIZE_MAX,
+    RULES_MAX,
+    Days,
+    Due,
+    KeptVersions,
+    Lifecycle,
+    LifecycleRule,
+    free_id,
+)
 from dynafs.http.responses import http_date
 from dynafs.http.s3.documents import Content, Element
 from dynafs.http.s3.errors import S3Error
@@ -16,15 +26,16 @@ from dynafs.http.s3.errors import S3Error
 #: Header fields that show when a file is deleted, and when an upload is.
 EXPIRATION, ABORT_DATE, ABORT_RULE = "X-Amz-Expiration", "X-Amz-Abort-Date", "X-Amz-Abort-Rule-Id"
 #: Elements of a rule, of its filter and of its expiration.
-_RULE = frozenset({"ID", "Prefix", "Filter", "Status", "Expiration", "AbortIncompleteMultipartUpload"})
-_FILTER, _EXPIRATION = frozenset({"Prefix"}), frozenset({"Days", "Date"})
+_RULE = frozenset(
+    {"ID", "Prefix", "Filter", "Status", "Expiration", "AbortIncompleteMultipartUpload", "NoncurrentVersionExpiration"}
+)
+_FILTER, _EXPIRATION = frozenset({"Prefix"}), frozenset({"Days", "Date", "ExpiredObjectDeleteMarker"})
+_NONCURRENT = frozenset({"NoncurrentDays", "NewerNoncurrentVersions"})
 _ABORTION = frozenset({"DaysAfterInitiation"})
 #: {element that is not supported: what to use instead}
 _INSTEAD: Mapping[str, str] = {
     "And": "use a rule for each prefix",
-    "ExpiredObjectDeleteMarker": "files have one version, and deleted ones leave no marker",
-    "NoncurrentVersionExpiration": "files have one version; leave it out",
-    "NoncurrentVersionTransition": "files have one version; leave it out",
+    "NoncurrentVersionTransition": "all versions stay on the disks of the nodes; leave it out",
     "ObjectSizeGreaterThan": "choose files by prefix",
     "ObjectSizeLessThan": "choose files by prefix",
     "Tag": "choose files by prefix",
@@ -65,17 +76,21 @@ def _rule_in(element: Element, rule_id: str) -> LifecycleRule:
         raise S3Error("InvalidArgument", f"ID length should not exceed allowed limit of {RULE_ID_SIZE_MAX}")
     for one in filters:
         _check_names(one, _FILTER)
-    days = date = abort = None
+    days = date = abort = markers = noncurrent_days = kept = None
     for one in element.all("Expiration"):
         _check_names(one, _EXPIRATION)
         days, date = _days_in(one, "Days"), _date_in(one)
+        markers = one.flag("ExpiredObjectDeleteMarker") if one.all("ExpiredObjectDeleteMarker") else None
+    for one in element.all("NoncurrentVersionExpiration"):
+        noncurrent_days, kept = _noncurrent_in(one)
     for one in element.all("AbortIncompleteMultipartUpload"):
         _check_names(one, _ABORTION)
         abort = _days_in(one, "DaysAfterInitiation")
     prefix = (filters[0].get("Prefix") or "") if filters else prefixes[0].text
     rule = LifecycleRule(
         id=rule_id, prefix=prefix, is_enabled=status == "Enabled", expire_days=days, expire_on=date,
-        abort_uploads_days=abort, is_filter=bool(filters),
+        abort_uploads_days=abort, is_filter=bool(filters), noncurrent_days=noncurrent_days, keep_noncurrent=kept,
+        expire_markers=markers,
     )  # fmt: skip
     if not rule.has_action:
         raise S3Error("InvalidRequest", "At least one action needs to be specified in a rule")
@@ -105,6 +120,20 @@ def _days_in(element: Element, name: str) -> int | None:
         raise S3Error("InvalidArgument", f"'{name}' must be a positive integer, at most 36500") from None
 
 
+def _noncurrent_in(element: Element) -> tuple[int | None, int | None]:
+    """Return the days and the number of versions to keep. As in MinIO, the number may stand alone."""
+    _check_names(element, _NONCURRENT)
+    if not element.children:
+        raise S3Error("MalformedXML", f"{element.name} needs NoncurrentDays or NewerNoncurrentVersions")
+    text = element.get("NewerNoncurrentVersions")
+    try:
+        kept = None if text is None else msgspec.convert(text.strip(), KeptVersions, strict=False)
+    except msgspec.ValidationError:
+        problem = f"'NewerNoncurrentVersions' must be a positive integer, at most {KEPT_VERSIONS_MAX}"
+        raise S3Error("InvalidArgument", problem) from None
+    return _days_in(element, "NoncurrentDays"), kept
+
+
 def _date_in(element: Element) -> date | None:
     text = element.get("Date")
     if text is None:
@@ -122,12 +151,15 @@ def _date_in(element: Element) -> date | None:
 def shown(rule: LifecycleRule, *, has_empty_filter: bool = False) -> Mapping[str, Content]:
     """Return a rule as its client wrote it."""
     expiration = {"Days": rule.expire_days, "Date": None if rule.expire_on is None else f"{rule.expire_on}T00:00:00Z"}
+    expiration["ExpiredObjectDeleteMarker"] = rule.expire_markers
+    noncurrent = {"NoncurrentDays": rule.noncurrent_days, "NewerNoncurrentVersions": rule.keep_noncurrent}
     has_expiration = any(value is not None for value in expiration.values())
     abort = None if rule.abort_uploads_days is None else {"DaysAfterInitiation": rule.abort_uploads_days}
     prefix = None if has_empty_filter and not rule.prefix else rule.prefix
     return {
         "ID": rule.id, **({"Filter": {"Prefix": prefix}} if rule.is_filter else {"Prefix": rule.prefix}),
         "Status": "Enabled" if rule.is_enabled else "Disabled", "Expiration": expiration if has_expiration else None,
+        "NoncurrentVersionExpiration": noncurrent if any(noncurrent.values()) else None,
         "AbortIncompleteMultipartUpload": abort,
     }  # fmt: skip
 
