@@ -207,7 +207,7 @@ class Services:
         )
         self.usage = UsageReader(self.cluster)
         self.bucket_settings = BucketSettings(self.buckets, self.records, self.committer, clock, self.own_quorum)
-        self.quotas = Quotas(self.cluster, self.records, self.bucket_settings, self.usage)
+        self.quotas = Quotas(self.cluster, self.records, self.bucket_settings, self.usage, self.buckets)
         publisher = Publisher(self.committer, self.files, self.outcomes, self.quotas, clock)
         self.uploader = Uploader(self.committer, publisher, self.seats, chunker)
         self.versions = VersionLister(self.lister)

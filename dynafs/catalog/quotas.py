@@ -5,7 +5,8 @@ Problem: every node accepts writes, and none can ask all others before each of t
 Rule: before a node commits a file, it compares the bucket's usage with its quota. Far below the quota it uses a usage
 that is up to `USAGE_LIFETIME_S` old, and counts its own writes since then as if every other node had written as much.
 Close to the quota it reads the usage again for each write. Only a write that makes the bucket larger than its quota is
-rejected, so deletes and smaller versions are always possible.
+rejected, so deletes and smaller versions are always possible. In a versioned bucket every version counts as a file, so
+an overwrite or a rename frees nothing, except for the null version that it replaces while versioning is suspended.
 
 So a quota is a soft limit. A bucket can exceed it by
 - one file for each request that is committed at the same moment,
@@ -22,12 +23,15 @@ from collections import OrderedDict
 from dataclasses import dataclass
 
 from dynafs.catalog.bucket_settings import BucketSettings
+from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.usage import UsageReader
 from dynafs.causality import Context
 from dynafs.causality.version_set import covers
+from dynafs.coordinator.history.rows import read_version
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import NotFound, QuorumError, QuotaExceeded
 from dynafs.files import FileName
+from dynafs.files.history.ids import NULL_ID
 from dynafs.files.name import SYSTEM_BUCKETS
 from dynafs.files.quota import SETTING, UNLIMITED, Quota
 from dynafs.jobs.tasks import SharedTasks
@@ -65,8 +69,9 @@ class Quotas:
         records: ReplicatedRecords,
         settings: BucketSettings,
         usage: UsageReader,
+        buckets: Buckets,
     ) -> None:
-        self._cluster, self._records, self._settings = cluster, records, settings
+        self._cluster, self._records, self._settings, self._buckets = cluster, records, settings, buckets
         self._usage, self._now_s = usage, cluster.loop.time
         self._known: OrderedDict[str, _Known] = OrderedDict()
         self._reads = SharedTasks[_Known]()
@@ -85,10 +90,19 @@ class Quotas:
         """Read a bucket's quota again for the next request."""
         self._known.pop(bucket, None)
 
-    async def check(self, name: FileName, size_bytes: int, policy: QuorumPolicy, seen: Context | None = None) -> None:
+    async def check(
+        self,
+        name: FileName,
+        size_bytes: int,
+        policy: QuorumPolicy,
+        seen: Context | None = None,
+        *,
+        is_renamed: bool = False,
+    ) -> None:
         """Raise QuotaExceeded if a new version of a file makes its bucket larger than its quota.
 
-        seen: context of the versions that it replaces, None if it replaces all of them.
+        seen: context of the versions that it replaces, None if it replaces all of them. is_renamed: another name in
+        the bucket is deleted for it.
         """
         if name.bucket in SYSTEM_BUCKETS:
             return
@@ -96,6 +110,8 @@ class Quotas:
         if known.quota.is_unlimited or self._is_far_below(known, size_bytes):
             return
         try:
+            if is_renamed and not (await self._buckets.versioning(name.bucket)).is_versioned:
+                return
             usage = (await self._usage.read([name.bucket]))[0]
             before = await self._replaced(name, policy, seen)
         except QuorumError:
@@ -120,6 +136,15 @@ class Quotas:
 
     async def _replaced(self, name: FileName, policy: QuorumPolicy, seen: Context | None) -> Usage:
         """Return what the versions count that a write replaces. files: 1 if the file exists."""
+        versioning = await self._buckets.versioning(name.bucket)
+        if versioning.is_enabled:
+            return Usage(0, 0)
+        if versioning.is_versioned:
+            try:
+                null = await read_version(self._records, name, NULL_ID, policy)
+            except NotFound:
+                return Usage(0, 0)
+            return Usage(int(null.is_file), null.size_bytes)
         files = [one for one in (await self._records.read(name.key, policy)).versions if one.is_file]
         gone = [one for one in files if seen is None or covers(seen, one.stamp)]
         return Usage(min(len(files), 1), sum(one.size_bytes for one in gone))

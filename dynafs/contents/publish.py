@@ -37,8 +37,8 @@ class Target(NamedTuple):
 
     keeps_both: whether its bucket keeps concurrent versions. condition: on the file that is replaced. request: the
     idempotency key. replaces: context of the versions to replace in a keep-both bucket; with None, a new version
-    replaces nothing and a delete everything. is_renamed: another name of this bucket is deleted for it, so the bucket
-    does not grow. lock: of the new version. marks_missing: the bucket is versioned, and a delete adds a marker even if
+    replaces nothing and a delete everything. is_renamed: another name of this bucket is deleted for it, which may free
+    quota. lock: of the new version. marks_missing: the bucket is versioned, and a delete adds a marker even if
     there is no file.
     """
 
@@ -108,8 +108,7 @@ class Publisher:
         return await self._outcomes.write_once(target.request, target.name, tombstone, delete)
 
     async def _commit(self, target: Target, draft: Version, context: Awaitable[Context] | None) -> Receipt:
-        if not target.is_renamed:
-            await self._check_quota(target, draft.size_bytes)
+        await self._check_quota(target, draft.size_bytes)
         if target.condition is not None:
             return await self._committer.commit_if(target.name.key, draft, target.condition, target.policy)
         return await self._committer.commit(target.name.key, draft, target.policy, context, seen=target.replaces)
@@ -124,7 +123,7 @@ class Publisher:
 
     def _check_quota(self, target: Target, size_bytes: int) -> Awaitable[None]:
         replaced = (target.replaces or {}) if target.keeps_both else None
-        return self._quotas.check(target.name, size_bytes, target.policy, replaced)
+        return self._quotas.check(target.name, size_bytes, target.policy, replaced, is_renamed=target.is_renamed)
 
 
 def _is_not_written(error: DynafsError) -> bool:

@@ -111,7 +111,7 @@ class MetadataQuery(QuorumQuery, frozen=True):
 class ExplainQuery(msgspec.Struct, frozen=True):
     """Which version of a file to explain."""
 
-    version_id: VersionId | None = None
+    version_id: Annotated[str, Meta(description="a version other than the current one")] | None = None
 
 
 class DrainQuery(msgspec.Struct, frozen=True):
