@@ -50,6 +50,7 @@ from dynafs.healing.anti_entropy import AntiEntropy
 from dynafs.healing.compaction import Compactor
 from dynafs.healing.garbage_collection import GarbageCollector
 from dynafs.healing.handoff import Handoff
+from dynafs.healing.histories import HistoryRepair
 from dynafs.healing.record_walk import RecordWalk
 from dynafs.healing.refill import Refill
 from dynafs.healing.scrub import Scrubber
@@ -296,9 +297,11 @@ class Services:
         self.reaper = TombstoneReaper(self.cluster, store, self.disk, self._promises, clock, healing.tombstone_grace_s)
         restorer = ChunkRestorer(self.cluster, self.files, self.chunks)
         self.anti_entropy = AntiEntropy(self.cluster, store, self.disk, self._merge, restorer, clock, jobs, healing)
+        self.histories = HistoryRepair(self.buckets, self.lister, self.records, self.committer, jobs)
         self.walker = RecordWalk(
-            self.cluster, store, self.handoff, self.reaper, self.files, restorer, clock, jobs, healing.walk_interval_s
-        )
+            self.cluster, store, self.handoff, self.reaper, self.files, restorer, clock, jobs, healing.walk_interval_s,
+            self.histories,
+        )  # fmt: skip
         self.scrubber = Scrubber(store, self.chunks, jobs, healing.scrub_period_s)
         self.collector = GarbageCollector(self.cluster, store, self.chunks, self.handoff, clock, jobs, healing)
         self.compactor = Compactor(store, jobs, healing.compaction_interval_s)

@@ -7,7 +7,7 @@ Rule: a node walks its records in key order, a page at a time. It creates hints 
 proposes old tombstones for removal. For files of which it is the first owner that is up, it confirms the references at
 the owners of their chunks, and sends a verified copy to owners that lack one. It works sequentially and holds at most
 one chunk in memory, so it is slow and does not disturb clients. Its position and the end of the last walk are durable,
-so restarts neither repeat a walk nor postpone the next one.
+so restarts neither repeat a walk nor postpone the next one. It also finishes the notes of versioned files.
 
 Alternatives: references could have a hash tree of their own. But what matters is that a reference was confirmed
 recently, and a tree would not show that.
@@ -25,6 +25,7 @@ from dynafs.errors import DynafsError
 from dynafs.files import Version
 from dynafs.files.name import file_key
 from dynafs.healing.handoff import Handoff
+from dynafs.healing.histories import HistoryRepair
 from dynafs.healing.tombstones import TombstoneReaper
 from dynafs.healing.transfer import RATE_BYTES_PER_S_MAX, ChunkRestorer, MissingCopy
 from dynafs.jobs.job import Job, JobRegistry
@@ -63,9 +64,10 @@ class RecordWalk:
         clock: Clock,
         jobs: JobRegistry,
         interval_s: float,
+        histories: HistoryRepair,
     ) -> None:
         self._cluster, self._store = cluster, store
-        self._handoff, self._reaper = handoff, reaper
+        self._handoff, self._reaper, self._histories = handoff, reaper, histories
         self._files, self._restorer = files, restorer
         self._clock, self._interval_s = clock, interval_s
         self.job = jobs.add("walk", self._walk, interval_s, RATE_BYTES_PER_S_MAX)
@@ -98,7 +100,7 @@ class RecordWalk:
             await self._try(self._reaper.reap(keys))
             for key in keys:
                 await job.step()
-                await self._repair_chunks(key)
+                await self._repair_file(key)
             job.status.items += len(keys)
             after = page.after
             progress = _Progress(finished_ms=self._clock.wall_ms()) if after is None else _Progress(after, ring_version)
@@ -110,11 +112,13 @@ class RecordWalk:
         except DynafsError as error:
             self.job.note(error)
 
-    async def _repair_chunks(self, key: bytes) -> None:
+    async def _repair_file(self, key: bytes) -> None:
         if self._cluster.first_live_owner(file_hash(key)) != self._cluster.me:
             return
         try:
-            for version in stored_record(self._store.read_record(key)).files:
+            record = stored_record(self._store.read_record(key))
+            await self._try(self._histories.finish_note(key, record.newest))
+            for version in record.files:
                 async for ids in all_chunk_ids(self._files, key, version):
                     await self._repair_copies(file_key(key), version, ids)
         except DynafsError as error:

@@ -44,7 +44,7 @@ class Rebalancer:
         keys: PeerKeys,
     ) -> None:
         self._cluster, self._register, self._consensus, self._puller = cluster, register, consensus, puller
-        self._policies, self._promises, self._keys = policies, promises, keys
+        self._policies, self._promises, self._keys, self._jobs = policies, promises, keys, jobs
         self.job = jobs.add("ring", self._work, INTERVAL_S, RATE_BYTES_PER_S_MAX)
         #: whether a peer has sent its ring state since this node started
         self.has_asked = not cluster.others
@@ -102,6 +102,9 @@ class Rebalancer:
         else:
             may_advance = view.state.is_known_to_enough(await self._up_to_date(view.state), r_min)
         if may_advance and self._register.state is view.state:
+            if view.state.is_recovery and view.state.has_history and view.state.step is Step.SWITCHED:
+                # The lost nodes may have taken a file's head and left its rows, or the reverse.
+                self._jobs.run_soon("recount", MOVING_INTERVAL_S)
             await self._consensus.propose(view.state.advanced())
 
     async def _is_pulled(self, view: RingView, r_min: int, needed: int) -> bool:

@@ -18,7 +18,7 @@ from dynafs.errors import (
     WriteQuorumLost,
 )
 from dynafs.files import FileName, Version
-from dynafs.files.history.changes import Add, Change, Purge
+from dynafs.files.history.changes import Add, Change, Purge, Recount
 from dynafs.files.history.ids import NULL_ID
 from dynafs.files.history.rule import Rule, Step, adopted, no_version, target_id, without_note
 from dynafs.files.versioning import Versioning
@@ -102,8 +102,10 @@ class HeadGoal(Goal):
         return standing.is_held or (standing.version is not None and standing.version.stamp == self._settled)
 
     async def _changed(self, rule: Rule, head: Version | None, row_id: str, change: Change) -> Step:
-        assert head is not None
         name, rows = self._name, self._services.rows
+        if isinstance(change, Recount):
+            return rule.recount(change, await rows.read(name.row(row_id), self.policy))
+        assert head is not None
         target = await rows.version(name, head, row_id, self.policy)
         if target is None:
             # The row may be gone because another node has replaced the null version since the promise. Storing the

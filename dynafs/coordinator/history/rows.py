@@ -43,6 +43,10 @@ class Rows:
     def __init__(self, records: ReplicatedRecords, decider: Decider, next_row: NextRow) -> None:
         self._records, self._decider, self._next_row = records, decider, next_row
 
+    async def read(self, row: FileName, policy: QuorumPolicy) -> Version | None:
+        """Return a row as it is stored, whatever its head says."""
+        return (await self._records.read(row.key, policy)).newest
+
     async def version(self, name: FileName, head: Version, row_id: str, policy: QuorumPolicy) -> Version | None:
         """Return the version with an internal id, current or not; None if there is none."""
         return await _read(self._records, name.row(row_id), head, policy)
@@ -63,7 +67,7 @@ class Rows:
         note = history.note
         assert note is not None
         row = name.row(note.row_id)
-        before = None if note.is_removed else (await self._records.read(row.key, policy)).newest
+        before = None if note.is_removed else await self.read(row, policy)
         if (after := with_note(before, note, history.revision)) is not None:
             await self.store(row, after, stamp, policy)
 

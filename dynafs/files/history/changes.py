@@ -57,6 +57,19 @@ class SetLegalHold(msgspec.Struct, frozen=True, tag=True):
     is_on: bool
 
 
+class Recount(msgspec.Struct, frozen=True, tag=True):
+    """Correct a head that has this revision, after records were lost.
+
+    version_id: the internal id of the newest surviving version. has_row: whether the version in the head has a row.
+    """
+
+    revision: int
+    version_id: str
+    older: int
+    null_id: str
+    has_row: bool
+
+
 Amendment = SetTags | SetRetention | SetLegalHold
 #: A change of an existing version.
-Change = Purge | Amendment
+Change = Purge | Amendment | Recount

@@ -7,7 +7,17 @@ from msgspec.structs import replace
 
 from dynafs.causality.stamp import hybrid_time
 from dynafs.errors import LockNotEnabled, NotFound, PreconditionFailed, VersionIsMarker, VersionLocked
-from dynafs.files.history.changes import Add, Amendment, Change, Guard, Purge, SetLegalHold, SetRetention, SetTags
+from dynafs.files.history.changes import (
+    Add,
+    Amendment,
+    Change,
+    Guard,
+    Purge,
+    Recount,
+    SetLegalHold,
+    SetRetention,
+    SetTags,
+)
 from dynafs.files.history.fields import History, Note
 from dynafs.files.history.ids import internal_id
 from dynafs.files.history.locks import NO_LOCK, Retention
@@ -60,6 +70,10 @@ def target_id(name: FileName, head: Version | None, change: Add | Change) -> str
         if not (is_file or change.draft.is_file or change.marks_missing):
             raise no_file(name, head)
         return ""
+    if isinstance(change, Recount):
+        if change.revision != ((head and head.history) or History()).revision:
+            raise PreconditionFailed("version", None)
+        return change.version_id
     if change.version_id is None:
         if head is None or not is_file:
             raise no_file(name, head)
@@ -80,6 +94,16 @@ def without_note(head: Version) -> Version:
     """Return a head after its note has reached the row."""
     assert head.history is not None
     return replace(head, history=replace(head.history, revision=head.history.revision + 1, note=None))
+
+
+def _promoted(version: Version, history: History) -> Version:
+    """Return the head in which a version from a row is current."""
+    own = version.history
+    assert own is not None
+    history = replace(
+        history, number=own.number, is_null=own.is_null, is_marker=own.is_marker, lock=own.lock, has_row=True
+    )
+    return replace(version, kind=VersionKind.TOMBSTONE if own.is_marker else VersionKind.FILE, history=history)
 
 
 class Rule:
@@ -137,13 +161,23 @@ class Rule:
         )  # fmt: skip
         if not self._is_current(target):
             return Step(replace(self._head, history=history), target)
-        if successor is None or (own := successor.history) is None:
+        if successor is None:
             empty = History(history.revision, note=history.note, first=history.first)
             return Step(Version(UNSTAMPED, VersionKind.TOMBSTONE, history=empty), target)
-        history = replace(
-            history, number=own.number, is_null=own.is_null, is_marker=own.is_marker, lock=own.lock, has_row=True
-        )
-        return Step(replace(successor, history=history), target)
+        return Step(_promoted(successor, history), target)
+
+    def recount(self, change: Recount, row: Version | None) -> Step:
+        """Correct the head. row: that of the version which is to be current. Raises PreconditionFailed."""
+        head = self._head
+        history = replace(self._next, older=change.older, null_id=change.null_id, has_row=change.has_row)
+        if change.version_id == head.internal_id:
+            return Step(replace(head, history=history), head)
+        if row is None or row.history is None or not row.is_file:
+            raise PreconditionFailed("version", None)
+        # Without the old head, nothing shows that the file did not exist at any earlier time.
+        history = replace(history, revision=max(history.revision, row.history.revision + 1), first=history.first or 1)
+        version = _promoted(row, history)
+        return Step(version, version, row_of(head) if head.is_version and not change.has_row else None)
 
     def amend(self, target: Version, change: Amendment) -> Step:
         """Change the tags or the lock of a version. Raises VersionIsMarker, LockNotEnabled, RetentionInvalid,

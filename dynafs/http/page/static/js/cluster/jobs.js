@@ -10,6 +10,7 @@ import { ask, noteFailure } from "../notes.js";
 const PURPOSES = {
   handoff: "Sends nodes the changes that they missed while they were down",
   lifecycle: "Deletes old files by the rules of their bucket",
+  recount: "Finds the old versions of files again after a data loss",
   expiry: "Removes uploads that were never finished, and results that are no longer kept",
   "anti-entropy": "Compares copies with other nodes, and repairs what differs",
   walk: "Checks that every file's owners have it",
