@@ -30,7 +30,7 @@ from dynafs.errors import (
     ReadQuorumLost,
 )
 from dynafs.files import BucketPolicy, FileName, Record, StoredPolicy, Version, VersionKind
-from dynafs.files.name import SYSTEM_BUCKETS
+from dynafs.files.name import ROWS_PREFIX, SYSTEM_BUCKETS
 from dynafs.files.versioning import Versioning, versioning_of
 from dynafs.files.write_condition import IF_ABSENT, WriteCondition
 from dynafs.jobs.tasks import SharedTasks
@@ -178,7 +178,7 @@ class Buckets:
         ReadQuorumLost."""
         if not name.bucket or name.bucket in SYSTEM_BUCKETS:
             return self.own_quorum
-        return self.quorum(await self.find(name.bucket))
+        return self.quorum(await self.find(name.bucket.removeprefix(ROWS_PREFIX)))
 
     async def find(self, bucket: str) -> StoredPolicy:
         """Return the bucket's policy, also while it is being deleted. Raises NotFound if R owners have no such bucket,

@@ -17,7 +17,7 @@ from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import DynafsError, NotFound, Overloaded, PreconditionFailed
 from dynafs.files import FileName, Version
 from dynafs.files.history.recount import Tally
-from dynafs.files.name import ROWS_PREFIX, rows_bucket
+from dynafs.files.name import rows_bucket
 from dynafs.files.versioning import versioning_of
 from dynafs.jobs.job import Job, JobRegistry
 
@@ -91,7 +91,7 @@ class HistoryRepair:
         return False
 
     async def _pages(self, bucket: str, prefix: str = "", delimiter: str = "") -> AsyncIterator[Listing]:
-        policy = await self._buckets.quorum_of(FileName(bucket.removeprefix(ROWS_PREFIX), ""))
+        policy = await self._buckets.quorum_of(FileName(bucket, ""))
         after: bytes | None = b""
         while after is not None:
             page = await self._lister.page(

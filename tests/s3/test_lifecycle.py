@@ -21,6 +21,11 @@ RULES: list[dict[str, Any]] = [
         "ID": "old form", "Status": "Disabled", "Prefix": "", "Expiration": {"Days": 3},
         "AbortIncompleteMultipartUpload": {"DaysAfterInitiation": 2},
     },
+    {
+        "ID": "no effect", "Status": "Enabled", "Filter": {}, "Expiration": {"ExpiredObjectDeleteMarker": True},
+        "NoncurrentVersionExpiration": {"NoncurrentDays": 1, "NewerNoncurrentVersions": 2},
+    },
+    {"ID": "off", "Status": "Enabled", "Filter": {}, "Expiration": {"ExpiredObjectDeleteMarker": False}},
 ]  # fmt: skip
 
 
@@ -66,7 +71,9 @@ async def test_uploads_show_when_they_end(own) -> None:
 
 REFUSED: list[tuple[dict[str, Any], str]] = [
     ({"Transitions": [{"Days": 1, "StorageClass": "GLACIER"}]}, "NotImplemented.*Transition"),
-    ({"NoncurrentVersionExpiration": {"NoncurrentDays": 1}}, "NotImplemented.*NoncurrentVersionExpiration"),
+    ({"NoncurrentVersionExpiration": {"NoncurrentDays": 0}}, "InvalidArgument.*NoncurrentDays"),
+    ({"NoncurrentVersionExpiration": {"NewerNoncurrentVersions": 101}}, "InvalidArgument.*at most 100"),
+    ({"NoncurrentVersionExpiration": {}}, "MalformedXML.*NoncurrentDays"),
     ({"Filter": {"Tag": {"Key": "a", "Value": "b"}}}, "NotImplemented.*Tag"),
     ({"Expiration": {"Days": 0}}, "InvalidArgument.*Days"),
     ({"Expiration": {"Date": BEFORE + timedelta(hours=1)}}, "InvalidArgument.*midnight"),
