@@ -11,6 +11,7 @@ from dynafs.api.scalars import Copies, Count
 from dynafs.files.lifecycle import NO_RULES, Lifecycle
 from dynafs.files.policy import CHUNK_SIZE_BYTES_MAX, CHUNK_SIZE_BYTES_MIN, BucketPolicy
 from dynafs.files.quota import Quota
+from dynafs.files.versioning import VersioningMode
 
 _CHUNK_SIZES = [1 << bits for bits in range(CHUNK_SIZE_BYTES_MIN.bit_length() - 1, CHUNK_SIZE_BYTES_MAX.bit_length())]
 
@@ -38,10 +39,11 @@ NewBucketBody = Annotated[NewBucket, Meta(extra_json_schema={"if": _KEEP_BOTH, "
 class Bucket(Result, frozen=True):
     """A bucket, its policy, its quota, what it holds, and the rules that delete its files.
 
-    size_bytes: of all its files, with concurrent versions, without copies. files and size_bytes are null while no owner
+    size_bytes: of all its files, with all their versions, without copies. files and size_bytes are null while no owner
     of some files can be reached. Writes of the last moment may be missing.
 
-    public: what everyone may do in it without a key; null while that cannot be read.
+    public: what everyone may do in it without a key; null while that cannot be read. full_lifecycle: present if
+    rules have clauses about versions, which `lifecycle` omits for older clients.
     """
 
     bucket: str
@@ -51,6 +53,9 @@ class Bucket(Result, frozen=True):
     size_bytes: Count | None
     lifecycle: Lifecycle = NO_RULES
     public: tuple[BucketRight, ...] | None = ()
+    versioning: VersioningMode = VersioningMode.OFF
+    object_lock: bool = False
+    full_lifecycle: Lifecycle | UnsetType = UNSET
 
 
 class Buckets(Result, frozen=True):

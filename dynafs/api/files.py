@@ -4,12 +4,13 @@ from typing import Annotated
 
 from msgspec import Meta
 
+from dynafs.api.locks import VersionRetention
 from dynafs.api.result import Result
 from dynafs.api.scalars import Count, UnixMs
 
 
 class StoredFile(Result, frozen=True):
-    """A file after its PUT. stored_on: nodes that have confirmed it."""
+    """A file after its PUT. stored_on: nodes that have confirmed it. version_id: empty without versioning."""
 
     bucket: str
     path: str
@@ -17,6 +18,7 @@ class StoredFile(Result, frozen=True):
     size_bytes: Count
     etag: str
     stored_on: list[str]
+    version_id: str = ""
 
 
 class StoredFiles(Result, frozen=True):
@@ -55,16 +57,24 @@ class ListedFile(Result, frozen=True):
     metadata: dict[str, str]
     headers: dict[str, str] = {}
     siblings: Count = 0
+    version_id: str = ""
 
 
-class FilePage(Result, frozen=True):
+class FilePage(Result, frozen=True, omit_defaults=True):
     """A page of a bucket's files. prefixes: names folded at the delimiter. cursor: of the next page, null at the last
-    one."""
+    one.
+
+    Only in a listing of the past: at_unix_ms: how `at` was understood. unavailable: paths whose version of that time is
+    not kept. warnings: why the history of that time may be incomplete.
+    """
 
     bucket: str
     files: list[ListedFile]
     prefixes: list[str]
     cursor: str | None
+    at_unix_ms: UnixMs | None = None
+    unavailable: list[str] = []
+    warnings: list[str] = []
 
 
 class BucketPage(Result, frozen=True):
@@ -100,7 +110,7 @@ class ChunkCopies(Result, frozen=True):
 
 
 class FileMetadata(Result, frozen=True):
-    """A file's newest version, as in FileVersion, and where its data lies.
+    """A version of a file, as in FileVersion, its locks, and where its data lies.
 
     is_inline: the contents are in the record, there are no chunks. record: {owner: "current", "stale", "missing", or
     the code of an error}. next: number of the first chunk of the next page, null at the last one.
@@ -123,3 +133,6 @@ class FileMetadata(Result, frozen=True):
     record: dict[str, str]
     chunks: list[ChunkCopies]
     next: Count | None
+    version_id: str = ""
+    retention: VersionRetention | None = None
+    legal_hold: bool = False

@@ -7,6 +7,8 @@ CONTEXT = "X-Dynafs-Context"
 SESSION = "X-Dynafs-Session"
 #: Stamp of the version that was read or written.
 VERSION = "X-Dynafs-Version"
+#: Id of the version or delete marker that was read, written or removed; only in versioned buckets.
+VERSION_ID = "X-Dynafs-Version-Id"
 #: Size of the file's chunks in bytes. With it a client can compute the ETag.
 CHUNK_SIZE = "X-Dynafs-Chunk-Size"
 #: Live owners of the file, in order of preference, when the node that answers is none of them.

@@ -4,13 +4,13 @@ from collections.abc import Iterable
 from typing import Annotated, Literal
 
 import msgspec
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from dynafs.access.key import GRANTS_MAX, NAME_SIZE_MAX
 from dynafs.access.rights import BUCKET_RIGHTS, CLUSTER_RIGHTS, BucketRight, ClusterRight
 from dynafs.access.signed_url import LIFETIME_S_MAX
 from dynafs.api.result import Result
-from dynafs.api.scalars import BucketName, FilePath, UnixMs
+from dynafs.api.scalars import BucketName, FilePath, UnixMs, VersionId
 
 KeyId = Annotated[str, Meta(extra_json_schema={"pattern": "^[A-Za-z0-9_-]{3,128}$"})]
 #: A bucket, or the beginning of bucket names followed by "*".
@@ -25,6 +25,7 @@ class Key(Result, frozen=True):
 
     expires_unix_ms: 0 for never. grants: {bucket or prefix*: rights there}. rights: of the cluster.
     is_unreadable: its secret was sealed with a cluster secret that this node does not have, so it is rejected.
+    full_grants: present if it has the right `purge`, which `grants` omits for older clients.
     """
 
     id: str
@@ -34,6 +35,7 @@ class Key(Result, frozen=True):
     grants: dict[str, tuple[BucketRight, ...]]
     rights: tuple[ClusterRight, ...]
     is_unreadable: bool = False
+    full_grants: dict[str, tuple[BucketRight, ...]] | UnsetType = UNSET
 
 
 class KeyUses(msgspec.Struct, frozen=True):
@@ -112,6 +114,7 @@ class Session(Result, frozen=True):
 
     needs_key: whether a request without a credential may do less than this one. grants, rights: as in `Key`.
     bucket_rights: what it may do in the bucket that the query names, also because the key has made it or everyone may.
+    full_grants, full_bucket_rights: present if they have `purge`, which the other fields omit for older clients.
     """
 
     id: str
@@ -121,15 +124,18 @@ class Session(Result, frozen=True):
     grants: dict[str, tuple[BucketRight, ...]]
     rights: tuple[ClusterRight, ...]
     bucket_rights: tuple[BucketRight, ...] = ()
+    full_grants: dict[str, tuple[BucketRight, ...]] | UnsetType = UNSET
+    full_bucket_rights: tuple[BucketRight, ...] | UnsetType = UNSET
 
 
 class UrlToSign(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A request for a URL with which anyone may read or write one file, for a limited time."""
+    """A request for a URL with which anyone may read or write one file, or read one version, for a limited time."""
 
     bucket: BucketName
     path: FilePath
     method: Literal["GET", "PUT"] = "GET"
     lasts_s: Annotated[int, Meta(ge=1, le=LIFETIME_S_MAX)] = 3600
+    version_id: VersionId | UnsetType = UNSET
 
 
 class SignedUrl(Result, frozen=True):

@@ -8,6 +8,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
+from dynafs.files.history.ids import ID_PATTERN, NULL_ID
 from dynafs.files.manifest import CHUNK_ID_SIZE_BYTES
 from dynafs.files.name import BUCKET_PATTERN, PATH_SIZE_BYTES_MAX
 from dynafs.ring.names import BYTES_PER_S_MAX, HOST_LENGTH_MAX, LABEL_LENGTH_MAX, NODE_PATTERN, WEIGHT_MAX, WEIGHT_MIN
@@ -37,6 +38,14 @@ CountsByCopies = dict[Annotated[int, Meta(ge=0, le=1000)], Count]
 BucketName = Annotated[str, Meta(extra_json_schema={"pattern": f"^{BUCKET_PATTERN.pattern}$"})]
 FilePath = Annotated[str, Meta(extra_json_schema={"minLength": 1, "maxLength": PATH_SIZE_BYTES_MAX})]
 ChunkId = Annotated[str, Meta(extra_json_schema={"pattern": f"^[0-9a-fA-F]{{{2 * CHUNK_ID_SIZE_BYTES}}}$"})]
+VersionId = Annotated[str, Meta(extra_json_schema={"pattern": f"^({NULL_ID}|{ID_PATTERN.pattern})$"})]
+PastTime = Annotated[
+    str,
+    Meta(
+        description="a past time: `2h`, a date or ISO 8601; UTC unless it has an offset",
+        extra_json_schema={"format": "past-time"},
+    ),
+]
 NodeName = Annotated[str, Meta(extra_json_schema={"pattern": rf"^(?!\.{{1,2}}$){NODE_PATTERN}$"})]
 #: A failure domain.
 Zone = Annotated[str, Meta(extra_json_schema={"format": "label", "minLength": 1, "maxLength": LABEL_LENGTH_MAX})]

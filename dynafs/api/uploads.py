@@ -7,7 +7,7 @@ from msgspec import UNSET, Meta, UnsetType
 
 from dynafs.api.files import StoredFile
 from dynafs.api.result import Result
-from dynafs.api.scalars import BucketName, Count, FilePath, UnixMs
+from dynafs.api.scalars import BucketName, Count, FilePath, UnixMs, VersionId
 
 UploadId = Annotated[str, Meta(extra_json_schema={"pattern": "^[0-9a-f]{24}$"})]
 PartNumber = Annotated[int, Meta(ge=1, le=10_000)]
@@ -58,6 +58,7 @@ class Copy(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
     """A copy of a file, whose contents do not move. is_move: delete the source afterwards.
 
     content_type, metadata: of the copy; what is left out stays as it is. Both names may be the same, to change these.
+    from_version_id: copy this version; onto its own path, that makes it current again.
     """
 
     from_bucket: BucketName
@@ -67,3 +68,4 @@ class Copy(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
     is_move: bool = False
     content_type: ContentType | UnsetType = UNSET
     metadata: dict[MetadataName, MetadataValue] | UnsetType = UNSET
+    from_version_id: VersionId | UnsetType = UNSET

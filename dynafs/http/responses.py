@@ -9,7 +9,8 @@ import msgspec
 from aiohttp import web
 
 from dynafs.api.files import FileVersion, ListedFile, Sibling, Siblings, StoredFile
-from dynafs.api.headers import CHUNK_SIZE, CONTEXT, METADATA_PREFIX, VERSION
+from dynafs.api.headers import CHUNK_SIZE, CONTEXT, METADATA_PREFIX, VERSION, VERSION_ID
+from dynafs.api.older_clients import narrowed
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.files import FileName, Record, Version
 from dynafs.files.name import quote_path
@@ -26,7 +27,7 @@ BODY_FIELDS = ("Content-Type", "Content-Encoding", "Content-Language")
 
 def json_response(value: object, status: int = 200, headers: dict[str, str] | None = None) -> web.Response:
     """Return a JSON response."""
-    body = msgspec.json.encode(value) + b"\n"
+    body = msgspec.json.encode(narrowed(value)) + b"\n"
     return web.Response(status=status, body=body, headers={"Content-Type": "application/json", **(headers or {})})
 
 
@@ -46,10 +47,12 @@ def version_headers(version: Version, now_s: float) -> dict[str, str]:
         "Accept-Ranges": "bytes",
         # Without it browsers guess how long a copy stays fresh, and show what was replaced. Metadata may differ.
         "Cache-Control": "no-cache",
-        VERSION: str(version.stamp),
+        VERSION: version.client_stamp,
         "X-Content-Type-Options": "nosniff",
         "Content-Security-Policy": CONTENT_SECURITY_POLICY,
     }
+    if version.history is not None:
+        headers[VERSION_ID] = version.version_id
     if version.manifest is not None and not version.manifest.runs:
         # With it a reader can compute the ETag.
         headers[CHUNK_SIZE] = str(version.manifest.chunk_size_bytes)
@@ -57,6 +60,11 @@ def version_headers(version: Version, now_s: float) -> dict[str, str]:
         if name not in HIDDEN_FIELDS:
             headers[name if name in RESPONSE_FIELDS else METADATA_PREFIX + name] = value
     return headers
+
+
+def version_id_field(version: Version) -> dict[str, str]:
+    """Return the header with a version's id, none in an unversioned bucket."""
+    return {} if version.history is None else {VERSION_ID: version.version_id}
 
 
 def not_modified_response(headers: dict[str, str]) -> web.Response:
@@ -75,7 +83,7 @@ def part_headers(headers: MutableMapping[str, str]) -> str:
 def file_version(version: Version) -> FileVersion:
     """Return the JSON form of a version."""
     return FileVersion(
-        str(version.stamp), version.kind.value, version.size_bytes, version.etag, version.content_type,
+        version.client_stamp, version.kind.value, version.size_bytes, version.etag, version.content_type,
         version.modified_ms, version.user_metadata, version.header_fields,
     )  # fmt: skip
 
@@ -87,11 +95,11 @@ def listed_file(path: str, version: Version, siblings: int) -> ListedFile:
     """Return a file as listings show it. siblings: count of the concurrent versions beside this one."""
     has_metadata = bool(version.metadata)
     return ListedFile(
-        path, str(version.stamp), version.kind.value, version.size_bytes, version.etag, version.content_type,
+        path, version.client_stamp, version.kind.value, version.size_bytes, version.etag, version.content_type,
         version.modified_ms,
         version.user_metadata if has_metadata else _NO_METADATA,
         version.header_fields if has_metadata else _NO_METADATA,
-        siblings,
+        siblings, version.version_id,
     )  # fmt: skip
 
 
@@ -99,7 +107,7 @@ def siblings_response(name: FileName, record: Record, token: str) -> web.Respons
     """Return 300 with the concurrent versions of a file; a write with `token` replaces all of them."""
     url = file_url(name)
     versions = [
-        Sibling(**msgspec.structs.asdict(file_version(one)), url=f"{url}?version={quote(str(one.stamp), safe='')}")
+        Sibling(**msgspec.structs.asdict(file_version(one)), url=f"{url}?version={quote(one.client_stamp, safe='')}")
         for one in record.files
     ]
     return json_response(Siblings(name.bucket, name.path, versions, token), 300, {CONTEXT: token})
@@ -108,7 +116,15 @@ def siblings_response(name: FileName, record: Record, token: str) -> web.Respons
 def stored_file(name: FileName, receipt: Receipt) -> StoredFile:
     """Return the JSON form of a confirmed write."""
     version = receipt.version
-    return StoredFile(name.bucket, name.path, str(version.stamp), version.size_bytes, version.etag, receipt.stored_on)
+    return StoredFile(
+        name.bucket,
+        name.path,
+        version.client_stamp,
+        version.size_bytes,
+        version.etag,
+        receipt.stored_on,
+        version.version_id,
+    )
 
 
 def file_url(name: FileName) -> str:

@@ -214,7 +214,7 @@ class UploadSessions:
             raise RequestUnderWay("the completion of this upload") from None
         version = receipt.version
         done = msgspec.structs.replace(
-            session, result=str(version.stamp), stored_on=receipt.stored_on, size_bytes=version.size_bytes,
+            session, result=version.client_stamp, stored_on=receipt.stored_on, size_bytes=version.size_bytes,
             etag=version.etag, version_id=version.version_id,
         )  # fmt: skip
         try:

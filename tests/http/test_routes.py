@@ -59,9 +59,11 @@ def test_only_probes_and_logins_are_open_and_only_operators_change_the_cluster()
     for route in ROUTES:
         if route.method not in ("GET", "HEAD"):
             # A quota protects the cluster from the users of a bucket.
-            is_of_bucket = route.path.startswith(("/v1/files/", "/v1/buckets/")) and not route.path.endswith("/quota")
+            is_of_bucket = "{bucket}" in route.path and not route.path.endswith("/quota")
             # Their bodies and records name the bucket, which the handlers judge.
             is_for_callers = route.path.startswith(("/v1/session", "/v1/signed-urls", "/v1/uploads", "/v1/copies"))
+            # A dry run only lists; the handler authorizes the writes.
+            is_for_callers |= route.path == "/v1/restores/{bucket}"
             needed = (Right.WRITE, Right.ADMIN, Right.CREATE) if is_of_bucket else (Right.OPERATE, Right.TOKEN)
             assert is_for_callers or route.action.right in needed, route.path
         if route.action.right in (Right.READ, Right.WRITE, Right.ADMIN, Right.CREATE):

@@ -14,6 +14,7 @@ def _base64(size_bytes: int) -> st.SearchStrategy[str]:
 schemathesis.openapi.format(
     "label", st.text(min_size=1).filter(lambda text: text.isprintable() and text == text.strip())
 )
+schemathesis.openapi.format("past-time", st.sampled_from(["0s", "2h", "yesterday", "2020-02-29T12:00:00+01:00"]))
 # The pattern of each header field picks the values that it takes.
 schemathesis.openapi.format(
     "digest",

@@ -13,6 +13,7 @@ from dynafs.files import FileName, Version
 from dynafs.files.name import folders_of
 from dynafs.files.ranges import ByteRange
 from dynafs.http.connections.outflow import Data, Outflow
+from dynafs.http.native.history.past import time_of
 from dynafs.http.native.queries import ArchiveQuery
 from dynafs.http.native.zip_stream import ZipStream
 from dynafs.http.routing.route import Call
@@ -35,7 +36,8 @@ class ArchiveRoutes:
         services, bucket, query = self._services, call.target, call.query
         await services.buckets.find(bucket)
         outflow = Outflow.of(call.request, services.settings.http)
-        source = _Source(services, bucket, call.caller.key, outflow)
+        at_ms = None if query.at is None else time_of(services, query.at)
+        source = _Source(services, bucket, call.caller.key, outflow, at_ms)
         async with aclosing(source.archive(query.prefix, _names_of(query.names))) as pieces:
             first = await anext(pieces, None)
             if first is None:
@@ -57,8 +59,10 @@ async def _chained(first: Data, others: AsyncIterator[Data]) -> AsyncIterator[Da
 class _Source:
     """Reads the files of one archive."""
 
-    def __init__(self, services: Services, bucket: str, key: AccessKey, outflow: Outflow) -> None:
+    def __init__(self, services: Services, bucket: str, key: AccessKey, outflow: Outflow, at_ms: int | None) -> None:
+        """at_ms: read them as they were at this time."""
         self._services, self._bucket, self._key, self._outflow = services, bucket, key, outflow
+        self._at_ms = at_ms
 
     async def archive(self, prefix: str, names: list[str]) -> AsyncGenerator[Data, None]:
         """Yield an archive of these names below a prefix, nothing when none of them exists. Raises DynafsError."""
@@ -68,10 +72,9 @@ class _Source:
             if path in chosen:
                 continue
             chosen.add(path)
-            await self._services.authorize(self._key, Action.GET_FILE, self._bucket, path)
             name = FileName(self._bucket, path)
             try:
-                version = await self._services.gateway.newest(name)
+                version = await self._version(name)
             except NotFound:
                 # Deleted since it was listed or chosen.
                 continue
@@ -94,15 +97,36 @@ class _Source:
             if name and not name.endswith("/"):
                 yield prefix + name
                 continue
-            await self._services.authorize(self._key, Action.LIST_FILES, self._bucket, prefix + name)
-            position: bytes | None = b""
-            while position is not None:
-                page = await self._services.gateway.list(self._bucket, prefix + name, "", position, LISTED_AT_ONCE)
-                for path, _ in page.files:
-                    # A name that ends with "/" keeps an empty folder.
-                    if not path.endswith("/"):
-                        yield path
-                position = page.after
+            folder, at_ms = prefix + name, self._at_ms
+            async for path in self._listed(folder) if at_ms is None else self._listed_at(folder, at_ms):
+                # A name that ends with "/" keeps an empty folder.
+                if not path.endswith("/"):
+                    yield path
+
+    async def _listed(self, folder: str) -> AsyncIterator[str]:
+        await self._services.authorize(self._key, Action.LIST_FILES, self._bucket, folder)
+        position: bytes | None = b""
+        while position is not None:
+            page = await self._services.gateway.list(self._bucket, folder, "", position, LISTED_AT_ONCE)
+            for path, _ in page.files:
+                yield path
+            position = page.after
+
+    async def _listed_at(self, folder: str, at_ms: int) -> AsyncIterator[str]:
+        await self._services.authorize(self._key, Action.LIST_VERSIONS, self._bucket, folder)
+        position: str | None = ""
+        while position is not None:
+            page = await self._services.history.list_at(self._bucket, folder, "", position, LISTED_AT_ONCE, at_ms)
+            for one in page.versions:
+                yield one.path
+            position = page.after
+
+    async def _version(self, name: FileName) -> Version:
+        services, at_ms = self._services, self._at_ms
+        action = Action.GET_FILE if at_ms is None else Action.GET_VERSION
+        await services.authorize(self._key, action, name.bucket, name.path)
+        version_id = None if at_ms is None else (await services.history.version_at(name, at_ms)).version_id
+        return await services.gateway.newest(name, version_id)
 
     async def _contents(self, name: FileName, version: Version) -> AsyncIterator[Data]:
         if version.inline is not None:

@@ -1,8 +1,6 @@
 """Buckets: making and describing one, and listing buckets and files."""
 
 import asyncio
-import base64
-import binascii
 from collections.abc import Sequence
 from contextlib import suppress
 
@@ -15,7 +13,7 @@ from dynafs.api.buckets import Bucket, Buckets, NewBucket
 from dynafs.api.files import BucketPage, FilePage
 from dynafs.catalog.bucket_access import listed_for
 from dynafs.catalog.bucket_settings import setting_etag
-from dynafs.errors import NotFound, ReadQuorumLost, RequestInvalid
+from dynafs.errors import NotFound, ReadQuorumLost
 from dynafs.files import StoredPolicy
 from dynafs.files.cors import SETTING as CORS
 from dynafs.files.cors import Cors
@@ -23,10 +21,13 @@ from dynafs.files.lifecycle import SETTING as LIFECYCLE
 from dynafs.files.lifecycle import Lifecycle
 from dynafs.files.name import check_bucket
 from dynafs.files.quota import Quota
+from dynafs.files.versioning import Versioning, versioning_of
 from dynafs.gateway import QuorumOverride
 from dynafs.http.access.callers import Caller, made_by
 from dynafs.http.fields import write_condition_of
-from dynafs.http.native.queries import BucketsQuery, ListingQuery
+from dynafs.http.native.cursors import cursor_of, position_of
+from dynafs.http.native.history.past import past_page
+from dynafs.http.native.queries import BucketsQuery, FilesQuery, ListingQuery
 from dynafs.http.responses import json_response, listed_file
 from dynafs.http.routing.parameters import NoQuery, decoded
 from dynafs.http.routing.route import Call
@@ -122,12 +123,19 @@ class BucketRoutes:
         for name, policy, quota, usage, lifecycle, public in described:
             if isinstance(policy, StoredPolicy):
                 files, size_bytes = usage or (None, None)
-                found.append(
-                    Bucket(name, services.buckets.in_effect(policy), quota, files, size_bytes, lifecycle, public)
-                )
+                versioning = await self._versioning(name)
+                found.append(Bucket(
+                    name, services.buckets.in_effect(policy), quota, files, size_bytes, lifecycle, public,
+                    versioning.status, versioning.object_lock,
+                ))  # fmt: skip
             elif not isinstance(policy, NotFound):
                 raise policy
         return found
+
+    async def _versioning(self, name: str) -> Versioning:
+        """Return the last known configuration, so that a bucket is described even without a read quorum."""
+        services = self._services
+        return services.buckets.cached_versioning(name) or versioning_of(await services.bucket_settings.shown(name))
 
     async def delete(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Delete an empty bucket."""
@@ -145,7 +153,7 @@ class BucketRoutes:
         self, caller: Caller, cursor: str, limit: int, prefix: str = "", delimiter: str = ""
     ) -> tuple[list[str], str | None]:
         """Return a page of the buckets that a caller may read, and the cursor of the next page."""
-        after: bytes | None = _position_of(cursor)
+        after: bytes | None = position_of(cursor)
         rows, names = limit, list[str]()
         while after is not None and len(names) < limit:
             page = await self._services.gateway.list_buckets(prefix, delimiter, after, rows)
@@ -153,26 +161,18 @@ class BucketRoutes:
             after, rows = page.after, self._rows_max
         # The cursor must not name a bucket that the caller may not read, either.
         last = None if after is None and len(names) <= limit else names[limit - 1].encode()
-        return names[:limit], _cursor_of(last)
+        return names[:limit], cursor_of(last)
 
-    async def list_files(self, call: Call[str, ListingQuery, None]) -> web.StreamResponse:
+    async def list_files(self, call: Call[str, FilesQuery, None]) -> web.StreamResponse:
         """List a bucket's files, a page at a time."""
         services, bucket, query = self._services, call.target, call.query
+        limit = query.limit or self._rows_max
+        if query.at is not None:
+            await services.authorize(call.caller.key, Action.LIST_VERSIONS, bucket, query.prefix)
+            return json_response(await past_page(services, bucket, query.at, query, limit))
         await services.authorize(call.caller.key, Action.LIST_FILES, bucket, query.prefix)
         quorum = QuorumOverride(query.r, None, query.consistency)
-        after, limit = _position_of(query.cursor), query.limit or self._rows_max
+        after = position_of(query.cursor)
         page = await services.gateway.list(bucket, query.prefix, query.delimiter, after, limit, quorum)
         files = [listed_file(path, version, page.siblings.get(path, 0)) for path, version in page.files]
-        return json_response(FilePage(bucket, files, page.prefixes, _cursor_of(page.after)))
-
-
-def _cursor_of(position: bytes | None) -> str | None:
-    return None if position is None else base64.urlsafe_b64encode(position).decode()
-
-
-def _position_of(cursor: str) -> bytes:
-    """Return where a page begins. Raises RequestInvalid."""
-    try:
-        return base64.b64decode(cursor, altchars=b"-_", validate=True)
-    except (ValueError, binascii.Error):
-        raise RequestInvalid("cursor", "use the cursor of an earlier page unchanged") from None
+        return json_response(FilePage(bucket, files, page.prefixes, cursor_of(page.after)))

@@ -7,7 +7,7 @@ from aiohttp import web
 
 from dynafs.admission.reservation import Client
 from dynafs.api.headers import CONTEXT, SESSION, VERSION
-from dynafs.errors import NotFound
+from dynafs.errors import NotFound, RequestInvalid
 from dynafs.files import FileName, Record, Version
 from dynafs.files.conditions import Validators, needs_contents, select_ranges
 from dynafs.files.ranges import ByteRange
@@ -18,13 +18,22 @@ from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
 from dynafs.http.download import Sender
 from dynafs.http.fields import Headers, conditions_of, write_condition_of
+from dynafs.http.native.history.locks import LockRoutes
+from dynafs.http.native.history.past import wanted_version_id
 from dynafs.http.native.operating.owners import owners_header
-from dynafs.http.native.queries import QuorumQuery, ReadQuery
+from dynafs.http.native.queries import DeleteQuery, QuorumQuery, ReadQuery
 from dynafs.http.native.writes import body_info_of, write_of
 from dynafs.http.own_writes import sent_token, session_field
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.request_keys import request_key
-from dynafs.http.responses import file_url, not_modified_response, siblings_response, stored_file, version_headers
+from dynafs.http.responses import (
+    file_url,
+    not_modified_response,
+    siblings_response,
+    stored_file,
+    version_headers,
+    version_id_field,
+)
 from dynafs.http.routing.route import Call
 from dynafs.http.upload_headers import content_type_of
 from dynafs.services import Services
@@ -38,6 +47,7 @@ class FileRoutes:
         self._services = services
         self._settings = services.settings.http
         self._sender = Sender(services.gateway, self._settings)
+        self._locks = LockRoutes(services)
 
     async def put(self, call: Call[FileName, QuorumQuery, None]) -> web.StreamResponse:
         """Store the body."""
@@ -61,8 +71,8 @@ class FileRoutes:
         """Return the fields and the body of the response for a stored file. session: of the request."""
         version = written.receipt.version
         fields = {
-            "Content-Type": "application/json", "ETag": f'"{version.etag}"', VERSION: str(version.stamp),
-            **owners_header(self._services, name), "Location": file_url(name),
+            "Content-Type": "application/json", "ETag": f'"{version.etag}"', VERSION: version.client_stamp,
+            **owners_header(self._services, name), "Location": file_url(name), **version_id_field(version),
             **session_field(session, name, version.stamp, is_available=written.is_available),
         }  # fmt: skip
         return fields, msgspec.json.encode(stored_file(name, written.receipt)) + b"\n"
@@ -71,7 +81,8 @@ class FileRoutes:
         """Send the newest version or the one that the query names, whole or in ranges."""
         services, request, name, query = self._services, call.request, call.target, call.query
         quorum = QuorumOverride(query.r, None, query.consistency)
-        record = await services.gateway.stat(name, quorum, request.headers.get(SESSION))
+        version_id = await wanted_version_id(services, name, query)
+        record = await services.gateway.stat(name, quorum, request.headers.get(SESSION), version_id)
         if len(record.files) > 1 and query.version is None:
             return siblings_response(name, record, services.context_tokens.issue(name.key, record))
         version, now_s = _chosen(name, record, query.version), time.time()
@@ -115,17 +126,21 @@ class FileRoutes:
             fields["Content-Range"] = f"bytes {ranges[0].start}-{ranges[0].stop - 1}/{version.size_bytes}"
         return await self._sender.send(request, name, version, ranges, web.StreamResponse(status=206, headers=fields))
 
-    async def delete(self, call: Call[FileName, QuorumQuery, None]) -> web.StreamResponse:
-        """Write a tombstone."""
+    async def delete(self, call: Call[FileName, DeleteQuery, None]) -> web.StreamResponse:
+        """Write a tombstone or a delete marker, or remove the version that the query names."""
         services, name, query = self._services, call.target, call.query
+        if query.version_id is not None:
+            return await self._locks.purge(call, query.version_id)
+        if query.bypass_governance:
+            raise RequestInvalid("bypass_governance", "it applies to the removal of a version; add version_id")
         headers = call.request.headers
         write, session = write_of(services, name, headers, request_key(call.request), query), sent_token(headers)
         written = await services.gateway.delete(write)
         subject_of(call.request).deleted.append(str(name))
-        stamp = written.receipt.version.stamp
+        version = written.receipt.version
         return ReadyResponse(204, {
-            VERSION: str(stamp), **owners_header(services, name),
-            **session_field(session, name, stamp, is_available=written.is_available),
+            VERSION: version.client_stamp, **owners_header(services, name), **version_id_field(version),
+            **session_field(session, name, version.stamp, is_available=written.is_available),
         })  # fmt: skip
 
 
@@ -134,6 +149,6 @@ def _chosen(name: FileName, record: Record, text: str | None) -> Version:
     if text is None:
         return record.files[0]
     for version in record.files:
-        if str(version.stamp) == text:
+        if version.client_stamp == text:
             return version
     raise NotFound("version", f"{name} {text[:100]}")

@@ -5,7 +5,7 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta
 
-from dynafs.api.scalars import BytesPerS
+from dynafs.api.scalars import BytesPerS, PastTime, VersionId
 from dynafs.files.manifest import PAGE_CHUNKS
 from dynafs.files.name import BUCKET_PATTERN
 from dynafs.ring.names import NODE_PATTERN
@@ -56,6 +56,8 @@ JudgedBucket = Annotated[
         extra_json_schema={"pattern": f"^({BUCKET_PATTERN.pattern})?$"},
     ),
 ]
+OneVersion = Annotated[VersionId, Meta(description="one version of the file, from a listing of versions")]
+Bypass = Annotated[bool, Meta(description="override a governance retention; takes the right admin")]
 IsDeep = Annotated[bool, Meta(description="read and verify every chunk")]
 
 
@@ -67,7 +69,33 @@ class QuorumQuery(msgspec.Struct, frozen=True):
     consistency: Consistency | None = None
 
 
-class ReadQuery(QuorumQuery, frozen=True):
+class VersionQuery(QuorumQuery, frozen=True):
+    """A version by its id or by a time; without either, the current one."""
+
+    version_id: OneVersion | None = None
+    at: PastTime | None = None
+
+
+class DeleteQuery(QuorumQuery, frozen=True):
+    """With an id, that version is removed for good."""
+
+    version_id: OneVersion | None = None
+    bypass_governance: Bypass = False
+
+
+class LegalHoldQuery(msgspec.Struct, frozen=True):
+    """Which version to lock; without an id, the current one."""
+
+    version_id: OneVersion | None = None
+
+
+class RetentionQuery(LegalHoldQuery, frozen=True):
+    """Which version to lock, and whether its retention may be weakened."""
+
+    bypass_governance: Bypass = False
+
+
+class ReadQuery(VersionQuery, frozen=True):
     """Which version to read, and how."""
 
     version: VersionStamp | None = None
@@ -94,14 +122,36 @@ class ListingQuery(PageQuery, frozen=True):
     delimiter: Delimiter = ""
 
 
+class FilesQuery(ListingQuery, frozen=True):
+    """One page of a bucket's files, as they are or as they were."""
+
+    at: PastTime | None = None
+
+
+class HistoryQuery(msgspec.Struct, frozen=True):
+    """One page of a file's versions."""
+
+    limit: Rows | None = None
+    cursor: Cursor = ""
+
+
+class VersionsQuery(HistoryQuery, frozen=True):
+    """One page of a bucket's versions."""
+
+    prefix: Prefix = ""
+    delimiter: Delimiter = ""
+    latest: Annotated[bool, Meta(description="only the latest version or delete marker of each path")] = False
+
+
 class ArchiveQuery(msgspec.Struct, frozen=True):
     """Which files an archive has."""
 
     prefix: Prefix = ""
     names: ArchivedNames = ""
+    at: PastTime | None = None
 
 
-class MetadataQuery(QuorumQuery, frozen=True):
+class MetadataQuery(VersionQuery, frozen=True):
     """Which chunks of a file to list."""
 
     first: FirstChunk = 0

@@ -24,6 +24,7 @@ from dynafs.api.keys import (
     SignedUrl,
     UrlToSign,
 )
+from dynafs.api.locks import LegalHoldChange, ObjectLockChange, RetentionChange
 from dynafs.api.operating.activity import Activity
 from dynafs.api.operating.audit import AuditEntries
 from dynafs.api.operating.jobs import Census, Hints, Jobs, JobStatus
@@ -37,6 +38,7 @@ from dynafs.api.operating.ring_recovery import RecoveryCommit, RecoveryNodes, Re
 from dynafs.api.outcomes import Outcome
 from dynafs.api.spec import SPEC_SIZE_BYTES_MAX, Spec, SpecOutcome
 from dynafs.api.uploads import Copy, NewUpload, Upload, UploadPart
+from dynafs.api.versions import BucketVersioning, RestoreProgress, RestoreRequest, VersioningChange, VersionPage
 from dynafs.files.cors import Cors
 from dynafs.files.lifecycle import Lifecycle
 from dynafs.files.quota import Quota
@@ -55,6 +57,10 @@ from dynafs.http.native.header_parameters import (
     STORED,
     WRITE_CONDITIONS,
 )
+from dynafs.http.native.history.locks import LockRoutes
+from dynafs.http.native.history.past import RestoreRoutes
+from dynafs.http.native.history.versioning import VersioningRoutes
+from dynafs.http.native.history.versions import VersionRoutes
 from dynafs.http.native.openapi import DocumentRoutes
 from dynafs.http.native.operating.events import EventRoutes
 from dynafs.http.native.operating.inspection import InspectionRoutes
@@ -87,6 +93,9 @@ _CONDITIONAL = {
 }
 _MISMATCH = {422: ("the body does not have the announced digest, or another request had the same key", None)}
 _RULES_CHANGED = {412: ("the rules have changed, and nothing was written", None)}
+_MARKER = {405: ("the version is a delete marker", None)}
+_LOCKED = {403: ("the version is locked, or the key lacks a right", None)}
+_BUCKET_STATE = {409: ("the bucket does not allow it, or a node is away", None)}
 _REUSED = {422: ("another request had the same key", None)}
 
 FILES = Resource(FileRoutes, (
@@ -94,11 +103,14 @@ FILES = Resource(FileRoutes, (
           queries.QuorumQuery, takes=OCTETS, headers=(*STORED, *DIGESTS, *WRITE_CONDITIONS, *REPEATABLE),
           others={**_CONDITIONAL, **_MISMATCH}),
     Route("GET", _FILE, Action.GET_FILE, FileRoutes.get, "Read a file", OCTETS, 200, file_name, queries.ReadQuery,
-          headers=(*CONDITIONS, *RANGE), others={**_RANGES, **_SIBLINGS, **_NOT_MODIFIED}),
+          headers=(*CONDITIONS, *RANGE), others={**_RANGES, **_SIBLINGS, **_NOT_MODIFIED, **_MARKER},
+          version_action=Action.GET_VERSION),
     Route("HEAD", _FILE, Action.GET_FILE, FileRoutes.get, "Describe a file", None, 200, file_name, queries.ReadQuery,
-          headers=CONDITIONS, others={300: ("several concurrent versions", None), **_NOT_MODIFIED}),
-    Route("DELETE", _FILE, Action.DELETE_FILE, FileRoutes.delete, "Delete a file", None, 204, file_name,
-          queries.QuorumQuery, headers=(*WRITE_CONDITIONS, *REPEATABLE), others={**_CONDITIONAL, **_REUSED}),
+          headers=CONDITIONS, others={300: ("several concurrent versions", None), **_NOT_MODIFIED, **_MARKER},
+          version_action=Action.GET_VERSION),
+    Route("DELETE", _FILE, Action.DELETE_FILE, FileRoutes.delete, "Delete a file or a version", None, 204, file_name,
+          queries.DeleteQuery, headers=(*WRITE_CONDITIONS, *REPEATABLE), others={**_CONDITIONAL, **_REUSED, **_LOCKED},
+          version_action=Action.DELETE_VERSION),
 ))  # fmt: skip
 
 FORMS = Resource(FormRoutes, tuple(
@@ -111,7 +123,7 @@ BUCKETS = Resource(BucketRoutes, (
     Route("GET", "/v1/files", Action.LIST_BUCKETS, BucketRoutes.list_buckets, "List the names of all buckets",
           BucketPage, query=queries.ListingQuery),
     Route("GET", _BUCKET, Action.LIST_FILES, BucketRoutes.list_files, "List files", FilePage, 200, bucket_name,
-          queries.ListingQuery),
+          queries.FilesQuery, version_action=Action.LIST_VERSIONS),
     Route("PUT", "/v1/buckets/{bucket}", Action.CREATE_BUCKET, BucketRoutes.make, "Make a bucket with a policy", Bucket,
           201, bucket_name, takes=JsonBody(NewBucketBody, '{"r": 2, "w": 2}', is_required=False)),
     Route("DELETE", "/v1/buckets/{bucket}", Action.DELETE_BUCKET, BucketRoutes.delete, "Delete an empty bucket", None,
@@ -135,6 +147,39 @@ BUCKETS = Resource(BucketRoutes, (
           Bucket, 200, bucket_name),
 ))  # fmt: skip
 
+VERSIONING = Resource(VersioningRoutes, (
+    Route("GET", "/v1/buckets/{bucket}/versioning", Action.GET_VERSIONING, VersioningRoutes.show,
+          "Show a bucket's versioning and Object Lock", BucketVersioning, 200, bucket_name),
+    Route("PUT", "/v1/buckets/{bucket}/versioning", Action.PUT_VERSIONING, VersioningRoutes.change,
+          "Enable or suspend versioning", BucketVersioning, 200, bucket_name, others=_BUCKET_STATE,
+          takes=JsonBody(VersioningChange, '{"status": "enabled", "keep_days": 30}')),
+    Route("PUT", "/v1/buckets/{bucket}/object-lock", Action.PUT_OBJECT_LOCK, VersioningRoutes.set_object_lock,
+          "Turn Object Lock on and set the default retention", BucketVersioning, 200, bucket_name, others=_BUCKET_STATE,
+          takes=JsonBody(ObjectLockChange, '{"default_retention": {"mode": "governance", "days": 30}}')),
+))  # fmt: skip
+
+VERSIONS = Resource(VersionRoutes, (
+    Route("GET", "/v1/versions/{bucket}", Action.LIST_VERSIONS, VersionRoutes.of_bucket,
+          "List versions and delete markers", VersionPage, 200, bucket_name, queries.VersionsQuery),
+    Route("GET", "/v1/versions/{bucket}/{path}", Action.LIST_VERSIONS, VersionRoutes.of_file,
+          "List the versions of one file", VersionPage, 200, file_name, queries.HistoryQuery),
+))  # fmt: skip
+
+RESTORES = Resource(RestoreRoutes, (
+    Route("POST", "/v1/restores/{bucket}", Action.LIST_VERSIONS, RestoreRoutes.restore,
+          "Restore one page of files to an earlier time", RestoreProgress, 200, bucket_name,
+          takes=JsonBody(RestoreRequest, '{"at": "2h", "path": "reports/", "dry_run": true}', size_bytes_max=LARGE)),
+))  # fmt: skip
+
+LOCKS = Resource(LockRoutes, (
+    Route("PUT", "/v1/retention/{bucket}/{path}", Action.PUT_RETENTION, LockRoutes.set_retention,
+          "Set a version's retention", None, 204, file_name, queries.RetentionQuery, others={**_LOCKED, **_MARKER},
+          takes=JsonBody(RetentionChange, '{"retention": {"mode": "governance", "until_unix_ms": 1893456000000}}')),
+    Route("PUT", "/v1/legal-holds/{bucket}/{path}", Action.PUT_LEGAL_HOLD, LockRoutes.set_legal_hold,
+          "Place or lift a version's legal hold", None, 204, file_name, queries.LegalHoldQuery, others=_MARKER,
+          takes=JsonBody(LegalHoldChange, '{"legal_hold": true}')),
+))  # fmt: skip
+
 ARCHIVES = Resource(ArchiveRoutes, (
     Route("GET", "/v1/archives/{bucket}", Action.READ_BUCKET, ArchiveRoutes.get, "Read several files as a zip archive",
           "application/zip", 200, bucket_name, queries.ArchiveQuery),
@@ -142,7 +187,8 @@ ARCHIVES = Resource(ArchiveRoutes, (
 
 INSPECTION = Resource(InspectionRoutes, (
     Route("GET", "/v1/metadata/{bucket}/{path}", Action.GET_FILE_METADATA, InspectionRoutes.metadata,
-          "Show a file's version and where its data lies", FileMetadata, 200, file_name, queries.MetadataQuery),
+          "Show a file's version and where its data lies", FileMetadata, 200, file_name, queries.MetadataQuery,
+          others=_MARKER, version_action=Action.GET_VERSION_METADATA),
     Route("GET", "/v1/explain/{bucket}/{path}", Action.INSPECT, InspectionRoutes.explain,
           "Explain which node holds what of a file, and what repair does next", Explanation, 200, file_name,
           queries.ExplainQuery),
@@ -306,7 +352,7 @@ DOCUMENT = Resource(lambda services: DocumentRoutes(ROUTES, limits_of(services))
 
 RESOURCES: tuple[Resource[Any], ...] = (
     FILES, FORMS, BUCKETS, ARCHIVES, INSPECTION, CHUNKS, OWNERS, RING, TRUST, RECOVERY, NODES, JOBS, EVENTS, KEYS,
-    JOINING, SPEC, UPLOADS, OUTCOMES, SESSIONS, DOCUMENT,
+    JOINING, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS, OUTCOMES, SESSIONS, DOCUMENT,
 )  # fmt: skip
 #: {path: the path that it is another spelling of}
 ALIASES = {"/v1/files/": "/v1/files"}

@@ -15,7 +15,7 @@ from dynafs.http.bodies import json_body, small_body
 from dynafs.http.errors import error_response
 from dynafs.http.fields import check_fields
 from dynafs.http.native.route_table import ALIASES, RESOURCES
-from dynafs.http.routing.parameters import QueryParser, file_name, limits_of
+from dynafs.http.routing.parameters import QueryParser, file_name, limits_of, query_pairs
 from dynafs.http.routing.path_tree import PathTree
 from dynafs.http.routing.route import AnyRoute, Call, JsonBody
 from dynafs.services import Services
@@ -60,7 +60,7 @@ class Router:
         """Return the response. Raises DynafsError. path and query: raw, still percent-encoded."""
         place = self._paths.find(ALIASES.get(path, path))
         operation = None if place is None else place.operations.get(request.method)
-        await self._services.authorize(caller.key, *_asked(place, operation, path))
+        await self._services.authorize(caller.key, *_asked(place, operation, path, query))
         if place is None:
             raise NotFound("route", path[:200])
         if operation is None:
@@ -86,7 +86,7 @@ class Router:
         return json_body(body, takes.kind, takes.example, takes.blanks)
 
 
-def _asked(place: _Place | None, operation: _Operation | None, path: str) -> tuple[Action, str, str | None]:
+def _asked(place: _Place | None, operation: _Operation | None, path: str, query: str) -> tuple[Action, str, str | None]:
     """Return the action, bucket and path to authorize. Names are validated later, so that a refusal comes first."""
     if place is None or operation is None:
         # Only a caller with a key learns which other paths and methods there are.
@@ -96,7 +96,10 @@ def _asked(place: _Place | None, operation: _Operation | None, path: str) -> tup
     if "{bucket}" not in route.path:
         return route.action, "", None
     bucket, _, rest = path[place.fixed_size :].partition("/")
-    return route.action, unquote(bucket), unquote(rest) if route.target is file_name else None
+    action = route.action
+    if query and route.version_action and any(name in ("version_id", "at") for name, _ in query_pairs(query)):
+        action = route.version_action
+    return action, unquote(bucket), unquote(rest) if route.target is file_name else None
 
 
 def allowed_methods(methods: Iterable[str]) -> str:

@@ -114,14 +114,20 @@ class UploadRoutes:
         subject = subject_of(call.request)
         subject.set_file(target)
         subject.source = str(source)
-        await services.authorize(caller.key, Action.GET_FILE, source.bucket, source.path)
+        version_id = None if wanted.from_version_id is UNSET else wanted.from_version_id
+        reading = Action.GET_FILE if version_id is None else Action.GET_VERSION
+        await services.authorize(caller.key, reading, source.bucket, source.path)
         await services.authorize(caller.key, Action.PUT_FILE, target.bucket, target.path)
         if wanted.is_move:
             await services.authorize(caller.key, Action.DELETE_FILE, source.bucket, source.path)
             if source == target:
                 raise RequestInvalid("to_path", "a file cannot be moved onto itself")
+            if version_id is not None:
+                raise RequestInvalid("from_version_id", "a version can be copied, but not moved")
         headers = call.request.headers
-        origin = CopySource(source, headers.get(SESSION), wanted.is_move, request_key(call.request, wanted, "/source"))
+        origin = CopySource(
+            source, headers.get(SESSION), wanted.is_move, request_key(call.request, wanted, "/source"), version_id
+        )
         write = write_of(services, target, headers, request_key(call.request, wanted))
         receipt, is_available = await services.gateway.copy(origin, write, _attributes(wanted))
         if wanted.is_move:
@@ -158,4 +164,4 @@ def _part(number: int, version: Version) -> UploadPart:
 
 
 def _result(done: UploadSession) -> StoredFile:
-    return StoredFile(done.bucket, done.path, done.result, done.size_bytes, done.etag, done.stored_on)
+    return StoredFile(done.bucket, done.path, done.result, done.size_bytes, done.etag, done.stored_on, done.version_id)

@@ -75,7 +75,8 @@ class Route(Generic[R, T, Q, B]):
     response, or its media type; None when it has no body. status: of a successful response.
     target: parses a path from its first parameter on, still percent-encoded. query: struct with a field for each query
     parameter, see `parameters.QueryParser`. takes: JSON body, or the media type of a body that the handler reads.
-    others: {status: (description, struct of the body)} of responses beside `status`.
+    others: {status: (description, struct of the body)} of responses beside `status`. version_action: authorized
+    instead of `action` if the query has `version_id` or `at`.
     """
 
     method: str
@@ -90,6 +91,7 @@ class Route(Generic[R, T, Q, B]):
     takes: JsonBody[B] | str | None = None
     headers: tuple[HeaderField, ...] = ()
     others: Mapping[int, tuple[str, Any]] = field(default_factory=dict)
+    version_action: Action | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,6 +7,8 @@ from dynafs.api.operating.placement import Place, Places
 from dynafs.files import FileName
 from dynafs.files.layout import Layout
 from dynafs.gateway import QuorumOverride
+from dynafs.http.native.history.locks import visible_lock
+from dynafs.http.native.history.past import wanted_version_id
 from dynafs.http.native.queries import ExplainQuery, MetadataQuery
 from dynafs.http.responses import file_version, json_response
 from dynafs.http.routing.parameters import NoQuery
@@ -22,10 +24,15 @@ class InspectionRoutes:
         self._services = services
 
     async def metadata(self, call: Call[FileName, MetadataQuery, None]) -> web.StreamResponse:
-        """Describe a file's newest version, the holders of its record, and the copies of its chunks."""
+        """Describe a version of a file, the holders of its record, and the copies of its chunks."""
         services, name, query = self._services, call.target, call.query
-        record = await services.gateway.stat(name, QuorumOverride(query.r, None, query.consistency))
+        version_id = await wanted_version_id(services, name, query)
+        record = await services.gateway.stat(name, QuorumOverride(query.r, None, query.consistency), None, version_id)
         version = record.files[0]
+        holders = await services.inspector.holders(name, version)
+        if version_id is not None and version.history is not None and "current" not in holders.values():
+            holders = await services.inspector.holders(name.row(version.internal_id), version)
+        retention, legal_hold = await visible_lock(services, call.caller.key, name, version)
         manifest, shown = version.manifest, file_version(version)
         layout = manifest.layout(version.size_bytes) if manifest else Layout(1, ())
         total = layout.chunk_count
@@ -40,8 +47,8 @@ class InspectionRoutes:
             shown.modified_unix_ms, shown.metadata, shown.headers,
             siblings=[file_version(one) for one in record.files[1:]],
             is_inline=manifest is None, chunk_size_bytes=manifest.chunk_size_bytes if manifest else None,
-            chunk_count=total, record=await services.inspector.holders(name, version), chunks=chunks,
-            next=stop if stop < total else None,
+            chunk_count=total, record=holders, chunks=chunks, next=stop if stop < total else None,
+            version_id=version.version_id, retention=retention, legal_hold=legal_hold,
         ))  # fmt: skip
 
     async def explain(self, call: Call[FileName, ExplainQuery, None]) -> web.StreamResponse:

@@ -7,8 +7,9 @@ from aiohttp import web
 
 from dynafs.access import Action, Credential, sign_url
 from dynafs.api.keys import Login, Session, SignedUrl, UrlToSign
-from dynafs.errors import Unauthorized
+from dynafs.errors import RequestInvalid, Unauthorized
 from dynafs.files import FileName
+from dynafs.files.history.ids import check_version_id
 from dynafs.files.name import check_bucket
 from dynafs.http.access.callers import Caller, Callers
 from dynafs.http.access.session import end_of_session
@@ -47,11 +48,16 @@ class SessionRoutes:
         caller, wanted = call.caller, call.body
         name = FileName.parse(wanted.bucket, wanted.path)
         action = Action.GET_FILE if wanted.method == "GET" else Action.PUT_FILE
+        query = {}
+        if wanted.version_id is not msgspec.UNSET:
+            if wanted.method != "GET":
+                raise RequestInvalid("version_id", "a version cannot be overwritten; use the method GET")
+            action, query = Action.GET_VERSION, {"version_id": check_version_id(wanted.version_id)}
         await self._services.authorize(caller.key, action, name.bucket, name.path)
         if not caller.secret:
             raise Unauthorized("signing a URL takes a key: the URL holds as long as its key")
         expires_s = int(time.time()) + wanted.lasts_s
-        url = sign_url(caller.key.id, caller.secret, wanted.method, f"/v1/files/{name}", expires_s)
+        url = sign_url(caller.key.id, caller.secret, wanted.method, f"/v1/files/{name}", expires_s, query)
         return json_response(SignedUrl(url, expires_s * 1000), 201)
 
     def _shown(self, caller: Caller) -> Session:

@@ -1,0 +1,32 @@
+"""Object Lock: a bucket's default retention, and the retention and legal hold of one version."""
+
+import msgspec
+
+from dynafs.api.result import Result
+from dynafs.api.scalars import UnixMs
+from dynafs.files.versioning import DefaultRetention, RetentionMode
+
+
+class VersionRetention(Result, frozen=True):
+    """A version cannot be removed before this time. An admin can bypass governance; nobody can bypass compliance."""
+
+    mode: RetentionMode
+    until_unix_ms: UnixMs
+
+
+class ObjectLockChange(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Turns Object Lock on, for good. default_retention: of versions written from now on; null for none."""
+
+    default_retention: DefaultRetention | None
+
+
+class RetentionChange(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The new retention of a version; null removes it."""
+
+    retention: VersionRetention | None
+
+
+class LegalHoldChange(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Whether a version is kept until further notice, regardless of its retention."""
+
+    legal_hold: bool

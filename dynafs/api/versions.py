@@ -1,0 +1,123 @@
+"""Versioning: a bucket's configuration, listings of versions, and restores."""
+
+from typing import Annotated, Literal
+
+import msgspec
+from msgspec import UNSET, Meta, UnsetType
+
+from dynafs.api.errors import ErrorDetail
+from dynafs.api.locks import VersionRetention
+from dynafs.api.result import Result
+from dynafs.api.scalars import Count, PastTime, UnixMs
+from dynafs.files.lifecycle import Days
+from dynafs.files.versioning import DefaultRetention, VersioningMode
+
+RestoreAction = Literal["restored", "deleted", "unavailable", "conflict", "failed"]
+
+
+class BucketVersioning(Result, frozen=True):
+    """How a bucket keeps history.
+
+    keep_days: how long a version stays after it was replaced or deleted; null: forever. other_rules: ids of other
+    lifecycle rules that remove versions, possibly sooner.
+    """
+
+    bucket: str
+    status: VersioningMode
+    keep_days: Days | None
+    other_rules: list[str]
+    object_lock: bool
+    default_retention: DefaultRetention | None
+
+
+class VersioningChange(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """New values for BucketVersioning; what is left out stays as it is."""
+
+    status: Literal["enabled", "suspended"] | UnsetType = UNSET
+    keep_days: Days | UnsetType | None = UNSET
+
+
+class VersionEntry(Result, frozen=True):
+    """A version or delete marker in a listing. Locks are shown only to a key that may read the file."""
+
+    path: str
+    version_id: str
+    is_latest: bool
+    is_delete_marker: bool
+    size_bytes: Count
+    etag: str
+    content_type: str
+    modified_unix_ms: UnixMs
+    metadata: dict[str, str]
+    headers: dict[str, str]
+    retention: VersionRetention | None
+    legal_hold: bool
+
+
+class VersionPage(Result, frozen=True):
+    """A page of versions, by path and newest first. cursor: of the next page, null at the last one."""
+
+    bucket: str
+    versions: list[VersionEntry]
+    prefixes: list[str]
+    cursor: str | None
+
+
+class RestoreRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """One page of a restore.
+
+    path: "" is the bucket, "a/" a folder, "a" the file a and the folder a/. cursor: of the page before; it carries the
+    time that `at` meant on the first page. limit: files to examine.
+    """
+
+    at: PastTime
+    path: str = ""
+    dry_run: bool = False
+    cursor: str = ""
+    limit: Annotated[int, Meta(ge=1, le=1000)] = 250
+
+
+class RestoreChange(Result, frozen=True):
+    """A file that differed from its earlier state.
+
+    action: "restored" from `version_id`; "deleted", because it did not exist then; or left alone as "unavailable" (its
+    version of that time is not kept), "conflict" (it was written meanwhile) or "failed" (see `error`).
+    """
+
+    path: str
+    action: RestoreAction
+    version_id: str
+    size_bytes: Count
+    error: ErrorDetail | None = None
+
+
+class RestoreProgress(Result, frozen=True):
+    """What one page of a restore did, or would do.
+
+    at_unix_ms: how `at` was understood. started_unix_ms: a restore to this time undoes all pages. warnings: why the
+    history of that time may be incomplete. cursor: of the next page, null at the last one.
+    """
+
+    bucket: str
+    at_unix_ms: UnixMs
+    started_unix_ms: UnixMs
+    dry_run: bool
+    changes: list[RestoreChange]
+    unchanged: Count
+    warnings: list[str]
+    cursor: str | None
+
+
+class RestoreReport(Result, frozen=True):
+    """The totals of all pages of a restore. counts: {"unchanged" or an action: files}."""
+
+    at_unix_ms: UnixMs
+    started_unix_ms: UnixMs
+    dry_run: bool
+    counts: dict[str, int]
+    warnings: list[str]
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether no file had to be left alone."""
+        return not any(self.counts[action] for action in ("unavailable", "conflict", "failed"))

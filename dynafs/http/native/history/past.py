@@ -1,0 +1,101 @@
+"""Points in time: reading and listing files as they were, and restoring them."""
+
+import asyncio
+from datetime import UTC
+from functools import partial
+from typing import NamedTuple, Self, cast
+
+import msgspec
+from aiohttp import web
+
+from dynafs.access import Action
+from dynafs.api.errors import ErrorDetail
+from dynafs.api.files import FilePage
+from dynafs.api.scalars import UnixMs
+from dynafs.api.times import past_ms
+from dynafs.api.versions import RestoreAction, RestoreChange, RestoreProgress, RestoreRequest
+from dynafs.errors import RequestInvalid
+from dynafs.files import FileName
+from dynafs.gateway.history import Restore, Restored
+from dynafs.http.access.audit import subject_of
+from dynafs.http.native.cursors import cursor_of, resumed
+from dynafs.http.native.queries import FilesQuery, VersionQuery
+from dynafs.http.responses import json_response, listed_file
+from dynafs.http.routing.parameters import NoQuery
+from dynafs.http.routing.route import Call
+from dynafs.services import Services
+
+
+class _Position(NamedTuple):
+    """The times travel with the cursor, so that `2h` means the same on every page."""
+
+    at_ms: UnixMs
+    started_ms: UnixMs
+    after: str
+
+    @classmethod
+    def of(cls, services: Services, at: str, cursor: str) -> Self:
+        return resumed(cursor, cls(time_of(services, at), services.clock.wall_ms(), ""))
+
+    def cursor(self, after: str | None) -> str | None:
+        return None if after is None else cursor_of(self._replace(after=after))
+
+
+def time_of(services: Services, at: str) -> int:
+    """Return the Unix milliseconds of a request's `at`. Raises RequestInvalid."""
+    return past_ms(at, services.clock.wall_ms(), UTC)
+
+
+async def wanted_version_id(services: Services, name: FileName, query: VersionQuery) -> str | None:
+    """Return the id of the version that a read asks for, None for the current one. Raises RequestInvalid, NotFound."""
+    if query.at is None:
+        return query.version_id
+    if query.version_id is not None:
+        raise RequestInvalid("at", "use either at or version_id")
+    return (await services.history.version_at(name, time_of(services, query.at))).version_id
+
+
+async def past_page(services: Services, bucket: str, at: str, query: FilesQuery, limit: int) -> FilePage:
+    """Return a page of a bucket's files as they were."""
+    position = _Position.of(services, at, query.cursor)
+    page = await services.history.list_at(bucket, query.prefix, query.delimiter, position.after, limit, position.at_ms)
+    files = [
+        msgspec.structs.replace(listed_file(one.path, one.version, 0), version_id=one.version_id)
+        for one in page.versions
+    ]
+    cursor = position.cursor(page.after)
+    return FilePage(bucket, files, page.prefixes, cursor, position.at_ms, page.unavailable, page.warnings)
+
+
+class RestoreRoutes:
+    """Restores files to an earlier time. The node keeps no state, so any node can serve the next page."""
+
+    def __init__(self, services: Services) -> None:
+        self._services = services
+
+    async def restore(self, call: Call[str, NoQuery, RestoreRequest]) -> web.StreamResponse:
+        """Restore one page of files."""
+        services, bucket, body = self._services, call.target, call.body
+        authorize = partial(services.authorize, call.caller.key)
+        await authorize(Action.LIST_VERSIONS, bucket, body.path)
+        position = _Position.of(services, body.at, body.cursor)
+        if not body.dry_run:
+            # One refusal instead of one for each file.
+            await authorize(Action.PUT_FILE, bucket)
+            await authorize(Action.GET_VERSION, bucket)
+            # A version created in the millisecond of `started_ms` would survive the undo.
+            await asyncio.sleep(0.002)
+        wanted = Restore(bucket, body.path, position.at_ms, body.dry_run)
+        page = await services.history.restore(wanted, position.after, body.limit, authorize)
+        changes = [_change(one) for one in page.files if one.outcome != "unchanged"]
+        if not body.dry_run:
+            subject_of(call.request).deleted += [f"{bucket}/{one.path}" for one in changes if one.action == "deleted"]
+        return json_response(RestoreProgress(
+            bucket, position.at_ms, position.started_ms, body.dry_run, changes, len(page.files) - len(changes),
+            page.warnings, position.cursor(page.after),
+        ))  # fmt: skip
+
+
+def _change(file: Restored) -> RestoreChange:
+    error = None if file.error is None else ErrorDetail(file.error.code, file.error.message, file.error.retryable)
+    return RestoreChange(file.path, cast("RestoreAction", file.outcome), file.version_id, file.size_bytes, error)
