@@ -20,5 +20,15 @@ go on where a connection broke off.
 from dynafs.client.client import DynafsClient, Prefix
 from dynafs.client.remote_file import RemoteFile
 from dynafs.client.source import LocalSource, open_source, open_standard_input
+from dynafs.files.versioning import DefaultRetention, RetentionMode
 
-__all__ = ["DynafsClient", "LocalSource", "Prefix", "RemoteFile", "open_source", "open_standard_input"]
+__all__ = [
+    "DefaultRetention",
+    "DynafsClient",
+    "LocalSource",
+    "Prefix",
+    "RemoteFile",
+    "RetentionMode",
+    "open_source",
+    "open_standard_input",
+]

@@ -4,13 +4,11 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import ExitStack, asynccontextmanager
 from pathlib import Path
 from secrets import token_hex
-from typing import TypeVar
 
 from dynafs.api import headers as fields
 from dynafs.api.buckets import Bucket, Buckets, NewBucket
 from dynafs.api.files import BucketPage, FileMetadata, FilePage, ListedFile, StoredFile
 from dynafs.api.outcomes import Outcome
-from dynafs.api.result import Result
 from dynafs.api.uploads import NewUpload
 from dynafs.client import part_upload
 from dynafs.client.body import Body
@@ -19,31 +17,27 @@ from dynafs.client.keys import KeyCalls
 from dynafs.client.operating import OperatorCalls
 from dynafs.client.remote_file import RemoteFile
 from dynafs.client.requests.connection import CONNECT_TIMEOUT_S, IDLE_TIMEOUT_S, encoded
+from dynafs.client.requests.pages import Prefix, pages
 from dynafs.client.requests.retries import attempt, with_retries
-from dynafs.client.requests.routed import RoutedConnection
 from dynafs.client.requests.urls import quoted, quoted_name
+from dynafs.client.restores import RestoreCalls
 from dynafs.client.source import LocalSource, open_source
 from dynafs.client.terms import write_terms
 from dynafs.client.uploads import UploadCalls
-from dynafs.errors import AnswerUnexpected, DynafsError, RequestInvalid
+from dynafs.client.versions import Time, VersionCalls, version_query
+from dynafs.errors import AnswerUnexpected, ContentMismatch, DynafsError, RequestInvalid
 from dynafs.files import FileName
 from dynafs.files.content_type import guess_content_type
+from dynafs.files.history.ids import NULL_ID
 from dynafs.files.lifecycle import Lifecycle
 from dynafs.files.quota import Quota
 
 __all__ = ["CONNECT_TIMEOUT_S", "IDLE_TIMEOUT_S", "PIECE_SIZE_BYTES", "DynafsClient", "Prefix", "RemoteFile", "Source"]
 
 Source = bytes | bytearray | Path | LocalSource | AsyncIterator[bytes]
-Page = TypeVar("Page", FilePage, BucketPage, Buckets)
 
 
-class Prefix(Result, frozen=True):
-    """The names of a listing that start with `prefix`, folded at a delimiter."""
-
-    prefix: str
-
-
-class DynafsClient(RoutedConnection, OperatorCalls, KeyCalls, UploadCalls):
+class DynafsClient(RestoreCalls, VersionCalls, OperatorCalls, KeyCalls, UploadCalls):
     """A client of the whole cluster. Requests go to one node, those for the contents of files to owners of the file.
     Use as an async context manager."""
 
@@ -134,9 +128,11 @@ class DynafsClient(RoutedConnection, OperatorCalls, KeyCalls, UploadCalls):
 
         return await with_retries(send)
 
-    async def get(self, bucket: str, path: str, *, version: str = "") -> bytes:
+    async def get(
+        self, bucket: str, path: str, *, version: str = "", version_id: str | None = None, at: Time | None = None
+    ) -> bytes:
         """Return the contents of a file; use `open` for large ones. Raises as `open`."""
-        async with self.open(bucket, path, version=version) as file:
+        async with self.open(bucket, path, version=version, version_id=version_id, at=at) as file:
             return b"".join([piece async for piece in file.pieces()])
 
     async def download(
@@ -146,19 +142,31 @@ class DynafsClient(RoutedConnection, OperatorCalls, KeyCalls, UploadCalls):
         write: Callable[[bytes], object],
         *,
         version: str = "",
+        version_id: str | None = None,
+        at: Time | None = None,
         on_progress: Callable[[int], object] = lambda _: None,
     ) -> RemoteFile:
         """Pass the contents of a file to `write`, piece by piece, and go on where a connection breaks off.
 
-        Use them only after this returns. Raises as `open` and `RemoteFile.pieces`, and what `write` raises.
+        It stays on the version that it began with. Use the contents only after this returns. Raises as `open` and
+        `RemoteFile.pieces`, and what `write` raises.
         """
         first: RemoteFile | None = None
         done_bytes = 0
 
         async def go_on() -> RemoteFile:
             nonlocal first, done_bytes
-            async with self.open(bucket, path, start=done_bytes, version=first.version if first else version) as file:
+            if first is None:
+                opening = self.open(bucket, path, version=version, version_id=version_id, at=at)
+            elif version_id is None and at is None:
+                opening = self.open(bucket, path, start=done_bytes, version=first.version)
+            else:
+                opening = self.open(bucket, path, start=done_bytes, version_id=first.version_id or NULL_ID)
+            async with opening as file:
                 first = first or file
+                if file.etag != first.etag:  # the null version can be replaced under its id
+                    message = f"{bucket}/{path} was replaced during the download"
+                    raise ContentMismatch(message, etag=first.etag, actual=file.etag)
                 async for piece in first.continued(file):
                     write(piece)
                     done_bytes += len(piece)
@@ -169,12 +177,21 @@ class DynafsClient(RoutedConnection, OperatorCalls, KeyCalls, UploadCalls):
 
     @asynccontextmanager
     async def open(
-        self, bucket: str, path: str, *, start: int = 0, stop: int | None = None, version: str = ""
+        self,
+        bucket: str,
+        path: str,
+        *,
+        start: int = 0,
+        stop: int | None = None,
+        version: str = "",
+        version_id: str | None = None,
+        at: Time | None = None,
     ) -> AsyncIterator[RemoteFile]:
         """Open a file for streaming, or its bytes from `start` to `stop` (exclusive).
 
         version: stamp of one of several concurrent versions. Raises SiblingsFound when there are several and none is
-        named.
+        named. version_id: one version in a versioned bucket. at: the version that was current at a time: a datetime,
+        or text such as "2h", "2026-12-24" or ISO 8601; local time unless it has an offset.
         """
         headers, statuses = {}, (200,)
         if start or stop is not None:
@@ -182,7 +199,7 @@ class DynafsClient(RoutedConnection, OperatorCalls, KeyCalls, UploadCalls):
                 raise RequestInvalid("stop", f"no byte lies from {start} to {stop} (exclusive)")
             headers["Range"] = f"bytes={start}-{'' if stop is None else stop - 1}"
             statuses = (206,)
-        query = {"version": version}
+        query = {"version": version, **version_query(version_id, at)}
         file = FileName(bucket, path)
         request = self.request("GET", _files(bucket, path), statuses=statuses, headers=headers, query=query, file=file)
         async with request as response:
@@ -195,28 +212,45 @@ class DynafsClient(RoutedConnection, OperatorCalls, KeyCalls, UploadCalls):
                 )
             yield RemoteFile(response, f"{bucket}/{path}")
 
-    async def describe(self, bucket: str, path: str) -> RemoteFile:
+    async def describe(
+        self, bucket: str, path: str, *, version_id: str | None = None, at: Time | None = None
+    ) -> RemoteFile:
         """Return a file's size, ETag and version, without its contents. Raises as `open`."""
-        name = FileName(bucket, path)
-        async with self.request("HEAD", _files(bucket, path), statuses=(200, 300), file=name) as response:
+        name, query = FileName(bucket, path), version_query(version_id, at)
+        # Only the body of a GET has the siblings, or the reason why a version cannot be read.
+        statuses = (200, 300, 400, 403, 404, 405, 409) if any(query.values()) else (200, 300)
+        async with self.request("HEAD", _files(bucket, path), statuses=statuses, query=query, file=name) as response:
             if response.status == 200:
                 return RemoteFile(response, f"{bucket}/{path}")
-        async with self.open(bucket, path) as file:  # the versions are in the body of this response
+        async with self.open(bucket, path, version_id=version_id, at=at) as file:
             return file
 
     async def has_files(self, bucket: str, prefix: str = "") -> bool:
         """Return whether a bucket has files whose names start with `prefix`."""
         query = {"prefix": prefix, "limit": "1"}
-        async for page in self._pages(f"/v1/files/{quoted(bucket, 'bucket')}", query, FilePage):
+        async for page in pages(self, f"/v1/files/{quoted(bucket, 'bucket')}", query, FilePage):
             if page.files:
                 return True
         return False
 
-    async def list(self, bucket: str, prefix: str = "", delimiter: str = "") -> AsyncIterator[ListedFile | Prefix]:
+    async def list(
+        self,
+        bucket: str,
+        prefix: str = "",
+        delimiter: str = "",
+        *,
+        at: Time | None = None,
+        on_page: Callable[[FilePage], object] = lambda _: None,
+    ) -> AsyncIterator[ListedFile | Prefix]:
         """Yield the files of a bucket whose names start with `prefix`. With a delimiter, names that contain it after
-        the prefix are folded; each page yields its folded prefixes first."""
-        query = {"prefix": prefix, "delimiter": delimiter}
-        async for page in self._pages(f"/v1/files/{quoted(bucket, 'bucket')}", query, FilePage):
+        the prefix are folded; each page yields its folded prefixes first.
+
+        at: list them as they were; see `open`. on_page: gets each page, whose `unavailable` and `warnings` tell what is
+        missing from the past.
+        """
+        query = {"prefix": prefix, "delimiter": delimiter, **version_query(at=at)}
+        async for page in pages(self, f"/v1/files/{quoted(bucket, 'bucket')}", query, FilePage):
+            on_page(page)
             for folded in page.prefixes:
                 yield Prefix(folded)
             for file in page.files:
@@ -248,36 +282,22 @@ class DynafsClient(RoutedConnection, OperatorCalls, KeyCalls, UploadCalls):
 
     async def buckets(self) -> AsyncIterator[str]:
         """Yield the names of all buckets."""
-        async for page in self._pages("/v1/files", {}, BucketPage):
+        async for page in pages(self, "/v1/files", {}, BucketPage):
             for name in page.buckets:
                 yield name
 
     async def described_buckets(self) -> AsyncIterator[Bucket]:
         """Yield all buckets with their policies and sizes."""
-        async for page in self._pages("/v1/buckets", {}, Buckets):
+        async for page in pages(self, "/v1/buckets", {}, Buckets):
             for bucket in page.buckets:
                 yield bucket
 
-    async def _pages(self, target: str, query: dict[str, str], shape: type[Page]) -> AsyncIterator[Page]:
-        """Yield the pages of a listing. Raises AnswerUnexpected when a cursor repeats."""
-        seen: set[str] = set()
-        while True:
-            page = await self.json("GET", target, shape, query=query)
-            yield page
-            cursor = page.cursor
-            if cursor is None:
-                return
-            if not cursor or cursor in seen:
-                raise AnswerUnexpected(
-                    f"unexpected response from {self.url}: the listing does not advance", url=self.url
-                )
-            seen.add(cursor)
-            query["cursor"] = cursor
-
-    async def stat(self, bucket: str, path: str, first: int = 0) -> FileMetadata:
+    async def stat(
+        self, bucket: str, path: str, first: int = 0, *, version_id: str | None = None, at: Time | None = None
+    ) -> FileMetadata:
         """Return a file's version, the holders of its record, and where up to 1024 chunks from number `first` on are
-        stored."""
-        query = {"first": str(first)} if first else {}
+        stored. version_id, at: see `open`."""
+        query = {"first": str(first or ""), **version_query(version_id, at)}
         found = await self.json("GET", f"/v1/metadata/{quoted_name(bucket, path)}", FileMetadata, query=query)
         if found.next is not None and found.next <= first:
             raise AnswerUnexpected(f"unexpected response from {self.url}: the chunks do not advance", url=self.url)
@@ -285,11 +305,13 @@ class DynafsClient(RoutedConnection, OperatorCalls, KeyCalls, UploadCalls):
 
     async def delete(
         self, bucket: str, path: str, *, if_match: str | None = None, request_key: str | None = None
-    ) -> None:
-        """Delete a file. if_match, request_key: see `put`."""
+    ) -> str | None:
+        """Delete a file; return the id of its delete marker in a versioned bucket. if_match, request_key: see `put`."""
         file, headers = FileName(bucket, path), write_terms(if_match, request_key=request_key)
-        async with self.request("DELETE", _files(bucket, path), statuses=(204,), headers=headers, file=file):
-            return
+        async with self.request(
+            "DELETE", _files(bucket, path), statuses=(204,), headers=headers, file=file
+        ) as response:
+            return response.headers.get(fields.VERSION_ID)
 
     async def outcome(self, request_key: str) -> Outcome:
         """Return what became of the write with a key, for example after ServerUnreachable."""

@@ -19,7 +19,7 @@ class RemoteFile:
     """An open file: its headers have arrived, its bytes stream.
 
     version: its stamp. context: for the `context` of a `put` that replaces what was read; empty in buckets that keep
-    one version.
+    one version. version_id: empty without versioning.
     """
 
     def __init__(self, response: aiohttp.ClientResponse, name: str = "the file") -> None:
@@ -29,6 +29,7 @@ class RemoteFile:
         self.size_bytes = response.content_length or 0
         self.etag = headers.get("ETag", "").strip('"')
         self.version = headers.get(fields.VERSION, "")
+        self.version_id = headers.get(fields.VERSION_ID, "")
         self.content_type = headers.get("Content-Type", "")
         self.context = headers.get(fields.CONTEXT, "")
         is_whole = response.status == 200 and _ETAG.fullmatch(self.etag)

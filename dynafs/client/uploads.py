@@ -59,13 +59,14 @@ class UploadCalls(Connection):
         request_key: str | None = None,
         content_type: str | UnsetType = UNSET,
         metadata: dict[str, str] | UnsetType = UNSET,
+        version_id: str | None = None,
     ) -> StoredFile:
         """Copy a file. Nodes copy no contents: both files refer to the same chunks. if_match, is_new: conditions on the
         target. These and request_key: see `DynafsClient.put`. content_type, metadata: of the copy, if they differ; to
-        change those of a file, copy it to itself."""
+        change those of a file, copy it to itself. version_id: of the source."""
         wanted = Copy(
             from_bucket=bucket, from_path=path, to_bucket=to_bucket, to_path=to_path, content_type=content_type,
-            metadata=metadata,
+            metadata=metadata, from_version_id=UNSET if version_id is None else version_id,
         )  # fmt: skip
         return await self._copy(wanted, write_terms(if_match, is_new=is_new, request_key=request_key))
 

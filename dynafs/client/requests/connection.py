@@ -16,6 +16,7 @@ from yarl import URL
 
 from dynafs import __version__
 from dynafs.api.files import Siblings
+from dynafs.api.older_clients import widened
 from dynafs.client.requests.failures import reason_of, refusal
 from dynafs.client.requests.own_writes import OwnWrites
 from dynafs.client.requests.releases import OpenApiSummary
@@ -126,7 +127,8 @@ class Connection:
         async with response:
             if response.status not in statuses:
                 error = await self._error_of(response)
-                if response.status in (405, 501) or error.evidence.get("what") == "route":
+                is_unknown = error.evidence.get("what") == "route" or "unknown query parameter" in error.message
+                if response.status in (405, 501) or is_unknown:
                     error.message += await self._version_hint(response)
                     error.args = (error.message,)
                 raise error
@@ -198,7 +200,7 @@ class Connection:
 
     async def _decoded(self, response: aiohttp.ClientResponse, body: bytes, shape: type[T]) -> T:
         try:
-            return msgspec.json.decode(body, type=shape)
+            return widened(msgspec.json.decode(body, type=shape))
         except (msgspec.MsgspecError, ValueError, RecursionError) as error:
             raise self._unexpected(response, str(error) or "not JSON", await self._version_hint(response)) from error
 

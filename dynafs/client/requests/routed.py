@@ -65,6 +65,11 @@ class RoutedConnection(Connection):
             await self._routing.close()
         await super().__aexit__(kind, error, trace)
 
+    async def _discover(self) -> None:
+        """Learn the other nodes before a long task, so that it survives the failure of the node at `url`."""
+        if self._routing is not None:
+            await self._routing.discover()
+
     async def _deliver(self, request: Outgoing, file: FileName | None) -> aiohttp.ClientResponse:
         if file is None or self._routing is None:
             return await super()._deliver(request, file)

@@ -100,6 +100,12 @@ class Routing:
         chosen = usable[:OWNERS_TRIED_MAX]
         return chosen if any(one.base == self._given for one in chosen) else [*chosen, Address(self._given)]
 
+    async def discover(self) -> None:
+        """Fetch the owners now, if that is due."""
+        self._refresh()
+        if self._learning is not None:
+            await asyncio.wait([self._learning])
+
     def note_failed(self, node: OwnerNode) -> None:
         """Send an owner no requests for a while: it cannot be reached, or refuses this client."""
         found = self._reachability.get(node)

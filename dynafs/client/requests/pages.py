@@ -1,0 +1,34 @@
+"""Listings that arrive a page at a time."""
+
+from collections.abc import AsyncIterator
+from typing import TypeVar
+
+from dynafs.api.buckets import Buckets
+from dynafs.api.files import BucketPage, FilePage
+from dynafs.api.result import Result
+from dynafs.api.versions import VersionPage
+from dynafs.client.requests.connection import Connection
+from dynafs.errors import AnswerUnexpected
+
+Page = TypeVar("Page", FilePage, BucketPage, Buckets, VersionPage)
+
+
+class Prefix(Result, frozen=True):
+    """The names of a listing that start with `prefix`, folded at a delimiter."""
+
+    prefix: str
+
+
+async def pages(node: Connection, target: str, query: dict[str, str], shape: type[Page]) -> AsyncIterator[Page]:
+    """Yield the pages of a listing. Raises AnswerUnexpected when a cursor repeats."""
+    seen: set[str] = set()
+    while True:
+        page = await node.json("GET", target, shape, query=query)
+        yield page
+        cursor = page.cursor
+        if cursor is None:
+            return
+        if not cursor or cursor in seen:
+            raise AnswerUnexpected(f"unexpected response from {node.url}: the listing does not advance", url=node.url)
+        seen.add(cursor)
+        query["cursor"] = cursor

@@ -1,0 +1,84 @@
+"""Restoring files to an earlier time. A node restores one page for each request, and any page can be sent again."""
+
+import asyncio
+from collections.abc import Callable
+from functools import partial
+from typing import get_args
+
+from msgspec.structs import replace
+
+from dynafs.api.versions import RestoreAction, RestoreChange, RestoreProgress, RestoreReport, RestoreRequest
+from dynafs.client.requests import retries
+from dynafs.client.requests.connection import encoded
+from dynafs.client.requests.routed import RoutedConnection
+from dynafs.client.requests.urls import quoted
+from dynafs.client.versions import Time, version_query
+from dynafs.errors import AnswerUnexpected, OutcomeUnknown
+from dynafs.files import FileName
+
+
+class RestoreCalls(RoutedConnection):
+    """Restores, which go on at another node if theirs fails."""
+
+    async def restore(
+        self,
+        bucket: str,
+        path: str = "",
+        *,
+        at: Time,
+        dry_run: bool = False,
+        on_begin: Callable[[RestoreReport], object] = lambda _: None,
+        on_progress: Callable[[RestoreProgress], object] = lambda _: None,
+    ) -> RestoreReport:
+        """Make files what they were at a time, by adding versions and delete markers. Check the report's `is_complete`.
+
+        path: "" is the bucket, "a/" a folder, "a" the file a and the folder a/. on_begin: called before any change,
+        with the times to repeat and to undo the restore with. on_progress: called for each page. What fails
+        temporarily is retried for about a minute. Raises DynafsError.
+        """
+        request = RestoreRequest(version_query(at=at)["at"], path, dry_run)
+        # The time for the undo comes from a request that changes nothing: a first page might have to be sent twice.
+        probe = partial(self._restore_page, bucket, replace(request, dry_run=True, limit=1))
+        begun = await retries.with_retries(probe, retries.asks_for_patience)
+        counts = dict.fromkeys((*get_args(RestoreAction), "unchanged"), 0)
+        report = RestoreReport(begun.at_unix_ms, begun.started_unix_ms, dry_run, dict(counts), begun.warnings)
+        await self._discover()
+        on_begin(report)
+        while True:
+            page = await self._settled_page(bucket, request)
+            counts["unchanged"] += page.unchanged
+            for change in page.changes:
+                counts[change.action] += 1
+            on_progress(replace(page, started_unix_ms=report.started_unix_ms))
+            if page.cursor is None:
+                return replace(report, counts=counts)
+            if page.cursor in ("", request.cursor):
+                raise AnswerUnexpected(f"unexpected response from {self.url}: the restore does not advance")
+            request = replace(request, cursor=page.cursor)
+
+    async def _settled_page(self, bucket: str, request: RestoreRequest) -> RestoreProgress:
+        """Restore a page, again while some of its files fail temporarily."""
+        send = partial(retries.with_retries, partial(self._restore_page, bucket, request))
+        page = await send()
+        for pause_s in retries.PAUSES_S:
+            if not any(_is_temporary(change) for change in page.changes):
+                break
+            await asyncio.sleep(pause_s)
+            page = _merged(page, await send())
+        return page
+
+    async def _restore_page(self, bucket: str, request: RestoreRequest) -> RestoreProgress:
+        # Any node will do; naming a record makes the routing choose a live one among its owners.
+        target, record = f"/v1/restores/{quoted(bucket, 'bucket')}", FileName.of_bucket(bucket)
+        return await self.json("POST", target, RestoreProgress, data=encoded(request), file=record)
+
+
+def _is_temporary(change: RestoreChange) -> bool:
+    return change.error is not None and (change.error.retryable or change.error.code == OutcomeUnknown.code)
+
+
+def _merged(earlier: RestoreProgress, later: RestoreProgress) -> RestoreProgress:
+    """Return two attempts at a page as one. The later one finds unchanged what the earlier one has done."""
+    again = {change.path for change in later.changes}
+    done = [one for one in earlier.changes if one.action in ("restored", "deleted") and one.path not in again]
+    return replace(later, changes=done + later.changes, unchanged=max(0, later.unchanged - len(done)))
