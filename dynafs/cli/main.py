@@ -15,8 +15,12 @@ from dynafs.cli.ending import run_command
 from dynafs.cli.files.copying import add_copy_commands
 from dynafs.cli.files.folders import add_folder_commands
 from dynafs.cli.files.listing import add_file_commands
+from dynafs.cli.files.removal import rm
 from dynafs.cli.files.sync import add_sync_command
 from dynafs.cli.files.transfer import add_transfer_commands
+from dynafs.cli.history.locks import legal_hold, retention
+from dynafs.cli.history.restore import restore
+from dynafs.cli.history.versioning import object_lock, versioning
 from dynafs.cli.lock import add_lock_command
 from dynafs.cli.nodes.commands import config_app, credentials, serve
 from dynafs.cli.operating.buckets import add_bucket_commands
@@ -117,10 +121,13 @@ app.command()(join_token)
 add_transfer_commands(app)
 add_sync_command(app)
 add_file_commands(app)
+app.command()(rm)
 add_folder_commands(app)
 add_copy_commands(app)
 add_bucket_commands(app)
 add_lifecycle_command(app)
+for _command in (versioning, restore, object_lock, retention, legal_hold):
+    app.command()(_command)
 add_spec_commands(app)
 add_lock_command(app)
 add_share_command(app)

@@ -40,6 +40,12 @@ def _giver(context: Any, name: str) -> Any:
     return context
 
 
+def given_connection(context: typer.Context) -> list[str]:
+    """Return the options of the command line that choose the cluster, for a command to repeat. No token is shown."""
+    givers = {name: _giver(context, name) for name in ("data", "url", "ca")}
+    return [f"--{name}={giver.params[name]}" for name, giver in givers.items() if giver is not None]
+
+
 def directory_path(text: str) -> Path:
     """Parse --data. An unset shell variable must not stand for the working directory."""
     if not text:

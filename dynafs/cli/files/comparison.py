@@ -1,13 +1,13 @@
 """Which files of a local folder and a folder of a bucket are equal."""
 
 import asyncio
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 from typing import IO, NamedTuple
 
 from blake3 import blake3
 
-from dynafs.api.files import ListedFile
+from dynafs.api.files import FilePage, ListedFile
 from dynafs.cli.files.checksums import Checksums
 from dynafs.cli.files.local_tree import LocalFile
 from dynafs.client import DynafsClient
@@ -22,22 +22,32 @@ READS_AT_ONCE = 4
 
 
 class Folder(NamedTuple):
-    """A folder of a bucket. prefix: empty, or ends in /."""
+    """A folder of a bucket. prefix: empty, or ends in /. at: as it was at this absolute time."""
 
     bucket: str
     prefix: str
+    at: str | None = None
+
+    def version_id_of(self, file: ListedFile) -> str | None:
+        """Return the id with which to read a listed file, None for the current version."""
+        return None if self.at is None else file.version_id
 
     def __str__(self) -> str:
         """Return BUCKET/PREFIX."""
         return f"{self.bucket}/{self.prefix}"
 
 
-async def list_folder(client: DynafsClient, folder: Folder, under: Collection[str] = ("",)) -> dict[str, ListedFile]:
+async def list_folder(
+    client: DynafsClient,
+    folder: Folder,
+    under: Collection[str] = ("",),
+    on_page: Callable[[FilePage], object] = lambda _: None,
+) -> dict[str, ListedFile]:
     """Return the files of a folder by their names in it, folder markers included. under: only names that begin with
     one of these."""
     found: dict[str, ListedFile] = {}
     for start in under:
-        async for file in client.list(folder.bucket, folder.prefix + start):
+        async for file in client.list(folder.bucket, folder.prefix + start, at=folder.at, on_page=on_page):
             if isinstance(file, ListedFile):
                 found[file.path[len(folder.prefix) :]] = file
     return found
@@ -101,7 +111,7 @@ class Comparison:
         if file.size_bytes <= CHUNK_SIZE_BYTES_MIN:
             return False
         # A copy from another bucket has the chunks that it had there.
-        stored = await self._client.stat(self._folder.bucket, other.path)
+        stored = await self._client.stat(self._folder.bucket, other.path, version_id=self._folder.version_id_of(other))
         size_bytes = stored.chunk_size_bytes or self._chunk_size_bytes
         return size_bytes != self._chunk_size_bytes and (
             await asyncio.to_thread(etag_of_file, file.path, size_bytes) == etag
@@ -111,7 +121,9 @@ class Comparison:
         """Compare by the hashes of the stored chunks, which needs no download."""
         first: int | None = 0
         while first is not None:
-            page = await self._client.stat(self._folder.bucket, other.path, first)
+            page = await self._client.stat(
+                self._folder.bucket, other.path, first, version_id=self._folder.version_id_of(other)
+            )
             if page.version != other.version:
                 return False
             if not page.chunks or page.chunks[0].size_bytes is None:  # an inline file, or a node of an earlier release
@@ -123,8 +135,9 @@ class Comparison:
         return True
 
     async def _has_bytes_of(self, opened: IO[bytes], other: ListedFile) -> bool:
+        version_id = self._folder.version_id_of(other)
         async with self._client.open(
-            self._folder.bucket, other.path, start=opened.tell(), version=other.version
+            self._folder.bucket, other.path, start=opened.tell(), version=other.version, version_id=version_id
         ) as stored:
             async for piece in stored.pieces():
                 if await asyncio.to_thread(opened.read, len(piece)) != piece:

@@ -1,6 +1,6 @@
 """The two directions of `mirror`: from a local folder to a bucket, and back."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -20,6 +20,7 @@ from dynafs.cli.files.local_tree import (
 )
 from dynafs.cli.files.mirror import Findings, Report, Wish, in_the_way, mirror, siblings_of
 from dynafs.cli.files.upload import upload_file
+from dynafs.cli.history.options import Gaps
 from dynafs.cli.output import message_of
 from dynafs.cli.terminal import err
 from dynafs.client import DynafsClient
@@ -44,7 +45,7 @@ class Up:
 
     async def transfer(self, name: str, on_progress: Progress) -> None:
         """Upload a file."""
-        client, (bucket, prefix), file = self._client, self._folder, self._files[name]
+        client, (bucket, prefix, _), file = self._client, self._folder, self._files[name]
         path = prefix + name
         if name in self._seen:
             async with client.open(bucket, path) as present:
@@ -69,20 +70,22 @@ class Down:
     has_folders = True
 
     def __init__(
-        self, client: DynafsClient, folder: Folder, root: Path, checksums: Checksums, markers: Collection[str]
+        self, client: DynafsClient, folder: Folder, root: Path, checksums: Checksums, listed: Mapping[str, ListedFile]
     ) -> None:
-        """markers: names of the folder markers in the bucket."""
-        self._marked = {root / name for name in markers}
+        """listed: the folder's files and folder markers, by name."""
+        self._listed, self._marked = listed, {root / name for name in listed if is_marker(name)}
         self._client, self._folder, self._root, self._checksums = client, folder, root, checksums
 
     async def transfer(self, name: str, on_progress: Progress) -> None:
         """Download a file. It appears when it is complete."""
         place = place_in(self._root, name)
         remove_empty_folders(place)
+        listed = self._listed[name]
+        version_id = self._folder.version_id_of(listed)
         # A link and its target are two files of the bucket: written through the link, one would overwrite the other.
         with draft(place, follows_link=False) as opened:
             file = await self._client.download(
-                self._folder.bucket, self._folder.prefix + name, opened.write, on_progress=on_progress
+                self._folder.bucket, listed.path, opened.write, version_id=version_id, on_progress=on_progress
             )
         self._checksums.keep(name, state_of(str(place)), file.etag, is_own=True)
 
@@ -124,10 +127,11 @@ async def upload_tree(
 async def download_tree(client: DynafsClient, folder: Folder, root: Path, wish: Wish) -> tuple[Report, int]:
     """Download what differs to a local folder. Raises NotFound when the bucket has no files there."""
     policy = (await client.bucket(folder.bucket)).policy
-    listed = await list_folder(client, folder)
+    gaps = Gaps()
+    listed = await list_folder(client, folder, on_page=gaps.note)
     remote = {name: file for name, file in listed.items() if not is_marker(name)}
     markers = {name: file for name, file in listed.items() if is_marker(name)}
-    if not (remote if wish.deletes else listed):
+    if not (remote if wish.deletes else listed or gaps.unavailable):
         raise NotFound("folder", str(folder))
     local = scan_if_there(root)
     checksums = checksums_of([root])
@@ -135,7 +139,8 @@ async def download_tree(client: DynafsClient, folder: Folder, root: Path, wish: 
         with err.waiting(f"comparing with {folder}"):
             equal = await Comparison(client, folder, policy, checksums).equal_names(local.files, remote)
         found = _plan_download(root, local, remote, equal, wish)
-        report, code = await mirror(Down(client, folder, root, checksums, markers), found, wish)
+        found.failed.update({path.removeprefix(folder.prefix): gaps.REASON for path in gaps.unavailable})
+        report, code = await mirror(Down(client, folder, root, checksums, listed), found, wish)
         report.skipped.update(_make_folders(root, markers, wish))
         return report, code
     finally:

@@ -1,7 +1,5 @@
-"""`dynafs rm`, `du` and `tree`: folders of a bucket."""
+"""`dynafs du` and `tree`: folders of a bucket."""
 
-import sys
-from dataclasses import asdict
 from typing import Annotated
 
 import msgspec
@@ -9,17 +7,13 @@ import typer
 
 from dynafs.api.buckets import Bucket
 from dynafs.api.files import ListedFile
-from dynafs.cli.files.bulk import Action, Outcome, Progress, Step, run_steps
-from dynafs.cli.operating.transition import YesOption
-from dynafs.cli.options import DEFAULT_URL, CaOption, IfMatchOption, JsonOption, TokenOption, UrlOption
-from dynafs.cli.output import EXIT_USAGE, confirm, fail, human_size, show, split_target, talk, talk_of_each
+from dynafs.cli.files.bulk import Outcome
+from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption
+from dynafs.cli.output import human_size, show, talk
 from dynafs.cli.terminal import out, print_json
 from dynafs.client import DynafsClient
-from dynafs.client.requests.retries import asks_for_patience, delete_with_retries
-from dynafs.client.terms import write_terms
-from dynafs.errors import NotFound, PreconditionFailed
+from dynafs.errors import NotFound
 from dynafs.files import FileName
-from dynafs.files.conditions import names_etag, unmarked
 
 FolderArgument = Annotated[str, typer.Argument(metavar="BUCKET[/PREFIX]", help="A bucket, or a folder in it.")]
 RecursiveOption = Annotated[
@@ -37,7 +31,7 @@ class Usage(msgspec.Struct, frozen=True):
 
 def add_folder_commands(app: typer.Typer) -> None:
     """Register the commands."""
-    for command in (rm, du, tree):
+    for command in (du, tree):
         app.command()(command)
 
 
@@ -50,81 +44,6 @@ async def files_at(client: DynafsClient, target: str) -> dict[FileName, ListedFi
     if not found:
         raise NotFound("file or folder", target)
     return found
-
-
-def rm(
-    targets: Annotated[list[str], typer.Argument(metavar="BUCKET/PATH", help="Files to delete.")],
-    recursive: RecursiveOption = False,
-    yes: YesOption = False,
-    if_match: IfMatchOption = None,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
-    dry_run: Annotated[bool, typer.Option("--dry-run", "-n", help="Only list what would be deleted.")] = False,
-) -> None:
-    """Delete files. If one cannot be deleted, the others still are.
-
-    On a terminal, `rm -r` asks first.
-    """
-    if if_match is not None and (recursive or len(targets) > 1):
-        fail("--if-match belongs to one file; delete the files one by one", EXIT_USAGE)
-    if not recursive:
-
-        async def work(client: DynafsClient, target: str) -> dict[str, str]:
-            name = FileName(*split_target(target))
-            if not dry_run:
-                return await _delete(client, name, if_match)
-            await _check_deletion(client, name, if_match)
-            if not as_json:
-                out.say(f"delete   {name}")
-            return asdict(name)
-
-        talk_of_each(url, token, ca, targets, work, as_json=as_json)
-        return
-
-    async def find(client: DynafsClient) -> dict[FileName, int]:
-        return {name: file.size_bytes for one in targets for name, file in (await files_at(client, one)).items()}
-
-    found = talk(url, token, ca, find, as_json=as_json)
-    if dry_run:
-        show([asdict(name) for name in found], lambda _: _print_deletions(found), as_json=as_json)
-        return
-    if not yes and sys.stdin.isatty():
-        what = f"{len(found)} files ({human_size(sum(found.values()))}) in {', '.join(map(repr, targets))}"
-        confirm(f"Delete {what}?")
-
-    async def delete(client: DynafsClient) -> Outcome:
-        return await run_steps("delete", [Step(str(name), 0, _deletion(client, name)) for name in found])
-
-    finish(talk(url, token, ca, delete, as_json=as_json, is_bulk=True), "deleted", as_json=as_json)
-
-
-async def _check_deletion(client: DynafsClient, name: FileName, if_match: str | None) -> None:
-    """Raise DynafsError if the file is missing or has another ETag."""
-    etag = (await client.stat(name.bucket, name.path)).etag
-    wanted = unmarked(write_terms(if_match).get("If-Match"))
-    if wanted is not None and not names_etag(wanted, etag, weak=False):
-        raise PreconditionFailed("If-Match", etag)
-
-
-def _print_deletions(sizes: dict[FileName, int]) -> None:
-    for name in sizes:
-        out.say(f"delete   {name}")
-    out.say(f"{len(sizes)} files would be deleted; {human_size(sum(sizes.values()))}")
-
-
-def _deletion(client: DynafsClient, name: FileName) -> Action:
-    async def delete(_: Progress) -> dict[str, str]:
-        await delete_with_retries(lambda: _delete(client, name), asks_for_patience)
-        return asdict(name)
-
-    return delete
-
-
-async def _delete(client: DynafsClient, name: FileName, if_match: str | None = None) -> dict[str, str]:
-    await client.delete(name.bucket, name.path, if_match=if_match)
-    return asdict(name)
 
 
 def finish(outcome: Outcome, done: str, *, as_json: bool) -> None:
@@ -150,7 +69,7 @@ def du(
     """Show how much is in each bucket, or in each folder of one.
 
     Sizes are those of the present files. Copies on other nodes and earlier versions do not count. Nodes keep the size
-    of each bucket; folders are added up file by file.
+    of each bucket; folders and versioned buckets are added up file by file. `dynafs quota` counts all versions.
     """
 
     async def work(client: DynafsClient) -> list[Usage]:
@@ -172,9 +91,10 @@ def du(
 
 
 async def _usage_of(client: DynafsClient, bucket: Bucket) -> Usage:
-    """Return the usage of a bucket. Its files are listed if no owner of some could count them."""
+    """Return the usage of a bucket. Its files are listed if no owner of some could count them, or if the
+    count includes old versions."""
     name = f"{bucket.bucket}/"
-    if bucket.files is not None and bucket.size_bytes is not None:
+    if bucket.files is not None and bucket.size_bytes is not None and bucket.versioning == "off":
         return Usage(name, bucket.files, bucket.size_bytes)
     return _sum(name, [one.size_bytes async for one in client.list(bucket.bucket) if isinstance(one, ListedFile)])
 

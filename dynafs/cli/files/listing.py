@@ -9,9 +9,13 @@ from rich.table import Table
 from dynafs.api.buckets import Bucket
 from dynafs.api.files import FileMetadata, ListedFile
 from dynafs.api.outcomes import Outcome
+from dynafs.api.times import iso_time
+from dynafs.api.versions import VersionEntry
+from dynafs.cli.history.locks import locks_of
+from dynafs.cli.history.options import AtOption, Gaps, VersionIdOption, understood
 from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption
 from dynafs.cli.output import EXIT_USAGE, fail, human_size, show, split_target, talk
-from dynafs.cli.terminal import out, print_json, print_null
+from dynafs.cli.terminal import err, out, print_json, print_null
 from dynafs.client import DynafsClient, Prefix
 
 Target = Annotated[str, typer.Argument(metavar="BUCKET/PATH", help="A file in the cluster.")]
@@ -37,6 +41,8 @@ def ls(
     token: TokenOption = "",
     ca: CaOption = "",
     as_json: JsonOption = False,
+    versions: Annotated[bool, typer.Option("--versions", help="List all versions and delete markers.")] = False,
+    at: AtOption = None,
 ) -> None:
     """List buckets with their sizes, or the files in a bucket.
 
@@ -45,13 +51,28 @@ def ls(
     if null and as_json:
         fail("--null and --json: use one of them", EXIT_USAGE)
     bucket, _, prefix = target.partition("/")
+    delimiter, gaps = "" if recursive else "/", Gaps()
+    if (versions or at is not None) and not bucket:
+        fail("--versions and --at need a bucket", EXIT_USAGE)
+    if versions:
+        if null or at is not None:
+            fail("--versions goes with neither --at nor --null", EXIT_USAGE)
+
+        async def history(client: DynafsClient) -> list[VersionEntry | Prefix]:
+            return [row async for row in client.list_versions(bucket, prefix, delimiter)]
+
+        show(talk(url, token, ca, history, as_json=as_json), _print_versions, as_json=as_json)
+        return
+    at = understood(at)
 
     async def work(client: DynafsClient) -> list[ListedFile | Prefix | Bucket]:
         if not bucket:
             return [one async for one in client.described_buckets()]
-        return [row async for row in client.list(bucket, prefix, "" if recursive else "/")]
+        return [row async for row in client.list(bucket, prefix, delimiter, at=at, on_page=gaps.note)]
 
     rows = talk(url, token, ca, work, as_json=as_json)
+    for path in gaps.unavailable:
+        err.warn(f"{path}: {gaps.REASON}")
     if as_json:
         print_json(rows)
     elif null:
@@ -59,6 +80,18 @@ def ls(
     else:
         for row in rows:
             out.say(f"{_size_of(row):>12}  {_name_of(row)}")
+
+
+def _print_versions(rows: list[VersionEntry | Prefix]) -> None:
+    for row in rows:
+        if isinstance(row, Prefix):
+            out.say(row.prefix)
+            continue
+        if row.is_latest:
+            out.say(row.path)
+        size = "deleted" if row.is_delete_marker else human_size(row.size_bytes)
+        notes = [*(["latest"] if row.is_latest else []), *locks_of(row)]
+        out.say(f"  {iso_time(row.modified_unix_ms)}  {size:>10}  {row.version_id}  {', '.join(notes)}".rstrip())
 
 
 def _name_of(row: ListedFile | Prefix | Bucket) -> str:
@@ -85,15 +118,18 @@ def stat(
     token: TokenOption = "",
     ca: CaOption = "",
     as_json: JsonOption = False,
+    version_id: VersionIdOption = None,
+    at: AtOption = None,
 ) -> None:
     """Show a file's version, metadata, and where its data is stored."""
     bucket, path = split_target(target)
+    at = understood(at, version_id)
 
     async def work(client: DynafsClient) -> FileMetadata:
-        found = await client.stat(bucket, path)
+        found = await client.stat(bucket, path, version_id=version_id, at=at)
         chunks, more = found.chunks, found
         while more.next is not None:
-            more = await client.stat(bucket, path, first=more.next)
+            more = await client.stat(bucket, path, first=more.next, version_id=version_id, at=at)
             chunks = chunks + more.chunks
         return msgspec.structs.replace(found, chunks=chunks, next=None)
 
@@ -121,6 +157,10 @@ def _print_stat(found: FileMetadata) -> None:
         "size": f"{human_size(found.size_bytes)} ({found.size_bytes} bytes)", "type": found.content_type,
         "version": found.version, "etag": found.etag, "chunks": found.chunk_count,
     }  # fmt: skip
+    if found.version_id:
+        rows |= {"version id": found.version_id, "written": iso_time(found.modified_unix_ms)}
+    if locks := locks_of(found):
+        rows["lock"] = ", ".join(locks)
     for field, value in rows.items():
         out.say(f"{field:<13} {value}")
     for one in found.siblings:

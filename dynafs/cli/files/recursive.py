@@ -46,9 +46,11 @@ def _named_tree(source: Path, *, keeps_name: bool) -> tuple[str, LocalTree]:
     return name, LocalTree({name: LocalFile(str(source), state_of(str(source)))}, {}, {})
 
 
-async def get_folder(client: DynafsClient, source: str, destination: str | None) -> tuple[Report, int]:
+async def get_folder(
+    client: DynafsClient, source: str, destination: str | None, at: str | None = None
+) -> tuple[Report, int]:
     """Download a folder: into a local one that exists, else as `destination`. Raises OSError, DynafsError."""
-    folder = folder_of(source)
+    folder = folder_of(source)._replace(at=at)
     return await download_tree(client, folder, _root_of(folder, Path(destination or ".")), Wish())
 
 

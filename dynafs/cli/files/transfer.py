@@ -14,6 +14,7 @@ from dynafs.api.files import StoredFile
 from dynafs.cli.files.mirror import show_report
 from dynafs.cli.files.recursive import get_folder, put_folders
 from dynafs.cli.files.upload import upload_file
+from dynafs.cli.history.options import AtOption, VersionIdOption, understood
 from dynafs.cli.options import DEFAULT_URL, CaOption, IfMatchOption, JsonOption, TokenOption, UrlOption
 from dynafs.cli.output import EXIT_USAGE, fail, human_size, message_of, split_target, talk, talk_of_each
 from dynafs.cli.terminal import out, print_json, transfer_bar
@@ -50,6 +51,7 @@ class Download(msgspec.Struct, frozen=True):
     etag: str
     content_type: str
     file: str
+    version_id: str = ""
 
 
 def add_transfer_commands(app: typer.Typer) -> None:
@@ -110,7 +112,7 @@ def put(
     async def work(client: DynafsClient, source: str) -> StoredFile:
         stored = await _put_one(client, source, target, terms)
         if not as_json:
-            out.say(f"{stored.bucket}/{stored.path}  {human_size(stored.size_bytes)}  on {', '.join(stored.stored_on)}")
+            _print_stored(stored)
         return stored
 
     if len(sources) > 1:
@@ -119,6 +121,11 @@ def put(
     stored = talk(url, token, ca, lambda client: work(client, sources[0]), as_json=as_json)
     if as_json:
         print_json(stored)
+
+
+def _print_stored(stored: StoredFile) -> None:
+    line = f"{stored.bucket}/{stored.path}  {human_size(stored.size_bytes)}  on {', '.join(stored.stored_on)}"
+    out.say(f"{line}  version id {stored.version_id}" if stored.version_id else line)
 
 
 async def _put_one(client: DynafsClient, source: str, target: str, terms: Terms) -> StoredFile:
@@ -177,13 +184,16 @@ def get(
     token: TokenOption = "",
     ca: CaOption = "",
     as_json: JsonOption = False,
+    version_id: VersionIdOption = None,
+    at: AtOption = None,
 ) -> None:
     """Download a file. The local file appears only when it is complete and verified."""
     destination = destination and expand_home(destination)
+    at = understood(at, version_id)
     if recursive:
-        if version or destination == "-":
-            fail("-r downloads to a folder: leave out --version, and name no stream", EXIT_USAGE)
-        work_on_all = partial(get_folder, source=target, destination=destination)
+        if version or version_id is not None or destination == "-":
+            fail("-r downloads to a folder: leave out --version and --version-id, and name no stream", EXIT_USAGE)
+        work_on_all = partial(get_folder, source=target, destination=destination, at=at)
         show_report(*talk(url, token, ca, work_on_all, as_json=as_json, is_bulk=True), as_json=as_json)
         return
     bucket, path = split_target(target)
@@ -197,7 +207,8 @@ def get(
             fail(message_of(error), EXIT_USAGE)
 
     async def work(client: DynafsClient) -> RemoteFile:
-        async with client.open(bucket, path, version=version) as file, open_destination(local) as opened:
+        opening = client.open(bucket, path, version=version, version_id=version_id, at=at)
+        async with opening as file, open_destination(local) as opened:
             with transfer_bar() as bar:
                 task = bar.add_task(f"get {path}", total=file.size_bytes)
                 async for piece in file.pieces():
@@ -207,7 +218,11 @@ def get(
 
     file = talk(url, token, ca, work, as_json=as_json)
     if as_json:
-        print_json(Download(bucket, path, file.version, file.size_bytes, file.etag, file.content_type, str(local)))
+        print_json(
+            Download(
+                bucket, path, file.version, file.size_bytes, file.etag, file.content_type, str(local), file.version_id
+            )
+        )
 
 
 def cat(
@@ -215,12 +230,15 @@ def cat(
     url: UrlOption = DEFAULT_URL,
     token: TokenOption = "",
     ca: CaOption = "",
+    version_id: VersionIdOption = None,
+    at: AtOption = None,
 ) -> None:
     """Write the contents of files to standard output, one after another."""
+    at = understood(at, version_id)
 
     async def work(client: DynafsClient, target: str) -> None:
         bucket, path = split_target(target)
-        async with client.open(bucket, path) as file, open_destination(None) as opened:
+        async with client.open(bucket, path, version_id=version_id, at=at) as file, open_destination(None) as opened:
             async for piece in file.pieces():
                 opened.write(piece)
 

@@ -57,7 +57,10 @@ def rb(
     ca: CaOption = "",
     as_json: JsonOption = False,
 ) -> None:
-    """Delete empty buckets. All nodes have to be up. Delete the files of a bucket first, with `rm -r BUCKET`."""
+    """Delete empty buckets. All nodes have to be up.
+
+    Empty a bucket first with `rm -r BUCKET`, a versioned one with `rm -r --all-versions BUCKET`.
+    """
 
     async def work(client: DynafsClient, bucket: str) -> dict[str, str]:
         await client.delete_bucket(bucket)

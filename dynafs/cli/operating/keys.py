@@ -7,12 +7,14 @@ from datetime import UTC, datetime
 from typing import Annotated
 
 import typer
+from msgspec.structs import replace
 from rich.table import Table
 
 from dynafs.access.rights import BUCKET_RIGHTS, BucketRight
 from dynafs.access.signed_url import LIFETIME_S_MAX
 from dynafs.api.keys import Key, KeyGrant, MadeKey, SignedUrl, UrlToSign
 from dynafs.cli.arguments import parse_bucket_rights, parse_cluster_rights, parse_duration_s
+from dynafs.cli.history.options import VersionIdOption
 from dynafs.cli.operating.transition import YesOption
 from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption, shared_options
 from dynafs.cli.output import EXIT_USAGE, confirm, fail, message_of, show, split_target, talk
@@ -247,6 +249,7 @@ def share(
     token: TokenOption = "",
     ca: CaOption = "",
     as_json: JsonOption = False,
+    version_id: VersionIdOption = None,
 ) -> None:
     """Print a link with which anyone can download one file, or upload it.
 
@@ -257,10 +260,14 @@ def share(
     if lasts_s > LIFETIME_S_MAX:
         fail(f"--expires {expires}: a link works for at most {LIFETIME_S_MAX // 86400}d", EXIT_USAGE)
     wanted = UrlToSign(bucket=bucket, path=path, method="PUT" if put else "GET", lasts_s=lasts_s)
+    if version_id is not None:
+        wanted = replace(wanted, version_id=version_id)
 
     async def work(client: DynafsClient) -> SignedUrl:
         signed = await client.sign_url(wanted)
-        if not put and not await _exists(client, bucket, path):
+        if version_id is not None:
+            await client.describe(bucket, path, version_id=version_id)
+        elif not put and not await _exists(client, bucket, path):
             err.warn(f"there is no file {target} yet; the link works as soon as there is one")
         return SignedUrl(client.url + signed.url, signed.expires_unix_ms)
 

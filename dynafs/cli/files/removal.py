@@ -1,0 +1,134 @@
+"""`dynafs rm`: files, folders and versions."""
+
+import sys
+from collections.abc import Callable
+from dataclasses import asdict
+from functools import partial
+from typing import Annotated, Any
+
+import typer
+
+from dynafs.cli.files.bulk import Action, Outcome, Progress, Step, run_steps
+from dynafs.cli.files.folders import RecursiveOption, files_at, finish
+from dynafs.cli.history.options import BypassOption, VersionIdOption
+from dynafs.cli.history.purge import Purge, amount_of, print_purges, purge_json
+from dynafs.cli.operating.transition import YesOption
+from dynafs.cli.options import DEFAULT_URL, CaOption, IfMatchOption, JsonOption, TokenOption, UrlOption
+from dynafs.cli.output import EXIT_USAGE, confirm, fail, human_size, show, split_target, talk, talk_of_each
+from dynafs.cli.terminal import out
+from dynafs.client import DynafsClient
+from dynafs.client.requests.retries import asks_for_patience, delete_with_retries
+from dynafs.client.terms import write_terms
+from dynafs.errors import PreconditionFailed
+from dynafs.files import FileName
+from dynafs.files.conditions import names_etag, unmarked
+
+#: `talk` with the command's connection options.
+_Talk = Callable[..., Any]
+
+
+def rm(
+    targets: Annotated[list[str], typer.Argument(metavar="BUCKET/PATH", help="Files to delete.")],
+    recursive: RecursiveOption = False,
+    yes: YesOption = False,
+    if_match: IfMatchOption = None,
+    url: UrlOption = DEFAULT_URL,
+    token: TokenOption = "",
+    ca: CaOption = "",
+    as_json: JsonOption = False,
+    dry_run: Annotated[bool, typer.Option("--dry-run", "-n", help="Only list what would be deleted.")] = False,
+    version_id: VersionIdOption = None,
+    all_versions: Annotated[
+        bool, typer.Option("--all-versions", help="Remove all versions and delete markers for good; asks first.")
+    ] = False,
+    bypass_governance: BypassOption = False,
+) -> None:
+    """Delete files. If one cannot be deleted, the others still are.
+
+    On a terminal, `rm -r` asks first. In a versioned bucket, `restore` undoes a delete. --version-id and
+    --all-versions cannot be undone, and take the right purge.
+    """
+    if if_match is not None and (recursive or len(targets) > 1):
+        fail("--if-match belongs to one file; delete the files one by one", EXIT_USAGE)
+    if version_id is not None and (recursive or all_versions or len(targets) > 1):
+        fail("--version-id belongs to one file; leave out -r, --all-versions and other files", EXIT_USAGE)
+    is_purge = all_versions or version_id is not None
+    if is_purge and if_match is not None:
+        fail("--if-match goes with neither --version-id nor --all-versions", EXIT_USAGE)
+    if bypass_governance and not is_purge:
+        fail("--bypass-governance goes with --version-id or --all-versions", EXIT_USAGE)
+
+    async def work(client: DynafsClient, target: str) -> dict[str, str]:
+        name = FileName(*split_target(target))
+        if dry_run:
+            await _check_deletion(client, name, if_match)
+            if not as_json:
+                out.say(f"delete   {name}")
+            return asdict(name)
+        if version_id is None:
+            return await _delete(client, name, if_match)
+        await client.purge(name.bucket, name.path, version_id, bypass_governance=bypass_governance)
+        return {**asdict(name), "version_id": version_id}
+
+    run = partial(talk, url, token, ca, as_json=as_json)
+    if all_versions or (is_purge and dry_run):
+        _purge(run, Purge(targets, version_id, recursive, bypass_governance), yes=yes, dry_run=dry_run, as_json=as_json)
+    elif recursive:
+        _delete_folders(run, targets, yes=yes, dry_run=dry_run, as_json=as_json)
+    else:
+        talk_of_each(url, token, ca, targets, work, as_json=as_json)
+
+
+def _purge(run: _Talk, purge: Purge, *, yes: bool, dry_run: bool, as_json: bool) -> None:
+    found = run(purge.find)
+    if dry_run:
+        show([purge_json(*one) for one in found.items()], lambda _: print_purges(found), as_json=as_json)
+        return
+    if found and not yes:
+        confirm(f"Remove {amount_of(found)} in {', '.join(map(repr, purge.targets))}? This cannot be undone.")
+    finish(run(partial(purge.run, found), is_bulk=True), "purged", as_json=as_json)
+
+
+def _delete_folders(run: _Talk, targets: list[str], *, yes: bool, dry_run: bool, as_json: bool) -> None:
+    async def find(client: DynafsClient) -> dict[FileName, int]:
+        return {name: file.size_bytes for one in targets for name, file in (await files_at(client, one)).items()}
+
+    found = run(find)
+    if dry_run:
+        show([asdict(name) for name in found], lambda _: _print_deletions(found), as_json=as_json)
+        return
+    if not yes and sys.stdin.isatty():
+        what = f"{len(found)} files ({human_size(sum(found.values()))}) in {', '.join(map(repr, targets))}"
+        confirm(f"Delete {what}?")
+
+    async def delete(client: DynafsClient) -> Outcome:
+        return await run_steps("delete", [Step(str(name), 0, _deletion(client, name)) for name in found])
+
+    finish(run(delete, is_bulk=True), "deleted", as_json=as_json)
+
+
+async def _check_deletion(client: DynafsClient, name: FileName, if_match: str | None) -> None:
+    """Raise DynafsError if the file is missing or has another ETag."""
+    etag = (await client.stat(name.bucket, name.path)).etag
+    wanted = unmarked(write_terms(if_match).get("If-Match"))
+    if wanted is not None and not names_etag(wanted, etag, weak=False):
+        raise PreconditionFailed("If-Match", etag)
+
+
+def _print_deletions(sizes: dict[FileName, int]) -> None:
+    for name in sizes:
+        out.say(f"delete   {name}")
+    out.say(f"{len(sizes)} files would be deleted; {human_size(sum(sizes.values()))}")
+
+
+def _deletion(client: DynafsClient, name: FileName) -> Action:
+    async def delete(_: Progress) -> dict[str, str]:
+        await delete_with_retries(lambda: _delete(client, name), asks_for_patience)
+        return asdict(name)
+
+    return delete
+
+
+async def _delete(client: DynafsClient, name: FileName, if_match: str | None = None) -> dict[str, str]:
+    marker_id = await client.delete(name.bucket, name.path, if_match=if_match)
+    return asdict(name) | ({"version_id": marker_id} if marker_id else {})

@@ -1,0 +1,1 @@
+"""Commands for versioned buckets: their configuration, restores, locks, and the removal of versions."""

@@ -1,0 +1,57 @@
+"""Options that select a version or a time, and how commands report on the past."""
+
+from typing import Annotated
+
+import typer
+
+from dynafs.api.files import FilePage
+from dynafs.api.times import iso_time, past_ms
+from dynafs.cli.output import EXIT_USAGE, fail
+from dynafs.cli.terminal import err
+from dynafs.client.versions import now_ms
+from dynafs.errors import RequestInvalid
+
+AtOption = Annotated[
+    str | None,
+    typer.Option(
+        "--at", metavar="TIME", help="As of this time: 2h, 'yesterday 18:30', 2026-12-24 or ISO 8601. Local by default."
+    ),
+]
+VersionIdOption = Annotated[
+    str | None, typer.Option("--version-id", metavar="ID", help="One version, as `dynafs ls --versions` lists it.")
+]
+BypassOption = Annotated[
+    bool, typer.Option("--bypass-governance", help="Override a governance retention; takes the right admin.")
+]
+
+
+def understood(at: str | None, version_id: str | None = None) -> str | None:
+    """Return --at as an absolute time, the same for all requests of a command, and show it on standard error."""
+    if at is None:
+        return None
+    if version_id is not None:
+        fail("--at and --version-id: use one of them", EXIT_USAGE)
+    try:
+        absolute = iso_time(past_ms(at, now_ms(), field="--at"))
+    except RequestInvalid as error:
+        fail(error.message, EXIT_USAGE)
+    err.say(f"as of {absolute}")
+    return absolute
+
+
+class Gaps:
+    """Collects what a listing of the past cannot show. unavailable: paths."""
+
+    REASON = "its version of that time is not kept"
+
+    def __init__(self) -> None:
+        self.unavailable: list[str] = []
+        self._warned: set[str] = set()
+
+    def note(self, page: FilePage) -> None:
+        """Take in a page, and print each warning once."""
+        self.unavailable += page.unavailable
+        for warning in page.warnings:
+            if warning not in self._warned:
+                self._warned.add(warning)
+                err.warn(warning)

@@ -1,0 +1,91 @@
+"""`dynafs rm --version-id` and `--all-versions`: removing versions for good."""
+
+from collections.abc import Sequence
+from dataclasses import asdict
+from functools import partial
+from typing import NamedTuple
+
+from dynafs.api.versions import VersionEntry
+from dynafs.cli.files.bulk import Outcome, Progress, Step, run_steps
+from dynafs.cli.history.locks import locks_of
+from dynafs.cli.output import human_size, split_target
+from dynafs.cli.terminal import out
+from dynafs.client import DynafsClient
+from dynafs.client.requests.retries import asks_for_patience, delete_with_retries
+from dynafs.errors import NotFound, ServerRefused, VersionLocked
+from dynafs.files import FileName
+from dynafs.files.history.ids import check_version_id
+
+#: The versions of each file, newest first.
+Histories = dict[FileName, list[VersionEntry]]
+
+
+class Purge(NamedTuple):
+    """What to remove. version_id: None for all versions."""
+
+    targets: Sequence[str]
+    version_id: str | None
+    is_recursive: bool
+    bypass_governance: bool
+
+    async def find(self, client: DynafsClient) -> Histories:
+        """Return the versions to remove. Raises NotFound for a file or folder without any."""
+        found: Histories = {}
+        for target in self.targets:
+            found |= await self._find(client, target)
+        return found
+
+    async def _find(self, client: DynafsClient, target: str) -> Histories:
+        bucket, path = target.partition("/")[::2] if self.is_recursive else split_target(target)
+        wanted = None if self.version_id is None else check_version_id(self.version_id)
+        folder = path if path.endswith("/") or not path else f"{path}/"
+        found: Histories = {}
+        async for one in client.list_versions(bucket, path) if self.is_recursive else client.versions(bucket, path):
+            assert isinstance(one, VersionEntry)
+            if (one.path == path or one.path.startswith(folder)) and wanted in (None, one.version_id):
+                found.setdefault(FileName(bucket, one.path), []).append(one)
+        if path and not found:
+            raise NotFound("file or folder", target) if wanted is None else NotFound("version", f"{target} {wanted}")
+        return found
+
+    async def run(self, histories: Histories, client: DynafsClient) -> Outcome:
+        """Remove these versions, and none that was written since they were listed."""
+        steps = [Step(str(name), 0, partial(self._remove, client, name, some)) for name, some in histories.items()]
+        return await run_steps("purge", steps)
+
+    async def _remove(self, client: DynafsClient, name: FileName, versions: list[VersionEntry], _: Progress) -> object:
+        """Remove the latest version last, and only if no other stays: an old one would become current."""
+        purge = partial(client.purge, name.bucket, name.path, bypass_governance=self.bypass_governance)
+        locked = None
+        for one in reversed(versions):
+            if locked is not None and one.is_latest:
+                break
+            try:
+                await delete_with_retries(partial(purge, one.version_id), asks_for_patience)
+            except ServerRefused as error:
+                if error.remote_code == VersionLocked.code:
+                    locked = error
+                elif error.remote_code != NotFound.code:
+                    raise
+        if locked is not None:
+            raise locked
+        return purge_json(name, versions)
+
+
+def purge_json(name: FileName, versions: list[VersionEntry]) -> object:
+    """Return a file's removed versions for --json."""
+    return {**asdict(name), "version_ids": [one.version_id for one in versions]}
+
+
+def amount_of(histories: Histories) -> str:
+    """Return in words how much would be removed."""
+    sizes = [one.size_bytes for versions in histories.values() for one in versions]
+    return f"{len(sizes)} versions of {len(histories)} files ({human_size(sum(sizes))})"
+
+
+def print_purges(histories: Histories) -> None:
+    """Print the result of a dry run."""
+    for name, versions in histories.items():
+        for one in versions:
+            out.say("  ".join([f"purge    {name}", one.version_id, *locks_of(one)]))
+    out.say(f"{amount_of(histories)} would be removed for good, unless they are locked")

@@ -1,0 +1,127 @@
+"""`dynafs versioning` and `object-lock`: how a bucket keeps history."""
+
+import re
+from typing import Annotated, Literal
+
+import typer
+from msgspec import UNSET, UnsetType
+
+from dynafs.api.versions import BucketVersioning
+from dynafs.cli.operating.transition import YesOption
+from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption
+from dynafs.cli.output import EXIT_USAGE, confirm, fail, show, talk
+from dynafs.cli.terminal import out
+from dynafs.files.versioning import RETENTION_DAYS_MAX, DefaultRetention, RetentionMode
+
+BucketArgument = Annotated[str, typer.Argument(metavar="BUCKET", help="A bucket.")]
+_PERIOD = re.compile(r"([0-9]{1,5})([dwy])")
+_DAYS = {"d": 1, "w": 7, "y": 365}
+_STATUS: dict[str | None, Literal["enabled", "suspended"] | UnsetType] = {
+    "on": "enabled", "suspend": "suspended", None: UNSET,
+}  # fmt: skip
+
+
+def versioning(
+    bucket: BucketArgument,
+    switch: Annotated[
+        str | None, typer.Argument(metavar="on|suspend", help="Without it, versioning stays as it is.")
+    ] = None,
+    keep: Annotated[
+        str | None,
+        typer.Option("--keep", metavar="PERIOD", help="Keep replaced and deleted versions for 30d, 8w, 1y or forever."),
+    ] = None,
+    url: UrlOption = DEFAULT_URL,
+    token: TokenOption = "",
+    ca: CaOption = "",
+    as_json: JsonOption = False,
+) -> None:
+    """Show or change whether a bucket keeps old versions of its files.
+
+    Switching needs all nodes up. Versioning can be suspended, which keeps the existing versions, but not turned off.
+    """
+    if switch not in _STATUS:
+        fail(f"{switch!r}: use on or suspend; versioning cannot be turned off", EXIT_USAGE)
+    days = UNSET if keep is None else None if keep == "forever" else _days(keep)
+    if switch is None and keep is None:
+        found = talk(url, token, ca, lambda client: client.versioning(bucket), as_json=as_json)
+    else:
+        found = talk(
+            url, token, ca, lambda client: client.set_versioning(bucket, _STATUS[switch], keep_days=days),
+            as_json=as_json,
+        )  # fmt: skip
+    show(found, _print_versioning, as_json=as_json)
+
+
+def object_lock(
+    bucket: BucketArgument,
+    switch: Annotated[str | None, typer.Argument(metavar="on", help="Turn Object Lock on, for good.")] = None,
+    governance: Annotated[
+        str | None,
+        typer.Option("--governance", metavar="PERIOD", help="Lock new versions for 30d, 8w or 1y; admins can bypass."),
+    ] = None,
+    compliance: Annotated[
+        str | None, typer.Option("--compliance", metavar="PERIOD", help="The same, but nobody can bypass it.")
+    ] = None,
+    no_default: Annotated[bool, typer.Option("--no-default", help="Stop locking new versions.")] = False,
+    yes: YesOption = False,
+    url: UrlOption = DEFAULT_URL,
+    token: TokenOption = "",
+    ca: CaOption = "",
+    as_json: JsonOption = False,
+) -> None:
+    """Show or turn on Object Lock, which protects versions from removal.
+
+    The bucket needs versioning. A default retention applies to versions written later; `retention` and `legal-hold`
+    lock existing ones. To run a program under a mutex, see `dynafs lock`.
+    """
+    if switch not in ("on", None):
+        fail(f"{switch!r}: use on; Object Lock cannot be turned off, but --no-default stops new locks", EXIT_USAGE)
+    chosen = chosen_mode(governance, compliance, "--no-default", is_cleared=no_default)
+    default = None if chosen is None else _default_retention(*chosen)
+    found = talk(url, token, ca, lambda client: client.versioning(bucket), as_json=as_json)
+    if default is not None or no_default or (switch and not found.object_lock):
+        if not (switch or found.object_lock):
+            fail(f"Object Lock is off in {bucket}; add `on` after the bucket's name", EXIT_USAGE)
+        if not yes and found.status == "enabled":
+            if compliance is not None:
+                confirm(f"Nobody, not even an operator, can remove a new version in {bucket} for {compliance}. Go on?")
+            elif not found.object_lock:
+                confirm(f"Object Lock and versioning stay on in {bucket} for good. Go on?")
+        found = talk(url, token, ca, lambda client: client.set_object_lock(bucket, default), as_json=as_json)
+    show(found, _print_versioning, as_json=as_json)
+
+
+def chosen_mode(
+    governance: str | None, compliance: str | None, clearing: str, *, is_cleared: bool
+) -> tuple[RetentionMode, str] | None:
+    """Return the mode whose option was given, and its value. clearing: the name of the option that asks for neither."""
+    modes = (RetentionMode.GOVERNANCE, governance), (RetentionMode.COMPLIANCE, compliance)
+    given = [(mode, text) for mode, text in modes if text is not None]
+    if len(given) + is_cleared > 1:
+        fail(f"--governance, --compliance and {clearing}: use one of them", EXIT_USAGE)
+    return given[0] if given else None
+
+
+def _days(period: str) -> int:
+    found = _PERIOD.fullmatch(period)
+    days = int(found[1]) * _DAYS[found[2]] if found else 0
+    if not 0 < days <= RETENTION_DAYS_MAX:
+        fail(f"{period[:50]!r}: write a period of whole days from 1d to 100y, such as 30d, 8w or 1y", EXIT_USAGE)
+    return days
+
+
+def _default_retention(mode: RetentionMode, period: str) -> DefaultRetention:
+    days = _days(period)
+    return DefaultRetention(mode, years=int(period[:-1])) if period.endswith("y") else DefaultRetention(mode, days)
+
+
+def _print_versioning(found: BucketVersioning) -> None:
+    out.say(f"versioning    {found.status}")
+    if found.status != "off" or found.keep_days:
+        period = f"{found.keep_days}d after they are replaced or deleted" if found.keep_days else "forever"
+        others = f", unless a lifecycle rule removes them: {', '.join(found.other_rules)}" if found.other_rules else ""
+        out.say(f"old versions  stay {period}{others}")
+    out.say(f"object lock   {'on' if found.object_lock else 'off'}")
+    if (default := found.default_retention) is not None:
+        period = f"{default.days}d" if default.days else f"{default.years}y"
+        out.say(f"new versions  are locked for {period} in {default.mode} mode")
