@@ -66,6 +66,12 @@ class Deployment:
         await self.admin.client.make_bucket(name, NewBucket(chunk_size_bytes=CHUNK_SIZE_BYTES, **KINDS[kind]))
         return name
 
+    async def versioned_bucket(self) -> str:
+        """Create an empty bucket with versioning; return its name."""
+        name = await self.bucket()
+        await self.admin.client.set_versioning(name, "enabled")
+        return name
+
     async def audit_lines(self, bucket: str) -> list[dict]:
         """Return the audit log's lines about a bucket, for all requests answered so far."""
         # The log is written in the background, in order: once a later request is there, the earlier ones are.
