@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -80,6 +81,20 @@ class S3Cluster:
         """Close the connections of all clients."""
         for client in self._clients:
             client.boto.close()
+
+
+@asynccontextmanager
+async def shared_server(path: Path) -> AsyncIterator[S3Cluster]:
+    """Run a node for the tests of a whole module."""
+    address = f"127.0.0.1:{free_port()}"
+    cluster = LocalCluster(path, count=1, n=1, r=1, w=1, http={"token": TOKEN}, s3={"listen": address})
+    with pytest.MonkeyPatch.context() as patch:
+        patch.delenv("AWS_PROFILE", raising=False)
+        await cluster.launch("n1")
+        server = S3Cluster(cluster, f"http://{address}", None)
+        yield server
+    server.close()
+    await cluster.stop()
 
 
 @pytest.fixture

@@ -35,6 +35,12 @@ PLAIN = {
     "LifecycleConfiguration": {
         "Rules": [{"Status": "Disabled", "Filter": {}, "AbortIncompleteMultipartUpload": {"DaysAfterInitiation": 1}}]
     },
+    "LegalHold": {"Status": "ON"},
+    "ObjectLockConfiguration": {
+        "ObjectLockEnabled": "Enabled",
+        "Rule": {"DefaultRetention": {"Mode": "GOVERNANCE", "Days": 1}},
+    },
+    "Retention": {"Mode": "GOVERNANCE", "RetainUntilDate": FUTURE},
     "OwnershipControls": {"Rules": [{"ObjectOwnership": "ObjectWriter"}]},
     "Policy": policy("s3:GetObject", "own/*"),
     "PublicAccessBlockConfiguration": {},
@@ -79,6 +85,10 @@ EFFECTIVE = {
     "Delimiter": "/",
     "EncodingType": "url",
     "ExpiredObjectDeleteMarker": True,
+    "LegalHold.Status": "OFF",
+    "Mode": "COMPLIANCE",
+    "ObjectLockEnabledForBucket": True,
+    "Years": 2,
     "Metadata": {"a": "b"},
     "ObjectAttributes": "ETag",
     "ObjectOwnership": "BucketOwnerPreferred",
@@ -119,10 +129,20 @@ CHECKED = {
     "MpuObjectSize": (99, "InvalidRequest"),
     "Parts.ETag": ("other", "InvalidPart"),
     "UploadId": ("0" * 24, "NoSuchUpload"),
-    "VersionId": ("other", "NoSuchVersion|404"),
+    **dict.fromkeys(("VersionId", "VersionIdMarker"), ("other", "InvalidArgument|400")),
+    **dict.fromkeys(("ObjectLockMode", "ObjectLockLegalHoldStatus"), ("other", "InvalidArgument")),
+    **dict.fromkeys(("ObjectLockRetainUntilDate", "RetainUntilDate"), (PAST, "InvalidArgument")),
+    **dict.fromkeys(("ObjectLockEnabled", "VersioningConfiguration.Status"), ("other", "MalformedXML")),
 }
+#: Honoured, but without effect on a version that has no lock; see versions/test_object_lock.py.
+FOR_LOCKED_VERSIONS = {"BypassGovernanceRetention"}
 #: {member: its sibling in the plain request that it is an alternative to}
-ALTERNATIVES = {"Rules.Prefix": "Filter", "Grantee.ID": "URI", "Grantee.EmailAddress": "URI"}
+ALTERNATIVES = {
+    "DefaultRetention.Years": "Days",
+    "Rules.Prefix": "Filter",
+    "Grantee.ID": "URI",
+    "Grantee.EmailAddress": "URI",
+}
 
 #: Refused with 501, and so is everything nested in them. {member: a value, None for any}
 REFUSED = {
@@ -130,7 +150,7 @@ REFUSED = {
         "SSECustomerAlgorithm", "SSECustomerKey", "SSECustomerKeyMD5", "CopySourceSSECustomerAlgorithm",
         "CopySourceSSECustomerKey", "CopySourceSSECustomerKeyMD5", "SSEKMSKeyId", "SSEKMSEncryptionContext",
         "KMSMasterKeyID", "BucketKeyEnabled", "BlockedEncryptionTypes",
-        "ObjectLockEnabledForBucket", "ObjectLockMode", "ObjectLockRetainUntilDate", "ObjectLockLegalHoldStatus",
+        "EventHold", "EventHoldDuration", "DefaultEventHold",
         "ObjectLockEventHold", "ObjectLockEventHoldDurationDays", "ObjectLockEventHoldDurationYears",
         "GrantFullControl", "GrantRead", "GrantReadACP", "GrantWrite", "GrantWriteACP", "Grantee.URI",
         "CreateBucketConfiguration.Location", "CreateBucketConfiguration.Bucket",
@@ -139,6 +159,6 @@ REFUSED = {
         "WebsiteRedirectLocation", "WriteOffsetBytes",
     )),
     **dict.fromkeys(("ServerSideEncryption", "SSEAlgorithm"), "aws:kms"),
-    **dict.fromkeys(("MFADelete", "VersioningConfiguration.Status"), "Enabled"),
+    "MFADelete": "Enabled",
     "BucketNamespace": "account-regional",
 }  # fmt: skip

@@ -81,3 +81,16 @@ async def test_the_documented_recipe_lists_every_deleted_file(two_buckets):
     )
     found = {tuple(line.split("\t")[1::2]) for line in output.splitlines()}
     assert found == {("token", "bbb/k"), ("token", "aaa/moved"), *(("tester", f"aaa/{key}") for key in keys)}
+
+
+async def test_lines_name_removed_versions_and_lifted_locks(two_buckets):
+    server, s3 = two_buckets
+    file = {"Bucket": "locked", "Key": "k"}
+    await s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
+    version_id = (await s3.put_object(**file))["VersionId"]
+    await s3.put_object_legal_hold(**file, LegalHold={"Status": "OFF"})
+    await s3.delete_object(**file, VersionId=version_id, BypassGovernanceRetention=True)
+    assert [one["details"] for one in (await lines_of(server.cluster))[-2:]] == [
+        {"legal_hold": False, "version_id": version_id},
+        {"purged": {"k": [version_id]}, "bypass_governance": True},
+    ]

@@ -19,9 +19,7 @@ from botocore.exceptions import ClientError
 from yarl import URL
 
 from dynafs.http.s3.checksums import SIZES_BYTES
-from tests.s3.conftest import SECRET, TOKEN, S3Cluster, refusal
-from tests.support.local_cluster import LocalCluster
-from tests.support.ports import free_port
+from tests.s3.conftest import SECRET, refusal, shared_server
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 fixture = partial(pytest_asyncio.fixture, loop_scope="module")
@@ -36,17 +34,9 @@ BUCKETS = (f"own-{number}" for number in count())
 
 @fixture(scope="module")
 async def server(tmp_path_factory):
-    address = f"127.0.0.1:{free_port()}"
-    path = tmp_path_factory.mktemp("s3")
-    cluster = LocalCluster(path, count=1, n=1, r=1, w=1, http={"token": TOKEN}, s3={"listen": address})
-    with pytest.MonkeyPatch.context() as patch:
-        patch.delenv("AWS_PROFILE", raising=False)
-        await cluster.launch("n1")
-        server = S3Cluster(cluster, f"http://{address}", None)
+    async with shared_server(tmp_path_factory.mktemp("s3")) as server:
         await server.client(rights={"own-*": ("admin",)})
         yield server
-    server.close()
-    await cluster.stop()
 
 
 @pytest.fixture
@@ -298,15 +288,6 @@ async def test_missing_configurations_can_be_deleted(s3, bucket) -> None:
         assert await refusal(delete(Bucket="other")) == ("AccessDenied", 403)
     website = {"IndexDocument": {"Suffix": "index.html"}}
     assert await refusal(s3.put_bucket_website(Bucket=bucket, WebsiteConfiguration=website)) == ("NotImplemented", 501)
-
-
-async def test_versioning_cannot_be_enabled(s3, bucket) -> None:
-    """No client is left to believe that old versions are kept."""
-    for status, error in (("Enabled", ("NotImplemented", 501)), ("ENABLED", ("MalformedXML", 400))):
-        request = s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": status})
-        assert await refusal(request) == error
-    await s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Suspended"})
-    assert (await s3.get_bucket_versioning(Bucket=bucket))["Status"] == "Suspended"
 
 
 async def test_aws_chunked_is_not_stored_as_a_content_encoding(s3, file) -> None:

@@ -29,7 +29,13 @@ _OF_FILE = ("HeadObject", "GetObjectTagging", "GetObjectAcl")
 READS = {
     **dict.fromkeys(("PutObject", "CopyObject", "CreateMultipartUpload"), _OF_FILE),
     **dict.fromkeys(("UploadPart", "UploadPartCopy"), ("ListParts",)),
-    "CreateBucket": ("GetBucketAcl", "GetBucketLocation", "GetBucketTagging", "GetBucketOwnershipControls"),
+    "CreateBucket": (
+        "GetBucketAcl",
+        "GetBucketLocation",
+        "GetBucketTagging",
+        "GetBucketOwnershipControls",
+        "GetObjectLockConfiguration",
+    ),
 }
 
 
@@ -141,6 +147,10 @@ class Trials:
         if "UploadId" in self.shape(operation).members:
             checksum = {"ChecksumAlgorithm": "CRC32"} if operation == "CompleteMultipartUpload" else {}
             request |= self.with_part(self.boto.create_multipart_upload(Bucket="own", Key="written", **checksum))
+        if re.search("ObjectLock|Retention|LegalHold", operation):
+            request["Bucket"] = f"new-{next(self.numbers)}"
+            self.boto.create_bucket(Bucket=request["Bucket"], ObjectLockEnabledForBucket=True)
+            self.boto.put_object(Bucket=request["Bucket"], Key=request["Key"])
         if operation in ("CreateBucket", "DeleteBucket"):
             request["Bucket"] = f"new-{next(self.numbers)}"
         if operation == "DeleteBucket":
@@ -211,7 +221,7 @@ async def test_every_member_is_honoured_refused_or_documented(start_s3, model):
         trials = Trials(client.boto)
         for operation in sorted(supported(model)):
             ignored = {name for names, where in rows if not where or operation in where for name in names}
-            yield from trials.faults(operation, ignored)
+            yield from trials.faults(operation, ignored | members.FOR_LOCKED_VERSIONS)
 
     assert await asyncio.to_thread(list, faults()) == []
 

@@ -9,7 +9,8 @@ right that each needs; what is missing there is refused with a code that says so
 not ignore (`unsupported`). The handlers (`files`, `listing`, `buckets`, and `subresources` for what clients set beside
 the contents) use the same services as the native API. Only forms of web pages go another way (`forms`), since their
 signature is in the body. `bodies` removes the framing of a body (`chunked`, pure) and checks its checksums. `documents`
-and `errors` have the XML of responses, `etags` their ETags. `probes` and `minio` take requests that only look like S3.
+and `errors` have the XML of responses, `etags` their ETags, `versions` their version ids. `probes` and `minio` take
+requests that only look like S3.
 
 Alternatives: no maintained library verifies signatures of all kinds that clients use. A gateway process in front of the
 native API would parse and hash every body twice.

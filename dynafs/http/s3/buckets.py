@@ -34,7 +34,6 @@ CONFIGURATIONS: Mapping[str, str | tuple[str, Content]] = {
     "accelerate": ("AccelerateConfiguration", ""),
     "logging": ("BucketLoggingStatus", ""),
     "notification": ("NotificationConfiguration", ""),
-    "object-lock": "ObjectLockConfigurationNotFoundError",
     "replication": "ReplicationConfigurationNotFoundError",
     "requestPayment": ("RequestPaymentConfiguration", {"Payer": "BucketOwner"}),
     "website": "NoSuchWebsiteConfiguration",
@@ -79,11 +78,7 @@ class BucketOperations:
         services, bucket, caller = self._services, call.bucket, call.sender.caller
         if not _NAME.fullmatch(bucket):
             raise S3Error("InvalidBucketName", "use 3 to 63 lower-case letters, digits, '.' and '-'")
-        if call.headers.get("X-Amz-Bucket-Object-Lock-Enabled", "false").lower() == "true":
-            raise S3Error(
-                "NotImplemented", "object lock is not supported; give clients keys without the right to write"
-            )
-        public = public_rights(call.headers)
+        public, has_lock = public_rights(call.headers), _wants_lock(call)
         settings = made_by(caller) | given_ownership(call.headers)
         if public:
             check_has_acl(settings, "InvalidBucketAclWithObjectOwnership")
@@ -92,7 +87,8 @@ class BucketOperations:
         try:
             await services.buckets.find_open(bucket)
         except NotFound:
-            await services.buckets.make(bucket, services.buckets.default, settings)
+            make = services.versioning.make_locked if has_lock else services.buckets.make
+            await make(bucket, services.buckets.default, settings)
             await self._check_owner(call)
             if public:
                 await set_public_rights(services, call, public)
@@ -102,6 +98,10 @@ class BucketOperations:
             raise S3Error("BucketAlreadyExists", "The bucket exists with another ACL; change it with PutBucketAcl.")
         if TAGS in settings and (await services.bucket_settings.read(bucket)).get(TAGS) != settings[TAGS]:
             raise S3Error("BucketAlreadyOwnedByYou", "The bucket exists with other tags; use PutBucketTagging.")
+        if has_lock and not (await services.versioning.read(bucket)).object_lock:
+            raise S3Error(
+                "BucketAlreadyOwnedByYou", "The bucket exists without Object Lock; use PutObjectLockConfiguration."
+            )
         if call.sender.region == DEFAULT_REGION:
             # As on Amazon, where only this region accepts it.
             return web.Response(headers={"Location": f"/{bucket}"})
@@ -145,6 +145,14 @@ class BucketOperations:
         """Accept that a bucket shall have no configuration of some kind."""
         await self._services.buckets.find(call.bucket)
         return web.Response(status=204)
+
+
+def _wants_lock(call: S3Call) -> bool:
+    """Return whether a new bucket is to have Object Lock. Raises S3Error."""
+    given = call.headers.get("X-Amz-Bucket-Object-Lock-Enabled", "").lower()
+    if given not in ("", "true", "false"):
+        raise S3Error("InvalidArgument", "x-amz-bucket-object-lock-enabled must be true or false")
+    return given == "true"
 
 
 def _settings_in(document: Element) -> dict[str, str]:

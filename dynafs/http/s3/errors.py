@@ -6,8 +6,10 @@ from typing import NamedTuple
 
 from dynafs import errors
 from dynafs.http.errors import status_of
+from dynafs.http.responses import http_date
 from dynafs.http.s3.documents import XmlRefused, document
 
+VERSION_HEADER, MARKER_HEADER = "X-Amz-Version-Id", "X-Amz-Delete-Marker"
 #: {code: status}, for errors that only this API has. See the error responses in Amazon's S3 API reference.
 STATUS: Mapping[str, int] = {
     "AccessControlListNotSupported": 400,
@@ -44,6 +46,7 @@ STATUS: Mapping[str, int] = {
     "NoSuchCORSConfiguration": 404,
     "NoSuchKey": 404,
     "NoSuchLifecycleConfiguration": 404,
+    "NoSuchObjectLockConfiguration": 404,
     "NoSuchPublicAccessBlockConfiguration": 404,
     "NoSuchTagSet": 404,
     "NoSuchUpload": 404,
@@ -175,4 +178,11 @@ def error_parts(error: errors.DynafsError, path: str = "", request_id: str = "")
         fields["Retry-After"] = str(getattr(error, "retry_after_s", 1))
     elif isinstance(error, errors.MethodNotAllowed):
         fields["Allow"] = str(error.evidence.get("allowed", ""))
+    elif isinstance(error, errors.VersionIsMarker):
+        fields |= {MARKER_HEADER: "true", VERSION_HEADER: error.version_id, "Allow": "DELETE"}
+        body["ResourceType"] = "DeleteMarker"
+        if error.modified_unix_ms:
+            fields["Last-Modified"] = http_date(error.modified_unix_ms // 1000)
+    elif isinstance(error, errors.NotFound) and error.marker_id:
+        fields |= {MARKER_HEADER: "true", VERSION_HEADER: error.marker_id}
     return status, fields, document("Error", body, has_namespace=False)

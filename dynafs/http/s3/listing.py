@@ -1,4 +1,4 @@
-"""Lists the files of a bucket in the three forms that clients use.
+"""Lists the files of a bucket for ListObjects and ListObjectsV2.
 
 A page says exactly whether more follows, so one entry more than wanted is read. Markers are keys or common prefixes;
 the tokens of version 2 hold the position of the listing itself.
@@ -22,9 +22,11 @@ from dynafs.http.s3.documents import Markup, escaped, rendered
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.etags import shown_etag
 from dynafs.http.s3.minio import listed_metadata
+from dynafs.http.s3.versions import action_on
 from dynafs.services import Services
 
 KEYS_MAX = 1000
+OWNER_ELEMENT = rendered({"Owner": OWNER})
 #: What XML cannot have.
 _CONTROL = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f]")
 
@@ -56,6 +58,14 @@ class ListingQuery(NamedTuple):
         is_prefix = bool(marker) and common_prefix(marker, self.prefix, self.delimiter) == marker
         return marker.encode() + (BEHIND if is_prefix else b"")
 
+    def heading(self, bucket: str, *, is_truncated: bool) -> Mapping[str, Any]:
+        """Return the elements that every page of files or versions has."""
+        return {
+            "Name": bucket, "Prefix": self.encode(self.prefix), "MaxKeys": self.keys_max,
+            "Delimiter": self.encode(self.delimiter) if self.delimiter else None, "EncodingType": self.encoding,
+            "IsTruncated": is_truncated,
+        }  # fmt: skip
+
 
 class _Page(NamedTuple):
     """Entries in their order: files, and common prefixes without a version. described: {key: XML of `_describe`}."""
@@ -84,7 +94,8 @@ class ListingOperations:
         # Client libraries decode all fields of this version but the prefix.
         prefix = query.encode(query.prefix) if _CONTROL.search(query.prefix) else query.prefix
         return xml_response("ListBucketResult", {
-            **_heading(call, query, page), "Prefix": prefix, "Marker": query.encode(marker),
+            **query.heading(call.bucket, is_truncated=page.is_truncated),
+            "Prefix": prefix, "Marker": query.encode(marker),
             "NextMarker": query.encode(page.last) if has_next else None, **_contents(query, page, has_owner=True),
         })  # fmt: skip
 
@@ -98,21 +109,10 @@ class ListingOperations:
         page = await self._page(call, query, _position_in(token) if token else query.position_of(start))
         token_after = _token(query.position_of(page.last)) if page.is_truncated else None
         return xml_response("ListBucketResult", {
-            **_heading(call, query, page), "KeyCount": len(page.entries), "ContinuationToken": token,
+            **query.heading(call.bucket, is_truncated=page.is_truncated),
+            "KeyCount": len(page.entries), "ContinuationToken": token,
             "NextContinuationToken": token_after, "StartAfter": query.encode(start) if start else None,
             **_contents(query, page, has_owner=fields.get("fetch-owner") == "true"),
-        })  # fmt: skip
-
-    async def list_versions(self, call: S3Call) -> web.StreamResponse:
-        """List files as the only version of each."""
-        query, marker = ListingQuery.of(call), call.parsed.query.get("key-marker", "")
-        page = await self._page(call, query, query.position_of(marker))
-        more = "<VersionId>null</VersionId><IsLatest>true</IsLatest>"
-        return xml_response("ListVersionsResult", {
-            **_heading(call, query, page), "KeyMarker": query.encode(marker), "VersionIdMarker": "",
-            "NextKeyMarker": query.encode(page.last) if page.is_truncated else None,
-            "NextVersionIdMarker": "null" if page.is_truncated else None,
-            "Version": _files("Version", query, page, more, has_owner=True), "CommonPrefixes": _prefixes(query, page),
         })  # fmt: skip
 
     async def _page(self, call: S3Call, query: ListingQuery, after: bytes) -> _Page:
@@ -128,24 +128,29 @@ class ListingOperations:
         """Render the ETag of each file, and its metadata and tags if the caller asks and may read them."""
         services = self._services
         described = {key: f"<ETag>&quot;{shown_etag(services, one)[1:-1]}&quot;</ETag>" for key, one in files}
-        if call.parsed.query.get("metadata") == "true":
+        if wants_metadata(call):
             for key, version in files:
-                if await call.may(services, Action.GET_FILE, key):
-                    has_tags = await call.may(services, Action.GET_FILE_TAGS, key)
-                    described[key] += listed_metadata(version, has_tags=has_tags)
+                described[key] += await metadata_of(call, services, key, version)
         return described
 
 
-def _heading(call: S3Call, query: ListingQuery, page: _Page) -> Mapping[str, Any]:
-    return {
-        "Name": call.bucket, "Prefix": query.encode(query.prefix), "MaxKeys": query.keys_max,
-        "Delimiter": query.encode(query.delimiter) if query.delimiter else None, "EncodingType": query.encoding,
-        "IsTruncated": page.is_truncated,
-    }  # fmt: skip
+def wants_metadata(call: S3Call) -> bool:
+    """Return whether a listing asks for metadata and tags, an extension of MinIO."""
+    return call.parsed.query.get("metadata") == "true"
+
+
+async def metadata_of(
+    call: S3Call, services: Services, key: str, version: Version, noncurrent_id: str | None = None
+) -> str:
+    """Render the metadata and the tags of a listed version, as far as the caller may read them."""
+    if not await call.may(services, action_on(Action.GET_FILE, noncurrent_id), key):
+        return ""
+    has_tags = await call.may(services, action_on(Action.GET_FILE_TAGS, noncurrent_id), key)
+    return listed_metadata(version, has_tags=has_tags)
 
 
 def _contents(query: ListingQuery, page: _Page, *, has_owner: bool) -> Mapping[str, Any]:
-    files = _files("Contents", query, page, has_owner=has_owner)
+    files = _files(query, page, has_owner=has_owner)
     return {"Contents": files, "CommonPrefixes": _prefixes(query, page)}
 
 
@@ -153,18 +158,18 @@ def _prefixes(query: ListingQuery, page: _Page) -> list[Mapping[str, str]]:
     return [{"Prefix": query.encode(key)} for key, version in page.entries if version is None]
 
 
-def _files(element: str, query: ListingQuery, page: _Page, more: str = "", *, has_owner: bool) -> Markup:
-    """Return an element of this name for every file. more: XML that all of them have.
+def _files(query: ListingQuery, page: _Page, *, has_owner: bool) -> Markup:
+    """Return an element for every file.
 
     They are rendered here, since `document` takes twice as long for a page as everything else.
     """
     # Encoded keys have nothing that XML has to escape.
     shown = escaped if query.encoding is None else query.encode
-    more += f"<Owner>{rendered(OWNER)}</Owner>" if has_owner else ""
+    owner = OWNER_ELEMENT if has_owner else ""
     return Markup("".join([
-        f"<{element}><Key>{shown(key)}</Key><LastModified>{iso_time(version.modified_ms)}</LastModified>"
-        f"{page.described[key]}<Size>{version.size_bytes}</Size>{more}"
-        f"<StorageClass>STANDARD</StorageClass></{element}>"
+        f"<Contents><Key>{shown(key)}</Key><LastModified>{iso_time(version.modified_ms)}</LastModified>"
+        f"{page.described[key]}<Size>{version.size_bytes}</Size>{owner}"
+        "<StorageClass>STANDARD</StorageClass></Contents>"
         for key, version in page.entries if version is not None
     ]))  # fmt: skip
 

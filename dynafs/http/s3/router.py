@@ -10,7 +10,7 @@ from dynafs.access import Action
 from dynafs.errors import MethodNotAllowed
 from dynafs.http.access.callers import Caller
 from dynafs.http.s3.buckets import CONFIGURATIONS, BucketOperations
-from dynafs.http.s3.call import S3Call, check_owner
+from dynafs.http.s3.call import S3Call, check_owner, is_allowed
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.files.attributes import AttributeOperations
 from dynafs.http.s3.files.deletion import DeletionOperations
@@ -23,12 +23,15 @@ from dynafs.http.s3.subresources.acl import AclOperations
 from dynafs.http.s3.subresources.cors import CorsOperations
 from dynafs.http.s3.subresources.encryption import EncryptionOperations
 from dynafs.http.s3.subresources.lifecycle import LifecycleOperations
+from dynafs.http.s3.subresources.object_lock import LockOperations
 from dynafs.http.s3.subresources.ownership import OwnershipOperations
 from dynafs.http.s3.subresources.policy import PolicyOperations
 from dynafs.http.s3.subresources.public_access_block import BlockOperations
 from dynafs.http.s3.subresources.tagging import TaggingOperations
 from dynafs.http.s3.subresources.versioning import VersioningOperations
 from dynafs.http.s3.unsupported import check_supported, is_ignored
+from dynafs.http.s3.version_listing import VersionListingOperations
+from dynafs.http.s3.versions import action_on, named_version
 from dynafs.services import Services
 
 Handler = Callable[[Any, S3Call], Awaitable[web.StreamResponse]]
@@ -50,12 +53,28 @@ OPERATIONS: Mapping[tuple[str, str, str], Operation] = {
     ("GET", "bucket", ""): Operation("ListObjects", Action.LIST_FILES, ListingOperations.list_objects),
     ("GET", "bucket", "list-type"): Operation("ListObjectsV2", Action.LIST_FILES, ListingOperations.list_objects_v2),
     ("GET", "bucket", "versions"): Operation(
-        "ListObjectVersions", Action.LIST_VERSIONS, ListingOperations.list_versions
+        "ListObjectVersions", Action.LIST_VERSIONS, VersionListingOperations.list_versions
     ),
     ("GET", "bucket", "location"): Operation("GetBucketLocation", Action.GET_LOCATION, BucketOperations.location),
     ("GET", "bucket", "versioning"): Operation("GetBucketVersioning", Action.GET_VERSIONING, VersioningOperations.show),
     ("PUT", "bucket", "versioning"): Operation(
         "PutBucketVersioning", Action.PUT_VERSIONING, VersioningOperations.replace
+    ),
+    ("GET", "bucket", "object-lock"): Operation(
+        "GetObjectLockConfiguration", Action.GET_OBJECT_LOCK, LockOperations.show_of_bucket
+    ),
+    ("PUT", "bucket", "object-lock"): Operation(
+        "PutObjectLockConfiguration", Action.PUT_OBJECT_LOCK, LockOperations.replace_of_bucket
+    ),
+    ("GET", "object", "retention"): Operation(
+        "GetObjectRetention", Action.GET_RETENTION, LockOperations.show_retention
+    ),
+    ("PUT", "object", "retention"): Operation(
+        "PutObjectRetention", Action.PUT_RETENTION, LockOperations.replace_retention
+    ),
+    ("GET", "object", "legal-hold"): Operation("GetObjectLegalHold", Action.GET_LEGAL_HOLD, LockOperations.show_hold),
+    ("PUT", "object", "legal-hold"): Operation(
+        "PutObjectLegalHold", Action.PUT_LEGAL_HOLD, LockOperations.replace_hold
     ),
     ("GET", "bucket", "encryption"): Operation("GetBucketEncryption", Action.GET_ENCRYPTION, EncryptionOperations.show),
     ("PUT", "bucket", "encryption"): Operation(
@@ -150,21 +169,16 @@ INSTEAD: Mapping[str, str] = {
     "encryption": "encrypt the disks of the nodes, or the files before they are sent",
     "intelligent-tiering": "all files are on the disks of the nodes",
     "inventory": "use ListObjectsV2",
-    "legal-hold": "give clients keys without the right to write",
     "logging": "use the audit log of the nodes",
     "metrics": "use the metrics of the nodes at /metrics",
     "notification": "list the bucket from time to time",
-    "object-lock": "give clients keys without the right to write",
     "replication": "copy the bucket with `rclone sync`",
     "requestPayment": "there is nothing to pay",
     "restore": "all files are on the disks of the nodes",
-    "retention": "give clients keys without the right to write",
     "select": "read the file, or use DuckDB, which reads parts of Parquet files",
     "torrent": "use a presigned URL",
     "website": "give anonymous requests the right to read, and name the page in the URL",
 }
-#: {subresource: Amazon's code for a file that has none}, where clients expect that.
-_CODES: Mapping[str, str] = {"legal-hold": "InvalidRequest", "retention": "InvalidRequest"}
 _OWN = frozenset(subresource for _, _, subresource in OPERATIONS if subresource)
 _SUBRESOURCES = _OWN | INSTEAD.keys()
 #: Clients send parameters of listings even if they are empty, including those of other stores.
@@ -193,14 +207,18 @@ def route_of(request: S3Request) -> Route:
     return Route(kind, subresource, operation)
 
 
-async def check_request(services: Services, route: Route, request: S3Request, caller: Caller) -> Operation:
+async def check_request(
+    services: Services, route: Route, request: S3Request, caller: Caller, version_id: str | None = None
+) -> Operation:
     """Return the operation if the caller may run it, and all that the request asks for is supported. Raises
     DynafsError."""
     kind, subresource, operation = route
     if operation is None and kind == "service":
         _refuse(request.method, kind, subresource)
     # The right comes first: nothing shows whether a file or a bucket exists to callers without it.
-    action = _action_of(request.method, operation)
+    action = action_on(_action_of(request.method, operation), version_id)
+    if subresource == "delete" and await is_allowed(services, caller.key, Action.DELETE_VERSION, request.bucket):
+        action = Action.DELETE_VERSION  # either right admits a DeleteObjects, which authorizes each entry
     path = request.key or (request.query.get("prefix", "") if action in _BY_PREFIX else None)
     await services.authorize(caller.key, action, request.bucket, path)
     check_owner(request.headers.get("X-Amz-Expected-Bucket-Owner"))
@@ -220,6 +238,7 @@ class S3Router:
             BucketOperations, ListingOperations, ObjectOperations, AttributeOperations, DeletionOperations,
             MultipartOperations, TaggingOperations, CorsOperations, AclOperations, PolicyOperations,
             BlockOperations, OwnershipOperations, LifecycleOperations, VersioningOperations, EncryptionOperations,
+            VersionListingOperations, LockOperations,
         )  # fmt: skip
         self._services = services
         owners = {kind.__name__: kind(services) for kind in parts}
@@ -228,7 +247,9 @@ class S3Router:
 
     async def dispatch(self, route: Route, call: S3Call) -> web.StreamResponse:
         """Return the response. Raises DynafsError."""
-        operation = await check_request(self._services, route, call.parsed, call.sender.caller)
+        if route.kind == "object" and (given := call.parsed.query.get("versionId")) is not None:
+            call = call._replace(version_id=await named_version(self._services, call.bucket, given))
+        operation = await check_request(self._services, route, call.parsed, call.sender.caller, call.version_id)
         return await self._handlers[operation.handler](call)
 
 
@@ -251,7 +272,7 @@ def _refuse(method: str, kind: str, subresource: str) -> NoReturn:
     """Raise the error for an operation that there is not."""
     if subresource in INSTEAD or (subresource and subresource not in _OWN):
         instead = INSTEAD.get(subresource, "see the documentation of S3 clients for what is")
-        raise S3Error(_CODES.get(subresource, "NotImplemented"), f"{subresource[:50]} is not supported; {instead}")
+        raise S3Error("NotImplemented", f"{subresource[:50]} is not supported; {instead}")
     methods = (one.partition(" ")[0] for one, what, sub in OPERATIONS if (what, sub) == (kind, subresource))
     allowed = ", ".join(dict.fromkeys(methods))
     raise MethodNotAllowed(f"{method} is not offered here; use {allowed or 'another path'}", allowed=allowed)

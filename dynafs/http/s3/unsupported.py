@@ -18,10 +18,11 @@ from dynafs.http.s3.parsing import S3Request
 ENCRYPTION = "X-Amz-Server-Side-Encryption"
 #: In responses of nodes with encrypted disks.
 ENCRYPTED = {ENCRYPTION: "AES256"}
+LOCK_HEADERS = ("x-amz-object-lock-mode", "x-amz-object-lock-retain-until-date", "x-amz-object-lock-legal-hold")
 #: {beginning of header names that change what a write means: what to do instead}
 _REFUSED = {
     "x-amz-server-side-encryption": "encrypt the disks of the nodes; s3.has_encrypted_disks then allows AES256",
-    "x-amz-object-lock-": "give clients keys without the right to write",
+    "x-amz-object-lock-": f"use {', '.join(LOCK_HEADERS)}",
     "x-amz-website-redirect-location": "redirect in a proxy",
     "x-amz-write-offset-bytes": "use a multipart upload",
 }
@@ -35,10 +36,11 @@ _IGNORED = re.compile(
     """,
     re.DOTALL | re.IGNORECASE | re.VERBOSE,
 )
+_AMENDMENTS = ("PutObjectTagging", "DeleteObjectTagging", "PutObjectRetention", "PutObjectLegalHold")
 #: {query field: the writes that read it}
 _WRITE_PARAMETERS: Mapping[str, tuple[str, ...]] = {
     "partNumber": ("UploadPart", "UploadPartCopy"),
-    "versionId": ("DeleteObject", "PutObjectAcl", "PutObjectTagging", "DeleteObjectTagging"),
+    "versionId": ("DeleteObject", "PutObjectAcl", *_AMENDMENTS),
 }
 
 
@@ -51,7 +53,7 @@ class _Rule(NamedTuple):
 
 
 _STORES = ("PutObject", "CopyObject", "CompleteMultipartUpload")
-_UNCONDITIONAL = ("DeleteObjects", "DeleteBucket", "PutObjectTagging", "DeleteObjectTagging")
+_UNCONDITIONAL = ("DeleteObjects", "DeleteBucket", *_AMENDMENTS)
 _RULES = (
     _Rule("x-amz-(copy-source-)?server-side-encryption-customer-.*", (), "encrypt files before they are sent"),
     # Version 2 signs this header but not the subresource, without which a link would yield the contents.
@@ -126,5 +128,5 @@ def check_write(headers: Headers, settings: S3Settings) -> None:
         if lower == ENCRYPTION.lower() and settings.has_encrypted_disks and headers[name] == ENCRYPTED[ENCRYPTION]:
             continue
         for beginning, instead in _REFUSED.items():
-            if lower.startswith(beginning):
+            if lower.startswith(beginning) and lower not in LOCK_HEADERS:
                 raise NotSupported(f"{lower} is not supported; {instead}", field=lower)

@@ -4,13 +4,15 @@ from collections.abc import Mapping
 
 from aiohttp import web
 
+from dynafs.access import Action
 from dynafs.files import Version
 from dynafs.http.responses import http_date
-from dynafs.http.s3.call import S3Call, check_version_id, checksums_of, element_of, number_in, xml_response
+from dynafs.http.s3.call import S3Call, checksums_of, element_of, number_in, xml_response
 from dynafs.http.s3.documents import Content
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.etags import shown_etag
 from dynafs.http.s3.files.parts import is_multipart, part_checksum, parts_of
+from dynafs.http.s3.versions import version_field
 from dynafs.multipart.upload_sessions import PARTS_MAX
 from dynafs.services import Services
 
@@ -25,8 +27,10 @@ class AttributeOperations:
 
     async def attributes(self, call: S3Call) -> web.StreamResponse:
         """Show those attributes of a file that the client names."""
-        check_version_id(call)
-        version = await self._services.gateway.newest(call.name)
+        if call.version_id is not None:
+            key = call.sender.caller.key
+            await self._services.authorize(key, Action.GET_VERSION_METADATA, call.bucket, call.name.path)
+        version = await self._services.gateway.newest(call.name, call.version_id)
         checksum = {element_of(field): value for field, value in checksums_of(version).items()}
         found: dict[str, Content] = {
             "ETag": shown_etag(self._services, version).strip('"'), "Checksum": checksum or None,
@@ -36,8 +40,9 @@ class AttributeOperations:
         if not wanted <= found.keys():
             raise S3Error("InvalidArgument", f"X-Amz-Object-Attributes: name some of {', '.join(found)}")
         shown = {name: value for name, value in found.items() if name in wanted}
-        modified = http_date(version.modified_ms // 1000)
-        return xml_response("GetObjectAttributesResponse", shown, headers={"Last-Modified": modified})
+        fields = await version_field(self._services, call.bucket, version.version_id)
+        fields["Last-Modified"] = http_date(version.modified_ms // 1000)
+        return xml_response("GetObjectAttributesResponse", shown, headers=fields)
 
 
 def _parts(call: S3Call, version: Version) -> Mapping[str, Content] | None:

@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 
 from aiohttp import web
 
-from dynafs.errors import NotFound, RangeNotSatisfiable
-from dynafs.files import FileName, Version
+from dynafs.errors import NotFound, RangeNotSatisfiable, VersionIsMarker
+from dynafs.files import Version
 from dynafs.files.conditions import parse_date
 from dynafs.files.ranges import ByteRange
 from dynafs.files.version import CHECKSUM_TYPE_FIELD, checksum_field
@@ -36,8 +36,10 @@ from dynafs.http.s3.files.parts import described
 from dynafs.http.s3.listing import ListingQuery
 from dynafs.http.s3.subresources.acl import check_file_acl
 from dynafs.http.s3.subresources.lifecycle import abortion_of
+from dynafs.http.s3.subresources.locks import given_lock
 from dynafs.http.s3.subresources.tags import given_field
 from dynafs.http.s3.unsupported import check_write
+from dynafs.http.s3.versions import SOURCE_VERSION_HEADER, new_version_field, reading_copy_source, version_field
 from dynafs.multipart.open_uploads import OpenUpload
 from dynafs.multipart.part_choice import Completion, WantedPart
 from dynafs.multipart.upload_sessions import PARTS_MAX, UploadSession
@@ -71,7 +73,8 @@ class MultipartOperations:
         }
         info = BodyInfo(None, attributes.content_type or "", metadata, has_md5_etag=True)
         algorithm = checksum_fields.get("X-Amz-Checksum-Algorithm", "").lower()
-        upload_id, session = await self._uploads.begin(Write(name), info, algorithm, is_listed=True)
+        lock = await given_lock(self._services, call.sender.caller.key, name, call.headers)
+        upload_id, session = await self._uploads.begin(Write(name, lock=lock), info, algorithm, is_listed=True)
         return xml_response(
             "InitiateMultipartUploadResult", {"Bucket": name.bucket, "Key": name.path, "UploadId": upload_id},
             headers={
@@ -93,18 +96,20 @@ class MultipartOperations:
         """Make a part of a range of another file; whole chunks do not move."""
         services, source = self._services, await source_of(call, self._services)
         upload_id, session, number = await self._find_for_part(call)
-        version = await services.gateway.newest(source)
+        with reading_copy_source():
+            version = await services.gateway.newest(source.name, source.version_id)
         check_source(call, version)
         chosen = _copied_range(call.headers.get("X-Amz-Copy-Source-Range"), version.size_bytes)
         algorithm = session.checksum_algorithm if may_checksum_parts(services) else ""
-        checksum = await copied_checksum(call, services, source, version, chosen, algorithm) if algorithm else {}
+        checksum = await copied_checksum(call, services, source.name, version, chosen, algorithm) if algorithm else {}
         part = await self._uploads.copy_part(
-            upload_id, number, session, source, version, chosen.start, chosen.stop, checksum
+            upload_id, number, session, source.name, version, chosen.start, chosen.stop, checksum
         )
+        fields = await version_field(services, source.name.bucket, version.version_id, SOURCE_VERSION_HEADER)
         return xml_response("CopyPartResult", {
             "LastModified": iso_time(part.stamp.wall_ms), "ETag": shown_etag(services, part),
             **checksum_elements(checksum),
-        })  # fmt: skip
+        }, headers=fields)  # fmt: skip
 
     async def complete(self, call: S3Call) -> web.StreamResponse:
         """Make the file out of the parts that the client names. Asked again, return the same result."""
@@ -124,19 +129,19 @@ class MultipartOperations:
         completion = Completion(wanted, PART_SIZE_BYTES_MIN, describe)
         done, _ = await written(self._uploads.complete(upload_id, session, write_of(call), completion), name)
         if not metadata:
-            metadata = await self._stored(name, done.etag)
+            metadata = await self._stored(done)
         return xml_response("CompleteMultipartUploadResult", {
             "Location": location_of(call.request, call.parsed, name.path), "Bucket": name.bucket, "Key": name.path,
             "ETag": marked_etag(services, done.etag, is_md5=session.has_md5_etags), **checksum_elements(metadata),
-        })  # fmt: skip
+        }, headers=new_version_field(done.version_id))  # fmt: skip
 
-    async def _stored(self, name: FileName, etag: str) -> dict[str, str]:
+    async def _stored(self, done: UploadSession) -> dict[str, str]:
         """Return the metadata of a file that was completed before, none if another client has replaced it."""
         try:
-            version = await self._services.gateway.newest(name)
-        except NotFound:
+            version = await self._services.gateway.newest(done.name, done.version_id or None)
+        except (NotFound, VersionIsMarker):
             return {}
-        return version.metadata if version.etag == etag else {}
+        return version.metadata if version.etag == done.etag else {}
 
     async def abort(self, call: S3Call) -> web.StreamResponse:
         """Delete an upload and its parts."""

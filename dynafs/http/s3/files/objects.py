@@ -21,7 +21,6 @@ from dynafs.http.s3.call import (
     S3Call,
     attributes_of,
     check_source,
-    check_version_id,
     checksum_elements,
     checksums_of,
     iso_time,
@@ -40,8 +39,10 @@ from dynafs.http.s3.files.parts import is_multipart, part_checksum, parts_of
 from dynafs.http.s3.parsing import CONTROL, OVERRIDES
 from dynafs.http.s3.subresources.acl import check_file_acl
 from dynafs.http.s3.subresources.lifecycle import expiration_of
+from dynafs.http.s3.subresources.locks import given_lock, lock_fields
 from dynafs.http.s3.subresources.tags import COUNT_HEADER, HEADER, given_field, given_tags, tags_of
 from dynafs.http.s3.unsupported import ENCRYPTED, ENCRYPTION, check_write
+from dynafs.http.s3.versions import SOURCE_VERSION_HEADER, new_version_field, reading_copy_source, version_field
 from dynafs.multipart.upload_sessions import PARTS_MAX
 from dynafs.services import Services
 
@@ -62,7 +63,8 @@ class ObjectOperations:
         services, name, headers = self._services, call.name, call.headers
         check_write(headers, services.settings.s3)
         await check_file_acl(services, call.bucket, call.headers)
-        attributes, write = attributes_of(headers), write_of(call)
+        lock = await given_lock(services, call.sender.caller.key, name, headers)
+        attributes, write = attributes_of(headers), write_of(call, lock=lock)
         metadata = {**(attributes.metadata or {}), **(attributes.header_fields or {}), **given_field(headers)}
         body, pace = call.body(services, metadata)
         if body.size_bytes is None and "Transfer-Encoding" not in headers:
@@ -70,18 +72,16 @@ class ObjectOperations:
         info = BodyInfo(
             body.size_bytes, attributes.content_type or "", metadata, body.expected, pace, has_md5_etag=True
         )
-        receipt, _ = await written(services.gateway.put(write, info, body.pieces()), name)
-        version = receipt.version
-        expiration = await expiration_of(services, name, version.modified_ms)
+        version = (await written(services.gateway.put(write, info, body.pieces()), name)).receipt.version
+        fields = new_version_field(version.version_id) | await expiration_of(services, name, version.modified_ms)
         return ReadyResponse(
-            200, {"ETag": shown_etag(services, version), **checksums_of(version), **self._encrypted, **expiration}
+            200, {"ETag": shown_etag(services, version), **checksums_of(version), **self._encrypted, **fields}
         )
 
     async def get(self, call: S3Call) -> web.StreamResponse:
         """Send a file, or a range of it, or only its header fields."""
         request, name, now_s = call.request, call.name, time.time()
-        check_version_id(call)
-        version, fields = await self.find(name, call.sender, call.parsed.query)
+        version, fields = await self.find(name, call.sender, call.parsed.query, call.version_id)
         current, conditions = Validators(version.etag, version.modified_ms // 1000), read_conditions_of(call)
         if conditions is not None and not needs_contents(conditions, current, now_s):
             return not_modified_response(fields)
@@ -104,13 +104,18 @@ class ObjectOperations:
         return await self._sender.send(request, name, version, [chosen], response)
 
     async def find(
-        self, name: FileName, sender: authentication.Sender, query: Mapping[str, str]
+        self, name: FileName, sender: authentication.Sender, query: Mapping[str, str], version_id: str | None = None
     ) -> tuple[Version, dict[str, str]]:
-        """Return a file's newest version, and the fields of a response with all of it but its length and checksum."""
+        """Return a version of a file, and the fields of a response with all of it but its length and checksum."""
         services = self._services
-        version = (await services.gateway.stat(name)).files[0]
+        version = (await services.gateway.stat(name, version_id=version_id)).files[0]
         fields = self._fields(version, sender, query)
-        return version, fields | await expiration_of(services, name, version.modified_ms)
+        fields |= await version_field(services, name.bucket, version.version_id)
+        if version.history is not None:
+            fields |= await lock_fields(services, sender.caller.key, name, version.lock)
+        if version_id is None:  # the date would be wrong for a noncurrent version
+            fields |= await expiration_of(services, name, version.modified_ms)
+        return version, fields
 
     def _fields(self, version: Version, sender: authentication.Sender, query: Mapping[str, str]) -> dict[str, str]:
         fields = {
@@ -136,7 +141,7 @@ class ObjectOperations:
         return fields
 
     async def copy(self, call: S3Call) -> web.StreamResponse:
-        """Copy a file, without moving its contents; onto itself, to change its metadata."""
+        """Copy a file, without moving its contents; onto itself, to change its metadata or restore a version."""
         services, name, headers = self._services, call.name, call.headers
         check_write(headers, services.settings.s3)
         await check_file_acl(services, call.bucket, call.headers)
@@ -145,28 +150,33 @@ class ObjectOperations:
         if directive not in ("COPY", "REPLACE"):
             raise S3Error("InvalidArgument", "Unknown metadata directive.")
         has_new_tags = _tagging_directive(headers) == "REPLACE"
-        if source == name and directive == "COPY" and not has_new_tags and _CHANGES.isdisjoint(map(str.lower, headers)):
+        is_in_place = source == CopySource(name)
+        if is_in_place and directive == "COPY" and not has_new_tags and _CHANGES.isdisjoint(map(str.lower, headers)):
             raise S3Error(
                 "InvalidRequest",
                 "This copy request is illegal because it is trying to copy an object to itself without changing the "
                 "object's metadata, storage class, website redirect location or encryption attributes.",
             )
-        write = write_of(call, headers["X-Amz-Copy-Source"])
+        lock = await given_lock(services, call.sender.caller.key, name, headers)
+        write = write_of(call, headers["X-Amz-Copy-Source"], lock=lock)
         given = attributes_of(headers) if directive == "REPLACE" else UNCHANGED
         if has_new_tags:
             given = given._replace(tags=given_tags(headers))
-        attributes = partial(self._copy_attributes, call, source, given)
-        if source == name and write.condition is None:
-            receipt, _ = await written(services.gateway.amend(name, attributes), name)
+        attributes = partial(self._copy_attributes, call, source.name, given)
+        if is_in_place and write.condition is None:
+            copied = await written(services.gateway.amend(name, attributes, lock), name)
         else:
-            receipt, _ = await written(services.gateway.copy(CopySource(source), write, attributes), name)
-        version = receipt.version
+            with reading_copy_source():
+                copied = await written(services.gateway.copy(source, write, attributes), name)
+        version = copied.receipt.version
+        fields = await version_field(services, source.name.bucket, copied.source_version_id, SOURCE_VERSION_HEADER)
+        fields |= new_version_field(version.version_id) | await expiration_of(services, name, version.modified_ms)
         return xml_response(
             "CopyObjectResult", {
                 "LastModified": iso_time(version.modified_ms), "ETag": shown_etag(services, version),
                 **checksum_elements(version.metadata),
             },
-            headers=await expiration_of(services, name, version.modified_ms),
+            headers=fields,
         )  # fmt: skip
 
     async def _copy_attributes(self, call: S3Call, source: FileName, given: Attributes, version: Version) -> Attributes:

@@ -33,8 +33,10 @@ from dynafs.http.s3.forms.policy import Policy
 from dynafs.http.s3.parsing import S3Request
 from dynafs.http.s3.subresources.acl import HEADER as ACL_HEADER
 from dynafs.http.s3.subresources.acl import check_file_acl
+from dynafs.http.s3.subresources.locks import given_lock
 from dynafs.http.s3.subresources.tags import tags_in
 from dynafs.http.s3.unsupported import check_write
+from dynafs.http.s3.versions import new_version_field
 from dynafs.services import Services
 
 #: {beginning of fields that change what is stored: what to do instead}
@@ -84,7 +86,7 @@ class FormUploads:
             raise S3Error("InvalidArgument", "Bucket POST must contain a field named 'key', before the file")
         name = FileName.parse(parsed.bucket, fields["key"])
         headers = CIMultiDict({ACL_HEADER if field == "acl" else field: value for field, value in fields.items()})
-        receipt = await self._store(name, headers, sized(form.pieces(), policy), pace)
+        receipt = await self._store(caller, name, headers, sized(form.pieces(), policy), pace)
         request[DETAILS] = [stored_file(name, receipt)]
         return _response(request, parsed, fields, receipt.version)
 
@@ -97,7 +99,9 @@ class FormUploads:
             refuse_signature()
         return caller
 
-    async def _store(self, name: FileName, headers: Headers, contents: AsyncIterator[bytes], pace: Pace) -> Receipt:
+    async def _store(
+        self, caller: Caller, name: FileName, headers: Headers, contents: AsyncIterator[bytes], pace: Pace
+    ) -> Receipt:
         services = self._services
         for field in headers:
             if instead := next((hint for start, hint in _REFUSED.items() if field.startswith(start)), None):
@@ -106,7 +110,8 @@ class FormUploads:
         await check_file_acl(services, name.bucket, headers)
         attributes, condition = attributes_of(headers), write_condition_of(headers)
         metadata = {**(attributes.metadata or {}), **(attributes.header_fields or {}), **_tags_in(headers)}
-        write = Write(name, condition, replaces=Replaces.CURRENT)
+        lock = await given_lock(services, caller.key, name, headers)
+        write = Write(name, condition, replaces=Replaces.CURRENT, lock=lock)
         info = BodyInfo(None, attributes.content_type or "", metadata, client=pace, has_md5_etag=True)
         return (await written(services.gateway.put(write, info, checked(contents, headers, metadata)), name)).receipt
 
@@ -134,12 +139,13 @@ def _response(
 ) -> web.StreamResponse:
     """Return the response that the form asks for."""
     etag, key = f'"{version.etag}"', fields["key"]
+    headers = {"ETag": etag, **new_version_field(version.version_id)}
     target = fields.get("success_action_redirect") or fields.get("redirect", "")
     if _WEB_ADDRESS.fullmatch(target):
         shown = urlencode({"bucket": parsed.bucket, "key": key, "etag": etag}, quote_via=quote)
-        return ReadyResponse(303, {"ETag": etag, "Location": f"{target}{'&' if '?' in target else '?'}{shown}"})
+        return ReadyResponse(303, {**headers, "Location": f"{target}{'&' if '?' in target else '?'}{shown}"})
     location = location_of(request, parsed, key)
-    headers = {"ETag": etag, "Location": location}
+    headers["Location"] = location
     if fields.get("success_action_status") == "201":
         shown_file = {"Location": location, "Bucket": parsed.bucket, "Key": key, "ETag": etag}
         return xml_response("PostResponse", shown_file, 201, headers, has_namespace=False)

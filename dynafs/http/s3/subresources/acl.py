@@ -7,12 +7,13 @@ from collections.abc import Iterator, Mapping
 
 from aiohttp import web
 
-from dynafs.access import BucketRight, Right
+from dynafs.access import Action, BucketRight, Right
 from dynafs.http.fields import Headers
-from dynafs.http.s3.call import OWNER, S3Call, check_version_id, xml_response
+from dynafs.http.s3.call import OWNER, S3Call, xml_response
 from dynafs.http.s3.documents import Content, Element, parse
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.subresources.public_access_block import check_may_be_public, set_public_rights
+from dynafs.http.s3.versions import action_on, version_field
 from dynafs.services import Services
 
 HEADER = "X-Amz-Acl"
@@ -60,18 +61,20 @@ class AclOperations:
 
     async def show(self, call: S3Call) -> web.StreamResponse:
         """Show the owner of a file, and whether everyone may read it."""
-        check_version_id(call)
-        await self._services.gateway.newest(call.name)
-        return _acl(["READ"] * (Right.GET in await self._services.public_access.rights(call.bucket)))
+        fields = await self._version_field(call)
+        needed = action_on(Action.GET_FILE, call.version_id).right
+        return _acl(["READ"] * (needed in await self._services.public_access.rights(call.bucket)), fields)
 
     async def replace(self, call: S3Call) -> web.StreamResponse:
         """Change nothing, if the file exists."""
         body = await call.body(self._services)[0].whole(self._services.seats)
         _check_is_given(call.headers, body)
-        check_version_id(call)
         await check_file_acl(self._services, call.bucket, call.headers, body)
-        await self._services.gateway.newest(call.name)
-        return web.Response()
+        return web.Response(headers=await self._version_field(call))
+
+    async def _version_field(self, call: S3Call) -> dict[str, str]:
+        version = await self._services.gateway.newest(call.name, call.version_id)
+        return await version_field(self._services, call.bucket, version.version_id)
 
 
 def public_rights(headers: Headers) -> tuple[BucketRight, ...]:
@@ -150,8 +153,10 @@ def _refusal(what: str) -> S3Error:
     )
 
 
-def _acl(public: list[str]) -> web.StreamResponse:
+def _acl(public: list[str], headers: Mapping[str, str] | None = None) -> web.StreamResponse:
     """Return an ACL. public: the permissions of everyone."""
     owner: Content = {_GRANTEE.format("CanonicalUser"): OWNER, "Permission": "FULL_CONTROL"}
     others = [{_GRANTEE.format("Group"): {"URI": ALL_USERS}, "Permission": one} for one in public]
-    return xml_response("AccessControlPolicy", {"Owner": OWNER, "AccessControlList": {"Grant": [*others, owner]}})
+    return xml_response(
+        "AccessControlPolicy", {"Owner": OWNER, "AccessControlList": {"Grant": [*others, owner]}}, headers=headers
+    )

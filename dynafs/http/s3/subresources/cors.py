@@ -15,7 +15,9 @@ from dynafs.services import Services
 
 #: Seconds for which a browser does not ask again, for pages in the settings.
 PREFLIGHT_LIFETIME_S = 3600
-_EXPOSED = "ETag, Content-Range, X-Amz-Request-Id, X-Amz-Mp-Parts-Count, Last-Modified"
+_EXPOSED = (
+    "ETag, Content-Range, X-Amz-Request-Id, X-Amz-Mp-Parts-Count, Last-Modified, X-Amz-Version-Id, X-Amz-Delete-Marker"
+)
 
 
 class CorsOperations:

@@ -1,14 +1,15 @@
-"""Operations on tags. To change those of a file makes a new version of the same contents, which do not move."""
+"""Operations on tags. Changing those of a file keeps its version id, its ETag and its date."""
 
 from aiohttp import web
 
 from dynafs.errors import OutcomeUnknown, PreconditionFailed
+from dynafs.files.history.changes import SetTags
 from dynafs.files.tags import BUCKET_TAGS_MAX, FILE_TAGS_MAX, SETTING, decoded_tags
-from dynafs.gateway import Attributes
 from dynafs.http.plain.ready import ReadyResponse
-from dynafs.http.s3.call import S3Call, check_version_id, xml_response
+from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.subresources.tags import tag_set, tags_in, tags_of
+from dynafs.http.s3.versions import refusing_current_marker, version_field
 from dynafs.services import Services
 
 
@@ -20,28 +21,29 @@ class TaggingOperations:
 
     async def show(self, call: S3Call) -> web.StreamResponse:
         """Show the tags of a file."""
-        check_version_id(call)
-        version = await self._services.gateway.newest(call.name)
-        return xml_response("Tagging", tag_set(tags_of(version)))
+        with refusing_current_marker():
+            version = await self._services.gateway.newest(call.name, call.version_id)
+        fields = await version_field(self._services, call.bucket, version.version_id)
+        return xml_response("Tagging", tag_set(tags_of(version)), headers=fields)
 
     async def replace(self, call: S3Call) -> web.StreamResponse:
         """Replace the tags of a file."""
-        await self._store(call, tags_in(await call.document(self._services, "Tagging"), FILE_TAGS_MAX))
-        return web.Response()
+        tags = tags_in(await call.document(self._services, "Tagging"), FILE_TAGS_MAX)
+        return web.Response(headers=await self._store(call, tags))
 
     async def remove(self, call: S3Call) -> web.StreamResponse:
         """Remove the tags of a file."""
-        await self._store(call, "")
-        return ReadyResponse(204, {})
+        return ReadyResponse(204, await self._store(call, ""))
 
-    async def _store(self, call: S3Call, tags: str) -> None:
-        """Store tags with the contents that the file has, whatever other clients store meanwhile. In a
-        last-writer-wins bucket, the later of two changes wins. Raises S3Error."""
-        check_version_id(call)
+    async def _store(self, call: S3Call, tags: str) -> dict[str, str]:
+        """Store tags with the contents that the file has, whatever other clients store meanwhile, and return the
+        response headers. In a last-writer-wins bucket, the later of two changes wins. Raises S3Error."""
         try:
-            await self._services.gateway.amend(call.name, Attributes(tags=tags, keeps_date=True))
+            with refusing_current_marker():
+                version = await self._services.gateway.change(call.name, SetTags(call.version_id, tags))
         except (PreconditionFailed, OutcomeUnknown):
             raise S3Error("OperationAborted", "other clients write this file; try again") from None
+        return await version_field(self._services, call.bucket, version.version_id)
 
     async def show_of_bucket(self, call: S3Call) -> web.StreamResponse:
         """Show the tags of a bucket."""

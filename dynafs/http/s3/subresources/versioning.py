@@ -1,14 +1,17 @@
-"""Versioning, which cannot be enabled. That it is suspended is stored, because Terraform waits to read it back."""
+"""The versioning state of buckets."""
 
-import msgspec
 from aiohttp import web
 
+from dynafs.files.versioning import VersioningMode, versioning_of
+from dynafs.http.access.audit import DETAILS
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.errors import S3Error
 from dynafs.services import Services
 
-#: The bucket's setting with the elements of its VersioningConfiguration.
-SETTING = "versioning"
+#: The bucket's setting if a client has said that MFA delete is disabled: Terraform expects to read that back.
+MFA_DELETE = "mfa-delete"
+_MODES = {"Enabled": VersioningMode.ENABLED, "Suspended": VersioningMode.SUSPENDED}
+_STATUSES = {mode: status for status, mode in _MODES.items()}
 
 
 class VersioningOperations:
@@ -18,22 +21,29 @@ class VersioningOperations:
         self._services = services
 
     async def show(self, call: S3Call) -> web.StreamResponse:
-        """Show whether versioning is suspended or was never configured."""
-        stored = (await self._services.bucket_settings.read(call.bucket)).get(SETTING, "{}")
-        return xml_response("VersioningConfiguration", msgspec.json.decode(stored))
+        """Show whether versioning is enabled, suspended, or was never configured."""
+        settings = await self._services.bucket_settings.read(call.bucket)
+        status = _STATUSES.get(versioning_of(settings).status)
+        return xml_response("VersioningConfiguration", {"Status": status, "MfaDelete": settings.get(MFA_DELETE)})
 
     async def replace(self, call: S3Call) -> web.StreamResponse:
-        """Accept that versioning stays off."""
-        await self._services.buckets.find(call.bucket)
-        wanted = await call.document(self._services, "VersioningConfiguration")
+        """Enable or suspend versioning."""
+        services = self._services
+        await services.buckets.find(call.bucket)
+        wanted = await call.document(services, "VersioningConfiguration")
         status, mfa_delete = wanted.get("Status"), wanted.get("MfaDelete") or wanted.get("MFADelete")
         if mfa_delete == "Enabled":
-            raise S3Error("NotImplemented", "MFA delete is not supported; give clients keys without the right to write")
-        if status == "Enabled":
-            raise S3Error("NotImplemented", "versioning is not supported; copy files before you replace them")
-        if status not in (None, "Suspended"):
+            raise S3Error("NotImplemented", "MFA delete is not supported; give clients keys without the right `purge`")
+        if wanted.all("ExcludedPrefixes") or wanted.flag("ExcludeFolders"):
+            raise S3Error("NotImplemented", "MinIO's exclusions are not supported; expire versions by a lifecycle rule")
+        if mfa_delete and mfa_delete != "Disabled":
+            raise S3Error("MalformedXML", "MfaDelete is Enabled or Disabled")
+        if status is None:
+            return web.Response()
+        if status not in _MODES:
             raise S3Error("MalformedXML", "the Status of versioning is Enabled or Suspended")
-        if status:
-            stored = msgspec.json.encode({"Status": status, "MfaDelete": "Disabled" if mfa_delete else None})
-            await self._services.bucket_settings.change(call.bucket, SETTING, stored.decode())
+        call.request[DETAILS] = {"status": _MODES[status]}
+        await services.versioning.set_mode(call.bucket, _MODES[status])
+        if mfa_delete:
+            await services.bucket_settings.change(call.bucket, MFA_DELETE, mfa_delete)
         return web.Response()
