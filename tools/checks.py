@@ -14,6 +14,7 @@ TYPED_TOOLS = (
     "tools/clients/programs/mc.py",
     "tools/clients/programs/pgbackrest.py",
     "tools/clients/programs/terraform_aws.py",
+    "tools/clients/programs/versions.py",
     "tools/dependencies.py",
     "tools/deploy",
     "tools/faults/quick_rekey",

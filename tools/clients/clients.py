@@ -38,13 +38,14 @@ from tools.clients.programs import (
     restic,
     terraform,
     terraform_aws,
+    versions,
 )
 from tools.clients.shell import ClientFailed, Shell, blocks
 
 #: Each has a tuple CLIENTS.
 PROGRAMS = (
     command_lines, mc, restic, pgbackrest, libraries, data_tools, docker_registry, terraform, terraform_aws,
-    file_systems, proxy,
+    file_systems, proxy, versions,
 )  # fmt: skip
 CLIENTS: Mapping[str, Client] = {client.name: client for module in PROGRAMS for client in module.CLIENTS}
 #: The node that clients use.

@@ -13,6 +13,7 @@ from typing import Any
 
 import boto3
 from botocore.config import Config
+from botocore.exceptions import ClientError
 
 PAGES = Path(__file__).parents[2] / "dynafs/docs/clients"
 COMMAND_TIMEOUT_S = 180
@@ -121,11 +122,17 @@ class Shell:
         self._s3().delete_object(Bucket=bucket, Key=key)
 
     def remove_buckets(self) -> None:
-        """Delete all buckets with their files."""
+        """Delete all buckets with all versions of their files."""
         s3 = self._s3()
         for bucket in [one["Name"] for one in s3.list_buckets()["Buckets"]]:
-            for key in self.keys(bucket):
-                s3.delete_object(Bucket=bucket, Key=key)
+            pages = s3.get_paginator("list_object_versions").paginate(Bucket=bucket)
+            for one in pages.search("[Versions, DeleteMarkers][]"):
+                version = {"Bucket": bucket, "Key": one["Key"], "VersionId": one["VersionId"]}
+                try:
+                    s3.delete_object(**version)
+                except ClientError:  # a failed test may leave locks
+                    s3.put_object_legal_hold(**version, LegalHold={"Status": "OFF"})
+                    s3.delete_object(**version, BypassGovernanceRetention=True)
             s3.delete_bucket(Bucket=bucket)
 
     def _s3(self) -> Any:
