@@ -10,7 +10,9 @@ ROOT = Path(__file__).resolve().parents[1]
 BIN = Path(sys.executable).parent
 #: The tools that have complete type annotations. New ones belong here.
 TYPED_TOOLS = (
+    "tools/bench/minio_cluster.py",
     "tools/bench/sizing.py",
+    "tools/bench/versions.py",
     "tools/clients/programs/mc.py",
     "tools/clients/programs/pgbackrest.py",
     "tools/clients/programs/terraform_aws.py",

@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 from hashlib import sha256
 from pathlib import Path
 from typing import NamedTuple
+from urllib.parse import parse_qsl
 
 from dynafs.http.s3.signature import (
     ALGORITHM,
@@ -36,14 +37,15 @@ class Signer(NamedTuple):
     def sign(self, method: str, url: str, digest: str = EMPTY_SHA256) -> tuple[str, dict[str, str]]:
         """Return the URL and the header fields of a request. url: of characters that need no encoding. digest: SHA-256
         of the body, in hexadecimal."""
-        host, _, path = url.removeprefix("http://").partition("/")
+        base, _, parameters = url.partition("?")
+        host, _, path = base.removeprefix("http://").partition("/")
         time = datetime.now(UTC).strftime(DATE_FORMAT)
         scope = Scope(time, time[:8], REGION)
         credential, signed = f"{self.key_id}/{scope}", {"host": host}
-        query: list[tuple[str, str]] = []
+        query = parse_qsl(parameters, keep_blank_values=True)
         if self.is_presigned:
             digest = UNSIGNED
-            query = [
+            query += [
                 ("X-Amz-Algorithm", ALGORITHM), ("X-Amz-Credential", credential), ("X-Amz-Date", time),
                 ("X-Amz-Expires", "3600"), ("X-Amz-SignedHeaders", "host"),
             ]  # fmt: skip
@@ -54,7 +56,7 @@ class Signer(NamedTuple):
         hashed = sha256(text.encode()).hexdigest()
         signature = sign(signing_key(self.secret, scope.date, REGION), f"{ALGORITHM}\n{time}\n{scope}\n{hashed}")
         if self.is_presigned:
-            return f"{url}?{canonical_query(query)}&X-Amz-Signature={signature}", {}
+            return f"{base}?{canonical_query(query)}&X-Amz-Signature={signature}", {}
         claim = f"{ALGORITHM} Credential={credential}, SignedHeaders={names}, Signature={signature}"
         return url, {"Authorization": claim, "X-Amz-Date": time, "X-Amz-Content-Sha256": digest}
 

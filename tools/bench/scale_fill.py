@@ -8,6 +8,7 @@ are skipped; each index is synced once at the end. Only inline files are written
 import asyncio
 import time
 from collections.abc import Iterator
+from itertools import islice
 from pathlib import Path
 
 import msgspec
@@ -17,6 +18,7 @@ from dynafs.causality.stamp import hybrid_time
 from dynafs.config import StorageSettings
 from dynafs.files import FileName, Record, Version, VersionKind
 from dynafs.files.version import etag_of
+from dynafs.ring import file_hash
 from dynafs.storage.directory import IDENTITY_FILE, DataDirectory, Identity
 from dynafs.storage.disk import Index
 from dynafs.storage.index.bucket_counts import CACHED_ROWS_MAX, CountWrites
@@ -42,16 +44,16 @@ def path_of(number: int) -> str:
 
 def fill(folders: list[Path], buckets: list[str], first: int, stop: int, size_bytes: int) -> None:
     """Write the files with these numbers to every node, in turn to each bucket. The nodes must not run."""
-    asyncio.run(_fill(folders, buckets, range(first, stop), size_bytes))
+    asyncio.run(write_records(folders, _rows(buckets, range(first, stop), size_bytes)))
 
 
-async def _fill(folders: list[Path], buckets: list[str], numbers: range, size_bytes: int) -> None:
+async def write_records(folders: list[Path], records: Iterator[tuple[bytes, bytes]]) -> None:
+    """Write the keys and records of inline files to every node. The nodes must not run."""
     disks = [_opened(folder) for folder in folders]
     sums = [CachedRows[int](disk.index, SUMS_MAX) for disk in disks]
     counts = [CachedRows[list[int]](disk.index, CACHED_ROWS_MAX) for disk in disks]
     try:
-        for start in range(0, len(numbers), BATCH):
-            rows = list(_rows(buckets, numbers[start : start + BATCH], size_bytes))
+        while rows := list(islice(records, BATCH)):
             for disk, *known in zip(disks, sums, counts, strict=True):
                 _write(disk.index, *known, rows)
         for disk in disks:
@@ -83,8 +85,9 @@ def _write(index: Index, sums: CachedRows[int], known: CachedRows[list[int]], ro
     batch, trees, counts = index.batch(), TreeWrites(index, sums.take()), CountWrites(index, known.take())
     for key, data in rows:
         batch.put("records", key, data)
-        had_record = trees.set_record(key, data)
-        counts.set_listing_row(key, add_listing_row(batch, key, data), had_record=had_record)
+        place = file_hash(key)
+        had_record = trees.set_record(key, place, data, is_new=False)
+        counts.set_listing_row(key, place, add_listing_row(batch, key, data), had_record=had_record)
     trees.write_to(batch)
     counts.write_to(batch)
     index.apply(batch)

@@ -58,7 +58,8 @@ class Target(Protocol):
 class Dynafs:
     """A dynafs cluster with the code of one checkout. Requests go to all nodes in turn, large files to the first."""
 
-    is_numbered, signer = False, None
+    is_numbered = False
+    signer: Signer | None = None
 
     def __init__(self, work: Path, nodes: int = 3, source: Path | None = None, name: str = "dynafs") -> None:
         """source: the checkout whose code to run; default: the installed package."""
@@ -76,6 +77,7 @@ class Dynafs:
         self._process = subprocess.Popen(
             [*command, "--data", self.work], stdout=subprocess.PIPE, text=True, env=environment, cwd=self._source
         )
+        self.urls = []
         for line in self._process.stdout:
             words = line.split()
             if "pid" in words:

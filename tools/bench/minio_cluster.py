@@ -1,0 +1,81 @@
+"""Three MinIO nodes to compare with. They store two data shards and one parity shard of each file."""
+
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+from tools.bench.cases import Case
+from tools.bench.s3_requests import Signer
+from tools.bench.s3_targets import BUCKET, SECRET
+from tools.bench.targets import wait_for
+from tools.clients.installation import Missing, install_from_conda
+from tools.faults.setup.hosts import ISOLATED, SUBNET
+
+#: In a container MinIO rejects 127.0.0.0/8 for its peers, so the namespace's loopback device gets a second address.
+PEER_ADDRESS = f"{SUBNET}.1"
+PORTS = (9000, 9001, 9002)
+SIGNER = Signer("bench", SECRET)
+#: Set inside the namespace, to the path of the server.
+_PROGRAM = "DYNAFS_BENCH_MINIO"
+
+
+def isolate() -> None:
+    """Install MinIO if it is missing, then restart this script in namespaces that have only a loopback device.
+
+    Call it before starting anything. Needs ip, unshare and permission to create user namespaces.
+    """
+    if _PROGRAM not in os.environ:
+        setup = f'ip link set lo up && ip address add {PEER_ADDRESS}/32 dev lo && exec "$@"'
+        command = [*ISOLATED, "sh", "-c", setup, "-", sys.executable, *sys.orig_argv[1:]]
+        sys.exit(subprocess.call(command, env={**os.environ, _PROGRAM: _program()}))
+
+
+def _program() -> str:
+    folder = Path(sys.prefix) / "minio"
+    if found := shutil.which("minio") or shutil.which(folder / "bin/minio"):
+        return str(found)
+    print("installing minio-server from conda-forge", file=sys.stderr)
+    try:
+        return str(install_from_conda(folder, "minio-server") / "minio")
+    except Missing as error:
+        sys.exit(str(error))
+
+
+class MinIO:
+    """A `Target` without buckets; `S3Gateway` creates one. It starts only after `isolate`."""
+
+    name, is_numbered = "minio", False
+    signer: Signer | None = SIGNER
+
+    def __init__(self, work: Path) -> None:
+        self._work = work
+        self._running: dict[str, subprocess.Popen[bytes]] = {}
+        self.urls = [f"http://127.0.0.1:{port}" for port in PORTS]
+
+    def start(self) -> None:
+        self._work.mkdir(parents=True)
+        drives = [f"http://{PEER_ADDRESS}:{port}{self._work.absolute()}/{port}" for port in PORTS]
+        environment = {
+            "HOME": str(self._work), "MINIO_ROOT_USER": SIGNER.key_id, "MINIO_ROOT_PASSWORD": SIGNER.secret,
+            "MINIO_UPDATE": "off", "MINIO_BROWSER": "off",
+            "MINIO_CI_CD": "1",  # allows drives on the root file system
+        }  # fmt: skip
+        for port in PORTS:
+            command = [os.environ[_PROGRAM], "server", "--address", f":{port}", *drives]
+            with (self._work / f"{port}.log").open("wb") as log:
+                self._running[str(port)] = subprocess.Popen(command, env=environment, stdout=log, stderr=log)
+        for url in self.urls:
+            wait_for(f"{url}/minio/health/cluster")
+
+    def prefix(self, case: Case) -> str:
+        return f"/{BUCKET}/{case.kind}/"
+
+    def processes(self) -> dict[str, int]:
+        return {name: process.pid for name, process in self._running.items()}
+
+    def stop(self) -> None:
+        for process in self._running.values():
+            process.kill()
+            process.wait()
