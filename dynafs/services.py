@@ -258,7 +258,7 @@ class Services:
         self.authorize = Authorizer(self.bucket_access).authorize
         catalog = Catalog(
             self.cluster, self.clock, self.gateway, self.buckets, self.bucket_settings, self.quotas, self.public_access,
-            self.bucket_deleter, self.access_keys,
+            self.bucket_deleter, self.access_keys, self.versioning,
         )  # fmt: skip
         self.provisioner = Provisioner(catalog, self.authorize)
 

@@ -15,6 +15,7 @@ from dynafs.files.acl_controls import Ownership, Switch
 from dynafs.files.cors import CorsRules
 from dynafs.files.lifecycle import LifecycleRules
 from dynafs.files.quota import Quota
+from dynafs.files.versioning import DefaultRetention, VersioningMode
 
 SPEC_SIZE_BYTES_MAX = 8 << 20
 #: The path to a value, such as ("buckets", "photos", "cors", 0).
@@ -26,6 +27,7 @@ class BucketSpec(NewBucket, frozen=True, kw_only=True):
 
     for_copies: r and w apply only if the cluster has this many copies. owner: the key that may do everything in it, as
     if it had created it. public: the rights of everyone. ownership: S3's object ownership, empty for none.
+    object_lock: also enables versioning; it cannot be turned off. default_retention: null for none.
     """
 
     for_copies: Copies | UnsetType = UNSET
@@ -33,6 +35,9 @@ class BucketSpec(NewBucket, frozen=True, kw_only=True):
     public: tuple[BucketRight, ...] | UnsetType = UNSET
     quota: Quota | UnsetType = UNSET
     tags: dict[str, str] | UnsetType = UNSET
+    versioning: VersioningMode | UnsetType = UNSET
+    object_lock: bool | UnsetType = UNSET
+    default_retention: DefaultRetention | UnsetType | None = UNSET
     lifecycle: LifecycleRules | UnsetType = UNSET
     cors: CorsRules | UnsetType = UNSET
     public_access_block: tuple[Switch, ...] | UnsetType = UNSET

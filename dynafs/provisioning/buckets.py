@@ -15,9 +15,11 @@ from dynafs.errors import RequestInvalid
 from dynafs.files import BucketPolicy
 from dynafs.files.acl_controls import SWITCHES
 from dynafs.files.name import check_bucket
+from dynafs.files.versioning import versioning_of
 from dynafs.provisioning.catalog import Catalog, State
 from dynafs.provisioning.plan import Plan, Step, given_fields
 from dynafs.provisioning.settings import SETTINGS, value_of
+from dynafs.provisioning.versioning import exported_versioning, plan_versioning
 from dynafs.quorum import QuorumPolicy
 
 
@@ -33,6 +35,7 @@ def export_bucket(state: State, name: str) -> BucketSpec:
         fields["owner"] = settings[MAKER]
     fields["public"] = state.keys[ANONYMOUS_ID].grants.get(name)
     fields |= {setting: value_of(setting, settings) for setting in SETTINGS}
+    fields |= exported_versioning(versioning_of(settings))
     return BucketSpec(**{field: value for field, value in fields.items() if value is not None})
 
 
@@ -60,6 +63,8 @@ def _plan_bucket(plan: Plan, name: str, spec: BucketSpec) -> None:
                 plan.refuse((*at, field), f"is {current[field]} and cannot be changed while the bucket exists")
     else:
         policy, settings = _plan_creation(plan, name, fixed), {}
+    # Before lifecycle rules, so that what they expire is already kept as a version.
+    plan_versioning(plan, name, spec, policy, versioning_of(settings))
     for field, setting in SETTINGS.items():
         with plan.checking(*at, field):
             given = getattr(spec, field)

@@ -12,6 +12,7 @@ from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.public_access import PublicAccess
 from dynafs.catalog.quotas import Quotas
+from dynafs.catalog.versioning import VersioningSwitch
 from dynafs.errors import NotFound
 from dynafs.files import BucketPolicy
 from dynafs.gateway import FileGateway
@@ -50,6 +51,7 @@ class Catalog(NamedTuple):
     public: PublicAccess
     deleter: BucketDeleter
     keys: AccessKeys
+    versioning: VersioningSwitch
 
     async def read(self) -> State:
         """Return the current state, past all caches. Raises ReadQuorumLost."""

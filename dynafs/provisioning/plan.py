@@ -9,7 +9,7 @@ from msgspec import UNSET
 
 from dynafs.access import ANONYMOUS_ID, Action
 from dynafs.api.spec import Place, Spec, SpecChange, SpecRemark
-from dynafs.errors import BucketNotEmpty, Forbidden, NotSafe, NotSupported, RequestInvalid
+from dynafs.errors import BucketNotEmpty, BucketStateInvalid, Forbidden, NotSafe, NotSupported, RequestInvalid
 from dynafs.provisioning.catalog import Catalog, State
 
 
@@ -47,7 +47,7 @@ class Plan:
         """Turn a refusal into a problem at a place, and go on after the block."""
         try:
             yield
-        except (RequestInvalid, NotSupported, Forbidden, BucketNotEmpty, NotSafe) as error:
+        except (RequestInvalid, NotSupported, Forbidden, BucketNotEmpty, BucketStateInvalid, NotSafe) as error:
             within = cast("Place", error.evidence.get("at", ()))
             self.refuse((*at, *within), error.reason if isinstance(error, RequestInvalid) else error.message)
 

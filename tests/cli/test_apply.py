@@ -29,6 +29,7 @@ r = 1
 w = 3
 chunk_size_bytes = "64 KiB"
 owner = "website"
+versioning = "suspended"
 quota.files_max = 0
 tags = { "a b.c" = "größe", size_bytes = "" }
 public_access_block = ["IgnorePublicAcls", "BlockPublicAcls"]
@@ -36,7 +37,7 @@ ownership = "ObjectWriter"
 lifecycle = [{ id = "\"\\\u001b\u007f\u202e😀", prefix = "a\nb", expire_on = 2040-01-31, is_filter = false }]
 
 [keys.anonymous]
-grants = { "pho*" = ["list"], later = ["write", "get"] }
+grants = { "pho*" = ["list"], later = ["write", "purge", "get"] }
 expires = 2040-01-31T12:00:00.123456+02:00
 """
 
@@ -120,6 +121,29 @@ async def test_an_export_recreates_everything_with_another_n(cluster, store):
     await store.run("ls", "odd", token=f"website.{SECRET}")
     await store.run("export", "-o", "back.toml")
     assert await on_three("apply", "-f", "back.toml") == "no changes\n"
+
+
+async def test_versioning_and_lock_change_only_where_they_can(store):
+    locked = '[buckets.a]\nobject_lock = true\ndefault_retention = { mode = "compliance", years = 1 }\n'
+    assert '+ buckets.a.versioning = "enabled"' in await store.apply(locked)
+    exported = await store.run("export")
+    for text, problem in {
+        '[buckets.a]\nversioning = "suspended"': "versioning must stay enabled",
+        "[buckets.a]\nobject_lock = false": "cannot be turned off",
+        '[buckets.a]\ndefault_retention = { mode = "governance", days = 0 }': "from 1 to 36500 days",
+        '[buckets.b]\ndefault_retention = { mode = "governance", days = 1 }': "needs object_lock",
+        '[buckets.b]\nobject_lock = true\nversioning = "suspended"': "needs versioning",
+        '[buckets.b]\nversioning = "enabled"\nconsistency = "available"': "need a strong bucket",
+    }.items():
+        out = await store.apply(text, code=1)
+        assert "store.toml:2: " in out
+        assert problem in out
+    assert "kept without --prune: buckets.a.default_retention" in await store.apply("[buckets.a]")
+    assert await store.run("export") == exported
+    assert "- buckets.a.default_retention.years" in await store.apply("buckets.a.default_retention = {}", "--dry-run")
+    assert "object_lock: stays as it is" in await store.apply("[buckets.a]", "--prune", "--yes")
+    left = tomllib.loads(await store.run("export"))["buckets"]["a"]
+    assert (left["versioning"], left["object_lock"], left.get("default_retention")) == ("enabled", True, None)
 
 
 def marked_problems(text):

@@ -31,7 +31,7 @@ BucketArgument = Annotated[
     typer.Argument(metavar="BUCKET", help="A bucket or 'prefix*'. Without it, the rights are those in the cluster."),
 ]
 RightsArgument = Annotated[
-    str, typer.Argument(metavar="RIGHTS", help="In a bucket read,write,admin; in the cluster inspect,operate.")
+    str, typer.Argument(metavar="RIGHTS", help="In a bucket read,write,purge,admin; in the cluster inspect,operate.")
 ]
 
 

@@ -104,6 +104,8 @@ def _plain(field: str, value: Any) -> Any:
     """Return a value as the API has it. Raises BadParameter, ValueError."""
     if field == "quota" and isinstance(value, dict):
         return {name: _plain(name, one) for name, one in value.items()}
+    if field == "default_retention" and value == {}:
+        return None
     if "size_bytes" in field and isinstance(value, str):
         return parse_size_bytes(value.replace(" ", ""))
     return _expiry(value) if field == "expires" else value
