@@ -11,7 +11,7 @@ from dynafs.errors import BucketStateInvalid, RequestInvalid
 from dynafs.files.history.locks import RetentionMode as RetentionMode  # noqa: PLC0414  a re-export
 
 #: Its name among the settings of a bucket.
-VERSIONING = "versioning"
+VERSIONING = "history"
 RETENTION_DAYS_MAX, RETENTION_YEARS_MAX = 36_500, 100
 _DAY_MS = 86_400_000
 
