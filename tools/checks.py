@@ -21,6 +21,7 @@ TYPED_TOOLS = (
     "tools/deploy",
     "tools/faults/quick_rekey",
     "tools/faults/setup",
+    "tools/faults/upgrade_history.py",
     "tools/reference/surface.py",
     "tools/reference/surface_listing.py",
 )

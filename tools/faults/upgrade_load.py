@@ -109,6 +109,10 @@ class Load:
         self.wrong += [f"{failure}, {count} times" for failure, count in (self.failures - before).items()]
         return sum(client.file_count for client in clients)
 
+    def archived(self) -> dict[str, bytes]:
+        """Return {path: contents} of the unchanged files."""
+        return {path: held.body() for path, held in self._archive.files.items() if held is not None}
+
     async def verify_archive(self, node: str) -> None:
         """Read the unchanged files through one node."""
         await self._archive.verify(node)
