@@ -1,0 +1,39 @@
+"""Who may destroy history, and what older releases make of that right."""
+
+import subprocess
+import sys
+
+from dynafs.access import AccessKey, Action
+from dynafs.access.rights import given_by, names_of
+from dynafs.access.stored_key import decode_key, encode_key
+from tests.support.releases import release
+
+DESTRUCTIVE = {
+    Action.DELETE_VERSION, Action.PUT_VERSIONING, Action.PUT_LIFECYCLE, Action.PUT_OBJECT_LOCK, Action.LIFT_LEGAL_HOLD,
+    Action.BYPASS_GOVERNANCE, Action.DELETE_BUCKET,
+}  # fmt: skip
+
+
+def allowed(*rights):
+    key = AccessKey(id="abc").with_grant("b", rights)
+    return {action for action in Action if key.allows(action.right, "b")}
+
+
+def test_write_can_protect_history_but_not_destroy_it():
+    assert not allowed("read", "write") & DESTRUCTIVE
+    assert allowed("write") >= {Action.PUT_RETENTION, Action.PUT_LEGAL_HOLD}
+    assert allowed("purge") & DESTRUCTIVE == {Action.DELETE_VERSION}
+    assert allowed("admin") >= DESTRUCTIVE
+
+
+def test_last_release_reads_a_key_with_purge_and_the_rights_of_an_admin(tmp_path):
+    key = AccessKey(id="abc", grants={"a": ("write", "purge"), "b*": ("purge",)})
+    assert decode_key(encode_key(key)) == key
+    program = f"""
+import msgspec
+from dynafs.access import AccessKey, BucketRight
+assert "purge" not in str(BucketRight)
+assert msgspec.msgpack.decode({encode_key(key)!r}, type=AccessKey).grants == {{"a": ("write",)}}
+msgspec.convert({names_of(given_by(["admin"]))!r}, list[BucketRight])
+"""
+    subprocess.run([sys.executable, "-c", program], cwd=release("0b0fedb", tmp_path), check=True)
