@@ -5,7 +5,8 @@ deletion. Such a file must neither vanish after it was confirmed nor bring the b
 
 Rule: three writes of the bucket's record, each only if the record is as the one before left it.
 1. Close the bucket, at all owners of its record. From now on requests that read it are rejected.
-2. Make every member of the ring drop the cached policy and finish its writes (`bucket_writes`). Then look for files.
+2. Make every member of the ring drop the cached policy and finish its writes (`bucket_writes`). Then look for files,
+   and for delete markers, under which there may be older and locked versions.
 3. Delete the record if there is none, else open the bucket again. Before that, end public access to it.
 
 All members have to be up, so none of them can return with a file of the bucket that the others have not seen. When the
@@ -112,9 +113,13 @@ class BucketDeleter:
         if quorum.is_available:
             # Any W nodes may have a file, so all are read.
             quorum = quorum.asking(r=ALL_OWNERS)
-        page = await self._lister.page(bucket, "", "", b"", 1, quorum)
-        if page.files:
-            raise BucketNotEmpty(bucket, page.files[0][0])
+        is_versioned = (await self._buckets.versioning(bucket)).is_versioned
+        while heads := (await self._lister.page(bucket, "", "", b"", 1, quorum, with_markers=is_versioned)).files:
+            path, head = heads[0]
+            if head.is_version:
+                raise BucketNotEmpty(bucket, path, is_versioned=is_versioned)
+            # The removal of its last version was interrupted; the row must not outlive the bucket.
+            await self._committer.finish_note(FileName(bucket, path).key, quorum)
 
     async def _reopen(self, bucket: str, closed: BucketState) -> None:
         """Open the bucket again, if it was closed."""

@@ -31,6 +31,7 @@ from dynafs.errors import (
 )
 from dynafs.files import BucketPolicy, FileName, Record, StoredPolicy, Version, VersionKind
 from dynafs.files.name import ROWS_PREFIX, SYSTEM_BUCKETS
+from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
 from dynafs.files.versioning import Versioning, versioning_of
 from dynafs.files.write_condition import IF_ABSENT, WriteCondition
 from dynafs.jobs.tasks import SharedTasks
@@ -312,7 +313,11 @@ class Buckets:
         key = FileName.of_bucket(bucket).key
         # Nodes that take n for fixed reject a record that has it.
         stored = _in_effect(policy, policy.n) if policy.n == self._founding.n else policy
-        draft = Version(UNSTAMPED, VersionKind.FILE, metadata=dict(settings), inline=msgspec.json.encode(stored))
+        # With its own id, a late change of an earlier bucket of this name cannot replace the settings.
+        upload_id = self._clock.random_bytes(UPLOAD_ID_SIZE_BYTES) if settings else b""
+        draft = Version(
+            UNSTAMPED, VersionKind.FILE, upload_id, metadata=dict(settings), inline=msgspec.json.encode(stored)
+        )
         try:
             await self._committer.commit_if(key, draft, IF_ABSENT, self.own_quorum)
         except (PreconditionFailed, OutcomeUnknown):

@@ -202,15 +202,17 @@ class BucketExists(DynafsError):
 
 
 class BucketNotEmpty(DynafsError):
-    """The bucket has files, so it cannot be deleted. `path` is one of them."""
+    """The bucket has files, versions or delete markers, so it cannot be deleted. `path` is one of them."""
 
     code = "bucket_not_empty"
 
-    def __init__(self, bucket: str, path: str) -> None:
-        super().__init__(
-            f"bucket {bucket} is not empty: it has {path!r}; delete its files first (dynafs rm -r {bucket})",
-            bucket=bucket, path=path,
-        )  # fmt: skip
+    def __init__(self, bucket: str, path: str, *, is_versioned: bool = False) -> None:
+        found = (
+            f"versions or delete markers of {path!r}; remove them first (dynafs rm -r --all-versions {bucket})"
+            if is_versioned
+            else f"{path!r}; delete its files first (dynafs rm -r {bucket})"
+        )
+        super().__init__(f"bucket {bucket} is not empty: it has {found}", bucket=bucket, path=path)
 
 
 class BucketInUse(DynafsError):
