@@ -31,6 +31,7 @@ from dynafs.errors import (
     OutcomeUnknown,
     Promised,
     Replaced,
+    RingChanged,
     RingOutdated,
     WriteQuorumLost,
 )
@@ -123,6 +124,8 @@ class BlindWriter:
     async def _store_by(self, view: RingView, request: StoreRecord, data: bytes, policy: QuorumPolicy) -> WriteFold:
         place = file_hash(request.key)
         fold = WriteFold.of(policy, view.writers(place))
+        if not self._cluster.may_commit:
+            raise WriteQuorumLost(fold.w, [], {self._cluster.me: RingChanged.code})
         return await store_record_at(self._cluster, request, data, fold, partial(view.fallbacks, place))
 
     async def _decide(self, commit: CommitRequest, version: Version, *, is_unread: bool = False) -> Receipt:

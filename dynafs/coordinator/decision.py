@@ -36,6 +36,7 @@ from dynafs.errors import (
     PeerOutdated,
     Promised,
     ReadQuorumLost,
+    RingChanged,
     RingOutdated,
     WriteQuorumLost,
 )
@@ -233,6 +234,8 @@ class Decider:
         newest, taken = standing.version, goal.taken(standing.lineage)
         wanted = None if taken is not None else await goal.wanted(standing, stamp)
         if wanted is not None:
+            if not self._cluster.may_commit:
+                raise _lost(goal, view, [], {self._cluster.me: RingChanged.code})
             version = standing.followed_by(wanted, stamp)
             goal.offer(version)
             acked = await self._accept(goal, standing.record(version), view)

@@ -52,6 +52,12 @@ class Cluster:
         return self.me in self.view.nodes
 
     @property
+    def may_commit(self) -> bool:
+        """Whether this node may finish the commits that it began as an owner. Outside the ring it is not told when a
+        bucket becomes versioned, and could overwrite a file's history."""
+        return not self.view.state.has_history or self.is_member
+
+    @property
     def others(self) -> list[str]:
         """All other members of the current ring and of the next one, except those that a recovery has given up."""
         lost = self.view.state.lost

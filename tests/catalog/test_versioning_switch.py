@@ -1,0 +1,184 @@
+"""Changing how a bucket keeps history, on real nodes that cache it."""
+
+import asyncio
+import json
+
+import pytest
+
+from dynafs.coordinator.commit import UNSTAMPED
+from dynafs.errors import BucketExists, BucketStateInvalid, NotSafe, WriteQuorumLost
+from dynafs.files import BucketPolicy, FileName, Version, VersionKind
+from dynafs.files.history.changes import Purge
+from dynafs.files.versioning import UNVERSIONED, VERSIONING, DefaultRetention, RetentionMode, Versioning, VersioningMode
+from dynafs.node import Node
+from dynafs.storage.directory import read_identity
+from tests.rebalance.test_more_copies import add, commit, stage_joins
+from tests.support.lost_nodes import change_ring, request, run, wait_for
+
+OFF, ENABLED, SUSPENDED = VersioningMode
+NAME, STRONG = FileName("demo", "f"), BucketPolicy(r=2, w=2)
+
+
+def services_of(cluster):
+    return [node.services for node in cluster.nodes.values()]
+
+
+def formats(cluster):
+    return {name: read_identity(cluster.path / name, "test", name).format for name in cluster.nodes}
+
+
+async def put(cluster, at="n1", data=b"x"):
+    """Write the file and return its current version."""
+    status, body = await request(cluster, at, f"/v1/files/{NAME}", "PUT", data=data)
+    assert status == 201, body
+    return await cluster.nodes[at].services.gateway.newest(NAME)
+
+
+async def until(condition):
+    async with asyncio.timeout(20):
+        while not condition():
+            await asyncio.sleep(0.005)
+
+
+async def stalled_commit(services):
+    """Start an unversioned commit that stays in flight until the returned future gets its context."""
+    await services.buckets.find(NAME.bucket)
+    context, draft = asyncio.Future(), Version(UNSTAMPED, VersionKind.FILE, b"s" * 16, 4, inline=b"slow")
+    task = asyncio.create_task(
+        services.committer.commit(NAME.key, draft, services.own_quorum, context, is_forwarded=True)
+    )
+    await asyncio.sleep(0)
+    return task, context
+
+
+async def test_switch_waits_for_earlier_writes_and_later_ones_wait_for_it(cluster):
+    n1, n2, n3 = services_of(cluster)
+    for name in cluster.names:
+        assert not (await put(cluster, name)).version_id
+    slow, context = await stalled_commit(n2)
+    switch = asyncio.create_task(n1.versioning.set_mode("demo", ENABLED))
+    await until(lambda: not (n2.buckets.cached_versioning("demo") or n3.buckets.cached_versioning("demo")))
+    later = asyncio.create_task(put(cluster, "n3"))
+    await n3.bucket_settings.change("demo", "other", "1")
+    assert not switch.done()
+    assert not later.done()
+    context.set_result({})
+    assert (await slow).version.stamp.time < (await switch).floor < (await later).number
+    assert (await n1.gateway.newest(NAME, "null")).inline == b"slow"
+    assert (await n1.bucket_settings.read("demo"))["other"] == "1"
+
+
+async def test_write_rolls_back_the_switch_of_a_crashed_node(cluster):
+    n1, n2, _ = services_of(cluster)
+    await n1.buckets.make("demo", STRONG, {VERSIONING: Versioning(switch_id="abandoned").setting})
+    await cluster.stop("n3")
+    assert not (await put(cluster)).version_id
+    assert await n2.versioning.read("demo") == UNVERSIONED
+
+
+async def test_concurrent_switches_take_effect_in_some_order(cluster):
+    nodes = services_of(cluster)
+    await put(cluster)
+    assert len(set(await asyncio.gather(*(one.versioning.set_mode("demo", ENABLED) for one in nodes)))) == 1
+    results = await asyncio.gather(
+        nodes[0].versioning.set_mode("demo", SUSPENDED), nodes[1].versioning.set_lock("demo", None),
+        return_exceptions=True,
+    )  # fmt: skip
+    (winner,) = (one for one in results if not isinstance(one, BucketStateInvalid))
+    assert [await one.buckets.versioning("demo") for one in nodes] == [winner] * 3
+
+
+async def test_only_real_changes_need_all_members(cluster):
+    n1 = cluster.nodes["n1"].services
+    await put(cluster)
+    await n1.buckets.make("loose", BucketPolicy(r=1, w=1, consistency="available", conflict="keep-both"))
+    with pytest.raises(BucketStateInvalid, match="need a strong bucket"):
+        await n1.versioning.set_mode("loose", ENABLED)
+    assert set(formats(cluster).values()) == {1}
+    enabled = await n1.versioning.set_mode("demo", ENABLED)
+    await cluster.stop("n3")
+    assert await n1.versioning.set_mode("demo", ENABLED) == enabled
+    assert (await n1.versioning.set_mode("loose", SUSPENDED)).status is SUSPENDED
+    with pytest.raises(NotSafe, match="also n3"):
+        await n1.versioning.set_mode("demo", SUSPENDED)
+    with pytest.raises(BucketStateInvalid, match="suspend it instead"):
+        await n1.versioning.set_mode("demo", OFF)
+    assert await n1.versioning.read("demo") == enabled
+    await cluster.start("n3")
+    assert (await put(cluster, "n3")).history.older == 1
+
+
+async def test_bucket_is_deleted_only_without_history_and_starts_afresh(cluster):
+    n1 = cluster.nodes["n1"].services
+    await n1.versioning.make_locked("demo", STRONG)
+    for name in cluster.names:
+        await put(cluster, name)
+    await request(cluster, "n2", f"/v1/files/{NAME}", "DELETE")
+    versions = (await n1.history.versions_of(NAME, "", 10)).versions
+    assert len(versions) == 4
+    for one in reversed(versions):
+        status, body = await request(cluster, "n3", "/v1/buckets/demo", "DELETE")
+        assert status == 409
+        assert "versions or delete markers" in json.loads(body)["error"]["message"]
+        await n1.gateway.change(NAME, Purge(one.version_id))
+    await n1.bucket_deleter.delete("demo")
+    for name in cluster.names:
+        assert not (await put(cluster, name)).version_id
+    with pytest.raises(BucketExists, match="without Object Lock"):
+        await n1.versioning.make_locked("demo", STRONG)
+    await n1.versioning.set_mode("demo", ENABLED)
+    await n1.versioning.set_lock("demo", DefaultRetention(RetentionMode.COMPLIANCE, days=1))
+    assert (await put(cluster, "n2")).lock.retention.mode is RetentionMode.COMPLIANCE
+    assert len((await n1.history.versions_of(NAME, "", 10)).versions) == 2
+
+
+async def test_older_member_prevents_versioning_but_not_suspending(make_cluster):
+    cluster = make_cluster()
+    await cluster.launch("n1", "n2")
+    cluster.nodes["n3"] = Node(cluster.settings("n3"), wire_version=4)
+    await cluster.nodes["n3"].start()
+    await cluster.wait_connected()
+    n1 = cluster.nodes["n1"].services
+    await put(cluster)
+    for change in (n1.versioning.set_mode("demo", ENABLED), n1.versioning.make_locked("locked", STRONG)):
+        with pytest.raises(NotSafe, match="upgrade n3 first"):
+            await change
+    await n1.versioning.set_mode("demo", SUSPENDED)
+    await request(cluster, "n1", f"/v1/files/{NAME}", "DELETE")
+    await n1.bucket_deleter.delete("demo")
+    assert not (await n1.gateway.list_buckets("", "", b"", 10)).files
+    assert set(formats(cluster).values()) == {1}
+
+
+async def test_older_peers_are_shut_out_and_joiners_cannot_be_downgraded(make_cluster):
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await cluster.start()
+    await put(cluster)
+    await add(cluster, "old", wire_version=4)
+    await wait_for(cluster, "ring status", "old waits at")
+    await until(lambda: cluster.nodes["old"].pool.is_up("n1"))
+    await cluster.nodes["n1"].services.versioning.set_mode("demo", ENABLED)
+    await until(lambda: not cluster.nodes["old"].pool.is_up("n1"))
+    assert "upgrade old first: versioning" in await run(cluster, "ring stage join old", code=1)
+    await cluster.stop("old")
+    await stage_joins(cluster, "n2")
+    await commit(cluster)
+    assert formats(cluster) == {"n1": 2, "n2": 2}
+    assert cluster.nodes["n2"].services.register.state.has_history
+    assert (await put(cluster, "n2")).history.older == 1
+
+
+async def test_commit_of_a_former_member_does_not_overwrite_history(make_cluster):
+    """No switch drains a node that has left the ring."""
+    cluster = make_cluster(count=2, n=1, r=1, w=1)
+    await cluster.start()
+    n1, n2 = services_of(cluster)
+    await put(cluster)
+    slow, context = await stalled_commit(n2)
+    await change_ring(cluster, "leave n2")
+    await n1.versioning.set_mode("demo", ENABLED)
+    kept = await put(cluster)
+    context.set_result({kept.stamp.actor: kept.stamp.time})
+    with pytest.raises(WriteQuorumLost):
+        await slow
+    assert await n1.gateway.newest(NAME) == kept
