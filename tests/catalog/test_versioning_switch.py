@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import shutil
 
 import pytest
 
@@ -11,6 +12,7 @@ from dynafs.files import BucketPolicy, FileName, Version, VersionKind
 from dynafs.files.history.changes import Purge
 from dynafs.files.versioning import UNVERSIONED, VERSIONING, DefaultRetention, RetentionMode, Versioning, VersioningMode
 from dynafs.node import Node
+from dynafs.quorum import QuorumPolicy
 from dynafs.storage.directory import read_identity
 from tests.rebalance.test_more_copies import add, commit, stage_joins
 from tests.support.lost_nodes import change_ring, request, run, wait_for
@@ -113,6 +115,10 @@ async def test_bucket_is_deleted_only_without_history_and_starts_afresh(cluster)
     await n1.versioning.make_locked("demo", STRONG)
     for name in cluster.names:
         await put(cluster, name)
+    with pytest.raises(BucketStateInvalid):  # as a write that began in an earlier, available bucket of this name
+        await n1.committer.commit(
+            NAME.key, Version(UNSTAMPED, VersionKind.TOMBSTONE), QuorumPolicy(3, 1, 1, is_available=True)
+        )
     await request(cluster, "n2", f"/v1/files/{NAME}", "DELETE")
     versions = (await n1.history.versions_of(NAME, "", 10)).versions
     assert len(versions) == 4
@@ -130,6 +136,26 @@ async def test_bucket_is_deleted_only_without_history_and_starts_afresh(cluster)
     await n1.versioning.set_lock("demo", DefaultRetention(RetentionMode.COMPLIANCE, days=1))
     assert (await put(cluster, "n2")).lock.retention.mode is RetentionMode.COMPLIANCE
     assert len((await n1.history.versions_of(NAME, "", 10)).versions) == 2
+
+
+async def test_node_restored_from_before_the_switch_keeps_history(cluster, tmp_path):
+    n1, directory = cluster.nodes["n1"].services, cluster.path / "n3"
+    await put(cluster, "n3")
+    await n1.buckets.make("other", STRONG)
+    await cluster.stop("n3")
+    shutil.copytree(directory, tmp_path / "backup")
+    await cluster.start("n3")
+    await n1.versioning.set_mode("demo", ENABLED)
+    await put(cluster, "n3")
+    await cluster.stop("n3")
+    shutil.rmtree(directory)
+    (tmp_path / "backup").rename(directory)
+    await cluster.start("n3")
+    assert (await put(cluster, "n3")).history.older == 2
+    assert formats(cluster)["n3"] == 2
+    with pytest.raises(NotSafe, match="n3 has just lost its disk"):
+        await n1.versioning.set_mode("other", ENABLED)
+    assert await n1.versioning.read("other") == UNVERSIONED
 
 
 async def test_older_member_prevents_versioning_but_not_suspending(make_cluster):
