@@ -9,12 +9,12 @@ import msgspec
 import typer
 from rich.console import Console
 
-from dynafs.sim.plan import Plan, draw_plan
+from dynafs.sim.plan import Plan
 from dynafs.sim.planting import PlantsMissing, load_plants, planted
 from dynafs.sim.run import Outcome, run_plan
 from dynafs.sim.scenarios import SCENARIOS, run_scenario
 from dynafs.sim.shrink import Shrinker
-from dynafs.sim.sweep import Sweep, sweep
+from dynafs.sim.sweep import Sweep, Workload, sweep
 
 app = typer.Typer(add_completion=False, rich_markup_mode=None)
 out = Console(highlight=False, soft_wrap=True, markup=False)
@@ -35,12 +35,16 @@ def main(
     jobs: Annotated[int | None, typer.Option(min=1, help="Processes. Default: all cores.")] = None,
     *,
     raises_n: Annotated[bool, typer.Option("--copies", help="Raise N in every random plan.")] = False,
+    versions: Annotated[bool, typer.Option("--versions", help="Random plans for versioning and Object Lock.")] = False,
     trace: Annotated[bool, typer.Option("--trace", help="With --seed or --plan: print every event.")] = False,
     names: Annotated[bool, typer.Option("--list", help="List scenarios and plants.")] = False,
 ) -> None:
     """Simulate clusters: many random ones, a single seed, or a named scenario."""
     _check_name("--scenario", scenario, list(SCENARIOS))
     _check_name("--plant", plant, _plant_names() if plant is not None else [])
+    if raises_n and versions:
+        _refuse("--copies and --versions draw different plans; choose one")
+    workload = Workload.VERSIONS if versions else Workload.COPIES if raises_n else Workload.FILES
     if names:
         _list_names()
     elif plan is not None:
@@ -49,15 +53,15 @@ def main(
     elif seed is not None and scenario is not None:
         _run_one(lambda show: run_scenario(scenario, seed, show), trace=trace, plant=plant)
     elif seed is not None:
-        _run_one(lambda show: run_plan(draw_plan(seed, raises_n=raises_n), show), trace=trace, plant=plant)
+        _run_one(lambda show: run_plan(workload.draw(seed), show), trace=trace, plant=plant)
     elif trace:
         _refuse("--trace needs --seed or --plan: the trace of many seeds would be too much to read")
     else:
         count = seeds or (PLANT_SEEDS if plant else 100)
         found = sweep(
-            range(first, first + count), scenario, plant, minutes=minutes, jobs=jobs, console=out, raises_n=raises_n
+            range(first, first + count), scenario, plant, minutes=minutes, jobs=jobs, console=out, workload=workload
         )
-        _report(found, count, scenario, plant, raises_n=raises_n)
+        _report(found, count, scenario, plant, workload=workload)
 
 
 def _check_name(option: str, name: str | None, known: list[str]) -> None:
@@ -105,7 +109,7 @@ def _load(path: Path) -> Plan:
 def _run_one(run: Callable[[Callable[[str], None] | None], Outcome], *, trace: bool, plant: str | None) -> None:
     with planted(plant):
         outcome = run(out.print if trace else None)
-    counts = ", ".join(f"{what}: {count}" for what, count in sorted(outcome.counts.items()))
+    counts = _shown(outcome.counts)
     out.print(f"{outcome.virtual_s:.1f} virtual s, {outcome.events} events, trace {outcome.digest}; {counts}")
     if outcome.failure:
         out.print(f"BROKEN {outcome.failure}")
@@ -113,7 +117,12 @@ def _run_one(run: Callable[[Callable[[str], None] | None], Outcome], *, trace: b
     out.print("every promise held")
 
 
-def _report(found: Sweep, count: int, scenario: str | None, plant: str | None, *, raises_n: bool) -> None:
+def _shown(counts: dict[str, int]) -> str:
+    return ", ".join(f"{what}: {count}" for what, count in sorted(counts.items()))
+
+
+def _report(found: Sweep, count: int, scenario: str | None, plant: str | None, *, workload: Workload) -> None:
+    out.print(_shown(found.counts))
     out.print(
         f"{found.seeds} seeds, {found.virtual_s:.0f} virtual s in {found.real_s:.1f} s: "
         f"{found.speed:.0f} times real time on each core, {found.events} events"
@@ -126,12 +135,12 @@ def _report(found: Sweep, count: int, scenario: str | None, plant: str | None, *
     seed, outcome = found.failed
     extra = "".join(f" --{name} {value}" for name, value in (("scenario", scenario), ("plant", plant)) if value)
     out.print(f"seed {seed} BROKE {outcome.failure}")
-    out.print(f"replay: tools/dev sim --seed {seed}{extra}{' --copies' * raises_n} --trace")
+    out.print(f"replay: tools/dev sim --seed {seed}{extra}{workload} --trace")
     if plant:
         out.print(f"the plant {plant} was found by seed {seed}")
         raise typer.Exit(0)
     if scenario is None:
-        _shrink(draw_plan(seed, raises_n=raises_n), outcome, plant)
+        _shrink(workload.draw(seed), outcome, plant)
     raise typer.Exit(EXIT_BROKEN)
 
 

@@ -27,13 +27,13 @@ async def store_old_files(world: World, history: History, bucket: str) -> None:
     grow_old(world, history, bucket)
 
 
-async def set_rules(world: World, history: History, bucket: str) -> None:
-    """Delete files of a bucket after a day, and uploads that are not complete. Raises SimulationStuck."""
+async def set_rules(world: World, history: History, bucket: str, rules: Lifecycle = RULES) -> None:
+    """Set lifecycle rules; by default, files and incomplete uploads expire after a day. Raises SimulationStuck."""
     client = SimClient(world, history, "operator")
 
     async def work(services: Services) -> None:
         await services.buckets.find_or_make(bucket)
-        await services.lifecycle.set(bucket, RULES)
+        await services.lifecycle.set(bucket, rules)
 
     for attempt in range(ATTEMPTS_MAX):
         try:

@@ -11,8 +11,10 @@ from dynafs.coordinator.forwarding import Receipt
 from dynafs.errors import (
     BucketClosing,
     ChunkUnavailable,
+    ClocksDisagree,
     ClockSkewed,
     DynafsError,
+    LockNotEnabled,
     NotFound,
     OutcomeUnknown,
     Overloaded,
@@ -22,6 +24,7 @@ from dynafs.errors import (
     RequestUnderWay,
     StoreError,
     TooManySiblings,
+    VersionIsMarker,
     WriteQuorumLost,
 )
 from dynafs.files import FileName, Version
@@ -46,7 +49,7 @@ CLIENT_DELAY_S = 0.0005
 #: Errors that guarantee that a write did not happen.
 NOT_WRITTEN = (
     BucketClosing, ChunkUnavailable, ClockSkewed, Overloaded, PreconditionFailed, ReadQuorumLost, RequestInvalid,
-    NotFound, StoreError, TooManySiblings,
+    NotFound, StoreError, TooManySiblings, ClocksDisagree, LockNotEnabled, VersionIsMarker,
 )  # fmt: skip
 #: Size limit of a context token that leaves room for two or three actors.
 FEW_ACTORS_SIZE_BYTES = 64
@@ -162,9 +165,9 @@ class SimClient:
         known = self._known.get(target.name)
         expected, what = None if known is None else known[0], "swap" if is_swap else "write"
         try:
-            receipt = await self._repeat([node, *others], work)
+            receipt = await self.repeat([node, *others], work)
         except (DynafsError, TimeoutError) as error:
-            outcome = self._outcome(error)
+            outcome = outcome_of(error)
             history.count(f"{kind} {outcome}")
             self._note(kind, node, target, f"{value} {outcome} {error}")
             if outcome == "unknown":
@@ -182,14 +185,14 @@ class SimClient:
         self._note(kind, node, target, f"{value} done")
         return True
 
-    async def _repeat(self, nodes: Sequence[str], work: Callable[[Services], Awaitable[Receipt]]) -> Receipt:
-        """Return the first receipt. Raises the first error that leaves the outcome unknown, else the last one."""
+    async def repeat(self, nodes: Sequence[str], work: Callable[[Services], Awaitable[T]]) -> T:
+        """Return the first result. Raises the first error that leaves the outcome unknown, else the last one."""
         unknown: Exception | None = None
         for node in nodes:
             try:
                 return await self.ask(node, work)
             except (DynafsError, TimeoutError) as error:
-                if self._outcome(error) != "unknown" and unknown is None:
+                if outcome_of(error) != "unknown" and unknown is None:
                     raise
                 unknown = unknown or error
                 await asyncio.sleep(REPEAT_S)
@@ -203,20 +206,6 @@ class SimClient:
             seen = None if value is None else self._seen.get(target.name, (None, frozenset()))[1]
             one = LooseWrite(value, operation.called, operation.returned, seen, stamp)
             self._history.loose.setdefault(target.name, []).append(one)
-
-    @staticmethod
-    def _outcome(error: Exception) -> str:
-        if isinstance(error, NOT_WRITTEN):
-            return error.code
-        if isinstance(error, WriteQuorumLost):
-            return str(error.evidence["outcome"])
-        if isinstance(error, OutcomeUnknown | RequestUnderWay):
-            return "unknown"
-        if isinstance(error, ConnectionFailed):
-            return "unknown" if error.is_sent else "not_written"
-        if isinstance(error, TimeoutError):
-            return "unknown"
-        raise PromiseBroken("errors", f"a write failed with {error!r}") from error
 
     async def get(self, node: str, target: Target, start: int = 0, stop: int | None = None) -> bool:
         """Read a file, or its bytes from start to stop, and compare them with the contents of its version."""
@@ -332,6 +321,21 @@ class SimClient:
 
     def _note(self, kind: str, node: str, target: Target, outcome: str) -> None:
         self._world.trace.note(self._name, kind, f"{node} {target.name} r={target.r} w={target.w} {outcome}")
+
+
+def outcome_of(error: Exception) -> str:
+    """Return "unknown" if a write that failed with this error may take effect, else why it does not."""
+    if isinstance(error, NOT_WRITTEN):
+        return error.code
+    if isinstance(error, WriteQuorumLost):
+        return str(error.evidence["outcome"])
+    if isinstance(error, OutcomeUnknown | RequestUnderWay):
+        return "unknown"
+    if isinstance(error, ConnectionFailed):
+        return "unknown" if error.is_sent else "not_written"
+    if isinstance(error, TimeoutError):
+        return "unknown"
+    raise PromiseBroken("errors", f"a write failed with {error!r}") from error
 
 
 async def pieces_of(body: bytes, piece_bytes: int, pause_s: float) -> AsyncIterator[bytes]:

@@ -12,7 +12,11 @@ from dynafs.errors import PolicyRefused
 from dynafs.quorum import QuorumPolicy
 from dynafs.sim.environment.options import WorldOptions, draw_options
 
-StepKind = Literal["put", "get", "part", "delete", "list", "upload", "copy", "drop", "expire"]
+StepKind = Literal[
+    "put", "get", "part", "delete", "list", "upload", "copy", "drop", "expire",
+    # Only in a versioned bucket:
+    "move", "purge", "tag", "retain", "hold", "rewind", "restore", "enable", "suspend", "lock", "age",
+]  # fmt: skip
 FaultKind = Literal[
     "kill", "absence", "power_cut", "pause", "partition", "one_way", "clog", "slow_link", "slow_disk", "full_disk",
     "filling_disk", "sync_failure", "clock_jump", "storm", "rot", "lost_disk", "restored_disk", "lost_log",
@@ -34,7 +38,8 @@ RAISING_SHARE = 0.15
 class Step(msgspec.Struct, frozen=True, omit_defaults=True):
     """One step of a client, not before at_s. For a list, path is the prefix. is_swap: a put or delete only happens if
     the file is as the client last read it. part_size_bytes: of an upload in parts; abort_after_s: another client aborts
-    it then. source: path that is copied. drop: deletes the bucket. expire: applies the rules of buckets."""
+    it then. source: path that is copied. drop: deletes the bucket. expire: applies the rules of buckets. is_locked: the
+    new version gets a retention or a legal hold."""
 
     at_s: float
     kind: StepKind
@@ -51,6 +56,7 @@ class Step(msgspec.Struct, frozen=True, omit_defaults=True):
     part_size_bytes: int = 0
     source: str = ""
     abort_after_s: float = 0.0
+    is_locked: bool = False
 
 
 class Fault(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -77,7 +83,8 @@ class Plan(msgspec.Struct, frozen=True):
     """An experiment.
 
     buckets: {name: (r, w)}. available: {available bucket: its conflict policy}. clients: the steps of each, in order.
-    changes: of the ring. aging: bucket with old files, which a rule deletes; empty for none.
+    changes: of the ring. aging: bucket with old files, which a rule deletes; empty for none. prelude: steps before any
+    fault; only plans for a versioned bucket have them (`versions.plan`).
     """
 
     options: WorldOptions
@@ -87,6 +94,7 @@ class Plan(msgspec.Struct, frozen=True):
     available: dict[str, Literal["last-writer-wins", "keep-both"]] = {}
     changes: tuple[RingChange, ...] = ()
     aging: str = ""
+    prelude: tuple[Step, ...] = ()
 
     @property
     def size(self) -> tuple[int, int, int]:
@@ -293,6 +301,12 @@ def _draw_rollbacks(
         for _ in range(rng.choice([1, 1, 2]))
     ]
     return tuple(sorted((*faults, *added), key=lambda fault: fault.at_s))
+
+
+def draw_fault(rng: random.Random, kind: FaultKind, names: list[str], victim: str, at_s: float, mean_s: float) -> Fault:
+    """Draw a fault of one kind. victim: the node that may lose data. mean_s: of its duration."""
+    nodes = _draw_nodes(rng, kind, names, victim) if kind in PASSING else (victim,)
+    return Fault(at_s, kind, nodes, round(rng.expovariate(1 / mean_s), 3), _draw_amount(rng, kind))
 
 
 def _draw_nodes(rng: random.Random, kind: FaultKind, names: list[str], victim: str) -> tuple[str, ...]:

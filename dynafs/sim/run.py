@@ -22,6 +22,7 @@ from dynafs.sim.checks.checkers import (
     check_limits,
     holds,
     newest_of,
+    records_in,
 )
 from dynafs.sim.checks.chunks_in_use import ChunksInUseKept
 from dynafs.sim.checks.copies_made import CopiesMade
@@ -38,6 +39,8 @@ from dynafs.sim.faults import FaultInjector
 from dynafs.sim.guard import sealed
 from dynafs.sim.operators import Decisions, finish_raises, operate
 from dynafs.sim.plan import PASSING, Plan, Step
+from dynafs.sim.versions.at_rest import RowsAccounted, read_all_versions
+from dynafs.sim.versions.workload import act, run_prelude
 
 #: Virtual seconds in which all running work must end after the last fault.
 QUIET_MAX_S = 60.0
@@ -84,11 +87,18 @@ def run_plan(plan: Plan, show: Callable[[str], None] | None = None) -> Outcome:
         await _make_buckets(world, plan)
         if plan.aging:
             await store_old_files(world, history, plan.aging)
-        clients = [_act(world, history, number, steps) for number, steps in enumerate(plan.clients)]
+        if plan.prelude:
+            await run_prelude(world, history, plan.prelude)
+            clients = [act(world, history, f"c{number}", steps) for number, steps in enumerate(plan.clients)]
+        else:
+            clients = [_act(world, history, number, steps) for number, steps in enumerate(plan.clients)]
         seed = plan.options.seed
         injector = FaultInjector(world, seed, min((r for r, _ in plan.buckets.values()), default=plan.options.r))
         await asyncio.gather(injector.run(plan.faults), operate(world, plan.changes, seed), *clients)
         await finish_raises(world, plan.changes)
+        for fault in plan.faults:
+            history.count(f"fault {fault.kind}")
+        history.counts["ring changes"] = world.ring_state.epoch_max - world.founded.epoch
 
     return run_script(plan.options, script, [fault.kind for fault in plan.faults], show)
 
@@ -209,6 +219,7 @@ async def settle(world: World, history: History) -> None:
     await wait_for(RingSettled(), SETTLE_RING_MAX_S, world, history)
     await wait_for(Converged(), CONVERGE_MAX_S, world, history)
     await _read_all(world, history)
+    await read_all_versions(world, history)
     # Reads find chunks that are corrupt and replace them.
     await wait_for(Converged(), CONVERGE_MAX_S, world, history)
     await _wait_quiet(world)
@@ -217,6 +228,7 @@ async def settle(world: World, history: History) -> None:
 async def clear_up(world: World, history: History) -> None:
     """Take a census, then wait until all garbage is removed."""
     await _take_census(world)
+    await wait_for(RowsAccounted(), CONVERGE_MAX_S, world, history)
     if "DEAD_MAX" in world.options.caps:
         await asyncio.sleep(2 * HEALING.collection_grace_s)
     # At a few references per grace, the rest would take hours.
@@ -224,6 +236,7 @@ async def clear_up(world: World, history: History) -> None:
         await wait_for(NothingWasted(), COLLECT_MAX_S, world, history)
     if world.options.seed % TOMBSTONES_EVERY == 0:
         await wait_for(TombstonesGone(), REAP_MAX_S, world, history)
+    await read_all_versions(world, history)
     await _wait_quiet(world)
 
 
@@ -275,7 +288,8 @@ async def _retry(read: Callable[[], Awaitable[bool]], problem: str) -> None:
 async def _wait_for_clocks(world: World, history: History) -> None:
     """Wait until the true time has passed all stamps from clocks that were ahead; until then owners reject them, and a
     node that lost its disk while its clock was ahead rejects all others."""
-    stamps = [version.stamp for name in history.files if (version := newest_of(world, name)) is not None]
+    files = {*history.files, *records_in(world, history.versioned)}
+    stamps = [version.stamp for name in files if (version := newest_of(world, name)) is not None]
     stamps += [Stamp(world.nodes[name].services.disk.lost_before, name) for name in world.names]
     ahead_ms = max(stamp.wall_ms for stamp in stamps) - world.nodes[world.names[0]].clock.wall_ms()
     await asyncio.sleep(max(ahead_ms, 0) / 1000)

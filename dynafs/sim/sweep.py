@@ -4,10 +4,12 @@ import gc
 import os
 import signal
 import time
+from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import FIRST_COMPLETED, Future, ProcessPoolExecutor, wait
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from enum import StrEnum
 from itertools import islice
 from multiprocessing import get_context, parent_process
 from threading import Thread
@@ -15,15 +17,30 @@ from threading import Thread
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
-from dynafs.sim.plan import draw_plan
+from dynafs.sim.plan import Plan, draw_plan
 from dynafs.sim.planting import planted
 from dynafs.sim.run import Outcome, run_plan
 from dynafs.sim.scenarios import run_scenario
+from dynafs.sim.versions.plan import draw_versioned_plan
 
 #: Allocations between two garbage collections. Rare collections save a tenth of the time.
 GC_THRESHOLD = 100_000
 #: Seeds that a process runs at a time.
 CHUNK_SEEDS = 5
+
+
+class Workload(StrEnum):
+    """A family of random plans, as its option on the command line."""
+
+    FILES = ""
+    COPIES = " --copies"
+    VERSIONS = " --versions"
+
+    def draw(self, seed: int) -> Plan:
+        """Return the plan of a seed."""
+        if self is Workload.VERSIONS:
+            return draw_versioned_plan(seed)
+        return draw_plan(seed, raises_n=self is Workload.COPIES)
 
 
 @dataclass
@@ -35,6 +52,7 @@ class Sweep:
     real_s: float = 0.0
     core_s: float = 0.0
     events: int = 0
+    counts: Counter[str] = field(default_factory=Counter)
     failed: tuple[int, Outcome] | None = None
 
     @property
@@ -43,19 +61,21 @@ class Sweep:
         return self.virtual_s / max(self.core_s, 1e-9)
 
 
-def run_seed(seed: int, scenario: str | None = None, plant: str | None = None, *, raises_n: bool = False) -> Outcome:
+def run_seed(
+    seed: int, scenario: str | None = None, plant: str | None = None, *, workload: Workload = Workload.FILES
+) -> Outcome:
     """Run one seed of a scenario, or of the random plans if no scenario is named."""
     with planted(plant):
-        return run_scenario(scenario, seed) if scenario else run_plan(draw_plan(seed, raises_n=raises_n))
+        return run_scenario(scenario, seed) if scenario else run_plan(workload.draw(seed))
 
 
 def _run_some(
-    seeds: range, scenario: str | None, plant: str | None, *, raises_n: bool
+    seeds: range, scenario: str | None, plant: str | None, *, workload: Workload
 ) -> tuple[list[tuple[int, Outcome]], float]:
     started_s = time.perf_counter()
     outcomes: list[tuple[int, Outcome]] = []
     for seed in seeds:
-        outcomes.append((seed, run_seed(seed, scenario, plant, raises_n=raises_n)))
+        outcomes.append((seed, run_seed(seed, scenario, plant, workload=workload)))
         if outcomes[-1][1].failure:
             break
     return outcomes, time.perf_counter() - started_s
@@ -63,7 +83,8 @@ def _run_some(
 
 def sweep(
     seeds: range, scenario: str | None = None, plant: str | None = None,
-    *, minutes: float | None = None, jobs: int | None = None, console: Console | None = None, raises_n: bool = False,
+    *, minutes: float | None = None, jobs: int | None = None, console: Console | None = None,
+    workload: Workload = Workload.FILES,
 ) -> Sweep:  # fmt: skip
     """Run seeds in order on `jobs` processes (default: all cores) until all passed or one failed.
 
@@ -84,7 +105,7 @@ def sweep(
         with suppress(KeyboardInterrupt):
             while result.failed is None and time.perf_counter() < deadline_s:
                 parts = _take(waiting, jobs - len(running))
-                running |= {pool.submit(_run_some, part, scenario, plant, raises_n=raises_n) for part in parts}
+                running |= {pool.submit(_run_some, part, scenario, plant, workload=workload) for part in parts}
                 if not running:
                     break
                 done, running = wait(running, return_when=FIRST_COMPLETED)
@@ -124,5 +145,6 @@ def _add(result: Sweep, outcomes: list[tuple[int, Outcome]], core_s: float) -> N
         result.seeds += 1
         result.virtual_s += outcome.virtual_s
         result.events += outcome.events
+        result.counts.update(outcome.counts)
         if outcome.failure and (result.failed is None or seed < result.failed[0]):
             result.failed = (seed, outcome)

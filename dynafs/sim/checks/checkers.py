@@ -1,7 +1,7 @@
 """Checkers: one class for each promise that every run must keep. `check` raises PromiseBroken."""
 
 import math
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from typing import ClassVar, Protocol
 
 from dynafs.coordinator import chunks, records
@@ -14,6 +14,7 @@ from dynafs.sim.checks.leftovers import leftovers
 from dynafs.sim.checks.linearizability import Operation, first_violation, is_linearizable
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken
+from dynafs.sim.versions.checker import check_bucket
 from dynafs.wire.records import decode_record
 from dynafs.wire.segments import chunk_id_of
 
@@ -153,6 +154,17 @@ class ListingsComplete:
             raise PromiseBroken(self.name, f"{file} is listed at {seen.called:.3f} though it is deleted or never was")
 
 
+class VersionsKept:
+    """Every acknowledged write to a versioned bucket stays a version until it is removed, which its lock must allow."""
+
+    name: ClassVar[str] = "versions"
+
+    def check(self, world: World, history: History) -> None:  # noqa: ARG002
+        """Check each bucket; see `sim.versions`."""
+        for name, bucket in history.versioned.items():
+            check_bucket(name, bucket)
+
+
 class Converged:
     """All owners of a file have the same record, byte for byte, and all owners of its chunks have good copies."""
 
@@ -160,7 +172,7 @@ class Converged:
 
     def check(self, world: World, history: History) -> None:
         """Read every platter."""
-        for file in sorted({*history.files, *_own_records(world)}):
+        for file in sorted({*history.files, *records_in(world, {*SYSTEM_BUCKETS, *history.versioned})}):
             records = held_by_owners(world, file)
             if len(set(records.values())) > 1:
                 records_shown = {name: decode_record(data) for name, data in records.items()}
@@ -262,7 +274,7 @@ class TombstonesGone:
             for key, data in world.nodes[name].platter.index.tables["records"].items():
                 record = decode_record(data)
                 # A tombstone beside a concurrent version stays until a client resolves them.
-                if record.versions and not record.files:
+                if record.versions and not any(one.is_version for one in record.versions):
                     raise PromiseBroken(self.name, f"{name} still has a tombstone for {key!r}")
 
 
@@ -284,7 +296,7 @@ def all_checkers(faults: Sequence[str]) -> list[Checker]:
     """
     return [
         NoErrors(faults), Linearizable(), NothingLost(), AvailableKept(), StampsOrdered(),
-        ListingsComplete(), Converged(), NothingPending(),
+        ListingsComplete(), VersionsKept(), Converged(), NothingPending(),
     ]  # fmt: skip
 
 
@@ -322,10 +334,10 @@ def held_by_owners(world: World, file: str) -> dict[str, bytes]:
     return {name: table["records"].get(key, b"") for name, table in tables.items()}
 
 
-def _own_records(world: World) -> set[str]:
-    """Return the names of the records that the cluster keeps for itself, such as results of repeated writes."""
+def records_in(world: World, buckets: Container[str]) -> set[str]:
+    """Return bucket/path of the records that any disk has in some buckets, with the rows of their versions."""
     keys = {key for node in world.nodes.values() for key in node.platter.index.tables["records"]}
-    return {str(name) for name in map(FileName.from_key, keys) if name.bucket in SYSTEM_BUCKETS}
+    return {f"{name.bucket}/{name.path}" for name in map(FileName.from_key, keys) if name.file.bucket in buckets}
 
 
 def newest_of(world: World, file: str) -> Version | None:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from crc32c import crc32c
 
 from dynafs.sim.checks.linearizability import Operation
+from dynafs.sim.versions.log import BucketLog
 
 #: Smallest size of a file: its contents begin with the name of the write.
 HEADER_SIZE_BYTES = 24
@@ -51,6 +52,8 @@ class History:
     #: {available bucket: its conflict policy}, and the writes to its files
     available: dict[str, str] = field(default_factory=dict)
     loose: dict[str, list[LooseWrite]] = field(default_factory=dict)
+    #: {versioned bucket: its requests}; its files are not among `files`
+    versioned: dict[str, BucketLog] = field(default_factory=dict)
     #: {kind of outcome: count}, for the summary
     counts: dict[str, int] = field(default_factory=dict)
 

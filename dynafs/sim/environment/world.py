@@ -28,7 +28,7 @@ from dynafs.ring import Member, Ring, place
 from dynafs.ring.transition import RingState
 from dynafs.ring.view import RingView
 from dynafs.services import Ground, Services
-from dynafs.sim.environment.clock import SimClock
+from dynafs.sim.environment.clock import EPOCH_MS, SimClock
 from dynafs.sim.environment.disk import SimDisk
 from dynafs.sim.environment.loop import Life
 from dynafs.sim.environment.medium import Platter
@@ -216,6 +216,10 @@ class World:
         self.trace.note("world", "slept", days)
         for node in self.nodes.values():
             node.clock.slept_ms += days * DAY_S * 1000
+
+    def true_s(self) -> float:
+        """Return the Unix time that a perfect clock would show."""
+        return (EPOCH_MS + self.nodes[self.names[0]].clock.slept_ms) / 1000 + self.loop.time()
 
     def partition(self, *sides: Sequence[str]) -> None:
         """Split the network into sides. A node in none of them is alone."""

@@ -1,0 +1,12 @@
+"""Versioned buckets in the simulator.
+
+Problem: a file's history is a list. A search for a linearization of the whole list is exponential in the requests with
+an unknown outcome, and faults produce many of them.
+
+Rule: clients (`client`, `workload`, `plan`) record what they asked and saw (`log`). The checker (`checker`) projects
+this onto each version: a read of the current version, for example, says that all newer ones are absent. The events of
+one version must be linearizable (`lifetime`), and the order of versions must agree with real time. These three modules
+import nothing of the product's rule. `at_rest` compares the disks with the final listing.
+
+Not checked: that the versions of a file share one linearization, and that a failed precondition was justified.
+"""
