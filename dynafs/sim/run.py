@@ -7,6 +7,7 @@ from functools import partial
 from itertools import count
 
 from dynafs.causality import Stamp
+from dynafs.config.sections import DAY_S
 from dynafs.errors import DynafsError
 from dynafs.files import BucketPolicy
 from dynafs.healing.garbage_collection import DEAD_MAX
@@ -228,7 +229,9 @@ async def settle(world: World, history: History) -> None:
 async def clear_up(world: World, history: History) -> None:
     """Take a census, then wait until all garbage is removed."""
     await _take_census(world)
-    await wait_for(RowsAccounted(), CONVERGE_MAX_S, world, history)
+    if history.versioned:
+        await wait_for(RowsAccounted(), CONVERGE_MAX_S, world, history)
+        await _skip_tombstone_grace(world)
     if "DEAD_MAX" in world.options.caps:
         await asyncio.sleep(2 * HEALING.collection_grace_s)
     # At a few references per grace, the rest would take hours.
@@ -238,6 +241,15 @@ async def clear_up(world: World, history: History) -> None:
         await wait_for(TombstonesGone(), REAP_MAX_S, world, history)
     await read_all_versions(world, history)
     await _wait_quiet(world)
+
+
+async def _skip_tombstone_grace(world: World) -> None:
+    """Let the grace pass at once, and reap. Waiting would cost more than the rest of a run."""
+    await _wait_quiet(world)
+    world.sleep(HEALING.tombstone_grace_s / DAY_S)
+    for node in world.nodes.values():
+        node.services.walker.job.run_now()
+    await asyncio.sleep(2.0)
 
 
 async def wait_for(checker: Checker, within_s: float, world: World, history: History) -> None:

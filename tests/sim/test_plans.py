@@ -1,6 +1,9 @@
 """Random plans stay within what quorums promise."""
 
-from dynafs.sim.plan import draw_plan
+from typing import get_args
+
+from dynafs.sim.plan import FaultKind, draw_plan
+from dynafs.sim.versions.plan import draw_versioned_plan
 
 
 def test_no_write_is_confirmed_by_one_disk_in_a_plan_that_destroys_one() -> None:
@@ -16,3 +19,13 @@ def test_plans_raise_n_with_conditional_writes() -> None:
     assert raises == {(1, 2), (1, 3), (2, 3), (3, 4), (3, 5)}
     assert sum(any(step.is_swap for steps in plan.clients for step in steps) for plan in plans) > 55
     assert any(change.copies for seed in range(20) for change in draw_plan(seed).changes)
+
+
+def test_versioned_plans_have_every_fault_and_at_most_one_fast_clock() -> None:
+    plans = [draw_versioned_plan(seed) for seed in range(60)]
+    assert {fault.kind for plan in plans for fault in plan.faults} == set(get_args(FaultKind)) - {"absence"}
+    assert sum(bool(plan.changes) for plan in plans) > 20
+    for plan in plans:
+        jumping = {fault.nodes[0] for fault in plan.faults if fault.kind == "clock_jump"}
+        ahead = {node for node, offset_ms in plan.options.clock_offsets_ms.items() if offset_ms > 0}
+        assert len({*jumping, *ahead, *plan.options.clock_drifts}) == 1

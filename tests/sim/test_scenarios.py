@@ -10,6 +10,7 @@ from dynafs.sim.run import run_plan
 from dynafs.sim.scenarios import SCENARIOS, run_scenario
 from dynafs.sim.shrink import Shrinker
 from dynafs.sim.sweep import sweep
+from dynafs.sim.versions.plan import draw_versioned_plan
 from tests.sim.mutants import PLANTS, planted
 
 REGRESSIONS = sorted((Path(__file__).parent / "regressions").glob("*.json"))
@@ -82,6 +83,24 @@ FOUND_BY = {
     "last-step-by-new-r": "lone-reader-misses-raising-copies",
     "own-records-not-pulled": "uploads-span-raising-copies",
     "parts-deleted-before-upload": "upload-aborted-while-completed",
+    "version-not-archived": "null-version-is-replaced",
+    "null-version-kept": "null-version-is-replaced",
+    "successor-not-promoted": "null-version-is-replaced",
+    "note-dropped": "owners-compete-for-a-history",
+    "note-ignored": "owner-stalls-in-every-step-of-a-change",
+    "row-overwritten-late": "owner-stalls-in-every-step-of-a-change",
+    "unsettled-head-trusted": "purge-reaches-one-owner",
+    "default-retention-skipped": "locks-outlast-a-wrong-clock",
+    "legal-hold-ignored": "locks-outlast-a-wrong-clock",
+    "compliance-bypassed": "locks-outlast-a-wrong-clock",
+    "retention-shortened": "locks-outlast-a-wrong-clock",
+    "lock-ended-by-one-clock": "locks-outlast-a-wrong-clock",
+    "marker-reaped": "locks-outlast-a-wrong-clock",
+    "commits-not-drained": "slow-write-spans-enabling-versioning",
+    "floor-forgotten": "failed-write-surfaces-in-a-versioned-bucket",
+    "promoted-version-expires": "old-versions-expire",
+    "noncurrent-chunks-collected": "versions-move-to-new-owners",
+    "point-in-time-ignored": "restore-is-interrupted-and-undone",
 }
 #: Scenarios that simulate the hours in which much data moves.
 LONG = frozenset({"nearly-full-cluster-grows", "disks-replaced-one-after-the-other"})
@@ -102,6 +121,13 @@ def test_random_plans_hold(effort: int) -> None:
     assert found.failed is None, f"tools/dev sim --seed {found.failed[0]} --trace: {found.failed[1].failure}"
     assert found.seeds == 8 * effort
     print(f"{found.speed:.0f} virtual seconds a second on each core")
+
+
+def test_versioned_plan_holds_and_gets_work_done() -> None:
+    """`tools/dev sim --versions --seeds 1000` runs more."""
+    outcome = run_plan(draw_versioned_plan(3))
+    assert not outcome.failure, f"tools/dev sim --versions --seed 3 --trace: {outcome.failure}"
+    assert {"switch done", "put done", "purge done", "purge version_locked", "get id done"} <= set(outcome.counts)
 
 
 @pytest.mark.parametrize("path", REGRESSIONS, ids=lambda path: path.stem)

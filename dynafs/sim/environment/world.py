@@ -211,11 +211,11 @@ class World:
         if self.nodes[name].is_running:
             self.nodes[name].disk.resume_at_s = until_s
 
-    def sleep(self, days: int) -> None:
+    def sleep(self, days: float) -> None:
         """Put all machines to sleep for some days. Only the date shows it: no work goes on meanwhile."""
         self.trace.note("world", "slept", days)
         for node in self.nodes.values():
-            node.clock.slept_ms += days * DAY_S * 1000
+            node.clock.slept_ms += round(days * DAY_S * 1000)
 
     def true_s(self) -> float:
         """Return the Unix time that a perfect clock would show."""

@@ -23,6 +23,7 @@ from dynafs.sim.scenarios import (
     ring,
     rollback,
     trees,
+    versions,
     zones,
 )
 from dynafs.sim.scenarios.stage import SCENARIOS, run_scenario
@@ -48,5 +49,6 @@ __all__ = [
     "rollback",
     "run_scenario",
     "trees",
+    "versions",
     "zones",
 ]

@@ -11,7 +11,7 @@ from dynafs.causality import Stamp
 from dynafs.contents.outcomes import RequestKey
 from dynafs.errors import DynafsError, NotFound, VersionIsMarker, VersionLocked
 from dynafs.files import FileName, Version
-from dynafs.files.history.changes import Change, Purge, SetLegalHold, SetRetention, SetTags
+from dynafs.files.history.changes import Amendment, Purge, SetLegalHold, SetRetention, SetTags
 from dynafs.files.history.ids import number_of
 from dynafs.files.history.locks import NO_LOCK, Lock
 from dynafs.files.version import TAGS_FIELD
@@ -29,6 +29,7 @@ from dynafs.sim.versions.log import ANY, MARKER, NULL, Addition, BucketLog, Edit
 
 T = TypeVar("T")
 Work = Callable[[Services], Awaitable[T]]
+VersionChange = Purge | Amendment
 FAILURES = (DynafsError, TimeoutError)
 PART_SIZE_BYTES = 1500
 RESTORE_PAGE_FILES = 2
@@ -85,7 +86,7 @@ class VersionClient:
     ) -> str:  # fmt: skip
         """Write a file. over: only if this version is current. others: retry there, with an idempotency key."""
         body = self._history.new_body(value, size_bytes)
-        condition = over and WriteCondition(f'"{over.etag}"', upload_id=over.upload_id)
+        condition = None if over is None else WriteCondition(f'"{over.etag}"', upload_id=over.upload_id)
         request = RequestKey.of(self._name, value) if others else None
         write = Write(FileName(self.bucket, path), condition, request, lock=lock)
 
@@ -162,7 +163,7 @@ class VersionClient:
             file.reads.append(Read(self._since(called_s), "newest"))
         return NULL if result is None else result.version_id
 
-    async def change(self, node: str, path: str, change: Change) -> bool:
+    async def change(self, node: str, path: str, change: VersionChange) -> bool:
         """Purge a version, or change its tags or its lock; return whether that was acknowledged."""
         called_s, file, name = self._world.true_s(), self.log.files[path], FileName(self.bucket, path)
         edit = _edit(Span(called_s), change)
@@ -317,7 +318,7 @@ def _properties(lock: Lock, tags: str = "") -> Properties:
     return Properties(tags, mode, until_ms / 1000, bool(lock.legal_hold))
 
 
-def _edit(span: Span, change: Change) -> Edit:
+def _edit(span: Span, change: VersionChange) -> Edit:
     assert change.version_id is not None
     edit = partial(Edit, span, target=change.version_id)
     match change:

@@ -71,7 +71,7 @@ def _draw_world(rng: random.Random, seed: int, names: list[str], wrong_clock: st
     return replace(
         options, nodes=len(names), founders=rng.choice([3, 3, len(names)]), r=r, w=w, partitions=8, network=network,
         clock_offsets_ms=offsets, clock_drifts={wrong_clock: rng.uniform(-0.01, 0.01)},
-        caps=options.caps if rng.random() < 0.4 else {},
+        caps={**options.caps, "PAGE_VERSIONS": 2} if options.caps and rng.random() < 0.4 else {},
     )  # fmt: skip
 
 

@@ -5,7 +5,7 @@ import random
 from collections.abc import Sequence
 
 from dynafs.files import FileName
-from dynafs.files.history.changes import Change, Purge, SetLegalHold, SetRetention, SetTags
+from dynafs.files.history.changes import Purge, SetLegalHold, SetRetention, SetTags
 from dynafs.files.history.locks import NO_LOCK, Lock, Retention
 from dynafs.files.lifecycle import Lifecycle, LifecycleRule
 from dynafs.files.versioning import RetentionMode, VersioningMode
@@ -15,7 +15,7 @@ from dynafs.sim.checks.history import History
 from dynafs.sim.environment.network import NetworkConditions
 from dynafs.sim.environment.world import World
 from dynafs.sim.plan import Step
-from dynafs.sim.versions.client import VersionClient
+from dynafs.sim.versions.client import VersionChange, VersionClient
 from dynafs.sim.versions.log import NULL, Span
 
 RULES = Lifecycle((LifecycleRule(id="all", expire_days=1, noncurrent_days=1, expire_markers=True),))
@@ -122,7 +122,7 @@ class _Action:
             known -= {one.target for one in log.files[path].edits if one.kind == "purge" and one.outcome == "done"}
         return rng.choice(sorted(known)[: rng.choice([1, 2, 4, None])] or [NULL])
 
-    def _change(self, value: str) -> Change:
+    def _change(self, value: str) -> VersionChange:
         version_id, rng = self._version_id(self._step.path), self._rng
         match self._step.kind:
             case "purge":

@@ -47,6 +47,7 @@ from tests.sim.mutants.condition_plants import CONDITION_PLANTS
 from tests.sim.mutants.copies_plants import COPIES_PLANTS
 from tests.sim.mutants.ring_plants import RING_PLANTS
 from tests.sim.mutants.rollback_plants import ROLLBACK_PLANTS
+from tests.sim.mutants.version_plants import VERSION_PLANTS
 
 
 def _skip_sync(self: object) -> None:
@@ -286,6 +287,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     **COPIES_PLANTS,
     **RING_PLANTS,
     **ROLLBACK_PLANTS,
+    **VERSION_PLANTS,
 }
 
 

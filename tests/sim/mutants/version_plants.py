@@ -1,0 +1,135 @@
+"""Bugs in versioning and Object Lock."""
+
+from msgspec.structs import replace
+
+from dynafs.catalog.point_in_time import Moment
+from dynafs.catalog.versioning import VersioningSwitch
+from dynafs.coordinator.commit_gate import CommitGate
+from dynafs.coordinator.history import rows
+from dynafs.coordinator.history.clocks import OwnerClocks
+from dynafs.coordinator.history.head_goal import HeadGoal
+from dynafs.expiry.versions import Candidate
+from dynafs.files.history.changes import Purge
+from dynafs.files.history.ids import NUMBER_MAX
+from dynafs.files.history.locks import Retention
+from dynafs.files.history.rule import Rule
+from dynafs.files.history.times import AgreedTime
+from dynafs.healing import manifest_scan, tombstones
+from dynafs.healing.upload_lookup import UploadLookup
+
+_add, _check_purge, _version_in, _ask = Rule.add, Rule.check_purge, rows.version_in, UploadLookup._ask
+
+
+def _skip_archive(self, draft):
+    """Replace the current version without storing its row."""
+    return _add(self, draft)._replace(archive=None)
+
+
+def _keep_old_null(self, draft):
+    """Keep the null version that a write replaces while versioning is suspended."""
+    step = _add(self, draft)
+    return step._replace(head=replace(step.head, history=replace(step.head.history, note=None)))
+
+
+def _skip_default(self, draft):
+    """Give a new version no default retention."""
+    self._versioning = replace(self._versioning, default_retention=None)
+    return _add(self, draft)
+
+
+async def _drop_note(self, *_):
+    """Clear a note without applying it to its row."""
+
+
+def _ignore_note(row, head):
+    """Read a row without the note in its head."""
+    return _version_in(row, replace(head, history=replace(head.history, note=None)))
+
+
+def _overwrite_any_row(row, revision):
+    """Let a delayed write replace a row of a later revision."""
+    return True
+
+
+def _trust_any_head(self, standing):
+    """Write rows from a head that only a minority holds."""
+    return True
+
+
+async def _promote_none(self, *_):
+    """Leave no current version after a purge of the current one."""
+
+
+def _ignore_hold(self, target, change):
+    """Purge a version under a legal hold."""
+    history = replace(target.history, lock=replace(target.lock, legal_hold=None))
+    _check_purge(self, replace(target, history=history), change)
+
+
+def _bypass_any_mode(self, now_ms, *, bypasses_governance):
+    """Let an administrator bypass a compliance retention."""
+    return now_ms < self.until_ms and not bypasses_governance
+
+
+def _accept_any_date(self, other):
+    """Take a shorter retention for an extension."""
+    return other is not None
+
+
+async def _use_own_clock(self, *_):
+    """Judge locks by the clock of the deciding node."""
+    return AgreedTime(self._clock.wall_ms(), self._clock.wall_ms())
+
+
+async def _skip_drain(self, bucket):
+    """Enable versioning while unversioned commits are in flight."""
+
+
+def _no_floor(self, *_):
+    """Stamp heads below writes that failed before versioning was enabled."""
+    return 0
+
+
+def _purge_unguarded(self):
+    """Expire a noncurrent version that has become current since it was listed."""
+    return Purge(self.version.internal_id)
+
+
+def _reap_markers(version):
+    """Reap a delete marker like any tombstone."""
+    return not version.is_file
+
+
+async def _ask_heads_only(self, node, request, uploads):
+    """Collect the chunks of noncurrent versions."""
+    return [] if request.in_rows else await _ask(self, node, request, uploads)
+
+
+def _take_newest(self):
+    """Take the current version for that of an earlier time."""
+    return NUMBER_MAX
+
+
+VERSION_PLANTS = {
+    "version-not-archived": [(Rule, "add", _skip_archive)],
+    "null-version-kept": [(Rule, "add", _keep_old_null)],
+    "note-dropped": [(rows.Rows, "apply_note", _drop_note)],
+    "note-ignored": [(rows, "version_in", _ignore_note)],
+    "row-overwritten-late": [(rows, "is_below", _overwrite_any_row)],
+    "unsettled-head-trusted": [(HeadGoal, "_is_settled", _trust_any_head)],
+    "successor-not-promoted": [(rows.Rows, "successor", _promote_none)],
+    "default-retention-skipped": [(Rule, "add", _skip_default)],
+    "legal-hold-ignored": [(Rule, "check_purge", _ignore_hold)],
+    "compliance-bypassed": [(Retention, "binds", _bypass_any_mode)],
+    "retention-shortened": [(Retention, "is_kept_by", _accept_any_date)],
+    "lock-ended-by-one-clock": [(OwnerClocks, "agree", _use_own_clock)],
+    "commits-not-drained": [(CommitGate, "drain", _skip_drain)],
+    "floor-forgotten": [(VersioningSwitch, "_floor", _no_floor)],
+    "promoted-version-expires": [(Candidate, "purge", property(_purge_unguarded))],
+    "marker-reaped": [(tombstones, "is_reapable", _reap_markers)],
+    "noncurrent-chunks-collected": [
+        (UploadLookup, "_ask", _ask_heads_only),
+        (manifest_scan, "PASSES", ()),
+    ],
+    "point-in-time-ignored": [(Moment, "number", property(_take_newest))],
+}
