@@ -54,7 +54,7 @@ class HeadGoal(Goal):
         self._services, self._name, self._change, self._versioning = services, name, change, versioning
         self._settled = None if settled is None else settled.stamp
         # A plain write that failed before versioning was turned on must not surface above a head.
-        self.above = versioning.floor
+        self.above, self.is_fresh = versioning.floor, False
         #: {stamp of an attempt: the version that it adds, amends or removes}
         self.results: dict[Stamp, Version] = {}
         #: why the last attempt left the head alone; true only once the decision has settled that head
