@@ -1,5 +1,7 @@
 """Changes of versioned files at the owner that decides them."""
 
+import asyncio
+from collections.abc import Iterator
 from contextlib import suppress
 from weakref import WeakValueDictionary
 
@@ -74,7 +76,7 @@ class HistoryWriter:
     async def _write(
         self, name: FileName, change: Add | Change, policy: QuorumPolicy, versioning: Versioning, turns: Turns
     ) -> Receipt:
-        for _ in range(DECISIONS_MAX):
+        for _ in self._decisions():
             goal = HeadGoal(self._services, name, policy, change, versioning, turns.found)
             decision = await self._decide(goal, turns)
             head = decision.record.newest
@@ -85,11 +87,19 @@ class HistoryWriter:
         raise Overloaded("other nodes keep changing this file")
 
     async def _finish_note(self, name: FileName, policy: QuorumPolicy, turns: Turns) -> None:
-        for _ in range(DECISIONS_MAX):
+        for _ in self._decisions():
             await self._decide(HeadGoal(self._services, name, policy, None, UNVERSIONED, turns.found), turns)
             if not _has_note(turns.found):
                 return
         raise Overloaded("other nodes keep changing this file")
+
+    def _decisions(self) -> Iterator[None]:
+        """Yield while another decision may begin. Idempotent retries assume that a commit ends in bounded time."""
+        loop = asyncio.get_running_loop()
+        deadline_s = loop.time() + self._services.timeout_s
+        for _ in range(DECISIONS_MAX):
+            if loop.time() < deadline_s:
+                yield
 
     async def _decide(self, goal: HeadGoal, turns: Turns) -> Decision:
         decision = await self._decider.decide(goal)
