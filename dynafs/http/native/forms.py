@@ -82,7 +82,7 @@ class FormRoutes:
                 key = request_key(request, part=f"/{len(stored) + 1}" if stored else "")
                 write = write_of(services, name, part.headers, key, call.query)
                 info = body_info_of(name, part.headers, None, pace)
-                receipt, is_available = await services.gateway.put(write, info, form.pieces())
+                receipt, is_available, _ = await services.gateway.put(write, info, form.pieces())
                 stored.append(stored_file(name, receipt))
                 token = token.merge(OwnWrite.of(name.key, receipt.version.stamp))
         except DynafsError as error:

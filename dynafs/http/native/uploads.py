@@ -129,7 +129,7 @@ class UploadRoutes:
             source, headers.get(SESSION), wanted.is_move, request_key(call.request, wanted, "/source"), version_id
         )
         write = write_of(services, target, headers, request_key(call.request, wanted))
-        receipt, is_available = await services.gateway.copy(origin, write, _attributes(wanted))
+        receipt, is_available, _ = await services.gateway.copy(origin, write, _attributes(wanted))
         if wanted.is_move:
             subject.deleted.append(str(source))
         fields = session_field(token, target, receipt.version.stamp, is_available=is_available)
