@@ -101,7 +101,15 @@ class Goal:
         self.offered[version.stamp] = version
         if not is_unread:
             self._read.add(version.stamp)
-        self.above = max(self.above, version.stamp.time)
+        self.exceed(version.stamp.time)
+
+    def exceed(self, time: int) -> None:
+        """Make all further stamps greater than a hybrid time."""
+        self.above = max(self.above, time)
+
+    def require_fresh(self) -> None:
+        """Give a version that stays a new stamp."""
+        self.is_fresh = True
 
     def taken(self, lineage: Lineage) -> Version | None:
         """Return the offered version that took effect below a version with this lineage, None if there is none. Raises

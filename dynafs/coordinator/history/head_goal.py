@@ -54,7 +54,7 @@ class HeadGoal(Goal):
         self._services, self._name, self._change, self._versioning = services, name, change, versioning
         self._settled = None if settled is None else settled.stamp
         # A plain write that failed before versioning was turned on must not surface above a head.
-        self.above, self.is_fresh = versioning.floor, False
+        self.exceed(versioning.floor)
         #: {stamp of an attempt: the version that it adds, amends or removes}
         self.results: dict[Stamp, Version] = {}
         #: why the last attempt left the head alone; true only once the decision has settled that head
@@ -108,9 +108,9 @@ class HeadGoal(Goal):
         assert head is not None
         target = await rows.version(name, head, row_id, self.policy)
         if target is None:
-            # The row may be gone because another node has replaced the null version since the promise. Storing the
-            # head again proves that none has.
-            self.is_fresh = change.version_id == NULL_ID
+            if change.version_id == NULL_ID:
+                # Another node may have replaced the null version since the promise; then a new stamp is refused.
+                self.require_fresh()
             raise no_version(name, change.version_id or row_id)
         if not isinstance(change, Purge):
             return rule.amend(target, change)

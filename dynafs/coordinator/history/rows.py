@@ -82,5 +82,5 @@ class Rows:
         revision = version.history.revision
         goal = Goal(row.key, policy, lambda held: version if is_below(held, revision) else None)
         if not await self._decider.try_store(goal, replace(version, stamp=stamp, lineage=None)):
-            goal.above = stamp.time
+            goal.exceed(stamp.time)
             await self._decider.decide(goal)
