@@ -7,7 +7,7 @@ from typing import NamedTuple
 from dynafs.access import Action
 from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.catalog.buckets import Buckets
-from dynafs.catalog.point_in_time import Moment, PastFile, PastReader
+from dynafs.catalog.point_in_time import Moment, PastReader
 from dynafs.catalog.versions import START, ListedVersion, Position, VersionLister, VersionListing
 from dynafs.errors import BucketStateInvalid, NotFound, RequestInvalid
 from dynafs.files import FileName
@@ -117,10 +117,11 @@ class HistoryGateway:
         """Restore up to `limit` files after a cursor, which is empty at first. Raises RequestInvalid for another
         cursor, and BucketStateInvalid unless versioning is enabled; errors of single files are in their results."""
         await authorize(Action.LIST_VERSIONS, wanted.bucket, wanted.path)
-        await self._check_enabled(wanted.bucket)
+        moment = await self._moment(wanted.bucket, wanted.at_ms)
+        if not moment.versioning.is_enabled:
+            raise BucketStateInvalid(f"enable versioning in {wanted.bucket} first, so that the restore can be undone")
         now_ms, (started_ms, last_path) = self._clock.wall_ms(), _parse_cursor(after)
         limit = min(max(limit, 1), RESTORED_FILES_MAX)
-        moment = await self._moment(wanted.bucket, wanted.at_ms)
         warnings = await self._warnings(moment, wanted.path)
         files, _, more = await self._past.page(moment, wanted.folder, "", last_path, limit)
         if not after and wanted.path != wanted.folder and (itself := await self._past.file(moment, wanted.path)):
@@ -128,23 +129,9 @@ class HistoryGateway:
         restorer = Restorer(self._files, wanted.bucket, authorize, wanted.is_dry_run, started_ms)
         end_s = self._clock.monotonic_s() + RESTORE_PAGE_S
         in_time = takewhile(lambda one: one is files[0] or self._clock.monotonic_s() < end_s, files[:limit])
-        results = await gather_bounded(map(restorer.report, in_time), min(len(files), RESTORED_AT_ONCE))
+        results = await gather_bounded(map(restorer.restore, in_time), min(len(files), RESTORED_AT_ONCE))
         is_end = more is None and len(results) == len(files)
         return RestorePage(results, None if is_end else f"{started_ms or now_ms}:{results[-1].path}", warnings)
-
-    async def restore_version(
-        self, name: FileName, version_id: str, authorize: Authorize, *, is_dry_run: bool = False
-    ) -> Restored:
-        """Make a copy of one version current. Raises BucketStateInvalid unless versioning is enabled, and what
-        `FileGateway.stat` and `Restorer.restore` raise."""
-        await authorize(Action.GET_VERSION, name.bucket, name.path)
-        await self._check_enabled(name.bucket)
-        head = await self._versions.head(name, await self._quorum(name.bucket))
-        then = ListedVersion.of(name.path, await self._files.newest(name, version_id), is_latest=False)
-        if head is None:
-            raise NotFound("file", str(name))
-        restorer = Restorer(self._files, name.bucket, authorize, is_dry_run)
-        return await restorer.restore(PastFile(name.path, head, then, is_unavailable=False))
 
     async def _quorum(self, bucket: str) -> QuorumPolicy:
         return self._buckets.quorum(await self._buckets.find(bucket), *NO_OVERRIDE)
@@ -154,10 +141,6 @@ class HistoryGateway:
         if not versioning.is_versioned:
             raise BucketStateInvalid(f"bucket {bucket} has no history, because versioning was never enabled")
         return Moment(bucket, at_ms, versioning, await self._quorum(bucket))
-
-    async def _check_enabled(self, bucket: str) -> None:
-        if not (await self._moment(bucket, 0)).versioning.is_enabled:
-            raise BucketStateInvalid(f"enable versioning in bucket {bucket} first, so that the restore can be undone")
 
     async def _warnings(self, moment: Moment, prefix: str) -> list[str]:
         lifecycle = Lifecycle.of(await self._settings.find(moment.bucket))

@@ -51,32 +51,30 @@ class Restored(NamedTuple):
 
 
 class Restorer(NamedTuple):
-    """Restores files for one request. started_ms: files written after this are conflicts."""
+    """Restores files for one request. started_ms: files written after this are conflicts; None on the first page."""
 
     gateway: FileGateway
     bucket: str
     authorize: Authorize
     is_dry_run: bool
-    started_ms: int | None = None
+    started_ms: int | None
 
-    async def report(self, file: PastFile) -> Restored:
-        """Like `restore`, with any error in the result."""
+    async def restore(self, file: PastFile) -> Restored:
+        """Give a file its earlier state. Errors are in the result."""
         try:
-            return await self.restore(file)
+            return await self._restore(file)
         except PreconditionFailed:
             return _result(file, RestoreOutcome.CONFLICT)
         except DynafsError as error:
             return _result(file, RestoreOutcome.FAILED)._replace(error=error)
 
-    async def restore(self, file: PastFile) -> Restored:
-        """Give a file its earlier state. Raises PreconditionFailed if it was written meanwhile, and what `authorize`,
-        `FileGateway.copy` and `FileGateway.delete` raise."""
+    async def _restore(self, file: PastFile) -> Restored:
         if file.is_unavailable:
             return _result(file, RestoreOutcome.UNAVAILABLE)
         if _is_restored(file, file.head):
             return _result(file, RestoreOutcome.UNCHANGED)
         if self.started_ms is not None and file.head.modified_ms > self.started_ms:
-            raise PreconditionFailed("version", file.head.etag)
+            return _result(file, RestoreOutcome.CONFLICT)
         for action in (Action.GET_VERSION, Action.PUT_FILE) if file.then else (Action.DELETE_FILE,):
             await self.authorize(action, self.bucket, file.path)
         result = _result(file, RestoreOutcome.RESTORED if file.then else RestoreOutcome.DELETED)

@@ -1,4 +1,4 @@
-"""Restores of a folder to a time, and of a file to a version."""
+"""Restores to an earlier time."""
 
 import asyncio
 import random
@@ -6,7 +6,7 @@ import random
 import pytest
 
 from dynafs.access import Action
-from dynafs.errors import BucketStateInvalid, Forbidden, NotFound, RequestInvalid, VersionIdInvalid, VersionIsMarker
+from dynafs.errors import BucketStateInvalid, Forbidden, NotFound, RequestInvalid
 from dynafs.files.history.changes import Purge
 from dynafs.files.lifecycle import DAY_MS
 from dynafs.files.tags import encoded_tags
@@ -182,19 +182,6 @@ async def test_time_beyond_a_lifecycle_rule_gets_a_warning(bucket):
         wanted = Restore(BUCKET, path, await bucket.now() - days * DAY_MS)
         page = await bucket.history.restore(wanted, "", 10, bucket.authorize)
         assert any("'logs'" in warning for warning in page.warnings) == is_warned
-
-
-@with_bucket
-async def test_restore_of_one_version(bucket):
-    _, good = await damage(bucket)
-    marker, name = await bucket.delete("replaced"), name_of("replaced")
-    for version_id, error in (marker.version_id, VersionIsMarker), ("f" * 48, NotFound), ("x", VersionIdInvalid):
-        with pytest.raises(error):
-            await bucket.history.restore_version(name, version_id, bucket.authorize)
-    result = await bucket.history.restore_version(name, "null", bucket.authorize)
-    current = await bucket.files.newest(name)
-    assert (current.version_id, current.contents) == (result.new_version_id, good["replaced"])
-    assert (await bucket.history.restore_version(name, "null", bucket.authorize)).outcome == "unchanged"
 
 
 @with_bucket

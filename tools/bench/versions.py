@@ -24,8 +24,8 @@ from statistics import median
 
 import msgspec
 from aiohttp import ClientSession
-from dynafs.api.versions import RestoreProgress
 
+from dynafs.api.versions import RestoreProgress
 from dynafs.causality import Stamp
 from dynafs.causality.stamp import hybrid_time
 from dynafs.files import FileName, Record, Version, VersionKind
