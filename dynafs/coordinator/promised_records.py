@@ -14,6 +14,7 @@ from dynafs.coordinator.commit import UNSTAMPED
 from dynafs.coordinator.decision import Decider, Goal, keep
 from dynafs.errors import DynafsError
 from dynafs.files import FileName, Version, VersionKind
+from dynafs.files.name import file_key
 from dynafs.jobs.tasks import BoundedTasks
 from dynafs.observe.events import get_logger
 from dynafs.quorum import ALL_OWNERS, QuorumPolicy
@@ -52,9 +53,9 @@ class PromisedRecords:
                     # Nothing was stored above the promise: the version is at another owner, or only at a fallback.
                     everywhere = policy.asking(r=ALL_OWNERS)
                     await self._decider.decide(Goal(key, everywhere, _keep_or_bury, is_fresh=True))
-                log.info("record.freed", key=key.decode(errors="replace"))
+                log.info("record.freed", key=file_key(key).decode(errors="replace"))
         except DynafsError as error:
-            log.debug("record.still_promised", key=key.decode(errors="replace"), code=error.code)
+            log.debug("record.still_promised", key=file_key(key).decode(errors="replace"), code=error.code)
         finally:
             self._keys.discard(key)
 

@@ -20,6 +20,7 @@ from dynafs.errors import (
     WriteQuorumLost,
     failure_code,
 )
+from dynafs.files.name import file_key
 from dynafs.files.version import EMPTY, Record
 from dynafs.jobs.tasks import BoundedTasks
 from dynafs.jobs.throttle import Throttle
@@ -184,7 +185,7 @@ class ReplicatedRecords:
             raise ReadQuorumLost(fold.w, fold.acked, fold.failed)
         repaired = [node for node in fold.acked if node not in plan.holders]
         metrics.records_repaired.inc(len(repaired))
-        log.info("record.repaired", key=key.decode(errors="replace"), nodes=repaired)
+        log.info("record.repaired", key=file_key(key).decode(errors="replace"), nodes=repaired)
 
     async def _read_decided(self, key: bytes, policy: QuorumPolicy) -> Record:
         """Return a record whose repair met the promise of a conditional write: the newest version gets a new stamp."""
@@ -202,4 +203,4 @@ class ReplicatedRecords:
         await store_record_at(self._cluster, StoreRecord(key), encode_record(plan.record), fold)
         metrics.records_repaired.inc(len(fold.acked))
         for node, code in fold.failed.items():
-            log.warning("record.repair_failed", key=key.decode(errors="replace"), node=node, code=code)
+            log.warning("record.repair_failed", key=file_key(key).decode(errors="replace"), node=node, code=code)

@@ -51,7 +51,7 @@ class Bucket:
     async def run(self, name):
         job = self.services.jobs[name]
         runs = job.status.runs
-        job.run_now()
+        assert (await dynafs("jobs", "--start", name, url=self.url))[0] == 0
         await until(lambda: job.status.runs > runs or job.status.failures)
         assert not job.status.last_error
 

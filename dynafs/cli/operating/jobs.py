@@ -53,8 +53,9 @@ def jobs(
     token: TokenOption = "",
     ca: CaOption = "",
     as_json: JsonOption = False,
+    start: Annotated[str, typer.Option("--start", metavar="JOB", help="Run a job now.")] = "",
 ) -> None:
-    """Show the background jobs of a node, or limit the rate of one."""
+    """Show the background jobs of a node, start one, or limit the rate of one."""
     name, _, mib = limit.partition("=")
     mib_per_s = 0
     if limit:
@@ -64,10 +65,14 @@ def jobs(
             fail(f"--limit {excerpt(limit)}: use JOB=MIB, for example walk=10: {error}", EXIT_USAGE)
     if limit and not is_node_name(name):
         fail(f"--limit {excerpt(limit)}: name a job that `dynafs jobs` lists", EXIT_USAGE)
+    if start and not is_node_name(start):
+        fail(f"--start {excerpt(start)}: name a job that `dynafs jobs` lists", EXIT_USAGE)
 
     async def work(client: DynafsClient) -> Jobs:
         if limit:
             await client.limit_job(name, mib_per_s << 20)
+        if start:
+            await client.act_on_job(start, "start")
         return await client.jobs()
 
     show(talk(url, token, ca, work, as_json=as_json), _print_jobs, as_json=as_json)
