@@ -1,6 +1,8 @@
 """What operators see and do in a versioned bucket: usage, quotas, census, explain, lifecycle, full disks, export."""
 
+import asyncio
 import os
+from itertools import count
 
 import pytest
 
@@ -11,6 +13,7 @@ from dynafs.files.history.changes import Purge
 from dynafs.files.quota import Quota
 from dynafs.files.versioning import VersioningMode
 from dynafs.gateway import BodyInfo, Write
+from dynafs.healing.manifest_scan import ManifestScan
 from dynafs.sim.client import pieces_of
 from dynafs.wire.segments import chunk_id_of
 from tests.cli.in_process import dynafs
@@ -89,7 +92,8 @@ async def test_overwrites_and_renames_free_no_quota(bucket):
     assert await bucket.usage() == (2, 100_060)
 
 
-async def test_census_and_explain_find_damage_in_an_old_version(bucket, session):
+async def test_census_and_explain_find_damage_in_an_old_version(bucket, session, monkeypatch):
+    monkeypatch.setattr("dynafs.operations.copy_count.PAUSES_S", [0.0])
     old_marker, _, marker = await bucket.delete(), await bucket.put(b"x"), await bucket.delete()
     bucket.cluster.rows("n1").delete("chunks", chunk_id_of(LARGE))
     report = await census(session, bucket.url)
@@ -184,3 +188,22 @@ async def test_export_writes_old_versions_on_request(bucket, tmp_path):
         ("demo/f/g", deleted, b"deleted"),
     ]
     assert (code, files_in(out / "demo")) == (0, {"f": b"current"})
+
+
+async def test_scan_finds_versions_that_move_to_a_node_it_has_read(make_cluster, monkeypatch):
+    cluster = make_cluster(**SINGLE | {"count": 2}, cluster={"inline_limit_bytes": 0})
+    await cluster.start()
+    bucket, services = Bucket(cluster), cluster.nodes["n1"].services
+    await services.buckets.find_or_make("demo")
+    await services.versioning.set_mode("demo", VersioningMode.ENABLED)
+    paths, steps = [f"f{number}" for number in range(32)], count()
+    await asyncio.gather(*(bucket.put(path.encode(), path) for path in paths))
+
+    async def delete_after_the_first_node():
+        if next(steps) == 1:
+            await asyncio.gather(*map(bucket.delete, paths))
+
+    monkeypatch.setattr(services.collector.job, "step", delete_after_the_first_node)
+    scan = ManifestScan(services.cluster, cluster.nodes["n1"].store, services.chunks, services.collector.job)
+    chunk_ids = {chunk_id_of(path.encode()) for path in paths}
+    assert await scan.in_use(chunk_ids) == chunk_ids

@@ -23,6 +23,7 @@ from dynafs.sim.scenarios import (
     ring,
     rollback,
     trees,
+    version_upkeep,
     versions,
     zones,
 )
@@ -49,6 +50,7 @@ __all__ = [
     "rollback",
     "run_scenario",
     "trees",
+    "version_upkeep",
     "versions",
     "zones",
 ]

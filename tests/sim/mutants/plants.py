@@ -47,6 +47,7 @@ from tests.sim.mutants.condition_plants import CONDITION_PLANTS
 from tests.sim.mutants.copies_plants import COPIES_PLANTS
 from tests.sim.mutants.ring_plants import RING_PLANTS
 from tests.sim.mutants.rollback_plants import ROLLBACK_PLANTS
+from tests.sim.mutants.upkeep_plants import UPKEEP_PLANTS
 from tests.sim.mutants.version_plants import VERSION_PLANTS
 
 
@@ -280,6 +281,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     "listed-by-one-owner": [(_Agreement, "of_some", _list_single_copy)],
     "hash-not-verified": [(ChunkTable, "_verified", _skip_disk_check), (HedgedChunkRead, "_read_at", _skip_peer_check)],
     **AGING_PLANTS,
+    **UPKEEP_PLANTS,
     **ASSEMBLING_PLANTS,
     **BUCKET_PLANTS,
     **BLIND_PLANTS,

@@ -1,0 +1,155 @@
+"""Noncurrent versions under the background jobs: repair, the zombie sweep, recovery and lifecycle rules."""
+
+import asyncio
+from collections.abc import Sequence
+
+from dynafs.files import FileName
+from dynafs.files.history.changes import Purge, SetLegalHold
+from dynafs.files.history.locks import Lock, Retention
+from dynafs.files.lifecycle import DAY_MS, Lifecycle, LifecycleRule
+from dynafs.files.versioning import RetentionMode, VersioningMode
+from dynafs.sim.aging import apply_rules, set_rules
+from dynafs.sim.checks.checkers import Converged, TombstonesGone
+from dynafs.sim.checks.history import History
+from dynafs.sim.environment.options import WorldOptions
+from dynafs.sim.run import CONVERGE_MAX_S, REAP_MAX_S, wait_for
+from dynafs.sim.scenarios.ring import settled
+from dynafs.sim.scenarios.stage import MIDDLE, Stage, expect, resume_jobs, scenario, stop_jobs
+from dynafs.sim.versions.client import VersionClient
+from dynafs.sim.versions.log import MARKER
+
+BUCKET = "kept"
+
+
+async def _client(stage: Stage, *, is_checked: bool = True) -> VersionClient:
+    """Return a client of a new versioned bucket. is_checked: False if only the script knows what may be removed."""
+    await stage.put("n1", "other", "other")
+    await stage.client.ask("n1", lambda services: services.buckets.find_or_make(BUCKET))
+    client = VersionClient(stage.world, stage.history if is_checked else History(), BUCKET)
+    expect(await client.set_mode("n1", VersioningMode.ENABLED), "versioning cannot be enabled")
+    return client
+
+
+async def _expect_versions(client: VersionClient, **wanted: Sequence[str]) -> None:
+    listed = await client.versions("n1", limit=100)
+    found = listed and {path: [one.value for one in versions] for path, versions in listed.items()}
+    expect(found == wanted, f"the bucket has {found} instead of {wanted}")
+
+
+async def _expire(stage: Stage, days: int) -> None:
+    await asyncio.sleep(1.0)
+    stage.world.sleep(days)
+    for name in stage.world.names:
+        apply_rules(stage.world, name)
+    await asyncio.sleep(5.0)
+
+
+@scenario(WorldOptions(nodes=4), faults=("lost_disk",))
+async def trees_repair_old_versions(stage: Stage) -> None:
+    """Anti-entropy alone brings the chunks of noncurrent versions to a new disk."""
+    client = await _client(stage)
+    for number in range(4):
+        await client.put("n1", "f", f"v{number}", MIDDLE)
+    await client.delete("n1", "f")
+    stage.world.kill("n2")
+    stage.world.nodes["n2"].replace_disk()
+    stage.world.start()
+    stop_jobs(stage, "walk", "collection")
+    await wait_for(Converged(), CONVERGE_MAX_S, stage.world, stage.history)
+    resume_jobs(stage)
+
+
+@scenario()
+async def removed_marker_is_on_a_snapshot(stage: Stage) -> None:
+    """A node returns from a snapshot with a marker and a version that were removed long ago. Another marker stays."""
+    client = await _client(stage)
+    ids = [await client.put("n1", "gone", "gone"), await client.delete("n1", "gone")]
+    await client.put("n1", "f", "v")
+    await client.delete("n1", "f")
+    await asyncio.sleep(1.0)
+    snapshot = stage.world.nodes["n3"].platter.snapshot()
+    for version_id in ids:
+        await client.change("n1", "gone", Purge(version_id))
+    await asyncio.sleep(1.0)
+    stage.world.sleep(days=30)
+    await wait_for(TombstonesGone(), REAP_MAX_S, stage.world, stage.history)
+    stage.world.kill("n3")
+    stage.world.nodes["n3"].platter = snapshot
+    stage.world.start()
+    await asyncio.sleep(120.0)
+    await _expect_versions(client, f=[MARKER, "v"])
+
+
+@scenario(WorldOptions(nodes=5, founders=3), faults=("lost_disk",))
+async def recovery_loses_a_head(stage: Stage) -> None:
+    """The only survivor has the rows of a file but not its head. The newest of them becomes current."""
+    world, client = stage.world, await _client(stage, is_checked=False)
+    for value in "abc":
+        await client.put("n1", "f", value)
+    await asyncio.sleep(1.0)
+    world.cut_power("n2", "n3")
+    await world.nodes["n1"].store.put_record(FileName(BUCKET, "f").key, b"")
+    await asyncio.sleep(30.0)
+    nodes = {"n4": "n4:1", "n5": "n5:1"}
+    plan = await stage.client.ask("n1", lambda services: services.recovery.plan(nodes))
+    await stage.client.ask("n1", lambda services: services.recovery.commit(nodes, plan.hash))
+    await settled(stage)
+    await asyncio.sleep(5.0)
+    await _expect_versions(client, f=["b", "a"])
+    for name in ("n2", "n3"):
+        world.nodes[name].replace_disk()
+
+
+@scenario(WorldOptions(r=1, w=3))
+async def versions_expire_on_time(stage: Stage) -> None:
+    """Days count from the successor, and locks outlast them. A clock that is years ahead changes nothing."""
+    world, client = stage.world, await _client(stage, is_checked=False)
+    await client.set_lock("n1")
+    retention = Retention(RetentionMode.GOVERNANCE, world.nodes["n1"].clock.wall_ms() + 20 * DAY_MS)
+    held = await client.put("n1", "f", "held", lock=Lock(legal_hold=True))
+    await client.put("n1", "f", "retained", lock=Lock(retention))
+    await client.put("n1", "f", "old")
+    rule = LifecycleRule(id="all", expire_days=8, noncurrent_days=3)
+    await set_rules(world, stage.history, BUCKET, Lifecycle((rule,)))
+    await _expire(stage, 10)
+    for node in world.nodes.values():
+        node.clock.offset_ms += 1000 * DAY_MS
+        await _expire(stage, 0)
+        node.clock.offset_ms -= 1000 * DAY_MS
+    await _expire(stage, 2)
+    await _expect_versions(client, f=[MARKER, "old", "retained", "held"])
+    await _expire(stage, 3)
+    await _expect_versions(client, f=[MARKER, "retained", "held"])
+    await _expire(stage, 6)
+    await _expect_versions(client, f=[MARKER, "held"])
+    await client.change("n1", "f", SetLegalHold(held, is_on=False))
+    await _expire(stage, 0)
+    await _expire(stage, 0)
+    await _expect_versions(client)
+
+
+@scenario()
+async def versions_change_after_they_are_judged(stage: Stage) -> None:
+    """The job has listed old versions. Before it removes them, they are locked, promoted, or promoted and replaced."""
+    world, client = stage.world, await _client(stage, is_checked=False)
+    await client.set_lock("n1")
+    paths = ("a", "b", "locked", "promoted", "replaced")
+    old, new = [{path: await client.put("n1", path, value) for path in paths} for value in ("old", "new")]
+    await set_rules(world, stage.history, BUCKET, Lifecycle((LifecycleRule(id="all", noncurrent_days=1),)))
+    await asyncio.sleep(1.0)
+    world.sleep(3)
+    for name in world.names:
+        apply_rules(world, name)
+    async with asyncio.timeout(10.0):
+        while not any(node.services.lifecycle.job.status.items for node in world.nodes.values()):  # noqa: ASYNC110
+            await asyncio.sleep(0.001)
+    stop_jobs(stage, "lifecycle")
+    await client.change("n1", "locked", SetLegalHold(old["locked"], is_on=True))
+    for path in ("promoted", "replaced"):
+        await client.change("n1", path, Purge(new[path]))
+    await client.put("n1", "replaced", "newer")
+    resume_jobs(stage)
+    await asyncio.sleep(5.0)
+    await _expect_versions(
+        client, a=["new"], b=["new"], locked=["new", "old"], promoted=["old"], replaced=["newer", "old"]
+    )
