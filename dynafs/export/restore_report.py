@@ -23,13 +23,14 @@ def changes_undone(data: Path, index_home: Path, checkpoint: Path) -> Iterator[t
         current = [Source(data, stack, index_homes=[index_home])]
         if current[0].needs_salvage():
             current.append(Source(data, stack, index_homes=[index_home], is_salvage=True))
-        sides = _rows([Source(checkpoint, stack)], "then"), _rows(current, "now")
+        past = Source(checkpoint, stack)
+        sides = _rows([past], "then"), _rows(current, "now")
         for key, rows in groupby(heapq.merge(*sides, key=itemgetter(0)), key=itemgetter(0)):
             files = {side: versions for _, side, versions in rows}
             then, now = files.get("then", ()), files.get("now")
             if now is None and (record := current[0].record(key)) is not None:
                 now = tuple(record.files)
-            if now is not None and now != then and (name := _shown(key)):
+            if now is not None and now != then and not _was_current(past, key) and (name := _shown(key)):
                 yield "lost" if not then else "reverted" if now else "comes back", name
 
 
@@ -46,6 +47,13 @@ def _rows(sources: list[Source], side: str) -> Iterator[tuple[bytes, str, tuple[
     for name, record in MergedSources(sources).records():
         if record is not None:
             yield name.key, side, tuple(record.files)
+
+
+def _was_current(past: Source, key: bytes) -> bool:
+    """Return whether this is the row of a version that the checkpoint has in its head, so that it is not lost."""
+    name = FileName.from_key(key)
+    head = past.record(name.file.key) if name.is_row else None
+    return head is not None and any(one.internal_id == name.row_id for one in head.versions)
 
 
 def _is_whole(source: Source, version: Version) -> bool:

@@ -16,6 +16,7 @@ from dynafs.membership.disk_history import GENERATION_FACT, STATE_FACT, RefillSt
 from dynafs.membership.stored_ring import stored_ring
 from dynafs.storage.directory import DIRECTORY_FORMAT, IDENTITY_FILE, LOCK_FILE, Identity
 from dynafs.storage.disk import ChunkPlace
+from dynafs.storage.index.marker_rows import MARKED
 from dynafs.storage.index.read_only_index import ReadOnlyIndex
 from dynafs.storage.index_home import has_index_of
 from dynafs.storage.offline_repair import is_index_behind
@@ -107,7 +108,8 @@ class Source:
                 start += b"\0"
             # A scan cannot step over a damaged block, but the listing rows have the keys in and after it.
             try:
-                (start, _), is_resumed = next(self._rows("live", prefix, start)), True
+                keys = (key for key, _ in self._rows("live", prefix, start) if not key.startswith(MARKED))
+                start, is_resumed = next(keys), True
             except (StopIteration, StoreError):
                 return
 

@@ -2,12 +2,14 @@
 
 import asyncio
 import os
+import shutil
 from itertools import count
 
 import pytest
 
 from dynafs.client import DynafsClient
 from dynafs.errors import QuotaExceeded, ServerRefused
+from dynafs.export.restore_report import changes_undone
 from dynafs.files import FileName
 from dynafs.files.history.changes import Purge
 from dynafs.files.quota import Quota
@@ -207,3 +209,14 @@ async def test_scan_finds_versions_that_move_to_a_node_it_has_read(make_cluster,
     scan = ManifestScan(services.cluster, cluster.nodes["n1"].store, services.chunks, services.collector.job)
     chunk_ids = {chunk_id_of(path.encode()) for path in paths}
     assert await scan.in_use(chunk_ids) == chunk_ids
+
+
+async def test_going_back_names_only_the_versions_that_are_lost(bucket, tmp_path):
+    data = bucket.cluster.path / "n1"
+    await bucket.cluster.stop()
+    shutil.copytree(data / "index", tmp_path / "then/index")
+    await bucket.cluster.start()
+    lost, _ = await bucket.put(b"1"), await bucket.put(b"2")
+    await bucket.cluster.stop()
+    found = list(changes_undone(data, data, tmp_path / "then"))
+    assert found == [("reverted", "demo/f"), ("lost", f"demo/f (version {lost})")]

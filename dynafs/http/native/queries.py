@@ -161,7 +161,7 @@ class MetadataQuery(VersionQuery, frozen=True):
 class ExplainQuery(msgspec.Struct, frozen=True):
     """Which version of a file to explain."""
 
-    version_id: Annotated[str, Meta(description="a version other than the current one")] | None = None
+    version_id: OneVersion | None = None
 
 
 class DrainQuery(msgspec.Struct, frozen=True):
