@@ -1,11 +1,15 @@
 """Who may destroy history, and what older releases make of that right."""
 
+import json
 import subprocess
 import sys
 
 from dynafs.access import AccessKey, Action
 from dynafs.access.rights import given_by, names_of
 from dynafs.access.stored_key import decode_key, encode_key
+from tests.s3.conftest import S3Client
+from tests.support.lost_nodes import request, run
+from tests.support.ports import free_port
 from tests.support.releases import release
 
 DESTRUCTIVE = {
@@ -37,3 +41,23 @@ assert msgspec.msgpack.decode({encode_key(key)!r}, type=AccessKey).grants == {{"
 msgspec.convert({names_of(given_by(["admin"]))!r}, list[BucketRight])
 """
     subprocess.run([sys.executable, "-c", program], cwd=release("0b0fedb", tmp_path), check=True)
+
+
+async def test_key_command_grants_and_denies_purge(make_cluster):
+    address = f"127.0.0.1:{free_port()}"
+    cluster = make_cluster(count=1, n=1, r=1, w=1, s3={"listen": address})
+    await cluster.start()
+    await request(cluster, "n1", "/v1/files/b/f", "PUT", data=b"x")
+    made = json.loads(await run(cluster, "key create backup --allow b=write,purge --json"))
+    key_id = made["key"]["id"]
+    purge = f"rm b/f --version-id null --token {key_id}.{made['secret']}"
+    await run(cluster, f"key deny {key_id} b purge")
+    s3 = S3Client(f"http://{address}", key_id, made["secret"])
+    await s3.delete_object(Bucket="b", Key="f", VersionId="null")  # without versioning, an ordinary delete
+    await s3.close()
+    assert (await request(cluster, "n1", "/v1/files/b/f"))[0] == 404
+    await request(cluster, "n1", "/v1/files/b/f", "PUT", data=b"x")
+    await run(cluster, "versioning b on")
+    assert "purge" in await run(cluster, purge, code=1)
+    await run(cluster, f"key allow {key_id} b purge")
+    await run(cluster, purge)
