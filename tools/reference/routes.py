@@ -35,6 +35,7 @@ def routes_page() -> str:
     overview = table(["route", "does"], [(code(name), prose(one["summary"])) for name, one in operations])
     schemas = document["components"]["schemas"]
     bodies = [_body(name, schema) for name, schema in sorted(schemas.items()) if schema.get("properties")]
+    bodies += [f"### {name}\n\nOne of {_kind(schema)}." for name, schema in sorted(schemas.items()) if "enum" in schema]
     parts = [overview, *(_operation(*one) for one in operations), "## JSON bodies", *bodies]
     return page("HTTP routes", SOURCE, INTRODUCTION, *parts)
 
