@@ -1,7 +1,6 @@
 """Noncurrent versions under the background jobs: repair, the zombie sweep, recovery and lifecycle rules."""
 
 import asyncio
-from collections.abc import Sequence
 
 from dynafs.files import FileName
 from dynafs.files.history.changes import Purge, SetLegalHold
@@ -30,9 +29,9 @@ async def _client(stage: Stage, *, is_checked: bool = True) -> VersionClient:
     return client
 
 
-async def _expect_versions(client: VersionClient, **wanted: Sequence[str]) -> None:
+async def _expect_versions(client: VersionClient, **wanted: list[str]) -> None:
     listed = await client.versions("n1", limit=100)
-    found = listed and {path: [one.value for one in versions] for path, versions in listed.items()}
+    found = None if listed is None else {path: [one.value for one in versions] for path, versions in listed.items()}
     expect(found == wanted, f"the bucket has {found} instead of {wanted}")
 
 
