@@ -58,7 +58,8 @@ class VersionClient:
         return result
 
     def _since(self, called_s: float) -> Span:
-        return Span(called_s, self._world.true_s())
+        # Ends while the response is in flight, so that the next request of this client does not count as concurrent.
+        return Span(called_s, self._world.true_s() - CLIENT_DELAY_S / 2)
 
     async def set_mode(self, node: str, mode: VersioningMode) -> bool:
         """Enable or suspend versioning; return whether that was acknowledged."""
