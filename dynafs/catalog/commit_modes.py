@@ -60,8 +60,7 @@ class CommitModes:
                 await self._gate.drain(bucket)
         except TimeoutError:
             raise BucketInUse(bucket) from None
-        stamp = await self._stamps.next(above=0)
-        return Answer(Drained(stamp.time, self._disk.lost_before, self._cluster.view.version))
+        return Answer(Drained(self._stamps.peek(), self._disk.lost_before, self._cluster.view.version))
 
     async def _for_commit(self, bucket: str) -> Versioning:
         while (versioning := self._buckets.cached_versioning(bucket)) is None:

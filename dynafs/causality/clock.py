@@ -38,9 +38,13 @@ class HybridClock:
         """Return whether less than half of the lead remains."""
         return max(self._last, hybrid_time(now_ms)) + hybrid_time(CEILING_LEAD_MS // 2) > self._ceiling
 
+    def peek(self, now_ms: int) -> int:
+        """Return the time of the next stamp, without advancing the clock."""
+        return max(hybrid_time(now_ms), self._last + 1)
+
     def tick(self, now_ms: int, above: int) -> Stamp | None:
         """Return a stamp greater than `above` and all stamps issued before, or None if the ceiling must rise first."""
-        time = max(hybrid_time(now_ms), self._last + 1, above + 1)
+        time = max(self.peek(now_ms), above + 1)
         if time >= self._ceiling:
             return None
         self._last = time

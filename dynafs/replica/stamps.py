@@ -39,6 +39,11 @@ class StampSource:
             self._raise_ceiling(above)
         return stamp
 
+    def peek(self) -> int:
+        """Return a hybrid time above all stamps issued so far. Unlike `next`, this is safe with an unchecked wall
+        clock: the hybrid clock never comes back from a wrong one that it has followed."""
+        return self._hybrid.peek(self._clock.wall_ms())
+
     def check(self, time: int) -> None:
         """Raise ClockSkewed when a peer's stamp is too far ahead of this node's clock."""
         check_skew(time, self._clock.wall_ms(), self._max_clock_skew_ms)

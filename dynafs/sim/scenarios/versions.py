@@ -117,6 +117,17 @@ async def failed_write_surfaces_in_a_versioned_bucket(stage: Stage) -> None:
 
 
 @scenario(SMALL_WORLD)
+async def switch_while_a_clock_is_far_ahead(stage: Stage) -> None:
+    """A node takes part in a switch while its clock is a year ahead. Once that is corrected, no trace of it stays."""
+    client, clock = await _unversioned(stage), stage.world.nodes["n3"].clock
+    clock.offset_ms = 365 * 86_400_000
+    expect(not await client.set_mode("n1", ENABLED), "a wrong clock has set the floor of all versions")
+    clock.offset_ms = 0
+    expect(await client.put("n3", "plain", "v1"), "the node cannot write after its clock was corrected")
+    expect(await client.set_mode("n3", ENABLED), "versioning cannot be enabled after the clock was corrected")
+
+
+@scenario(SMALL_WORLD)
 async def null_version_is_replaced(stage: Stage) -> None:
     """A plain file becomes the null version, and only a write while versioning is suspended replaces it."""
     client = await _unversioned(stage)
