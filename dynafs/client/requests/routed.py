@@ -19,7 +19,7 @@ from dynafs.client.requests.connection import IDLE_TIMEOUT_S, Connection, Outgoi
 from dynafs.client.requests.placement import TABLE_SIZE_BYTES_MAX, Placement
 from dynafs.client.requests.routing import SUSPECT_S, Address, Routing, base_url
 from dynafs.config import is_loopback, joined
-from dynafs.errors import AnswerUnexpected, DynafsError, ServerUnreachable
+from dynafs.errors import AnswerUnexpected, DynafsError, Forbidden, ServerRefused, ServerUnreachable
 from dynafs.files import FileName
 
 #: To open a connection to an owner. The address that the caller gave gets more time.
@@ -127,7 +127,11 @@ class RoutedConnection(Connection):
         if not node.instance or found.instance != node.instance:
             raise AnswerUnexpected(f"{base} is not {node.node}", url=base)
         request = Outgoing("GET", "/v1/cluster", headers=self._authorization)
-        await self._fetch(base, request, SMALL_SIZE_BYTES_MAX, PROBE_TIMEOUT_S)
+        try:
+            await self._fetch(base, request, SMALL_SIZE_BYTES_MAX, PROBE_TIMEOUT_S)
+        except ServerRefused as error:
+            if error.remote_code != Forbidden.code:  # a valid key that may not inspect the cluster
+                raise
 
     async def _fetch(self, base: str, request: Outgoing, size_bytes_max: int, timeout_s: float) -> bytes:
         """Return the body of a response with status 200. Raises DynafsError."""
