@@ -22,6 +22,7 @@ TYPED_TOOLS = (
     "tools/faults/quick_rekey",
     "tools/faults/setup",
     "tools/faults/upgrade_history.py",
+    "tools/faults/undo.py",
     "tools/reference/surface.py",
     "tools/reference/surface_listing.py",
 )
