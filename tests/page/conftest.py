@@ -35,6 +35,8 @@ async def nodes(browser: Any, tmp_path_factory: pytest.TempPathFactory) -> Async
     """Return three running nodes. A test that ends one starts it again."""
     cluster = ProcessCluster(tmp_path_factory.mktemp("console") / "data", healing=QUICK_HEALING)
     cluster.environment = {name: {"DYNAFS_HTTP_TOKEN": TOKEN} for name in cluster.names}
+    with cluster.configs["n2"].open("a") as config:
+        config.write(f'\n[storage]\nindex_dir = "{tmp_path_factory.mktemp("index")}"\n')
     try:
         await cluster.start()
         yield cluster

@@ -15,3 +15,10 @@ async def test_capacity_fits_on_a_phone(open_page, expect):
     free = section.get_by_role("cell").last
     await expect(free).to_contain_text("iB")
     await expect(free).to_be_in_viewport(ratio=0.9)
+
+
+async def test_node_shows_its_index_device(open_page, expect):
+    page = await open_page("/ui/nodes/n2")
+    await expect(page.locator("dl.facts")).to_contain_text(re.compile(r"Free on the index device[\d.]+ .iB"))
+    await page.goto("/ui/nodes/n1")
+    await expect(page.locator("dl.facts")).not_to_contain_text("index device")

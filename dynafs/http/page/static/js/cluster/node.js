@@ -2,7 +2,7 @@
 
 import { call } from "../api.js";
 import { fill, h, redraw } from "../element.js";
-import { count, moment } from "../format.js";
+import { count, moment, size } from "../format.js";
 import { icon } from "../icons.js";
 import { confirmByTyping, note, noteFailure } from "../notes.js";
 import { follow } from "../repeat.js";
@@ -38,8 +38,9 @@ function facts(one, seenBy) {
     ["Copies of partitions", `${count(one.partitions)} (${(one.share * 100).toFixed(1)} %)`],
   ];
   if (!one.problem) {
+    rows.push(...spaceFacts(one));
+    if (typeof one.index_free_bytes === "number") rows.push(["Free on the index device", size(one.index_free_bytes)]);
     rows.push(
-      ...spaceFacts(one),
       ["Running since", moment(one.started_unix_ms)],
       ["Clock", clockInWords(one.clock_offset_ms, seenBy)],
       ["Address for clients", one.http],
