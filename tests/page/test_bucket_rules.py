@@ -62,3 +62,16 @@ async def test_cors_edits_overwrite_no_concurrent_change(open_page, expect):
     for name in ("CORS", "Remove", "Remove"):
         await page.get_by_role("button", name=name).first.click()
     assert await saved(page, expect, "site/cors") == []
+
+
+async def test_lifecycle_shows_the_clauses_for_old_versions(open_page, expect):
+    page = await open_page("/")
+    rule = {"id": "thin", "noncurrent_days": 7, "keep_noncurrent": 2, "expire_markers": True}
+    await put(page, "thinned", {})
+    await put(page, "thinned/lifecycle", {"rules": [rule]})
+    await page.goto("/ui/files/thinned/")
+    await page.get_by_role("button", name="Lifecycle").click()
+    await expect(page.get_by_label("expired delete markers")).to_be_checked()
+    await page.get_by_label("Old versions to keep").fill("5")
+    await expect(page.get_by_role("dialog")).to_contain_text(re.compile(r"for good 7 days after .* the newest 5"))
+    assert await saved(page, expect, "thinned/lifecycle") == [{**rule, "keep_noncurrent": 5}]

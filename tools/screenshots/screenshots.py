@@ -127,6 +127,22 @@ async def shoot_phone(studio: Studio) -> None:
     await studio.shoot(page, "phone")
 
 
+async def shoot_history(studio: Studio) -> None:
+    """One photo was overwritten and two were deleted."""
+    folder = "/v1/files/photos/Lake%202026"
+    async with studio.session() as session:
+        await session.put("/v1/buckets/photos/versioning", json={"status": "enabled"})
+        await session.put(f"{folder}/IMG_4104.jpg", data=b"", headers={"Content-Type": "image/jpeg"})
+        for name in ("IMG_4102.jpg", "IMG_4106.jpg"):
+            await session.delete(f"{folder}/{name}")
+    page = await studio.open(f"{VIEWS['photos']}?deleted=true", {"width": 1200, "height": 760})
+    await page.get_by_role("row", name="IMG_4104.jpg").click()
+    await page.get_by_role("button", name="History").click()
+    await page.locator(".file-history summary").nth(1).click()
+    await expect(page.locator(".file-history img")).to_have_js_property("complete", value=True)
+    await studio.shoot(page, "history")
+
+
 async def shoot_change(studio: Studio) -> None:
     """A fourth node is to join: what that takes."""
     await studio.cluster.add()
@@ -181,7 +197,8 @@ async def main() -> int:
             async with open_chromium(program) as browser:
                 studio = Studio(browser, cluster, folder)
                 await studio.fill()
-                for take in (review,) if review_folder else (shoot_files, shoot_phone, shoot_change, shoot_cluster):
+                pictures = (shoot_files, shoot_phone, shoot_history, shoot_change, shoot_cluster)
+                for take in (review,) if review_folder else pictures:
                     await take(studio)
         finally:
             await cluster.stop()

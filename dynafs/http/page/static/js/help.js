@@ -14,6 +14,9 @@ const KEYS = [
   [["n"], "New folder"],
   [["F2"], "Rename or move"],
   [["Delete"], "Delete, with time to undo"],
+  [["h"], "History of a file, in a versioned bucket"],
+  [["d"], "Show or hide deleted files"],
+  [["t"], "Show the folder at a point in time"],
   [["Esc"], "Select nothing, close"],
   [["?"], "Show these keys"],
 ];

@@ -1,6 +1,6 @@
 /** Addresses of views: each view has one, so that reloading, going back and sending a link all work. */
 
-import { encodePath } from "./api.js";
+import { encodePath, url } from "./api.js";
 
 /**
  * @typedef {object} Route
@@ -25,9 +25,18 @@ function decoded(text) {
   }
 }
 
-/** @param {string} bucket @param {string} [prefix] @returns {string} the address of a folder */
-export function folderAddress(bucket, prefix = "") {
-  return bucket ? `/ui/files/${encodeURIComponent(bucket)}/${encodePath(prefix)}` : "/ui/files/";
+/** @typedef {{at?: string, deleted?: true}} FolderMode a folder at a point in time, or with its deleted files */
+
+/** @param {Route} route @returns {FolderMode} */
+export function folderMode({ query }) {
+  const at = query.get("at");
+  if (at) return { at };
+  return query.get("deleted") === "true" ? { deleted: true } : {};
+}
+
+/** @param {string} bucket @param {string} [prefix] @param {FolderMode} [mode] @returns {string} the address of a folder */
+export function folderAddress(bucket, prefix = "", mode = {}) {
+  return bucket ? url(`/ui/files/${encodeURIComponent(bucket)}/${encodePath(prefix)}`, mode) : "/ui/files/";
 }
 
 /** @type {() => void} */

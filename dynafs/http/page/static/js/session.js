@@ -40,8 +40,8 @@ export function mayMakeBuckets(session) {
  */
 export async function rightsIn(session, bucket, signal) {
   if (session.grants["*"]?.includes("admin")) return new Set(["get", "list", "read", "write", "admin", "create"]);
-  const { bucket_rights: rights } = await call("GET", "/v1/session", { query: { bucket }, signal });
-  return new Set(rights);
+  const found = await call("GET", "/v1/session", { query: { bucket }, signal });
+  return new Set(found.full_bucket_rights ?? found.bucket_rights);
 }
 
 export async function logOut() {

@@ -19,7 +19,11 @@ const SHOWN = 15;
 const ACTIONS = [
   [/^PUT \/v1\/files\/(.+)/, (name) => `stored ${name}`],
   [/^POST \/v1\/files\/(.+)/, (name, files) => `stored ${Array.isArray(files) ? counted(files.length, "file") : "files"} in ${name}`],
-  [/^DELETE \/v1\/files\/(.+)/, (name) => `deleted ${name}`],
+  [/^DELETE \/v1\/files\/(.+)/, (name, purge) => (purge?.version_id ? `removed a version of ${name} for good` : `deleted ${name}`)],
+  [/^POST \/v1\/restores\/(.+)/, (name, restore) => `${restore?.dry_run ? "previewed a restore of" : "restored"} ${name}${restore ? `/${restore.path} to ${restore.at}` : ""}`],
+  [/^PUT \/v1\/retention\/(.+)/, (name) => `changed the retention of ${name}`],
+  [/^PUT \/v1\/legal-holds\/(.+)/, (name) => `changed the legal hold of ${name}`],
+  [/^(?:PUT|DELETE) \/v1\/buckets\/([^/]+\/.+)/, (name) => `changed the bucket ${name.replace("/", " (")})`],
   [/^PUT \/v1\/buckets\/(.+)/, (name) => `made the bucket ${name}`],
   [/^DELETE \/v1\/buckets\/(.+)/, (name) => `deleted the bucket ${name}`],
   [/^POST \/v1\/copies()$/, (_, copy) => copyInWords(copy)],
@@ -42,6 +46,7 @@ const ACTIONS = [
 function copyInWords(copy) {
   if (!copy) return "copied a file";
   const [from, to] = [`${copy.from_bucket}/${copy.from_path}`, `${copy.to_bucket}/${copy.to_path}`];
+  if (from === to && copy.from_version_id) return `restored a version of ${from}`;
   return from === to ? `changed the metadata of ${from}` : `${copy.is_move ? "moved" : "copied"} ${from} to ${to}`;
 }
 

@@ -1,7 +1,9 @@
 /** The forms for a bucket's lifecycle and CORS rules. */
 
 import { h } from "../element.js";
+import { field as labelled } from "../fields.js";
 import { counted } from "../format.js";
+import { fate } from "./history/wording.js";
 import { editRules } from "./rule_editor.js";
 
 /** @typedef {import("./rule_editor.js").Rule} Rule */
@@ -10,22 +12,28 @@ const METHODS = ["GET", "HEAD", "PUT", "POST", "DELETE"];
 const DAYS = { type: "number", min: 1, max: 36500, placeholder: "Never" };
 const VERBATIM = { autocomplete: "off", autocapitalize: "off", spellcheck: "false" };
 
-/** @param {string} bucket */
-export function editLifecycle(bucket) {
+/** @param {string} bucket @param {import("./history/requests.js").Versioning} versioning */
+export function editLifecycle(bucket, versioning) {
+  const effect = versioning.status === "off"
+    ? "Rules delete files for good, including those that are already stored. Clauses for old versions have no effect without versioning."
+    : `Rules also apply to what is already stored. An expired file ${fate(versioning)}. Locked versions are never removed.`;
   return editRules(bucket, {
     setting: "lifecycle",
     title: "Lifecycle rules",
-    text: "Rules delete files for good, including those that are already stored. Days end at midnight UTC.",
+    text: `${effect} Days end at midnight UTC.`,
     create: (others) => ({ id: freeId(others) }),
     fields: (rule) => [
       input(rule, "id", "Name", { required: true, maxlength: 255 }),
       input(rule, "prefix", "Path prefix", { placeholder: "All files", maxlength: 1024 }),
       input(rule, "expire_days", "Expire after days", DAYS),
       input(rule, "expire_on", "Or expire on a date", { type: "date", max: "9999-12-31" }),
+      input(rule, "noncurrent_days", "Remove old versions after days", DAYS),
+      input(rule, "keep_noncurrent", "Old versions to keep per file", { type: "number", min: 1, max: 100, placeholder: "Optional" }),
       input(rule, "abort_uploads_days", "Abort uploads after days", DAYS),
+      h("div", { class: "wide", "data-field": "expire_markers" }, checkbox("Remove expired delete markers", rule.expire_markers ?? false, (isOn) => (rule.expire_markers = isOn || undefined))),
       h("div", { class: "wide inline" }, checkbox("Enabled", rule.is_enabled ?? true, (isOn) => (rule.is_enabled = isOn))),
     ],
-    effect: deletionInWords,
+    effect: (rule) => [deletionInWords(rule), removalInWords(rule)].filter(Boolean).join(" "),
   });
 }
 
@@ -41,6 +49,13 @@ function deletionInWords({ prefix, is_enabled: isEnabled = true, expire_days: da
   if (!isEnabled || !(days || date)) return "";
   const files = prefix ? `files that begin with “${prefix}”` : "all files";
   return `Deletes ${files} ${days ? `${counted(days, "day")} after their last write` : `from ${date} on, even new ones`}.`;
+}
+
+/** @param {Rule} rule */
+function removalInWords({ is_enabled: isEnabled = true, noncurrent_days: days, keep_noncurrent: kept }) {
+  if (!isEnabled || !(days || kept)) return "";
+  const when = days ? ` ${counted(days, "day")} after they were replaced or deleted` : "";
+  return `Removes old versions for good${when}${kept ? `, except for the newest ${kept} of each file` : ""}.`;
 }
 
 /** @param {string} bucket */
@@ -94,7 +109,7 @@ function list(rule, name, label, example, layout) {
 
 /** @param {string} name @param {string} label @param {HTMLElement} control @param {string} [layout] */
 function field(name, label, control, layout) {
-  return h("div", { class: layout, "data-field": name }, h("label", { class: "field" }, h("span", {}, label), control));
+  return h("div", { class: layout, "data-field": name }, labelled(label, control));
 }
 
 /** @param {string} label @param {boolean} checked @param {(isOn: boolean) => void} set */

@@ -2,6 +2,7 @@
 
 import { ApiError, call } from "../api.js";
 import { fill, h } from "../element.js";
+import { choice } from "../fields.js";
 import { count, counted, size } from "../format.js";
 import { icon } from "../icons.js";
 import { ask, command, note, noteFailure } from "../notes.js";
@@ -14,7 +15,7 @@ const NAME_PATTERN = "[A-Za-z0-9][A-Za-z0-9._\\-]{0,62}";
 /** @typedef {{r: number, w: number, chunk_size_bytes: number, consistency: string, conflict: string}} Policy */
 /** @typedef {{files_max: number | null, size_bytes_max: number | null}} Quota */
 /**
- * @typedef {{bucket: string, policy: Policy, quota: Quota, files: number | null, size_bytes: number | null, public: string[] | null}} Bucket
+ * @typedef {{bucket: string, policy: Policy, quota: Quota, files: number | null, size_bytes: number | null, public: string[] | null, versioning?: string, object_lock?: boolean}} Bucket
  */
 
 /** @param {import("../main.js").Context} context */
@@ -47,18 +48,25 @@ async function allBuckets(signal) {
 
 /** @param {Bucket} one @returns {HTMLElement} */
 function bucketCard(one) {
-  const rules = [publicInWords(one.public ?? []), policyInWords(one.policy)].filter(Boolean).join(" · ");
+  const rules = [publicInWords(one.public ?? []), policyInWords(one.policy), versioningInWords(one)].filter(Boolean).join(" · ");
   const facts = [contentsInWords(one), rules].map((text) => h("span", { class: "soft" }, text));
   const link = h("a", { href: folderAddress(one.bucket), class: "bucket" }, icon("bucket"), h("strong", {}, one.bucket), facts);
   return h("li", {}, link);
 }
 
 /** @param {Bucket} bucket @returns {string} like "3 files · 1.2 MiB of 5.0 GiB" */
-function contentsInWords({ files, size_bytes: bytes, quota }) {
+function contentsInWords({ files, size_bytes: bytes, quota, versioning = "off" }) {
   if (files === null || bytes === null) return "Size unknown: nodes are down";
   const most = { files: quota.files_max, bytes: quota.size_bytes_max };
-  const number = most.files === null ? counted(files, "file") : `${count(files)} of ${counted(most.files, "file")}`;
+  const unit = versioning === "off" ? "file" : "version";
+  const number = most.files === null ? counted(files, unit) : `${count(files)} of ${counted(most.files, unit)}`;
   return `${number} · ${size(bytes)}${most.bytes === null ? "" : ` of ${size(most.bytes)}`}`;
+}
+
+/** @param {Bucket} bucket @returns {string} */
+function versioningInWords({ versioning, object_lock }) {
+  if (versioning === "enabled") return object_lock ? "Object Lock" : "Versioned";
+  return versioning === "suspended" ? "Versioning suspended" : "";
 }
 
 /** @param {string[]} rights of everyone @returns {string} empty for a private bucket */
@@ -93,20 +101,14 @@ function noBuckets(mayMake) {
 export async function makeBucket(wanted = "") {
   const name = h("input", { value: wanted, required: true, pattern: NAME_PATTERN, autocomplete: "off", spellcheck: "false", autofocus: true });
   /** @param {string} value @param {string} title @param {string} text @param {boolean} [checked] */
-  const choice = (value, title, text, checked = false) =>
-    h(
-      "label",
-      { class: "choice" },
-      h("input", { type: "radio", name: "kind", value, checked }),
-      h("span", {}, h("strong", {}, title), h("span", { class: "soft" }, text)),
-    );
+  const option = (value, title, text, checked = false) => choice(h("input", { type: "radio", name: "kind", value, checked }), title, text);
   const kinds = h(
     "fieldset",
     { class: "choices" },
     h("legend", {}, "When nodes are down"),
-    choice("strong", "Strong consistency", "Every read returns the latest file. Most nodes that store a file must be up.", true),
-    choice("available", "Always writable", "Works with the nodes that are up. Of two changes at the same time, the later wins."),
-    choice("keep-both", "Always writable, keeps both versions", "As above, but both changes stay until you choose one."),
+    option("strong", "Strong consistency", "Every read returns the latest file. Most nodes that store a file must be up.", true),
+    option("available", "Always writable", "Works with the nodes that are up. Of two changes at the same time, the later wins."),
+    option("keep-both", "Always writable, keeps both versions", "As above, but both changes stay until you choose one."),
   );
   const hint = h("span", { class: "soft" }, "1 to 63 letters, digits, dots, dashes or underscores");
   const made = await ask({
@@ -124,15 +126,16 @@ export async function makeBucket(wanted = "") {
   if (made) go(folderAddress(made));
 }
 
-/** Delete a bucket after a question. Nodes refuse that for one with files. @param {string} name */
-export async function deleteBucket(name) {
-  const text = "Only an empty bucket can be deleted. Access keys keep their rights for a new bucket of this name; it is not public.";
+/** Delete a bucket after a question. Nodes refuse that for one with files. @param {string} name @param {boolean} isVersioned */
+export async function deleteBucket(name, isVersioned) {
+  const [contents, remedy] = isVersioned ? ["files or versions", "Delete all files, then purge them under “Show deleted”."] : ["files", "Delete them first."];
+  const text = `Only an empty bucket can be deleted${isVersioned ? ": old versions and delete markers count too" : ""}. Access keys keep their rights for a new bucket of this name; it is not public.`;
   const remove = async () => {
     await finishDeletions();
     try {
       await call("DELETE", `/v1/buckets/${encodeURIComponent(name)}`);
     } catch (error) {
-      throw error instanceof ApiError && error.code === "bucket_not_empty" ? new ApiError(`The bucket still has files, such as “${error.evidence.path}”. Delete them first.`, 409, error.code) : error;
+      throw error instanceof ApiError && error.code === "bucket_not_empty" ? new ApiError(`The bucket still has ${contents}, such as “${error.evidence.path}”. ${remedy}`, 409, error.code) : error;
     }
     return true;
   };

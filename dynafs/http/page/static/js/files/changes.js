@@ -5,6 +5,7 @@ import { counted } from "../format.js";
 import { askText, note, noteFailure } from "../notes.js";
 import { withRetries } from "../retries.js";
 import { folderAddress, go } from "../router.js";
+import { fate } from "./history/wording.js";
 
 /** Files are deleted this long after the click, unless it is taken back. */
 const UNDO_MS = 10_000;
@@ -59,8 +60,9 @@ export async function newFolder(bucket, prefix) {
  * question if that is more than a browser sends.
  *
  * @param {string} bucket @param {Entry[]} entries @param {() => void} onchanged called when the folder has to be read again
+ * @param {import("./history/requests.js").Versioning} versioning
  */
-export function removeEntries(bucket, entries, onchanged) {
+export function removeEntries(bucket, entries, onchanged, versioning) {
   const what = entries.length === 1 ? `“${entries[0].name}”` : counted(entries.length, "entry", "entries");
   const addresses = entries.map((entry) => fileUrl(bucket, entry.path));
   const end = () => {
@@ -100,7 +102,8 @@ export function removeEntries(bucket, entries, onchanged) {
     end();
     onchanged();
   };
-  const removeNote = note(`${what} deleted`, { action: "Undo", onaction, lasts_ms: UNDO_MS });
+  const kept = versioning.status === "off" ? "" : `. What you delete ${fate(versioning)}.`;
+  const removeNote = note(`${what} deleted${kept}`, { action: "Undo", onaction, lasts_ms: UNDO_MS });
 }
 
 /** @param {string} bucket @param {Entry[]} entries @returns {Promise<string[]>} the paths of files, and of all files in folders */

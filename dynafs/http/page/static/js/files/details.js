@@ -1,11 +1,14 @@
-/** The panel beside a folder: one file, what it is, and where its copies lie. */
+/** The details of one file: what it is, and where its copies lie. */
 
 import { call, encodePath, fileUrl } from "../api.js";
 import { fill, h } from "../element.js";
+import { actionButton } from "../fields.js";
 import { counted, moment, size } from "../format.js";
 import { icon } from "../icons.js";
 import { noteFailure } from "../notes.js";
 import { editAttributes } from "./attributes.js";
+import { versionUrl } from "./history/requests.js";
+import { mayRestore, restoreVersion } from "./history/version_actions.js";
 import { preview } from "./preview.js";
 import { shareFile } from "./share.js";
 import { versionsSection } from "./versions.js";
@@ -14,32 +17,43 @@ import { versionsSection } from "./versions.js";
 const CHUNKS_SHOWN = 32;
 
 /** @typedef {import("./listing.js").Entry} Entry */
+/** @typedef {import("./history/requests.js").Scope} Scope */
 
-/**
- * @param {HTMLElement} panel
- * @param {string} bucket
- * @param {Entry} entry
- * @param {{mayRead: boolean, mayWrite: boolean, mayInspect: boolean, onclose: () => void, onchanged: () => void, signal: AbortSignal}} options
- */
-export function showDetails(panel, bucket, entry, { mayRead, mayWrite, mayInspect, onclose, onchanged, signal }) {
+/** @param {Scope} scope @param {Entry} entry @param {boolean} mayInspect */
+export function details({ bucket, rights, onchanged, signal }, entry, mayInspect) {
+  const [mayRead, mayWrite] = [rights.has("read"), rights.has("write")];
   const address = fileUrl(bucket, entry.path);
-  const close = h("button", { class: "plain square", onclick: onclose, "aria-label": "Close details" }, icon("close"));
-  const open = h("a", { class: "button", href: address, target: "_blank", rel: "noopener" }, "Open");
-  const download = h("a", { class: "button", href: address, download: entry.name }, icon("download"), "Download");
-  const share = h("button", { onclick: () => shareFile(bucket, entry) }, icon("link"), "Share");
   const versions = h("div");
   if (mayRead && entry.siblings) versionsSection(bucket, entry, mayWrite, onchanged, signal).then((section) => fill(versions, section), noteFailure);
   const copies = h("section", { class: "copies" }, h("h3", {}, "Copies"), h("p", { class: "soft" }, "…"));
-  fill(
-    panel,
-    h("header", {}, h("h2", {}, entry.name), close),
+  if (mayRead) void showCopies(copies, bucket, entry, mayInspect, signal);
+  return [
     entry.siblings ? versions : mayRead && preview(address, entry, signal),
-    mayRead && h("div", { class: "actions" }, download, share, open),
+    mayRead && readActions(address, entry, () => shareFile(bucket, entry)),
     facts(entry),
     mayWrite && !entry.siblings && h("div", { class: "actions" }, h("button", { onclick: () => editAttributes(bucket, entry, onchanged) }, icon("edit"), "Edit type and metadata")),
     mayRead && copies,
-  );
-  if (mayRead) void showCopies(copies, bucket, entry, mayInspect, signal);
+  ];
+}
+
+/** The details of a file at a point in time. @param {Scope} scope @param {Entry} entry */
+export function pastDetails(scope, entry) {
+  const { bucket, rights, signal } = scope;
+  if (!rights.has("read")) return [facts(entry)];
+  const address = versionUrl(bucket, entry);
+  return [
+    preview(address, entry, signal),
+    readActions(address, entry, () => shareFile(bucket, entry, entry.version_id)),
+    facts(entry),
+    mayRestore(scope) && h("div", { class: "actions" }, actionButton("Restore this version", () => restoreVersion(scope, entry))),
+  ];
+}
+
+/** @param {string} address @param {Entry} entry @param {() => void} onshare */
+function readActions(address, entry, onshare) {
+  const open = h("a", { class: "button", href: address, target: "_blank", rel: "noopener" }, "Open");
+  const download = h("a", { class: "button", href: address, download: entry.name }, icon("download"), "Download");
+  return h("div", { class: "actions" }, download, h("button", { onclick: onshare }, icon("link"), "Share"), open);
 }
 
 /** @param {Entry} entry */

@@ -7,8 +7,10 @@ import { icon, typeIcon } from "../icons.js";
 import { command, note } from "../notes.js";
 import { folderAddress } from "../router.js";
 import { makeBucket } from "./buckets.js";
+import { versionUrl } from "./history/requests.js";
 
 /** @typedef {import("./listing.js").Entry} Entry */
+/** @typedef {import("../router.js").FolderMode} FolderMode */
 
 /** Longer addresses are refused by nodes and by proxies before them. */
 const ADDRESS_LENGTH_MAX = 8000;
@@ -21,37 +23,42 @@ const LINE_BREAKS = /[\n\v\f\r\u0085\u2028\u2029]/g;
 
 /** @param {Entry} entry @returns {HTMLElement[]} */
 export function cells(entry) {
-  const name = h("span", { class: "name", role: "gridcell" }, entry.isFolder ? icon("files") : typeIcon(entry.content_type), h("span", {}, entry.name.replace(LINE_BREAKS, "↵") || NO_NAME));
+  const name = h("span", { class: entry.is_delete_marker ? "name deleted" : "name", role: "gridcell" }, entry.isFolder ? icon("files") : typeIcon(entry.content_type), h("span", {}, entry.name.replace(LINE_BREAKS, "↵") || NO_NAME));
   if (entry.isFolder) return [name];
   return [
     name,
-    h("span", { class: "size number", role: "gridcell" }, size(entry.size_bytes)),
+    h("span", { class: "size number", role: "gridcell" }, entry.is_delete_marker ? h("span", { class: "tag deleted" }, "Deleted") : size(entry.size_bytes)),
     h("span", { class: "time number soft", role: "gridcell", title: moment(entry.modified_unix_ms) }, ago(entry.modified_unix_ms)),
   ];
 }
 
-/** The folders above, each of which takes what is dropped on it. @param {string} bucket @param {string} prefix @returns {HTMLElement} */
-export function breadcrumb(bucket, prefix) {
+/** The folders above, each of which takes what is dropped on it. @param {string} bucket @param {string} prefix @param {FolderMode} mode @returns {HTMLElement} */
+export function breadcrumb(bucket, prefix, mode) {
   const folders = prefix.split("/").slice(0, -1);
   const paths = ["", ...folders.map((_, i) => `${folders.slice(0, i + 1).join("/")}/`)];
   const steps = [
     h("a", { href: "/ui/files/" }, "Files"),
-    ...paths.map((path, i) => h("a", { href: folderAddress(bucket, path), "data-folder": path }, i ? folders[i - 1] || NO_NAME : bucket)),
+    ...paths.map((path, i) => h("a", { href: folderAddress(bucket, path, mode), "data-folder": path }, i ? folders[i - 1] || NO_NAME : bucket)),
   ];
   steps.at(-1)?.setAttribute("aria-current", "page");
   return h("nav", { class: "breadcrumb grow", "aria-label": "Folders above" }, steps.flatMap((step, i) => (i ? [icon("right"), step] : [step])));
 }
 
+/** @param {string} bucket @param {Entry} entry @param {FolderMode} mode @returns {string} */
+export function entryUrl(bucket, entry, mode) {
+  return mode.at ? versionUrl(bucket, entry) : fileUrl(bucket, entry.path);
+}
+
 /**
  * A link that downloads a file, or several files and folders as one archive.
  *
- * @param {string} bucket @param {string} prefix @param {Entry[]} chosen @param {boolean} isAll @returns {HTMLElement}
+ * @param {string} bucket @param {string} prefix @param {Entry[]} chosen @param {boolean} isAll @param {FolderMode} mode @returns {HTMLElement}
  */
-export function downloadLink(bucket, prefix, chosen, isAll) {
+export function downloadLink(bucket, prefix, chosen, isAll, mode) {
   const [one] = chosen;
   const isFile = chosen.length === 1 && !one.isFolder;
   const names = isAll ? null : JSON.stringify(chosen.map((entry) => entry.path.slice(prefix.length)));
-  const address = isFile ? fileUrl(bucket, one.path) : url(`/v1/archives/${encodeURIComponent(bucket)}`, { prefix, names });
+  const address = isFile ? entryUrl(bucket, one, mode) : url(`/v1/archives/${encodeURIComponent(bucket)}`, { prefix, names, at: mode.at });
   const content = [icon("download"), "Download"];
   if (address.length <= ADDRESS_LENGTH_MAX) return h("a", { class: "button plain", href: address, download: isFile ? one.name : "" }, content);
   const explain = () => note("These are too many names for one archive. Select fewer, or the whole folder.", { isFailure: true });
@@ -69,6 +76,11 @@ export function nothingHere(bucket, prefix, mayWrite) {
   // A quote in the name of a folder would end that of the command.
   const address = `${location.origin}${fileUrl(bucket, `${prefix}photo.jpg`)}`.replaceAll("'", "%27");
   return h("div", { class: "empty" }, icon("upload"), h("h2", {}, "Drop files or folders here"), h("p", {}, "or store one from a terminal:"), command(`curl -T photo.jpg '${address}'`));
+}
+
+/** @param {string} refusal of the node, or empty */
+export function nothingThen(refusal) {
+  return h("div", { class: "empty" }, icon("clock"), h("h2", {}, refusal ? "This time cannot be shown" : "No files from that time are here"), h("p", {}, refusal));
 }
 
 export function nothingSeen() {

@@ -13,6 +13,8 @@ import { call } from "../api.js";
  * @property {string} etag
  * @property {Record<string, string>} metadata the client's own, names in lower case
  * @property {number} siblings versions that stand beside this one
+ * @property {string} [version_id]
+ * @property {boolean} [is_delete_marker]
  */
 
 /** A folder of up to this many entries is loaded at once, and can be sorted without waiting. */
@@ -20,11 +22,23 @@ export const WHOLE_MAX = 5000;
 
 /** Entries of one folder, loaded as far as they are needed. */
 export class FolderListing {
-  /** @param {string} bucket @param {string} prefix ends with "/" or is empty @param {string} begins first letters of names */
-  constructor(bucket, prefix, begins = "") {
+  /**
+   * @param {string} bucket @param {string} prefix ends with "/" or is empty @param {string} begins first letters of names
+   * @param {import("../router.js").FolderMode} mode
+   */
+  constructor(bucket, prefix, begins = "", mode = {}) {
     this.bucket = bucket;
     this.prefix = prefix;
     this.begins = begins;
+    this.mode = mode;
+    /** the point in time as the node has understood it, in ISO 8601 */
+    this.at = "";
+    /** why that time may be shown incompletely @type {Set<string>} */
+    this.warnings = new Set();
+    /** paths whose version of that time is not kept @type {string[]} */
+    this.unavailable = [];
+    /** why the node refuses to list that time */
+    this.refusal = "";
     /** @type {Entry[]} */
     this.entries = [];
     /** @type {string | null} */
@@ -47,9 +61,15 @@ export class FolderListing {
 
   /** @param {AbortSignal} signal */
   async load(signal) {
-    const query = { prefix: this.prefix + this.begins, delimiter: "/", cursor: this.cursor };
-    const page = await call("GET", `/v1/files/${encodeURIComponent(this.bucket)}`, { query, signal });
-    const files = page.files.map((/** @type {any} */ file) => ({ ...file, isFolder: false, name: this.nameOf(file.path) }));
+    const { at, deleted } = this.mode;
+    const query = { prefix: this.prefix + this.begins, delimiter: "/", cursor: this.cursor, at: this.at || at, latest: deleted };
+    const page = await call("GET", `/v1/${deleted ? "versions" : "files"}/${encodeURIComponent(this.bucket)}`, { query, signal });
+    if (at) {
+      this.at = new Date(page.at_unix_ms).toISOString();
+      for (const warning of page.warnings ?? []) this.warnings.add(warning);
+      this.unavailable.push(...(page.unavailable ?? []));
+    }
+    const files = (deleted ? page.versions : page.files).map((/** @type {any} */ file) => ({ ...file, isFolder: false, name: this.nameOf(file.path) }));
     const folders = page.prefixes.map((/** @type {string} */ path) => folderEntry(path, this.nameOf(path)));
     // A file "a/" marks the empty folder that the page is in; it is no entry of it.
     const found = [...files.filter((/** @type {Entry} */ file) => file.name), ...folders];

@@ -15,15 +15,15 @@ const DRAGGED = "application/x-dynafs-entries";
 /**
  * Rename a file or folder, or move it to another folder of its bucket.
  *
- * @param {string} bucket @param {Entry} entry @param {() => void} onchanged
+ * @param {string} bucket @param {Entry} entry @param {() => void} onchanged @param {boolean} isVersioned
  */
-export async function renameEntry(bucket, entry, onchanged) {
+export async function renameEntry(bucket, entry, onchanged, isVersioned) {
   const old = entry.path.replace(/\/$/, "");
   const path = await askText({
     title: `Rename or move ${entry.name}`,
     label: `Path in ${bucket}`,
     value: old,
-    hint: "Folders are made as needed",
+    hint: `Folders are made as needed${isVersioned ? ". The history stays under the old name." : ""}`,
     submit: "Move",
     read: (text) => {
       const wanted = text.replace(/^\/+|\/+$/g, "");

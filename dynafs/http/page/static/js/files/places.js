@@ -3,14 +3,16 @@
 import { ApiError, call } from "../api.js";
 import { counted } from "../format.js";
 import { h } from "../element.js";
+import { choice } from "../fields.js";
 import { ask } from "../notes.js";
 import { finishDeletions, pathsBelow } from "./changes.js";
+import { UNVERSIONED, readVersioning } from "./history/requests.js";
+import { fate } from "./history/wording.js";
 
 /** Up to this many files of a folder are looked for one by one; for more, the folder is listed. */
 const SINGLE_MAX = 8;
 const NAMES_SHOWN = 3;
-const CHOICES = [
-  ["replace", "Replace them", "What is there now is gone."],
+const SAFE_CHOICES = [
   ["skip", "Skip them", "What is there now stays; all others go on."],
   ["both", "Keep both", "New ones get a number after their name."],
 ];
@@ -27,13 +29,13 @@ export async function placesFor(bucket, prefix, paths, submit) {
   const taken = await takenPaths(bucket, prefix, paths);
   const inTheWay = paths.filter((path) => taken.has(path));
   if (!inTheWay.length) return places;
-  const choice = await askWhat(inTheWay, paths.length, submit);
-  if (!choice) return null;
+  const answer = await askWhat(inTheWay, paths.length, submit, fate(await readVersioning(bucket).catch(() => UNVERSIONED)));
+  if (!answer) return null;
   // A new name must not be that of another one of these files, either.
   const used = new Set([...taken, ...paths]);
   for (const path of inTheWay) {
-    if (choice === "skip") places.delete(path);
-    if (choice === "both") {
+    if (answer === "skip") places.delete(path);
+    if (answer === "both") {
       const free = freePath(path, used);
       used.add(free);
       places.set(path, free);
@@ -60,16 +62,16 @@ async function takenPaths(bucket, prefix, paths) {
   }
 }
 
-/** @param {string[]} paths that exist @param {number} all @param {string} submit @returns {Promise<string | null>} */
-function askWhat(paths, all, submit) {
+/** @param {string[]} paths that exist @param {number} all @param {string} submit @param {string} replaced its fate @returns {Promise<string | null>} */
+function askWhat(paths, all, submit, replaced) {
   const names = paths.slice(0, NAMES_SHOWN).map((path) => path.slice(path.lastIndexOf("/") + 1));
   const rest = paths.length - names.length;
   const choices = h(
     "fieldset",
     { class: "choices" },
     h("legend", {}, `${names.join(", ")}${rest ? ` and ${counted(rest, "other")}` : ""}`),
-    CHOICES.map(([value, title, text]) =>
-      h("label", { class: "choice" }, h("input", { type: "radio", name: "choice", value, checked: value === "both", autofocus: value === "both" }), h("span", {}, h("strong", {}, title), h("span", { class: "soft" }, text))),
+    [["replace", "Replace them", `What is there now ${replaced}.`], ...SAFE_CHOICES].map(([value, title, text]) =>
+      choice(h("input", { type: "radio", name: "choice", value, checked: value === "both", autofocus: value === "both" }), title, text),
     ),
   );
   const some = paths.length < all ? ` of ${all}` : "";

@@ -11,14 +11,14 @@ const LIFETIMES = [
   [7 * 24 * HOUR_S, "a week"],
 ];
 
-/** @param {string} bucket @param {import("./listing.js").Entry} entry */
-export async function shareFile(bucket, entry) {
+/** @param {string} bucket @param {import("./listing.js").Entry} entry @param {string} [version_id] else the link follows the current version */
+export async function shareFile(bucket, entry, version_id) {
   const lasts = h("select", { autofocus: true }, LIFETIMES.map(([seconds, text]) => h("option", { value: seconds }, text)));
   const signed = await ask({
     title: `Share ${entry.name}`,
     submit: "Make a link",
     content: [h("label", { class: "field" }, h("span", {}, "The link works for"), lasts)],
-    read: () => call("POST", "/v1/signed-urls", { json: { bucket, path: entry.path, lasts_s: Number(lasts.value) } }),
+    read: () => call("POST", "/v1/signed-urls", { json: { bucket, path: entry.path, version_id, lasts_s: Number(lasts.value) } }),
   });
   if (!signed) return;
   const text = "Anyone with this link can get the file, until then or until your key is revoked.";

@@ -6,7 +6,7 @@ import { ago, moment } from "../format.js";
 import { icon } from "../icons.js";
 import { ask, command, confirmByTyping, note, noteFailure } from "../notes.js";
 
-const RIGHTS = ["get", "list", "read", "write", "admin", "create"];
+const RIGHTS = ["get", "list", "read", "write", "purge", "admin", "create"];
 const CLUSTER_RIGHTS = [
   ["inspect", "See nodes, jobs and metrics"],
   ["operate", "Change the ring, nodes and keys"],
@@ -24,6 +24,7 @@ const LIFETIMES = [
  * @typedef {object} Key
  * @property {string} id @property {string} name @property {number} created_unix_ms @property {number} expires_unix_ms
  * @property {Record<string, string[]>} grants @property {string[]} rights @property {boolean} [is_unreadable]
+ * @property {Record<string, string[]>} [full_grants] if `grants` omits rights that older clients do not know
  */
 
 /** @param {import("../main.js").Context} context */
@@ -69,7 +70,7 @@ function lastUse(key, uses) {
 function row(key, uses, draw) {
   const isOver = key.expires_unix_ms > 0 && key.expires_unix_ms <= Date.now();
   const end = key.expires_unix_ms ? `${isOver ? "Expired" : "Expires"} ${moment(key.expires_unix_ms)}` : "Never expires";
-  const grants = Object.entries(key.grants).map(([bucket, rights]) => grant(key, bucket, rights, draw));
+  const grants = Object.entries(key.full_grants ?? key.grants).map(([bucket, rights]) => grant(key, bucket, rights, draw));
   const cluster = key.rights.length > 0 && grant(key, "", key.rights, draw);
   const unreadable = key.is_unreadable && h("span", { class: "bad" }, "Rejected: sealed with another cluster secret. Repair it with ", h("code", {}, `dynafs key reissue ${key.id}`));
   return h(
@@ -102,6 +103,7 @@ function rightsFields() {
   const content = [
     h("label", { class: "field" }, h("span", {}, "Bucket"), bucket),
     h("div", { class: "boxes" }, boxes),
+    h("p", { class: "soft" }, "In a versioned bucket, only purge and admin can remove versions for good."),
     h("fieldset", { class: "boxes" }, h("legend", {}, "Rights in the cluster"), cluster),
   ];
   return { content, read: () => ({ bucket: bucket.value, rights: chosen(), cluster: ofCluster() }) };

@@ -1,0 +1,34 @@
+/** Controls that several forms share. */
+
+import { h } from "./element.js";
+
+/** @param {string} label @param {HTMLElement} control */
+export function field(label, control) {
+  return h("label", { class: "field" }, h("span", {}, label), control);
+}
+
+/** A radio button or checkbox with an explanation. @param {HTMLInputElement} input @param {string} title @param {string} text */
+export function choice(input, title, text) {
+  return h("label", { class: "choice" }, input, h("span", {}, h("strong", {}, title), h("span", { class: "soft" }, text)));
+}
+
+/** @param {Record<string, string>} options {value: text} @param {string} value */
+export function select(options, value) {
+  return h("select", {}, Object.entries(options).map(([one, text]) => h("option", { value: one, selected: one === value }, text)));
+}
+
+/** A field for a time in the browser's zone. @param {number} unixMs */
+export function timeField(unixMs) {
+  const local = new Date(unixMs - new Date(unixMs).getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
+  const input = h("input", { type: "datetime-local", step: 1, required: true, max: "9999-12-31T00:00", value: local });
+  const initial = input.value;
+  // The field drops milliseconds, which must not move a time that nobody has edited.
+  return { input, zone: Intl.DateTimeFormat().resolvedOptions().timeZone, read: () => (input.value === initial ? unixMs : new Date(input.value).getTime()) };
+}
+
+/** A button that ignores clicks while it acts; disabling it would drop the focus. @param {string} label @param {() => Promise<unknown>} act */
+export function actionButton(label, act) {
+  /** @type {Promise<unknown> | null} */
+  let work = null;
+  return h("button", { onclick: () => (work ??= act().finally(() => (work = null))) }, label);
+}

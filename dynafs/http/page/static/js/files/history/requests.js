@@ -1,0 +1,62 @@
+/** The API's calls for versions, and what they return. */
+
+import { call, encodePath, fileUrl, url } from "../../api.js";
+import { newRequestKey, withRetries } from "../../retries.js";
+
+/** @typedef {{mode: string, until_unix_ms: number}} Retention */
+/** @typedef {{mode: string, days: number | null, years: number | null}} DefaultRetention */
+/** @typedef {{status: string, keep_days: number | null, other_rules: string[], object_lock: boolean, default_retention: DefaultRetention | null}} Versioning */
+/** @typedef {import("../listing.js").Entry & {is_latest: boolean, retention: Retention | null, legal_hold: boolean}} Version */
+/**
+ * What an action on versions needs to know of the folder in which it is taken.
+ *
+ * @typedef {object} Scope
+ * @property {string} bucket @property {string} prefix @property {Versioning} versioning @property {Set<string>} rights
+ * @property {() => void} onchanged @property {AbortSignal} signal
+ */
+
+/** @type {Versioning} */
+export const UNVERSIONED = { status: "off", keep_days: null, other_rules: [], object_lock: false, default_retention: null };
+
+/** @param {string} bucket @param {AbortSignal} [signal] @returns {Promise<Versioning>} */
+export function readVersioning(bucket, signal) {
+  return call("GET", `/v1/buckets/${encodeURIComponent(bucket)}/versioning`, { signal });
+}
+
+/** @param {string} bucket @param {import("../listing.js").Entry} version */
+export function versionUrl(bucket, { path, version_id }) {
+  return url(fileUrl(bucket, path), { version_id });
+}
+
+/** @param {string} route @param {string} bucket @param {string} path @returns {string} the address of a file under another route */
+export function routeUrl(route, bucket, path) {
+  return `/v1/${route}/${encodeURIComponent(bucket)}/${encodePath(path)}`;
+}
+
+/**
+ * Yield the versions of a listing, page after page.
+ *
+ * @param {string} address @param {import("../../api.js").CallOptions["query"]} query @param {AbortSignal} signal
+ * @returns {AsyncGenerator<Version>}
+ */
+export async function* listVersions(address, query, signal) {
+  /** @type {string | null} */
+  let cursor = null;
+  do {
+    const page = await withRetries(() => call("GET", address, { query: { ...query, cursor }, signal }), signal);
+    yield* page.versions;
+    cursor = page.cursor;
+  } while (cursor);
+}
+
+/** Copy a version onto its own path. @param {string} bucket @param {import("../listing.js").Entry} version @param {Record<string, string>} [condition] */
+export function makeCurrent(bucket, { path, version_id }, condition) {
+  const json = { from_bucket: bucket, from_path: path, from_version_id: version_id, to_bucket: bucket, to_path: path };
+  const headers = { ...condition, "Idempotency-Key": newRequestKey() };
+  return withRetries(() => call("POST", "/v1/copies", { json, headers }));
+}
+
+/** @param {string} bucket @param {Version} version @param {boolean} [bypassesGovernance] */
+export function purge(bucket, { path, version_id }, bypassesGovernance = false) {
+  return call("DELETE", fileUrl(bucket, path), { query: { version_id, bypass_governance: bypassesGovernance || null } });
+}

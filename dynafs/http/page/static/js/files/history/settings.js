@@ -1,0 +1,122 @@
+/** A bucket's switches: versioning, how long old versions stay, Object Lock and its default retention. */
+
+import { ApiError, call } from "../../api.js";
+import { fill, h } from "../../element.js";
+import { choice, field, select } from "../../fields.js";
+import { counted } from "../../format.js";
+import { ask, confirmByTyping, note, noteFailure } from "../../notes.js";
+import { finishDeletions } from "../changes.js";
+import { readVersioning } from "./requests.js";
+import { MODES, MODE_EFFECTS } from "./wording.js";
+
+/** @typedef {import("./requests.js").Versioning} Versioning */
+/** @typedef {import("./requests.js").DefaultRetention} DefaultRetention */
+
+const DAYS_MAX = 36500;
+const YEARS_MAX = 100;
+
+/** @param {string} bucket @param {() => void} onchanged */
+export async function editVersioning(bucket, onchanged) {
+  const saved = await readVersioning(bucket).catch(noteFailure);
+  if (!saved) return;
+  const form = versioningForm(saved);
+  const read = async () => {
+    const wanted = form.read();
+    const act = () => save(bucket, saved, wanted);
+    const text = lastingEffects(saved, wanted);
+    if (!text) return act();
+    if (await confirmByTyping({ title: "This cannot be undone", text, name: bucket, submit: "Confirm", act })) return true;
+    throw new ApiError("Not confirmed.", 0, "not_confirmed");
+  };
+  if (await ask({ title: `Versioning of “${bucket}”`, content: [form.element], submit: "Save", read })) note("Versioning saved");
+  onchanged();
+}
+
+/** @param {Versioning} saved */
+function versioningForm(saved) {
+  const enabled = h("input", { type: "checkbox", checked: saved.status === "enabled", disabled: saved.object_lock });
+  const locked = h("input", { type: "checkbox", checked: saved.object_lock });
+  const days = h("input", { type: "number", min: 1, max: DAYS_MAX, placeholder: "Forever", value: saved.keep_days });
+  const retention = retentionForm(saved.default_retention);
+  const suspended = h("p", { class: "attention" }, "Suspended: versions written while versioning was on stay. Anything else is gone when it is replaced or deleted.");
+  const read = () => {
+    const status = enabled.checked ? "enabled" : saved.status === "off" ? "off" : "suspended";
+    const keep_days = status === "off" ? saved.keep_days : days.valueAsNumber || null;
+    return { ...saved, status, keep_days, object_lock: locked.checked, default_retention: locked.checked ? retention.read() : null };
+  };
+  const update = () => {
+    locked.checked &&= enabled.checked;
+    locked.disabled = saved.object_lock || !enabled.checked;
+    days.disabled = read().status === "off";
+    suspended.hidden = read().status !== "suspended";
+    retention.element.hidden = retention.element.disabled = !locked.checked;
+  };
+  update();
+  const element = h(
+    "div",
+    { class: "stack", oninput: update },
+    choice(enabled, "Keep versions", "Replaced and deleted files can be restored, and count towards the quota. Once on, versioning can be suspended but not turned off."),
+    suspended,
+    field("Days to keep old versions", days),
+    saved.other_rules.length > 0 && h("p", { class: "attention" }, `Other lifecycle rules may remove versions sooner: ${saved.other_rules.join(", ")}.`),
+    choice(locked, "Object Lock", "Versions can be locked against removal. Once on, it stays on, and so does versioning."),
+    retention.element,
+  );
+  return { element, read };
+}
+
+/** @param {DefaultRetention | null} saved */
+function retentionForm(saved) {
+  const mode = select({ "": "None", ...MODES }, saved?.mode ?? "");
+  const period = h("input", { type: "number", min: 1, required: true, value: saved?.days ?? saved?.years });
+  const unit = select({ days: "days", years: "years" }, saved?.years ? "years" : "days");
+  const effect = h("p", { class: "soft" });
+  const update = () => {
+    period.disabled = unit.disabled = !mode.value;
+    period.max = String(unit.value === "days" ? DAYS_MAX : YEARS_MAX);
+    fill(effect, mode.value ? `Every new version gets this lock. ${MODE_EFFECTS[mode.value]}` : "New versions are locked only on request.");
+  };
+  update();
+  const element = h("fieldset", { class: "retention", oninput: update }, field("Default retention", mode), field("Period", period), field("Unit", unit), effect);
+  return { element, read: () => (mode.value ? { mode: mode.value, days: null, years: null, [unit.value]: period.valueAsNumber } : null) };
+}
+
+/** @param {Versioning} versioning @returns {string} equal for equal default retentions */
+function retentionInWords({ default_retention: one }) {
+  return one ? `in ${one.mode} mode for ${one.years ? counted(one.years, "year") : counted(one.days ?? 0, "day")}` : "";
+}
+
+/** @param {Versioning} saved @param {Versioning} wanted @returns {string} empty if nothing needs a confirmation */
+function lastingEffects(saved, wanted) {
+  const effects = [];
+  if (saved.status !== "off" && wanted.keep_days && wanted.keep_days < (saved.keep_days ?? Infinity)) {
+    effects.push(`Versions that were replaced or deleted more than ${counted(wanted.keep_days, "day")} ago will be removed for good, unless they are locked.`);
+  }
+  if (wanted.object_lock && !saved.object_lock) effects.push("Object Lock can never be turned off, and versioning can no longer be suspended.");
+  if (wanted.default_retention?.mode === "compliance" && retentionInWords(wanted) !== retentionInWords(saved)) {
+    effects.push(`Every new version is locked ${retentionInWords(wanted)}. Until then nobody can remove it, free its space or delete the bucket, not even an operator.`);
+  }
+  return effects.join(" ");
+}
+
+/** Send only what has changed. @param {string} bucket @param {Versioning} saved is updated @param {Versioning} wanted */
+async function save(bucket, saved, wanted) {
+  const path = `/v1/buckets/${encodeURIComponent(bucket)}`;
+  const { status, keep_days, default_retention } = wanted;
+  // Their notes have said what happens under the old settings.
+  await finishDeletions();
+  const changesVersioning = status !== saved.status || keep_days !== saved.keep_days;
+  if (changesVersioning) {
+    const json = { ...(status !== saved.status && { status }), ...(keep_days !== saved.keep_days && { keep_days }) };
+    await call("PUT", `${path}/versioning`, { json });
+    Object.assign(saved, { status, keep_days });
+  }
+  if (wanted.object_lock === saved.object_lock && retentionInWords(wanted) === retentionInWords(saved)) return true;
+  try {
+    await call("PUT", `${path}/object-lock`, { json: { default_retention } });
+  } catch (error) {
+    if (changesVersioning && error instanceof ApiError) error.message = `Versioning is saved, but setting Object Lock failed. ${error.message}`;
+    throw error;
+  }
+  return true;
+}
