@@ -237,7 +237,8 @@ async def clear_up(world: World, history: History) -> None:
     # At a few references per grace, the rest would take hours.
     with capped({"DEAD_MAX": DEAD_MAX}):
         await wait_for(NothingWasted(), COLLECT_MAX_S, world, history)
-    if world.options.seed % TOMBSTONES_EVERY == 0:
+    # While tombstones are being reaped, owners may differ.
+    if history.versioned or world.options.seed % TOMBSTONES_EVERY == 0:
         await wait_for(TombstonesGone(), REAP_MAX_S, world, history)
     await read_all_versions(world, history)
     await _wait_quiet(world)

@@ -130,8 +130,8 @@ def test_random_plans_hold(effort: int) -> None:
 
 def test_versioned_plan_holds_and_gets_work_done() -> None:
     """`tools/dev sim --versions --seeds 1000` runs more."""
-    outcome = run_plan(draw_versioned_plan(3))
-    assert not outcome.failure, f"tools/dev sim --versions --seed 3 --trace: {outcome.failure}"
+    outcome = run_plan(draw_versioned_plan(17))
+    assert not outcome.failure, f"tools/dev sim --versions --seed 17 --trace: {outcome.failure}"
     assert {"switch done", "put done", "purge done", "purge version_locked", "get id done"} <= set(outcome.counts)
 
 

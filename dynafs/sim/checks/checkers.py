@@ -176,7 +176,7 @@ class Converged:
             records = held_by_owners(world, file)
             if len(set(records.values())) > 1:
                 records_shown = {name: decode_record(data) for name, data in records.items()}
-                raise PromiseBroken(self.name, f"the owners of {file} have different records: {records_shown}")
+                raise PromiseBroken(self.name, f"the owners of {file!r} have different records: {records_shown}")
             for data in set(records.values()):
                 for version in decode_record(data).files:
                     self._check_chunks(world, file, version)
@@ -185,7 +185,7 @@ class Converged:
         for chunk_id in version.manifest.listed() if version.manifest is not None else ():
             for name in world.owners(chunk_id):
                 if (state := self._state(world, name, chunk_id)) != "good":
-                    raise PromiseBroken(self.name, f"chunk {chunk_id.hex()[:8]} of {file} is {state} on {name}")
+                    raise PromiseBroken(self.name, f"chunk {chunk_id.hex()[:8]} of {file!r} is {state} on {name}")
 
     @staticmethod
     def _state(world: World, name: str, chunk_id: bytes) -> str:
