@@ -9,18 +9,34 @@ from dynafs.replica.references import ReferenceService
 _due = Candidate.due
 
 
+def _find_no_row(*_):
+    """Look for an upload in heads only."""
+    return False
+
+
+def _spare_markers(version):
+    """Let a restored disk bring back a purged delete marker."""
+    return not version.is_file
+
+
+def _correct_nothing(self):
+    """Leave a head that disagrees with its rows."""
+
+
 def _count_from_creation(self, rules):
+    """Count the days of a noncurrent version from its own creation."""
     return _due(self._replace(replaced_ms=self.replaced_ms and self.version.modified_ms), rules)
 
 
 def _purge_any_revision(self):
+    """Expire a version that has been current again since it was listed."""
     return Purge(self.version.internal_id, guard=Guard.NONCURRENT)
 
 
 UPKEEP_PLANTS = {
-    "rows-not-looked-up": [(ReferenceService, "_has_row", lambda *_: False)],
-    "marker-is-no-zombie": [(zombies, "is_reapable", lambda version: not version.is_file)],
-    "rows-not-recounted": [(Tally, "correction", lambda _: None)],
+    "rows-not-looked-up": [(ReferenceService, "_has_row", _find_no_row)],
+    "marker-is-no-zombie": [(zombies, "is_reapable", _spare_markers)],
+    "rows-not-recounted": [(Tally, "correction", _correct_nothing)],
     "days-counted-from-creation": [(Candidate, "due", _count_from_creation)],
     "once-promoted-version-expires": [(Candidate, "purge", property(_purge_any_revision))],
 }
