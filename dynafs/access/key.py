@@ -9,12 +9,14 @@ from dynafs.access.rights import (
     ALLOWED_BY,
     BUCKET_RIGHTS,
     CLUSTER_RIGHTS,
+    FOLDER_RIGHTS,
     BucketRight,
     ClusterRight,
     Right,
     given_by,
 )
 from dynafs.errors import RequestInvalid
+from dynafs.files.name import FileName
 
 #: Its grants hold for requests without a credential: a bucket that it may read is public.
 ANONYMOUS_ID = "anonymous"
@@ -26,6 +28,8 @@ SECRET_PATTERN = re.compile(r"[!-~]{16,128}")
 #: Random bytes of a generated secret: 40 characters, as S3 clients expect them.
 SECRET_SIZE_BYTES = 30
 GRANTS_MAX = 1000
+#: Of all scopes of a key: folder names make it no larger than bucket names can.
+SCOPES_SIZE_BYTES_MAX = 64 * GRANTS_MAX
 NAME_SIZE_MAX = 100
 
 
@@ -46,7 +50,7 @@ def check_key_id(key_id: str) -> str:
 class AccessKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """One key. sealed_secret: see `SecretSealer`; empty for the anonymous key.
 
-    grants: {bucket or prefix*: rights there}. expires_unix_ms: 0 for never.
+    grants: {bucket, prefix* or bucket/folder/: rights there}. expires_unix_ms: 0 for never.
     """
 
     id: str
@@ -66,26 +70,46 @@ class AccessKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         """Return whether the key ended at or before this time."""
         return 0 < self.expires_unix_ms <= now_ms
 
-    def allows(self, right: Right, bucket: str = "") -> bool:
-        """Return whether the key grants what a route needs. bucket: the one that the request names."""
+    def allows(self, right: Right, bucket: str = "", path: str | None = None) -> bool:
+        """Return whether the key grants what a route needs. bucket, path: as in `granting`."""
         if right in (Right.OPEN, Right.ANY):
             return True
         allowing = ALLOWED_BY[right]
         if right in (Right.INSPECT, Right.OPERATE):
             return not self.is_anonymous and not allowing.isdisjoint(self.rights)
-        return any(not allowing.isdisjoint(rights) for scope, rights in self.grants.items() if covers(scope, bucket))
+        return self.granting(right, bucket, path) is not None
+
+    def granting(self, right: Right, bucket: str, path: str | None = None) -> str | None:
+        """Return the scope of a grant that gives a right in a bucket, if any.
+
+        path: of a file, or the prefix of a listing. Without it, grants for folders do not count.
+        """
+        allowing = ALLOWED_BY.get(right, frozenset())
+        for scope, rights in self.grants.items():
+            if covers(scope, bucket, path) and not allowing.isdisjoint(rights):
+                return scope
+        return None
+
+    def folders_in(self, bucket: str) -> dict[str, frozenset[Right]]:
+        """Return {folder with its slash: rights} for the folders of a bucket that have a grant of their own."""
+        start = f"{bucket}/"
+        return {scope[len(start) :]: given_by(held) for scope, held in self.grants.items() if scope.startswith(start)}
 
     def rights_in(self, bucket: str) -> frozenset[Right]:
         """Return the rights that the key has in a bucket, by its name or by a prefix of it."""
         return given_by(right for scope, rights in self.grants.items() if covers(scope, bucket) for right in rights)
 
     def with_grant(self, scope: str, rights: tuple[BucketRight, ...]) -> Self:
-        """Return the key after `rights` are added to what it may do in a bucket or prefix*."""
+        """Return the key after `rights` are added to what it may do in a bucket, prefix* or folder."""
+        scope = normal_scope(scope)
+        if "/" in scope and not set(rights).issubset(FOLDER_RIGHTS):
+            raise RequestInvalid("rights", f"in a folder, use some of {', '.join(FOLDER_RIGHTS)}")
         held = {*self.grants.get(scope, ()), *rights}
         return self._changed(scope, held)
 
     def without_grant(self, scope: str, rights: tuple[BucketRight, ...]) -> Self:
-        """Return the key after `rights` are taken from a bucket or prefix*."""
+        """Return the key after `rights` are taken from a bucket, prefix* or folder."""
+        scope = normal_scope(scope)
         held = set(self.grants.get(scope, ())).difference(rights)
         return self._changed(scope, held)
 
@@ -103,18 +127,32 @@ class AccessKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         return msgspec.structs.replace(self, rights=tuple(right for right in self.rights if right not in rights))
 
     def _changed(self, scope: str, held: set[BucketRight]) -> Self:
-        if not SCOPE_PATTERN.fullmatch(scope):
-            raise RequestInvalid("bucket", "name a bucket, or the beginning of bucket names followed by '*'")
         grants = {one: rights for one, rights in self.grants.items() if one != scope}
         if held:
             grants[scope] = tuple(right for right in BUCKET_RIGHTS if right in held)
         if len(grants) > GRANTS_MAX:
             raise RequestInvalid("grants", f"a key has at most {GRANTS_MAX} grants; use prefix* for many buckets")
+        if len("".join(grants).encode()) > SCOPES_SIZE_BYTES_MAX:
+            raise RequestInvalid("grants", f"the names in a key's grants take at most {SCOPES_SIZE_BYTES_MAX} bytes")
         return msgspec.structs.replace(self, grants=grants)
 
 
-def covers(scope: str, bucket: str) -> bool:
-    """Return whether a grant's scope includes a bucket."""
+def normal_scope(scope: str) -> str:
+    """Return a scope as it is stored. Raises RequestInvalid.
+
+    A folder always ends with a slash: so `a` does not cover `ab/`, and nodes that know no folders ignore it.
+    """
+    bucket, _, folder = scope.partition("/")
+    if not SCOPE_PATTERN.fullmatch(bucket) or (folder and bucket.endswith("*")):
+        raise RequestInvalid("bucket", "name a bucket, BUCKET/FOLDER, or the beginning of bucket names followed by '*'")
+    return str(FileName.parse(bucket, folder.removesuffix("/") + "/")) if folder else bucket
+
+
+def covers(scope: str, bucket: str, path: str | None = None) -> bool:
+    """Return whether a grant's scope includes a whole bucket, or this path in it."""
+    if scope.endswith("/"):
+        name, _, folder = scope.partition("/")
+        return name == bucket and path is not None and path.startswith(folder)
     return bucket.startswith(scope[:-1]) if scope.endswith("*") else scope == bucket
 
 

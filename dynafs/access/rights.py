@@ -48,6 +48,8 @@ ALLOWED_BY: dict[Right, frozenset[str]] = {
 }
 BUCKET_RIGHTS: tuple[BucketRight, ...] = get_args(BucketRight)
 CLUSTER_RIGHTS: tuple[ClusterRight, ...] = get_args(ClusterRight)
+#: Those that can be granted for a folder.
+FOLDER_RIGHTS: tuple[BucketRight, ...] = ("get", "list", "read", "write", "purge")
 #: Those that are judged for a bucket.
 IN_BUCKETS = tuple(map(Right, BUCKET_RIGHTS))
 

@@ -13,8 +13,10 @@ from dynafs.api.result import Result
 from dynafs.api.scalars import BucketName, FilePath, UnixMs, VersionId
 
 KeyId = Annotated[str, Meta(extra_json_schema={"pattern": "^[A-Za-z0-9_-]{3,128}$"})]
-#: A bucket, or the beginning of bucket names followed by "*".
-Scope = Annotated[str, Meta(extra_json_schema={"pattern": r"^([A-Za-z0-9][A-Za-z0-9._-]{0,62}\*?|\*)$"})]
+#: A bucket, BUCKET/FOLDER, or the beginning of bucket names followed by "*".
+Scope = Annotated[
+    str, Meta(extra_json_schema={"pattern": r"^([A-Za-z0-9][A-Za-z0-9._-]{0,62}(\*/?|/[^\x00]*)?|\*/?)$"})
+]
 Secret = Annotated[str, Meta(extra_json_schema={"pattern": "^[!-~]{16,128}$"})]
 KeyName = Annotated[str, Meta(max_length=NAME_SIZE_MAX)]
 Grants = Annotated[dict[Scope, tuple[BucketRight, ...]], Meta(max_length=GRANTS_MAX)]
@@ -23,7 +25,7 @@ Grants = Annotated[dict[Scope, tuple[BucketRight, ...]], Meta(max_length=GRANTS_
 class Key(Result, frozen=True):
     """An access key without its secret.
 
-    expires_unix_ms: 0 for never. grants: {bucket or prefix*: rights there}. rights: of the cluster.
+    expires_unix_ms: 0 for never. grants: {bucket, prefix* or bucket/folder/: rights there}. rights: of the cluster.
     is_unreadable: its secret was sealed with a cluster secret that this node does not have, so it is rejected.
     full_grants: present if it has the right `purge`, which `grants` omits for older clients.
     """
@@ -77,7 +79,7 @@ class MadeKey(Result, frozen=True):
 
 
 class KeyGrant(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Rights that a key gets or loses. bucket: a bucket or prefix*; empty for rights of the cluster."""
+    """Rights that a key gets or loses. bucket: a bucket, prefix* or BUCKET/FOLDER; empty for rights of the cluster."""
 
     rights: Annotated[
         tuple[BucketRight | ClusterRight, ...], Meta(min_length=1, max_length=len(BUCKET_RIGHTS + CLUSTER_RIGHTS))

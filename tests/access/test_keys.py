@@ -85,7 +85,7 @@ def test_malformed_ids_and_scopes_are_refused(text: str) -> None:
         check_secret(text)
 
 
-@pytest.mark.parametrize("scope", ["", "*a", "a**", "a/b", "a\n", ".keys"])
+@pytest.mark.parametrize("scope", ["", "*a", "a**", "a*/b", "a\n", ".keys"])
 def test_grants_name_buckets(scope: str) -> None:
     """No grant reaches a bucket that clients cannot name."""
     with pytest.raises(RequestInvalid):
