@@ -53,7 +53,8 @@ async def refill(stage: Stage) -> None:
         size = cluster.size_bytes("n2")
         await cluster.kill("n2")
         cluster.wipe("n2")
-        await cluster.start("n2")
+        # Without load, all chunks can be back before the node is ready.
+        await cluster.launch("n2")
         during: dict[str, list[float]] = {"GET": [], "PUT": []}
         began = time.monotonic()
         while cluster.size_bytes("n2") < 0.95 * size and time.monotonic() - began < REFILL_MAX_S:
