@@ -141,7 +141,7 @@ class FrameDecoder:
             return [self._finish(self._body)]
         self._end += size_bytes
         frames: list[Frame] = []
-        while self._body is None and self._start < self._end:
+        while self._start < self._end and self._body is None:
             frame = self._next()
             if frame is None:
                 break
