@@ -121,6 +121,11 @@ def _is_redundant(name: str, request: S3Request) -> bool:
     return "method" in name and headers[name] == request.method
 
 
+def encryption_field(settings: S3Settings) -> Mapping[str, str]:
+    """Return the response header that reports how a file or part is encrypted, if it is."""
+    return ENCRYPTED if settings.has_encrypted_disks else {}
+
+
 def check_write(headers: Headers, settings: S3Settings) -> None:
     """Raise NotSupported for header fields that change what a write means."""
     for name in headers:

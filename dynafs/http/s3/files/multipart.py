@@ -38,7 +38,7 @@ from dynafs.http.s3.subresources.acl import check_file_acl
 from dynafs.http.s3.subresources.lifecycle import abortion_of
 from dynafs.http.s3.subresources.locks import given_lock
 from dynafs.http.s3.subresources.tags import given_field
-from dynafs.http.s3.unsupported import check_write
+from dynafs.http.s3.unsupported import check_write, encryption_field
 from dynafs.http.s3.versions import SOURCE_VERSION_HEADER, new_version_field, reading_copy_source, version_field
 from dynafs.multipart.open_uploads import OpenUpload
 from dynafs.multipart.part_choice import Completion, WantedPart
@@ -57,6 +57,7 @@ class MultipartOperations:
 
     def __init__(self, services: Services) -> None:
         self._services, self._uploads = services, services.multipart
+        self._encrypted = encryption_field(services.settings.s3)
 
     async def create(self, call: S3Call) -> web.StreamResponse:
         """Begin an upload."""
@@ -78,7 +79,7 @@ class MultipartOperations:
         return xml_response(
             "InitiateMultipartUploadResult", {"Bucket": name.bucket, "Key": name.path, "UploadId": upload_id},
             headers={
-                **checksum_fields,
+                **checksum_fields, **self._encrypted,
                 **await abortion_of(self._services, name, session.began_unix_ms),
             },
         )  # fmt: skip
@@ -90,7 +91,9 @@ class MultipartOperations:
         body, pace = call.body(self._services, metadata, declared=session.checksum_algorithm)
         info = BodyInfo(body.size_bytes, metadata=metadata, expected=body.expected, client=pace, has_md5_etag=True)
         version = await self._uploads.put_part(upload_id, number, session, info, body.pieces())
-        return web.Response(headers={"ETag": shown_etag(self._services, version), **checksums_of(version)})
+        return web.Response(
+            headers={"ETag": shown_etag(self._services, version), **checksums_of(version), **self._encrypted}
+        )
 
     async def copy_part(self, call: S3Call) -> web.StreamResponse:
         """Make a part of a range of another file; whole chunks do not move."""
@@ -109,7 +112,7 @@ class MultipartOperations:
         return xml_response("CopyPartResult", {
             "LastModified": iso_time(part.stamp.wall_ms), "ETag": shown_etag(services, part),
             **checksum_elements(checksum),
-        }, headers=fields)  # fmt: skip
+        }, headers={**fields, **self._encrypted})  # fmt: skip
 
     async def complete(self, call: S3Call) -> web.StreamResponse:
         """Make the file out of the parts that the client names. Asked again, return the same result."""
@@ -133,7 +136,7 @@ class MultipartOperations:
         return xml_response("CompleteMultipartUploadResult", {
             "Location": location_of(call.request, call.parsed, name.path), "Bucket": name.bucket, "Key": name.path,
             "ETag": marked_etag(services, done.etag, is_md5=session.has_md5_etags), **checksum_elements(metadata),
-        }, headers=new_version_field(done.version_id))  # fmt: skip
+        }, headers={**new_version_field(done.version_id), **self._encrypted})  # fmt: skip
 
     async def _stored(self, done: UploadSession) -> dict[str, str]:
         """Return the metadata of a file that was completed before, none if another client has replaced it."""

@@ -41,7 +41,7 @@ from dynafs.http.s3.subresources.acl import check_file_acl
 from dynafs.http.s3.subresources.lifecycle import expiration_of
 from dynafs.http.s3.subresources.locks import given_lock, lock_fields
 from dynafs.http.s3.subresources.tags import COUNT_HEADER, HEADER, given_field, given_tags, tags_of
-from dynafs.http.s3.unsupported import ENCRYPTED, ENCRYPTION, check_write
+from dynafs.http.s3.unsupported import ENCRYPTION, check_write, encryption_field
 from dynafs.http.s3.versions import SOURCE_VERSION_HEADER, new_version_field, reading_copy_source, version_field
 from dynafs.multipart.upload_sessions import PARTS_MAX
 from dynafs.services import Services
@@ -56,7 +56,7 @@ class ObjectOperations:
     def __init__(self, services: Services) -> None:
         self._services = services
         self._sender = Sender(services.gateway, services.settings.http)
-        self._encrypted = ENCRYPTED if services.settings.s3.has_encrypted_disks else {}
+        self._encrypted = encryption_field(services.settings.s3)
 
     async def put(self, call: S3Call) -> web.StreamResponse:
         """Store the body."""
@@ -176,7 +176,7 @@ class ObjectOperations:
                 "LastModified": iso_time(version.modified_ms), "ETag": shown_etag(services, version),
                 **checksum_elements(version.metadata),
             },
-            headers=fields,
+            headers={**fields, **self._encrypted},
         )  # fmt: skip
 
     async def _copy_attributes(self, call: S3Call, source: FileName, given: Attributes, version: Version) -> Attributes:

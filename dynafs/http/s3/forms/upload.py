@@ -35,7 +35,7 @@ from dynafs.http.s3.subresources.acl import HEADER as ACL_HEADER
 from dynafs.http.s3.subresources.acl import check_file_acl
 from dynafs.http.s3.subresources.locks import given_lock
 from dynafs.http.s3.subresources.tags import tags_in
-from dynafs.http.s3.unsupported import check_write
+from dynafs.http.s3.unsupported import check_write, encryption_field
 from dynafs.http.s3.versions import new_version_field
 from dynafs.services import Services
 
@@ -88,7 +88,7 @@ class FormUploads:
         headers = CIMultiDict({ACL_HEADER if field == "acl" else field: value for field, value in fields.items()})
         receipt = await self._store(caller, name, headers, sized(form.pieces(), policy), pace)
         request[DETAILS] = [stored_file(name, receipt)]
-        return _response(request, parsed, fields, receipt.version)
+        return _response(request, parsed, fields, receipt.version, encryption_field(self._services.settings.s3))
 
     async def _caller_of(self, claim: FormClaim | None) -> Caller:
         """Return the caller whose key signed a form, or everyone. Raises SignatureRefused."""
@@ -135,11 +135,11 @@ def _tags_in(fields: Headers) -> dict[str, str]:
 
 
 def _response(
-    request: ClientRequest, parsed: S3Request, fields: Mapping[str, str], version: Version
+    request: ClientRequest, parsed: S3Request, fields: Mapping[str, str], version: Version, more: Mapping[str, str]
 ) -> web.StreamResponse:
-    """Return the response that the form asks for."""
+    """Return the response that the form asks for. more: further headers."""
     etag, key = f'"{version.etag}"', fields["key"]
-    headers = {"ETag": etag, **new_version_field(version.version_id)}
+    headers = {"ETag": etag, **new_version_field(version.version_id), **more}
     target = fields.get("success_action_redirect") or fields.get("redirect", "")
     if _WEB_ADDRESS.fullmatch(target):
         shown = urlencode({"bucket": parsed.bucket, "key": key, "etag": etag}, quote_via=quote)
