@@ -2,7 +2,10 @@
 
 import base64
 import binascii
+from collections.abc import Iterator
 from typing import NamedTuple
+
+from dynafs.access.key import ID_PATTERN
 
 
 class Credential(NamedTuple):
@@ -10,6 +13,14 @@ class Credential(NamedTuple):
 
     key_id: str
     secret: str
+
+
+def readings_of(token: str) -> Iterator[Credential]:
+    """Yield what ID.SECRET can stand for, shortest id first: both parts may contain dots."""
+    longest = ID_PATTERN.match(token)
+    end, dot = longest.end() + 1 if longest else 0, 0
+    while (dot := token.find(".", dot + 1, end)) > 0:
+        yield Credential(token[:dot], token[dot + 1 :])
 
 
 def read_credential(authorization: str) -> Credential | None:

@@ -20,11 +20,13 @@ from dynafs.files.name import FileName
 
 #: Its grants hold for requests without a credential: a bucket that it may read is public.
 ANONYMOUS_ID = "anonymous"
-ID_PATTERN = re.compile(r"[A-Za-z0-9_-]{3,128}")
+ID_PATTERN = re.compile(r"[A-Za-z0-9_-][A-Za-z0-9_.@+-]{2,127}")
 #: A bucket, or the beginning of bucket names followed by `*`.
 SCOPE_PATTERN = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}\*?|\*")
 #: An imported secret: printable ASCII without spaces. Short ones are refused, they can be guessed offline.
 SECRET_PATTERN = re.compile(r"[!-~]{16,128}")
+#: A secret that clients already have, and that MinIO accepted.
+EXISTING_SECRET_PATTERN = re.compile(r"[!-~][ -~]{6,126}[!-~]")
 #: Random bytes of a generated secret: 40 characters, as S3 clients expect them.
 SECRET_SIZE_BYTES = 30
 GRANTS_MAX = 1000
@@ -40,10 +42,17 @@ def check_secret(secret: str) -> str:
     return secret
 
 
+def check_existing_secret(secret: str) -> str:
+    """Return a secret that clients may already have, so it can be shorter than a new one. Raises RequestInvalid."""
+    if not EXISTING_SECRET_PATTERN.fullmatch(secret):
+        raise RequestInvalid("secret", "use 8 to 128 printable ASCII characters, without spaces at the ends")
+    return secret
+
+
 def check_key_id(key_id: str) -> str:
-    """Return the key id; raise RequestInvalid unless it is 3 to 128 of A-Z a-z 0-9 _ -."""
+    """Return the key id; raise RequestInvalid unless it is 3 to 128 of A-Z a-z 0-9 _ - and, after the first, . @ +."""
     if not ID_PATTERN.fullmatch(key_id):
-        raise RequestInvalid("id", "a key id has 3 to 128 letters, digits, '_' or '-'")
+        raise RequestInvalid("id", "a key id has 3 to 128 letters, digits, '_' or '-', and after the first also '.@+'")
     return key_id
 
 

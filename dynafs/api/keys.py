@@ -6,18 +6,19 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from dynafs.access.key import GRANTS_MAX, NAME_SIZE_MAX
+from dynafs.access.key import EXISTING_SECRET_PATTERN, GRANTS_MAX, ID_PATTERN, NAME_SIZE_MAX
 from dynafs.access.rights import BUCKET_RIGHTS, CLUSTER_RIGHTS, BucketRight, ClusterRight
 from dynafs.access.signed_url import LIFETIME_S_MAX
 from dynafs.api.result import Result
 from dynafs.api.scalars import BucketName, FilePath, UnixMs, VersionId
 
-KeyId = Annotated[str, Meta(extra_json_schema={"pattern": "^[A-Za-z0-9_-]{3,128}$"})]
+KeyId = Annotated[str, Meta(extra_json_schema={"pattern": f"^{ID_PATTERN.pattern}$"})]
 #: A bucket, BUCKET/FOLDER, or the beginning of bucket names followed by "*".
 Scope = Annotated[
     str, Meta(extra_json_schema={"pattern": r"^([A-Za-z0-9][A-Za-z0-9._-]{0,62}(\*/?|/[^\x00]*)?|\*/?)$"})
 ]
 Secret = Annotated[str, Meta(extra_json_schema={"pattern": "^[!-~]{16,128}$"})]
+ExistingSecret = Annotated[str, Meta(extra_json_schema={"pattern": f"^{EXISTING_SECRET_PATTERN.pattern}$"})]
 KeyName = Annotated[str, Meta(max_length=NAME_SIZE_MAX)]
 Grants = Annotated[dict[Scope, tuple[BucketRight, ...]], Meta(max_length=GRANTS_MAX)]
 
@@ -68,7 +69,7 @@ class NewKey(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
 class KeySecret(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """secret: the one that the key's clients have; null to generate a new one."""
 
-    secret: Secret | None = None
+    secret: ExistingSecret | None = None
 
 
 class MadeKey(Result, frozen=True):

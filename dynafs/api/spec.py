@@ -8,7 +8,7 @@ from msgspec import UNSET, Meta, UnsetType
 
 from dynafs.access.rights import BucketRight, ClusterRight
 from dynafs.api.buckets import NewBucket
-from dynafs.api.keys import Grants, KeyId, KeyName, Secret
+from dynafs.api.keys import ExistingSecret, Grants, KeyId, KeyName
 from dynafs.api.result import Result
 from dynafs.api.scalars import BucketName, Copies, Count
 from dynafs.files.acl_controls import Ownership, Switch
@@ -52,7 +52,7 @@ class KeySpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     grants: Grants | UnsetType = UNSET
     rights: tuple[ClusterRight, ...] | UnsetType = UNSET
     expires: Annotated[datetime, Meta(tz=True)] | UnsetType | None = UNSET
-    secret: Secret | UnsetType = UNSET
+    secret: ExistingSecret | UnsetType = UNSET
 
 
 class Spec(Result, frozen=True, forbid_unknown_fields=True):

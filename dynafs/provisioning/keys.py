@@ -13,8 +13,8 @@ from typing import Any
 import msgspec
 from msgspec import UNSET
 
-from dynafs.access import ANONYMOUS_ID, AccessKey, check_key_id, check_secret
-from dynafs.access.key import new_anonymous_key
+from dynafs.access import ANONYMOUS_ID, AccessKey, check_key_id
+from dynafs.access.key import SECRET_PATTERN, check_existing_secret, new_anonymous_key
 from dynafs.api.spec import KeySpec, SpecChange
 from dynafs.errors import NotFound, RequestInvalid
 from dynafs.gateway.authorization import ROOT_KEY
@@ -96,7 +96,9 @@ def _new_secret(plan: Plan, key: AccessKey, spec: KeySpec) -> str:
         plan.refuse(at, "this key stands for requests without a secret")
     else:
         with plan.checking(*at):
-            if not hmac.compare_digest(check_secret(spec.secret), plan.catalog.keys.secret_of(key) or ""):
+            if not hmac.compare_digest(check_existing_secret(spec.secret), plan.catalog.keys.secret_of(key) or ""):
+                if not SECRET_PATTERN.fullmatch(spec.secret.replace(" ", "")):
+                    plan.warn(at, "a secret of fewer than 16 characters is easier to guess; replace it when you can")
                 return spec.secret
     return ""
 

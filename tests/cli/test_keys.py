@@ -3,10 +3,12 @@
 import json
 import shlex
 from pathlib import Path
+from urllib.parse import quote
 
 import pytest
-from aiohttp import ClientSession
+from aiohttp import ClientSession, CookieJar
 
+from dynafs.api.spec import KeySpec, Spec
 from dynafs.client import DynafsClient
 from tests.cli.in_process import dynafs
 
@@ -106,3 +108,19 @@ async def test_what_makes_no_sense_is_wrong_usage(arguments: tuple[str, ...], me
     """Exit code 2 and the fix, before any request."""
     code, _, err = await dynafs(*arguments, url="http://127.0.0.1:1")
     assert (code, message in err) == (2, True), err
+
+
+async def test_ids_and_secrets_of_other_stores_work_as_token_link_and_session(guarded):
+    secrets = {"ann": "lee@example.com.x", "ann.lee@example.com": "8 ch.ars", "ci+1": "12345678"}
+    keys = {key_id: KeySpec(secret=secret, grants={"photos": ("read",)}) for key_id, secret in secrets.items()}
+    async with DynafsClient(guarded, TOKEN) as operator:
+        outcome = await operator.apply_spec(Spec(access_keys=keys))
+    assert [one.at[1] for one in outcome.warnings] == ["ann.lee@example.com", "ci+1"]
+    for key_id, secret in secrets.items():
+        _, link, err = await dynafs("share", "photos/a", "--token", f"{key_id}.{secret}", url=guarded)
+        assert f"key={quote(key_id)}&" in link, err
+        async with ClientSession(cookie_jar=CookieJar(unsafe=True, quote_cookie=False)) as browser:
+            assert await (await browser.get(link.strip())).read() == b"a lake"
+            await browser.post(f"{guarded}/v1/session", json={"id": key_id, "secret": secret})
+            assert await (await browser.get(f"{guarded}/v1/files/photos/a")).read() == b"a lake"
+    assert (await dynafs("ls", "photos", "--token", "ann.lee@example.com.ars", url=guarded))[0] == 1

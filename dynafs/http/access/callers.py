@@ -13,6 +13,7 @@ from urllib.parse import unquote
 from aiohttp import web
 
 from dynafs.access import ANONYMOUS_ID, AccessKey, Credential, SignedUrl, read_credential
+from dynafs.access.credential import readings_of
 from dynafs.access.key import check_key_id
 from dynafs.access.signed_url import SIGNATURE_FIELDS
 from dynafs.catalog.access_keys import AccessKeys, KnownKey
@@ -100,9 +101,11 @@ class Callers:
         value = value.strip(" ")
         if self._is_token(value):
             return self._everything
-        key_id, _, secret = value.partition(".")
-        known = self._usable(self._keys.recent(key_id))
-        return Caller(known.key, known.secret) if known is not None and _is_same(secret, known.secret) else None
+        for key_id, secret in readings_of(value):
+            known = self._usable(self._keys.recent(key_id))
+            if known is not None and _is_same(secret, known.secret):
+                return Caller(known.key, known.secret)
+        return None
 
     def _is_token(self, text: str) -> bool:
         """Return whether a text passes as http.token. A node without one admits everyone, so there any single word
@@ -128,13 +131,13 @@ class Callers:
 
     async def log_in(self, credential: Credential | None) -> Caller:
         """Return the caller that presents a credential. Raises Unauthorized."""
-        if credential is not None and credential.key_id in ("", TOKEN_ID) and self._token:
-            if _is_same(credential.secret, self._token):
+        if credential is not None:
+            if credential.key_id in ("", TOKEN_ID) and self._token and _is_same(credential.secret, self._token):
                 return self._everything
-        elif credential is not None:
-            known = await self._valid(credential.key_id)
-            if known is not None and _is_same(credential.secret, known.secret):
-                return Caller(known.key, known.secret)
+            for key_id, secret in readings_of(".".join(credential)):
+                known = await self._valid(key_id)
+                if known is not None and _is_same(secret, known.secret):
+                    return Caller(known.key, known.secret)
         raise Unauthorized("the key is unknown, expired or revoked, or its secret is wrong", is_wrong=True)
 
     def session_cookie(self, caller: Caller, *, is_secure: bool) -> str:

@@ -16,7 +16,7 @@ SESSION_COOKIE = "dynafs-session"
 LIFETIME_S = 12 * 3600
 PURPOSE = b"dynafs: sessions of the console, 1"
 SEAL_PURPOSE = b"dynafs: seals of sessions, 1"
-_COOKIE = re.compile(rf"(?:^|; ?){SESSION_COOKIE}=([A-Za-z0-9_.-]+)(?:;|$)")
+_COOKIE = re.compile(rf"(?:^|; ?){SESSION_COOKIE}=([A-Za-z0-9_.@+-]+)(?:;|$)")
 
 
 class Session(NamedTuple):
@@ -46,7 +46,7 @@ def session_of(cookies: str, key: bytes) -> Session | None:
     value, _, seal = found[1].rpartition(".")
     if not hmac.compare_digest(_seal(value, key), seal):
         return None
-    key_id, expires, mac = value.split(".")
+    key_id, expires, mac = value.rsplit(".", 2)
     return Session(key_id, int(expires), mac)
 
 

@@ -8,7 +8,7 @@ import msgspec
 from aiohttp import web
 
 from dynafs.access import ANONYMOUS_ID, AccessKey, check_key_id, check_secret
-from dynafs.access.key import SECRET_SIZE_BYTES, new_anonymous_key
+from dynafs.access.key import SECRET_SIZE_BYTES, check_existing_secret, new_anonymous_key
 from dynafs.access.rights import BUCKET_RIGHTS, CLUSTER_RIGHTS
 from dynafs.api.keys import Key, KeyExpiry, KeyGrant, Keys, KeySecret, MadeKey, NewKey
 from dynafs.errors import KeyExists, NotFound, RequestInvalid
@@ -62,7 +62,7 @@ class KeyRoutes:
 
     async def reissue(self, call: Call[str, NoQuery, KeySecret]) -> web.StreamResponse:
         """Give a secret to a key that became unreadable with the loss of the cluster secret."""
-        secret = self._secret(call.body.secret)
+        secret = self._secret(call.body.secret, check_existing_secret)
         return json_response(MadeKey(self._shown(await self._keys.reissue(call.target, secret)), secret))
 
     async def allow(self, call: Call[str, NoQuery, KeyGrant]) -> web.StreamResponse:
@@ -121,9 +121,9 @@ class KeyRoutes:
         except NotFound:
             return None
 
-    def _secret(self, given: str | None) -> str:
+    def _secret(self, given: str | None, check: Callable[[str], str] = check_secret) -> str:
         if given is not None:
-            return check_secret(given)
+            return check(given)
         return base64.urlsafe_b64encode(self._random_bytes(SECRET_SIZE_BYTES)).decode()
 
     def _shown(self, key: AccessKey) -> Key:
