@@ -7,6 +7,7 @@ from typing import NamedTuple
 from dynafs.access import SecretSealer
 from dynafs.admission.budget import ByteBudget
 from dynafs.catalog.access_keys import AccessKeys
+from dynafs.catalog.acls import BucketAcls
 from dynafs.catalog.bucket_access import BucketAccess
 from dynafs.catalog.bucket_deletion import BucketDeleter
 from dynafs.catalog.bucket_settings import BucketSettings
@@ -15,6 +16,8 @@ from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.commit_modes import CommitModes
 from dynafs.catalog.listing import ListingReader
 from dynafs.catalog.point_in_time import PastReader
+from dynafs.catalog.policies import BucketPolicies
+from dynafs.catalog.policy_support import PolicySupport
 from dynafs.catalog.public_access import PublicAccess
 from dynafs.catalog.quotas import Quotas
 from dynafs.catalog.usage import UsageReader
@@ -212,12 +215,7 @@ class Services:
         publisher = Publisher(self.committer, self.files, self.outcomes, self.quotas, clock)
         self.uploader = Uploader(self.committer, publisher, self.seats, chunker)
         self.versions = VersionLister(self.lister)
-        self.access_keys = AccessKeys(
-            self.records, self.committer, self.lister, clock, self.own_quorum,
-            SecretSealer(cluster.secret, [cluster.secret_previous] if cluster.secret_previous else []),
-        )  # fmt: skip
-        self.public_access = PublicAccess(self.access_keys, self.buckets, clock)
-        self.bucket_access = BucketAccess(self.access_keys, self.buckets, clock)
+        self._compose_access()
         self.assembly = AssemblyServices(
             self.files, self.chunks, self.references, self.committer, publisher, self.outcomes, self.quotas, clock,
             cluster.inline_limit_bytes, self._is_updated, renew_after_s,
@@ -228,6 +226,19 @@ class Services:
             self.cluster, self.buckets, self.committer, self.lister, self.public_access, clock, self.own_quorum,
             self.uploads.end_all,
         )  # fmt: skip
+
+    def _compose_access(self) -> None:
+        """Create what stores keys, ACLs and policies."""
+        cluster, clock, buckets, settings = self.settings.cluster, self.clock, self.buckets, self.bucket_settings
+        support = PolicySupport(self.cluster, self.consensus)
+        self.access_keys = AccessKeys(
+            self.records, self.committer, self.lister, clock, self.own_quorum,
+            SecretSealer(cluster.secret, [cluster.secret_previous] if cluster.secret_previous else []), support,
+        )  # fmt: skip
+        self.public_access = PublicAccess(self.access_keys, buckets, clock)
+        self.bucket_access = BucketAccess(self.access_keys, buckets, clock)
+        self.bucket_acls = BucketAcls(settings, self.public_access, support)
+        self.bucket_policies = BucketPolicies(self.cluster, support, buckets, settings, self.public_access, clock)
 
     def _make_committer(self) -> Committer:
         settings, cluster, store, decider = self.settings, self.cluster, self._store, self._decider
@@ -255,7 +266,8 @@ class Services:
         past = PastReader(self.lister, self.versions)
         self.history = HistoryGateway(self.buckets, self.bucket_settings, self.versions, past, self.gateway, self.clock)
         self.multipart = MultipartGateway(planner, self.uploads, self.open_uploads, self.clock)
-        self.authorize = Authorizer(self.bucket_access).authorize
+        self.authorizer = Authorizer(self.bucket_access, self.bucket_policies, self.gateway, self.clock)
+        self.authorize = self.authorizer.authorize
         catalog = Catalog(
             self.cluster, self.clock, self.gateway, self.buckets, self.bucket_settings, self.quotas, self.public_access,
             self.bucket_deleter, self.access_keys, self.versioning,

@@ -3,13 +3,12 @@
 Problem: one shared token lets every client read, write, delete and operate. Clients need keys with rights of their own,
 that expire and can be revoked, and links to single files for clients without a key.
 
-Rule: every request is an action (`actions.Action`) that needs one right (`rights.Right`); a key allows it or the
-request is refused. A key's secret is kept sealed, not hashed, because signatures are computed with it (signed URLs
-here, SigV4 of S3 clients).
+Rule: every request is an action (`actions.Action`) that needs one right (`rights.Right`) or a `policy` that allows it.
+A key's secret is kept sealed, not hashed, because signatures are computed with it (signed URLs here, SigV4 of S3
+clients).
 
 Alternatives: hashed secrets cannot verify signatures. Tokens that carry their rights (JWT) cannot be revoked before
-they expire. Roles and policy documents (AWS IAM) express more than a file store of this size needs; read, write and
-admin per bucket are what Garage's users work with.
+they expire.
 
 Tested by examples and properties in tests/access.
 """

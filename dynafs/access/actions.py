@@ -1,19 +1,31 @@
 """Actions: what a request does, whichever API it came through, and which right that takes."""
 
 from enum import Enum, unique
+from typing import Literal
 
-from dynafs.access.rights import Right
+from dynafs.access.rights import IN_BUCKETS, Right
 
 _OWN_KEY = True
+Target = Literal["file", "listing", "bucket", "cluster"]
+_ON_FILES = ("s3:GetObject", "s3:PutObject", "s3:DeleteObject", "s3:ListMultipart", "s3:AbortMultipart", "s3:Bypass")
+
+
+def _target_of(permission: str, right: Right) -> Target:
+    if right not in IN_BUCKETS:
+        return "cluster"
+    if permission.startswith(_ON_FILES):
+        return "file"
+    return "listing" if permission.startswith("s3:ListBucket") else "bucket"
 
 
 @unique
 class Action(Enum):
     """permission: its name in Amazon's policies, or one of ours where S3 has no such action. needs_key: the right must
-    be that of the caller's own key, not one that everyone has."""
+    be that of the caller's own key, not one that everyone has. target: what a request for it names."""
 
     GET_FILE = "s3:GetObject", Right.GET
     GET_FILE_METADATA = "s3:GetObject", Right.READ
+    GET_FILE_ATTRIBUTES = "s3:GetObjectAttributes", Right.GET
     PUT_FILE = "s3:PutObject", Right.WRITE
     DELETE_FILE = "s3:DeleteObject", Right.WRITE
     GET_FILE_ACL = "s3:GetObjectAcl", Right.READ, _OWN_KEY
@@ -46,6 +58,8 @@ class Action(Enum):
     LIST_UPLOADS = "s3:ListBucketMultipartUploads", Right.WRITE
     #: Its size, its change events, or an archive of it.
     READ_BUCKET = "s3:ListBucket", Right.READ
+    #: Whether it exists. Unlike a listing, this has no prefix.
+    HEAD_BUCKET = "s3:ListBucket", Right.LIST, False, "bucket"
 
     LIST_BUCKETS = "s3:ListAllMyBuckets", Right.ANY, _OWN_KEY
     CREATE_BUCKET = "s3:CreateBucket", Right.CREATE
@@ -90,5 +104,6 @@ class Action(Enum):
     AUTHENTICATED = "dynafs:Authenticated", Right.ANY, _OWN_KEY
     OPEN = "dynafs:Open", Right.OPEN
 
-    def __init__(self, permission: str, right: Right, needs_key: bool = False) -> None:  # noqa: FBT001, FBT002
+    def __init__(self, permission: str, right: Right, needs_key: bool = False, target: Target | None = None) -> None:  # noqa: FBT001, FBT002
         self.permission, self.right, self.needs_key = permission, right, needs_key
+        self.target = target or _target_of(permission, right)

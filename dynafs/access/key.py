@@ -5,6 +5,8 @@ from typing import Self
 
 import msgspec
 
+from dynafs.access.policy.parser import parse_policy, stored_policy
+from dynafs.access.policy.statements import Policy
 from dynafs.access.rights import (
     ALLOWED_BY,
     BUCKET_RIGHTS,
@@ -15,7 +17,7 @@ from dynafs.access.rights import (
     Right,
     given_by,
 )
-from dynafs.errors import RequestInvalid
+from dynafs.errors import PolicyInvalid, RequestInvalid
 from dynafs.files.name import FileName
 
 #: Its grants hold for requests without a credential: a bucket that it may read is public.
@@ -59,7 +61,8 @@ def check_key_id(key_id: str) -> str:
 class AccessKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """One key. sealed_secret: see `SecretSealer`; empty for the anonymous key.
 
-    grants: {bucket, prefix* or bucket/folder/: rights there}. expires_unix_ms: 0 for never.
+    grants: {bucket, prefix* or bucket/folder/: rights there}. expires_unix_ms: 0 for never. policy: its text, empty
+    for none. username: its name in policies, if that is not its id.
     """
 
     id: str
@@ -69,6 +72,13 @@ class AccessKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     expires_unix_ms: int = 0
     grants: dict[str, tuple[BucketRight, ...]] = {}
     rights: tuple[ClusterRight, ...] = ()
+    policy: str = ""
+    username: str = ""
+
+    @property
+    def parsed_policy(self) -> Policy | None:
+        """Its policy, if it has one."""
+        return stored_policy(self.policy) if self.policy else None
 
     @property
     def is_anonymous(self) -> bool:
@@ -135,6 +145,12 @@ class AccessKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         """Return the key after `rights` are taken from what it may do in the cluster."""
         return msgspec.structs.replace(self, rights=tuple(right for right in self.rights if right not in rights))
 
+    def with_policy(self, document: str) -> Self:
+        """Return the key with this policy, or with none if it is empty. Raises PolicyInvalid."""
+        if document and self.is_anonymous:
+            raise PolicyInvalid('requests without a key have no policy; use "Principal": "*" in that of the bucket')
+        return msgspec.structs.replace(self, policy=document and parse_policy(document).text)
+
     def _changed(self, scope: str, held: set[BucketRight]) -> Self:
         grants = {one: rights for one, rights in self.grants.items() if one != scope}
         if held:
@@ -144,6 +160,10 @@ class AccessKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         if len("".join(grants).encode()) > SCOPES_SIZE_BYTES_MAX:
             raise RequestInvalid("grants", f"the names in a key's grants take at most {SCOPES_SIZE_BYTES_MAX} bytes")
         return msgspec.structs.replace(self, grants=grants)
+
+
+#: The key of `http.token`, and of every client of a node that has none. No stored key can have its id.
+ROOT_KEY = AccessKey(id="token", grants={"*": ("admin",)}, rights=("operate",))
 
 
 def normal_scope(scope: str) -> str:

@@ -21,6 +21,7 @@ from dynafs.access import ANONYMOUS_ID, AccessKey, SecretSealer
 from dynafs.access.sealed_secret import NONCE_SIZE_BYTES
 from dynafs.access.stored_key import decode_key, encode_key
 from dynafs.catalog.listing import ListingReader
+from dynafs.catalog.policy_support import PolicySupport
 from dynafs.causality import Stamp
 from dynafs.coordinator.commit import UNSTAMPED, Committer
 from dynafs.coordinator.records import ReplicatedRecords
@@ -40,7 +41,7 @@ from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
 from dynafs.files.write_condition import IF_ABSENT, WriteCondition
 from dynafs.jobs.tasks import SharedTasks
 from dynafs.ports import Clock
-from dynafs.quorum import ANY_COPY, QuorumPolicy
+from dynafs.quorum import ALL_OWNERS, ANY_COPY, QuorumPolicy
 
 #: Seconds for which a node uses a key without reading its record again.
 LIFETIME_S = 5.0
@@ -83,9 +84,10 @@ class AccessKeys:
         clock: Clock,
         policy: QuorumPolicy,
         sealer: SecretSealer,
+        support: PolicySupport,
     ) -> None:
         self._records, self._committer, self._lister = records, committer, lister
-        self._clock, self._policy, self._sealer = clock, policy, sealer
+        self._clock, self._policy, self._sealer, self._support = clock, policy, sealer, support
         self._cached: OrderedDict[str, _CachedKey] = OrderedDict()
         #: ids without a key, apart from the others because strangers can invent any number of them
         self._missing: OrderedDict[str, _CachedKey] = OrderedDict()
@@ -135,9 +137,9 @@ class AccessKeys:
             record = await self._records.read(record_key, self._policy)
         except ReadQuorumLost:
             # A partitioned node accepts any copy of a key, as in available buckets. Without a copy, the error is the
-            # lost quorum, not a missing key.
+            # lost quorum, not a missing key. So it is for a key with a policy, which may have changed.
             record = await self._records.read(record_key, ANY_COPY)
-            if record.newest is None:
+            if record.newest is None or (record.newest.inline and decode_key(record.newest.inline).policy):
                 raise
         newest = record.newest
         known = self._opened(newest.inline) if newest is not None and newest.inline is not None else None
@@ -230,13 +232,13 @@ class AccessKeys:
         """Create or replace a key. secret: sealed into it; empty keeps the sealed one. Raises WriteQuorumLost."""
         if secret:
             key = self.with_secret(key, secret)
-        await self._commit(key.id, self._draft(key))
+        await self._commit(key.id, self._draft(key), quorum=await self._prepare(None, key))
 
     async def change(self, key_id: str, change: Callable[[AccessKey | None], AccessKey | None]) -> AccessKey | None:
         """Replace a key by what `change` returns for it, and return that.
 
         change: gets None if there is no such key, and may return None to leave it as it is. Raises what `change`
-        raises, Overloaded, QuorumError.
+        raises, NotSafe, Overloaded, QuorumError.
         """
         for _ in range(ATTEMPTS_MAX):
             newest = (await self._records.read(FileName.of_access_key(key_id).key, self._policy)).newest
@@ -244,11 +246,11 @@ class AccessKeys:
             changed = change(found)
             if changed is None or changed == found:
                 return found
-            condition = IF_ABSENT
+            condition, quorum = IF_ABSENT, await self._prepare(found, changed)
             if found is not None and newest is not None:
                 condition = WriteCondition(if_match='""', upload_id=newest.upload_id)
             try:
-                await self._commit(key_id, self._draft(changed), condition)
+                await self._commit(key_id, self._draft(changed), condition, quorum)
             except (PreconditionFailed, OutcomeUnknown):
                 continue
             except NotSupported:
@@ -256,6 +258,16 @@ class AccessKeys:
                 await self._commit(key_id, self._draft(changed))
             return changed
         raise Overloaded(f"too many clients change the key {key_id}")
+
+    async def _prepare(self, old: AccessKey | None, new: AccessKey) -> QuorumPolicy:
+        """Make sure that no node overlooks a key's policy, and return the quorum for the write. Raises NotSafe."""
+        if new.policy or new.username:
+            await self._support.enable()
+        if old is None or _has_deny(old) or not _has_deny(new):
+            return self._policy
+        # A partitioned node trusts any copy that has no policy.
+        self._support.check_first_deny(f"key {new.id}")
+        return self._policy.asking(w=ALL_OWNERS)
 
     def _draft(self, key: AccessKey) -> Version:
         upload_id = self._clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
@@ -271,13 +283,15 @@ class AccessKeys:
         await self.show(key_id)
         await self._commit(key_id, Version(UNSTAMPED, VersionKind.TOMBSTONE))
 
-    async def _commit(self, key_id: str, draft: Version, condition: WriteCondition | None = None) -> None:
+    async def _commit(
+        self, key_id: str, draft: Version, condition: WriteCondition | None = None, quorum: QuorumPolicy | None = None
+    ) -> None:
         self._drop(key_id)
         record_key = FileName.of_access_key(key_id).key
         if condition is None:
-            await self._committer.commit(record_key, draft, self._policy)
+            await self._committer.commit(record_key, draft, quorum or self._policy)
         else:
-            await self._committer.commit_if(record_key, draft, condition, self._policy)
+            await self._committer.commit_if(record_key, draft, condition, quorum or self._policy)
         self._drop(key_id)
         self._listed = _Listed(None, 0.0)
 
@@ -294,3 +308,7 @@ class AccessKeys:
         """Return the key with its secret sealed by the current cluster secret, None if that cannot be done."""
         secret = None if key is None else self._sealer.open(key.id, key.sealed_secret)
         return None if key is None or secret is None else self.with_secret(key, secret)
+
+
+def _has_deny(key: AccessKey) -> bool:
+    return key.parsed_policy is not None and key.parsed_policy.has_deny

@@ -6,12 +6,38 @@ from collections.abc import Mapping
 from dynafs.errors import BucketInUse, NotSafe, failure_code
 from dynafs.membership.cluster import Cluster
 from dynafs.ports.peers import R
-from dynafs.wire.messages import Question
+from dynafs.wire.messages import DrainCommits, Drained, Question
+from dynafs.wire.ring import encode_ring_state
 
 
 def check_all_up(cluster: Cluster, doing: str) -> None:
     """Raise NotSafe if a member is down. doing: the operation, for the message."""
     _refuse(doing, {node: "down" for node in cluster.others if not cluster.is_up(node)})
+
+
+def older_members(cluster: Cluster) -> list[str]:
+    """Return the members that are not known to support `drain_all_members`."""
+    return sorted(node for node in cluster.others if cluster.membership.wire_version(node) < DrainCommits.since)
+
+
+def check_all_upgraded(cluster: Cluster, doing: str, feature: str) -> None:
+    """Raise NotSafe if a member is down or too old. doing, feature: for the message."""
+    check_all_up(cluster, doing)
+    if old := older_members(cluster):
+        raise NotSafe(doing, [f"upgrade {', '.join(old)} first: {feature} needs wire version {DrainCommits.since}"])
+
+
+async def drain_all_members(cluster: Cluster, doing: str, bucket: str) -> dict[str, Drained]:
+    """Make all members learn the ring, drop the bucket from their caches and finish its commits in flight. Raises what
+    `ask_all_members` raises."""
+    while True:
+        state = cluster.view.state
+        replies = await ask_all_members(cluster, doing, bucket, DrainCommits(bucket), encode_ring_state(state))
+        # A later ring may have more members.
+        ahead = [node for node, reply in replies.items() if reply.ring_version > state.version]
+        if not ahead:
+            return replies
+        await cluster.catch_up(ahead)
 
 
 async def ask_all_members(

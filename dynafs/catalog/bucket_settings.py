@@ -7,7 +7,7 @@ that it has read: of two clients that change different settings at the same time
 
 import hashlib
 from collections import OrderedDict
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
 from dynafs.catalog.buckets import CREATED, Buckets, created_ms
@@ -19,7 +19,7 @@ from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
 from dynafs.files.write_condition import WriteCondition
 from dynafs.jobs.tasks import SharedTasks
 from dynafs.ports import Clock
-from dynafs.quorum import QuorumPolicy
+from dynafs.quorum import ALL_OWNERS, QuorumPolicy
 
 #: Seconds for which a node uses settings without reading them again.
 LIFETIME_S = 5.0
@@ -41,10 +41,14 @@ class _Cached(NamedTuple):
 
 def stored_setting(name: str, value: str) -> str:
     """Return a setting as it is stored. value: JSON in one line. Raises RequestInvalid for one that is too large."""
-    value = value.replace("\x7f", r"\u007f")  # the only control character that encoders leave as it is
+    value = _escaped(value)
     if len(value.encode()) > SETTING_SIZE_BYTES_MAX:
         raise RequestInvalid(name, f"a bucket keeps at most {SETTING_SIZE_BYTES_MAX} bytes of it")
     return value
+
+
+def _escaped(value: str) -> str:
+    return value.replace("\x7f", r"\u007f")  # the only control character that encoders leave as it is
 
 
 def setting_etag(settings: Mapping[str, str], name: str) -> str:
@@ -63,6 +67,8 @@ class BucketSettings:
         self._policy = policy
         self._cached: OrderedDict[str, _Cached] = OrderedDict()
         self._reads = SharedTasks[Mapping[str, str]]()
+        #: called with a bucket whose settings this node may have changed
+        self.observers: list[Callable[[str], None]] = []
 
     async def find(self, bucket: str) -> Mapping[str, str]:
         """Return a bucket's settings, up to `LIFETIME_S` old. Raises NotFound, ReadQuorumLost."""
@@ -97,6 +103,21 @@ class BucketSettings:
         the bucket, PreconditionFailed, QuorumError.
         """
         value = stored_setting(name, value)
+
+        def changes(settings: Mapping[str, str]) -> dict[str, str]:
+            failure = None if only_if is None else only_if.failure_of_etag(setting_etag(settings, name))
+            if failure and settings.get(name, "") != value:
+                raise failure
+            return {name: value}
+
+        await self.update(bucket, changes)
+
+    async def update(
+        self, bucket: str, changes: Callable[[Mapping[str, str]], Mapping[str, str]], *, at_all_owners: bool = False
+    ) -> Mapping[str, str]:
+        """Atomically replace the settings that `changes` returns for the current ones, and return all. The caller
+        limits their size. at_all_owners: write them to every owner, even if unchanged. Raises like `change`."""
+        quorum = self._policy.asking(w=ALL_OWNERS) if at_all_owners else self._policy
         for _ in range(ATTEMPTS_MAX):
             version = await self._version(bucket)
             if version.etag:
@@ -104,25 +125,23 @@ class BucketSettings:
                 self._buckets.drop(bucket)
                 await self._buckets.find_open(bucket)
                 continue
-            if version.metadata.get(name, "") == value:
-                return
-            if only_if is not None and (failure := only_if.failure_of_etag(setting_etag(version.metadata, name))):
-                raise failure
-            settings = {CREATED: str(created_ms(version)), **version.metadata, name: value}
-            if not value:
-                del settings[name]
+            merged = {**version.metadata, **changes(version.metadata)}
+            settings = {name: _escaped(value) for name, value in merged.items() if value}
+            if settings == version.metadata and not at_all_owners:
+                return settings
+            settings = {CREATED: str(created_ms(version)), **settings}
             draft = Version(
                 UNSTAMPED, VersionKind.FILE, self._clock.random_bytes(UPLOAD_ID_SIZE_BYTES), metadata=settings,
                 inline=version.inline,
             )  # fmt: skip
             condition = WriteCondition(if_match='""', upload_id=version.upload_id)
             try:
-                await self._committer.commit_if(FileName.of_bucket(bucket).key, draft, condition, self._policy)
+                await self._committer.commit_if(FileName.of_bucket(bucket).key, draft, condition, quorum)
             except (PreconditionFailed, OutcomeUnknown):
                 continue
             finally:
                 self._drop(bucket)
-            return
+            return settings
         raise Overloaded(f"too many clients change the settings of bucket {bucket}")
 
     async def swap(self, bucket: str, name: str, old: str, new: str) -> None:
@@ -151,3 +170,5 @@ class BucketSettings:
         """Read the settings again for the next request."""
         self._cached.pop(bucket, None)
         self._reads.drop(bucket)
+        for observer in self.observers:
+            observer(bucket)

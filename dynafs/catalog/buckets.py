@@ -50,6 +50,8 @@ CLOSING_MS_MAX = 30_000
 MAKER = "maker"
 #: In the metadata of a bucket's record, once the record was replaced: Unix milliseconds of the bucket's creation.
 CREATED = "created_unix_ms"
+#: In the metadata of a bucket's record while its access policy may have a Deny; see `policies`.
+GUARD = "policy_guard"
 
 
 def created_ms(version: Version) -> int:
@@ -63,17 +65,19 @@ class _Known(NamedTuple):
     policy: StoredPolicy
     maker: str
     versioning: Versioning | None
+    is_unguarded: bool
 
 
 class BucketState(NamedTuple):
     """A bucket's policy, and the version of its record. While the bucket is being deleted, the version has an ETag.
 
-    doubt: why the record's versioning may be out of date, if it may.
+    doubt: why the record's versioning may be out of date, if it may. lost: why it was not read at a quorum.
     """
 
     policy: StoredPolicy
     version: Version
     doubt: ReadQuorumLost | None = None
+    lost: ReadQuorumLost | None = None
 
     @property
     def versioning(self) -> Versioning:
@@ -192,6 +196,11 @@ class Buckets:
         known = self._known.get(bucket)
         return known.maker if known is not None else (await self.read(bucket)).version.metadata.get(MAKER, "")
 
+    def is_unguarded(self, bucket: str) -> bool:
+        """Return whether a bucket is known, without a read, to have no `GUARD`."""
+        known = self._known.get(bucket)
+        return known is not None and known.is_unguarded
+
     def cached_versioning(self, bucket: str) -> Versioning | None:
         """Return how a bucket keeps history, None if that takes a read."""
         known = self._known.get(bucket)
@@ -221,17 +230,20 @@ class Buckets:
     async def read(self, bucket: str) -> BucketState:
         """Return the bucket's state, past the cache. Raises NotFound, ReadQuorumLost."""
         drops = self.drops
-        record, doubt = await self._read(FileName.of_bucket(bucket).key)
+        record, lost = await self._read(FileName.of_bucket(bucket).key)
         version = record.newest
         if version is None or not version.is_file or version.inline is None:
             raise NotFound("bucket", bucket)
         policy = msgspec.json.decode(version.inline, type=StoredPolicy)
-        if policy.is_available or not self._cluster.view.state.has_history:
-            doubt = None
-        state = BucketState(_chosen_for(policy, policy.n or self._founding.n), version, doubt)
+        ring = self._cluster.view.state
+        doubt = lost if ring.has_history and not policy.is_available else None
+        state = BucketState(_chosen_for(policy, policy.n or self._founding.n), version, doubt, lost)
         if not state.is_closing and drops == self.drops and self._cluster.is_member:
             versioning = None if doubt or state.versioning.switch_id else state.versioning
-            self._known[bucket] = _Known(state.policy, version.metadata.get(MAKER, ""), versioning)
+            # A single copy may come from a restored disk, so it is not trusted for good.
+            is_sure = lost is None or not ring.has_policies or self.is_unguarded(bucket)
+            is_unguarded = is_sure and GUARD not in version.metadata
+            self._known[bucket] = _Known(state.policy, version.metadata.get(MAKER, ""), versioning, is_unguarded)
             if len(self._known) > CACHED_MAX:
                 self._known.popitem(last=False)
         return state

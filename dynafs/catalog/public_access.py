@@ -26,11 +26,20 @@ class PublicAccess:
 
     async def rights(self, bucket: str) -> frozenset[Right]:
         """Return what everyone may do, past the cache. Raises ReadQuorumLost."""
+        return (await self._everyone()).rights_in(bucket)
+
+    async def has_any(self, bucket: str) -> bool:
+        """Return whether everyone has a right in the bucket or in a folder, past the cache. Raises ReadQuorumLost."""
+        key = await self._everyone()
+        return bool(key.rights_in(bucket) or key.folders_in(bucket))
+
+    async def _everyone(self) -> AccessKey:
+        now_ms = self._clock.wall_ms()
         try:
             key = await self._keys.show(ANONYMOUS_ID)
         except NotFound:
-            return frozenset()
-        return frozenset() if key.is_expired(self._clock.wall_ms()) else key.rights_in(bucket)
+            return new_anonymous_key(now_ms)
+        return new_anonymous_key(now_ms) if key.is_expired(now_ms) else key
 
     async def is_set(self, bucket: str, rights: Sequence[BucketRight]) -> bool:
         """Return whether everyone has these rights and no others. Raises ReadQuorumLost."""
@@ -67,8 +76,15 @@ class PublicAccess:
             await self._check_bucket(bucket)
 
     async def withdraw(self, bucket: str) -> None:
-        """Take the rights that everyone has in this bucket alone. Raises QuorumError."""
-        await self._keys.change(ANONYMOUS_ID, lambda key: None if key is None else _granting(key, bucket, ()))
+        """Take the rights that everyone has in this bucket alone, and in its folders. Raises QuorumError."""
+
+        def changed(key: AccessKey | None) -> AccessKey | None:
+            if key is None:
+                return None
+            grants = {scope: held for scope, held in key.grants.items() if scope.partition("/")[0] != bucket}
+            return msgspec.structs.replace(key, grants=grants)
+
+        await self._keys.change(ANONYMOUS_ID, changed)
 
     async def _check_bucket(self, bucket: str) -> None:
         """Withdraw the rights if the bucket was deleted meanwhile. Raises NotFound, BucketClosing."""

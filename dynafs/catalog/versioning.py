@@ -24,7 +24,7 @@ from types import MappingProxyType
 
 from msgspec.structs import replace
 
-from dynafs.catalog.all_members import ask_all_members, check_all_up
+from dynafs.catalog.all_members import check_all_upgraded, drain_all_members
 from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.commit_modes import CommitModes
@@ -47,8 +47,7 @@ from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
 from dynafs.ports import Clock
 from dynafs.ring.transition import RingState
-from dynafs.wire.messages import DrainCommits, Drained
-from dynafs.wire.ring import encode_ring_state
+from dynafs.wire.messages import Drained
 
 log = get_logger()
 
@@ -125,10 +124,7 @@ class VersioningSwitch:
         self._check_members(bucket)
 
     def _check_members(self, bucket: str) -> None:
-        cluster, since = self._cluster, DrainCommits.since
-        check_all_up(cluster, _doing(bucket))
-        if old := sorted(node for node in cluster.others if cluster.membership.wire_version(node) < since):
-            raise NotSafe(_doing(bucket), [f"upgrade {', '.join(old)} first: versioning needs wire version {since}"])
+        check_all_upgraded(self._cluster, _doing(bucket), "versioning")
 
     async def _prepare(self, bucket: str, policy: BucketPolicy) -> None:
         """Check that a switch can succeed, before it disturbs writers or rules out a downgrade."""
@@ -172,16 +168,7 @@ class VersioningSwitch:
 
     async def _drain(self, bucket: str, current: Versioning, wanted: Versioning) -> Versioning:
         """Drain the bucket's commits at all members, and return `wanted` with the times from which it applies."""
-        while True:
-            state = self._cluster.view.state
-            replies = await ask_all_members(
-                self._cluster, _doing(bucket), bucket, DrainCommits(bucket), encode_ring_state(state)
-            )
-            # A later ring may have more members.
-            ahead = [node for node, reply in replies.items() if reply.ring_version > state.version]
-            if not ahead:
-                break
-            await self._cluster.catch_up(ahead)
+        replies = await drain_all_members(self._cluster, _doing(bucket), bucket)
         if not current.is_versioned:
             wanted = replace(wanted, floor=self._floor(bucket, replies))
         if wanted.is_enabled and not current.is_enabled:

@@ -9,6 +9,8 @@ from dynafs.errors.access import (
     Forbidden,
     KeyExists,
     OriginRefused,
+    PolicyInvalid,
+    PublicAccessBlocked,
     Unauthorized,
 )
 from dynafs.errors.client import (
@@ -182,10 +184,12 @@ __all__ = [
     "PeerTimeout",
     "PeerUnreachable",
     "PlanOutdated",
+    "PolicyInvalid",
     "PolicyRefused",
     "PreconditionFailed",
     "Promised",
     "ProtocolError",
+    "PublicAccessBlocked",
     "QuorumError",
     "QuotaExceeded",
     "RangeNotSatisfiable",

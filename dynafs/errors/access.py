@@ -1,5 +1,8 @@
 """Authentication and origin errors."""
 
+from collections.abc import Sequence
+
+from dynafs.errors.requests import RequestInvalid
 from dynafs.errors.root import DynafsError
 
 
@@ -25,12 +28,30 @@ class Forbidden(DynafsError):
 
     code = "forbidden"
 
-    def __init__(self, right: str, bucket: str = "") -> None:
+    def __init__(self, right: str, bucket: str = "", reason: str = "") -> None:
         where = f" in bucket {bucket}" if bucket else " of the cluster"
-        lack = f"the key lacks the right to {right}{where}"
+        lack = reason or f"the key lacks the right to {right}{where}"
         super().__init__(
             "this needs http.token, not an access key" if right == "token" else lack, right=right, bucket=bucket
         )
+
+
+class PublicAccessBlocked(Forbidden):
+    """The public access block of the bucket forbids this ACL or policy."""
+
+    def __init__(self, bucket: str, switch: str) -> None:
+        super().__init__("admin", bucket, f"{switch} in the public access block of bucket {bucket} does not allow this")
+
+
+class PolicyInvalid(RequestInvalid):
+    """An access policy is malformed, too large, or uses something that is not supported; `path` names the place."""
+
+    def __init__(self, reason: str, at: Sequence[str | int] = (), line: int = 0, column: int = 0) -> None:
+        """line, column: of a syntax error, from 1."""
+        path = "".join(f"[{one}]" if isinstance(one, int) else f".{repr(one[:100])[1:-1]}" for one in at)[1:]
+        message = f"{path}: {reason}" if path else reason
+        super().__init__("policy", message, at=list(at), path=path, line=line, column=column)
+        self.reason, self.at, self.path, self.line, self.column = reason, tuple(at), path, line, column
 
 
 class KeyExists(DynafsError):

@@ -1,11 +1,21 @@
 """Settings of a bucket that restrict the ACLs and policies which S3 clients may set."""
 
+from collections.abc import Mapping
 from typing import Literal
+
+import msgspec
 
 #: The bucket's settings: a sorted list of the switches that are on, and one choice.
 SWITCHES, OWNERSHIP = "public_access_block", "ownership"
+#: The setting in which nodes before wire version 5 keep the text of a policy that they have turned into a public grant.
+LEGACY_POLICY = "policy"
 
 AclSwitch = Literal["BlockPublicAcls", "IgnorePublicAcls"]
 PolicySwitch = Literal["BlockPublicPolicy", "RestrictPublicBuckets"]
 Switch = Literal[AclSwitch, PolicySwitch]
 Ownership = Literal["BucketOwnerEnforced", "BucketOwnerPreferred", "ObjectWriter"]
+
+
+def switches_of(settings: Mapping[str, str]) -> frozenset[str]:
+    """Return the switches of a bucket's public access block that are on."""
+    return msgspec.json.decode(settings.get(SWITCHES, "[]"), type=frozenset[str])

@@ -1,40 +1,177 @@
-"""The one place that decides whether a request is allowed."""
+"""The one place that decides whether a request is allowed: it reads what `evaluate` needs, and no more."""
 
-from dynafs.access import ANONYMOUS_ID, AccessKey, Action
+from collections.abc import AsyncIterator, Iterable, Mapping
+from contextlib import suppress
+
+from dynafs.access import ANONYMOUS_ID, AccessKey, Action, Right
+from dynafs.access.key import ROOT_KEY
+from dynafs.access.policy import NO_CONTEXT, Decision, Policy, RequestContext
+from dynafs.access.policy.bucket_rules import NO_RULES, BucketRules, rules_of
+from dynafs.access.policy.evaluation import UNMATCHED, decided_by, evaluate, facts_of
+from dynafs.access.policy.reach import denying_reads, is_listed, named_folders
+from dynafs.access.policy.request import Request
 from dynafs.access.rights import IN_BUCKETS
 from dynafs.catalog.bucket_access import BucketAccess
-from dynafs.errors import Forbidden, Unauthorized
+from dynafs.catalog.buckets import MAKER
+from dynafs.catalog.policies import BucketPolicies
+from dynafs.errors import Forbidden, NotFound, RequestInvalid, Unauthorized, VersionIsMarker
+from dynafs.files import FileName, Version
+from dynafs.files.tags import decoded_tags
+from dynafs.files.version import TAGS_FIELD
+from dynafs.gateway.files import FileGateway
+from dynafs.ports import Clock
 
-#: The key of `http.token`, and of every client of a node that has none. No stored key can have its id.
-ROOT_KEY = AccessKey(id="token", grants={"*": ("admin",)}, rights=("operate",))
-#: The key of a client without a credential while nothing is public. It does not even learn which buckets exist.
+__all__ = ["NO_KEY", "ROOT_KEY", "Authorizer"]
+
+#: The key of a client without a credential while there is no anonymous key. It does not learn which buckets exist.
 NO_KEY = AccessKey(id=ANONYMOUS_ID)
+PAGE_BUCKETS = 1000
 
 
 class Authorizer:
     """Authorizes the requests of all APIs."""
 
-    def __init__(self, access: BucketAccess) -> None:
-        self._access = access
+    def __init__(self, access: BucketAccess, policies: BucketPolicies, files: FileGateway, clock: Clock) -> None:
+        self._access, self._policies, self._files, self._clock = access, policies, files, clock
 
-    async def authorize(self, key: AccessKey, action: Action, bucket: str = "", path: str | None = None) -> None:
-        """Raise Forbidden, or Unauthorized for a client without a credential, unless the key may take the action.
+    async def authorize(
+        self,
+        key: AccessKey,
+        action: Action,
+        bucket: str = "",
+        path: str | None = None,
+        context: RequestContext = NO_CONTEXT,
+        *,
+        file: Version | None = None,
+    ) -> None:
+        """Raise Forbidden, or Unauthorized for a client without a credential, unless `decide` allows the request.
 
-        bucket: empty for the cluster. path: of the file, or the prefix of a listing. It is None for the bucket itself,
-        and in a router's early check of a request whose names are not parsed yet; each of them is authorized again.
-        Grants cover whole buckets, so no rule depends on the path. Raises what `BucketAccess.allows` raises.
+        Raises NotFound instead for a missing bucket, if the caller may create it or is a visitor of a cluster with
+        public grants, who should see which links are broken.
         """
-        del path
-        if key is ROOT_KEY:
+        decision = await self.decide(key, action, bucket, path, context, file=file)
+        if decision.is_allowed:
             return
         right = action.right
-        if not (action.needs_key and key.is_anonymous):
-            if key.allows(right, bucket):
-                return
-            if key is not NO_KEY and await self._access.allows(key, right, bucket, is_own=action.needs_key):
-                return
+        if decision is UNMATCHED and right in IN_BUCKETS:
+            is_visitor = key is not NO_KEY and not action.needs_key and right is not Right.CREATE
+            if is_visitor if key.is_anonymous else key.allows(Right.CREATE, bucket):
+                await self._access.maker(bucket)
         if key.is_anonymous:
             raise Unauthorized(
                 "a key is needed: send Authorization: Bearer ID.SECRET, or this node's http.token instead of ID.SECRET"
             )
-        raise Forbidden(right, bucket if right in IN_BUCKETS else "")
+        # The statement's name is left out: the caller may have no right to read the policy.
+        reason = "" if decision is UNMATCHED else f"{action.permission}: {decision._replace(sid='').reason}"
+        raise Forbidden(right, bucket if right in IN_BUCKETS else "", reason)
+
+    async def decide(
+        self,
+        key: AccessKey,
+        action: Action,
+        bucket: str = "",
+        path: str | None = None,
+        context: RequestContext = NO_CONTEXT,
+        *,
+        file: Version | None = None,
+    ) -> Decision:
+        """Return whether the key may take the action, and why. Raises ReadQuorumLost if that cannot be known.
+
+        bucket: empty for the cluster. path: of the file, or the prefix of a listing. It is None for the bucket itself,
+        and in an early check of a request whose names are not parsed yet; each of them is authorized again. file: the
+        version whose tags count; without it, they are read if a statement needs them.
+        """
+        request = Request(
+            action, bucket, path, context, self._clock.wall_ms(), None if file is None else _tags_of(file)
+        )
+        if action.target == "cluster":
+            decision = evaluate(key, request)
+            if decision.is_allowed and action is Action.GET_CHUNK:
+                return await self._denying_chunks(key, request) or decision
+            return decision
+        # Each step reads more, so a grant does not depend on records that could only add to it.
+        rules = (await self._policies.find(bucket)).rules if self._policies.may_deny(bucket) else NO_RULES
+        if key.policy or rules.policy:
+            await self._read_tags(key, request, rules)
+        decision = evaluate(key, request, rules)
+        if decision.is_allowed or decision.source in ("key_policy", "bucket_policy"):
+            return decision
+        everyone, maker = None, ""
+        if not key.is_anonymous:
+            everyone = None if action.needs_key else await self._access.everyone()
+            with suppress(NotFound):
+                maker = await self._access.maker(bucket)
+            if (decision := evaluate(key, request, rules, everyone, maker)).is_allowed:
+                return decision
+        rules, doubt = await self._policies.find(bucket)
+        if doubt is not None:
+            raise doubt.with_traceback(None)
+        await self._read_tags(key, request, rules)
+        return evaluate(key, request, rules, everyone, maker)
+
+    async def _read_tags(self, key: AccessKey, request: Request, rules: BucketRules) -> None:
+        """Add the file's tags to a request whose decision depends on them."""
+        asking = [one for one in (key.parsed_policy, rules.policy) if one and one.reads_file_tags]
+        if not asking or request.tags is not None or request.path is None or request.action.target != "file":
+            return
+        version_ids, facts = request.context("s3:versionid"), facts_of(key, request)
+        if version_ids is not None and any(one.needs_tags(facts) for one in asking):
+            try:
+                name = FileName.parse(request.bucket, request.path)
+                request.tags = _tags_of(await self._files.newest(name, *version_ids[:1]))
+            except (NotFound, VersionIsMarker, RequestInvalid):
+                request.tags = {}
+
+    async def _denying_chunks(self, key: AccessKey, request: Request) -> Decision | None:
+        """Return a Deny on reading any file, since a chunk does not tell which files it belongs to."""
+        if not self._policies.support.is_enabled:
+            return None
+        own = key.parsed_policy
+        async for bucket, version in self._all_buckets():
+            for policy in (own, rules_of(bucket, version.metadata).policy):
+                if policy and (found := denying_reads(key, bucket, policy, request.context, request.now_ms)):
+                    return decided_by("key_policy" if policy is own else "bucket_policy", found)._replace(scope=bucket)
+        return None
+
+    async def _all_buckets(self) -> AsyncIterator[tuple[str, Version]]:
+        after: bytes | None = b""
+        while after is not None:
+            page = await self._files.list_buckets("", "", after, PAGE_BUCKETS)
+            for row in page.files:
+                yield row
+            after = page.after
+
+    async def policies(self, key: AccessKey, bucket: str) -> tuple[Policy, ...]:
+        """Return the policies behind a decision that was just made in a bucket. Raises ReadQuorumLost."""
+        is_guarded = self._policies.may_deny(bucket)
+        rules = (await self._policies.find(bucket)).rules if is_guarded else self._policies.last_known(bucket)
+        return tuple(filter(None, (key.parsed_policy, rules.policy)))
+
+    async def listed(
+        self, key: AccessKey, rows: Iterable[tuple[str, Version]], context: RequestContext = NO_CONTEXT
+    ) -> list[tuple[str, Version]]:
+        """Return those rows of a listing of buckets that a key has made, or may list some of by itself."""
+        now_ms = self._clock.wall_ms()
+        return [
+            (name, one)
+            for name, one in rows
+            if one.metadata.get(MAKER) == key.id or is_listed(key, name, one.metadata, context, now_ms)
+        ]
+
+    async def folders(self, key: AccessKey, bucket: str, context: RequestContext = NO_CONTEXT) -> list[str]:
+        """Return the topmost prefixes that a key may list; the empty one is the root. Raises ReadQuorumLost."""
+        if (await self.decide(key, Action.LIST_FILES, bucket, "", context)).is_allowed:
+            return [""]
+        candidates = {*key.folders_in(bucket), *(await self._access.everyone() or NO_KEY).folders_in(bucket)}
+        for policy in await self.policies(key, bucket):
+            candidates.update(named_folders(key, bucket, policy))
+        found: list[str] = []
+        for prefix in sorted(candidates):
+            is_covered = prefix.startswith(tuple(found)) or f"{prefix}/" in candidates
+            if not is_covered and (await self.decide(key, Action.LIST_FILES, bucket, prefix, context)).is_allowed:
+                found.append(prefix)
+        return found
+
+
+def _tags_of(version: Version) -> Mapping[str, str]:
+    return decoded_tags(version.metadata.get(TAGS_FIELD, ""))

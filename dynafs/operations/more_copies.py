@@ -19,13 +19,14 @@ def check_versions(state: RingState, plan: Plan, wire_version: Callable[[str], i
 
     wire_version: of a node, 0 if unknown. A newcomer may be unknown, since the commit requires that it answers.
     """
-    if not (state.has_variable_n or state.has_history):
+    if not (state.has_variable_n or state.is_upgrade_final):
         return
     what, staying = str(state.staged[-1]), plan.after.zones.keys()
     # The members were checked when the upgrade became final, and their directories allow no downgrade since.
     members = set() if state.is_upgrade_final else set(state.nodes)
     if old := sorted(node for node in members | staying if 0 < wire_version(node) < VARIABLE_N_SINCE):
-        feature = "a raised number of copies" if state.has_variable_n else "versioning"
+        used = "versioning" if state.has_history else "a policy"
+        feature = "a raised number of copies" if state.has_variable_n else used
         raise ChangeRefused(what, f"upgrade {', '.join(old)} first: {feature} needs wire version {VARIABLE_N_SINCE}")
     if unknown := sorted(node for node in members & staying if not wire_version(node)):
         raise ChangeRefused(what, f"start {', '.join(unknown)} first: the version of every member has to be checked")

@@ -41,7 +41,7 @@ def recovered(
     keys = replace(state.keys, pinned={**state.keys.pinned, **pinned, **expelled})
     return RingState(
         state.version + VERSION_JUMP, ring, Step.MOVING, after, after.epoch, keys=keys, is_recovery=True,
-        has_raised_n=state.has_raised_n, has_history=state.has_history,
+        has_raised_n=state.has_raised_n, has_history=state.has_history, has_policies=state.has_policies,
     )  # fmt: skip
 
 

@@ -56,6 +56,7 @@ class RingState:
     keys: of nodes, and of those that were expelled. is_recovery: the transition is a `ring.recovery`.
     has_raised_n: a transition to more copies has begun at some time, so n may differ from the nodes' settings.
     has_history: versioning was enabled in some bucket at some time, or is about to be.
+    has_policies: likewise, a bucket or key got an access policy.
 
     Invariant: `next_ring` is set exactly if the step is not STABLE.
     """
@@ -70,6 +71,7 @@ class RingState:
     is_recovery: bool = False
     has_raised_n: bool = False
     has_history: bool = False
+    has_policies: bool = False
 
     def __post_init__(self) -> None:
         if (self.next_ring is None) != (self.step is Step.STABLE):
@@ -120,12 +122,16 @@ class RingState:
 
     @property
     def is_upgrade_final(self) -> bool:
-        """Whether the cluster has used a feature that nodes before wire version 5 would lose data over."""
-        return self.has_raised_n or self.has_history
+        """Whether the cluster has used a feature that nodes before wire version 5 would lose or expose data over."""
+        return self.has_raised_n or self.has_history or self.has_policies
 
     def with_history(self) -> "RingState":
         """Return the state in which buckets may be versioned."""
         return replace(self, version=self.version + 1, has_history=True)
+
+    def with_policies(self) -> "RingState":
+        """Return the state in which buckets and keys may have access policies."""
+        return replace(self, version=self.version + 1, has_policies=True)
 
     def readers(self, partition: int) -> tuple[str, ...]:
         """Return the owners to read from; a read needs r of them."""
@@ -196,7 +202,7 @@ class RingState:
         is_raised = self.has_raised_n or ring.n > self.ring.n
         return RingState(
             self.version + 1, self.ring, Step.MOVING, ring, ring.epoch, keys=keys, has_raised_n=is_raised,
-            has_history=self.has_history,
+            has_history=self.has_history, has_policies=self.has_policies,
         )  # fmt: skip
 
     def expelling(self, node: str, presented: Mapping[str, bytes], gossip_salt: bytes) -> "RingState":

@@ -20,7 +20,7 @@ from dynafs.ring.transition import RingState, Step
 from dynafs.wire.checksummed import unwrap, wrap
 
 STATE_FORMAT = 1
-#: The same layout. Nodes before wire version 5 refuse it; they would misread the number of copies, or history.
+#: The same layout. Nodes before wire version 5 refuse it; they would misread the number of copies, history or policies.
 VARIABLE_N_FORMAT, VARIABLE_N_SINCE = 2, 5
 STATE_SIZE_BYTES_MAX = 4 << 20
 MEMBERS_MAX = 4096
@@ -66,6 +66,7 @@ class _PackedState(msgspec.Struct, array_like=True):
     is_recovery: bool = False
     has_raised_n: bool = False
     has_history: bool = False
+    has_policies: bool = False
 
 
 _decoder = msgspec.msgpack.Decoder(_PackedState)
@@ -81,8 +82,9 @@ def encode_ring_state(state: RingState) -> bytes:
     packed = _PackedState(
         state.version, state.step, state.epoch_max, [_pack(ring) for ring in rings], staged, dict(state.keys.pinned),
         sorted(state.keys.expelled), state.keys.gossip_salt, state.is_recovery, state.has_raised_n, state.has_history,
+        state.has_policies,
     )  # fmt: skip
-    number = VARIABLE_N_FORMAT if state.has_variable_n or state.has_history else STATE_FORMAT
+    number = VARIABLE_N_FORMAT if state.has_variable_n or state.is_upgrade_final else STATE_FORMAT
     return wrap(number, msgspec.msgpack.encode(packed))
 
 
@@ -98,7 +100,7 @@ def decode_ring_state(data: bytes | bytearray | memoryview) -> RingState:
         keys = NodeKeys(packed.keys, frozenset(packed.expelled), packed.gossip_salt)
         return RingState(
             packed.version, rings[0], packed.step, next_ring, packed.epoch_max, staged, keys, packed.is_recovery,
-            packed.has_raised_n, packed.has_history,
+            packed.has_raised_n, packed.has_history, packed.has_policies,
         )  # fmt: skip
     except (msgspec.DecodeError, UnicodeDecodeError, IndexError, RingError) as error:
         raise RemoteProtocolError(f"a ring state cannot be decoded: {error}") from None

@@ -19,6 +19,8 @@ GETS = {("GET", "object", ""), ("HEAD", "object", ""), ("GET", "object", "attrib
 LISTS = {
     ("HEAD", "bucket", ""), *(("GET", "bucket", one) for one in ("", "list-type", "versions", "location", "versioning"))
 }  # fmt: skip
+#: What a policy allows with s3:ListBucket.
+POLICY_LISTS = {("HEAD", "bucket", ""), ("GET", "bucket", ""), ("GET", "bucket", "list-type")}
 
 
 def statement(actions: object, resources: object, **others: object) -> dict[str, object]:
@@ -53,7 +55,7 @@ async def test_everyone_may_do_what_the_owner_says(own) -> None:
     """One node for all of them, since its start takes longer than each."""
     server, s3 = own
     await _check_states(server, s3)
-    await _check_blocks(s3)
+    await _check_blocks(server, s3)
     await _check_mistakes_in_blocks(s3)
     await _check_ownership(s3)
     await _check_changes_at_the_same_time(s3)
@@ -69,23 +71,24 @@ async def _check_states(server, s3) -> None:
         (s3.put_bucket_acl, {"ACL": "public-read"}, GETS | LISTS),
         (s3.put_bucket_acl, {"ACL": "private"}, set()),
         (s3.put_bucket_policy, {"Policy": json.dumps(GET_POLICY)}, GETS),
-        (s3.put_bucket_policy, {"Policy": json.dumps(LIST_POLICY)}, LISTS),
-        (s3.put_bucket_policy, {"Policy": json.dumps(READ_POLICY)}, GETS | LISTS),
+        (s3.put_bucket_policy, {"Policy": json.dumps(LIST_POLICY)}, POLICY_LISTS),
+        (
+            s3.put_bucket_policy,
+            {"Policy": json.dumps(READ_POLICY)},
+            GETS | POLICY_LISTS | {("GET", "bucket", "location")},
+        ),
         (s3.delete_bucket_policy, {}, set()),
     ):
         await change(**own, **wanted)
         assert await _open_operations(server) == allowed, wanted
         grants = (await s3.get_bucket_acl(**own))["Grants"]
-        public = [{"Grantee": ALL_USERS, "Permission": "READ"}]
-        assert grants[:-1] == (public if allowed & LISTS else [])
-        assert (await s3.get_object_acl(**own, Key="x"))["Grants"][:-1] == (public if allowed & GETS else [])
+        public = [{"Grantee": ALL_USERS, "Permission": "READ"}] * (wanted.get("ACL") == "public-read")
+        assert grants[:-1] == (await s3.get_object_acl(**own, Key="x"))["Grants"][:-1] == public
         assert (await s3.get_bucket_policy_status(**own))["PolicyStatus"]["IsPublic"] is bool(allowed)
-        if not allowed:
-            assert await refusal(s3.get_bucket_policy(**own)) == ("NoSuchBucketPolicy", 404)
-        elif "Policy" in wanted:
+        if "Policy" in wanted:
             assert (await s3.get_bucket_policy(**own))["Policy"] == wanted["Policy"]
         else:
-            assert public_right((await s3.get_bucket_policy(**own))["Policy"].encode(), "own") == "read"
+            assert await refusal(s3.get_bucket_policy(**own)) == ("NoSuchBucketPolicy", 404)
     await _check_refused_acls(s3)
     await _check_public_writes(server, s3)
     await _check_other_keys(server, s3)
@@ -183,41 +186,50 @@ async def _open_operations(server) -> set[tuple[str, str, str]]:
             async with session.request(method, f"{native}/v1/{path}") as response:
                 assert (response.status == 200) is (same in found), (method, path, await response.text())
                 assert response.status in (200, 401)
-        for path in ("metadata/own/x", 'archives/own?names=["x"]'):
+        for path, needed in (("metadata/own/x", GETS), ("archives/own", GETS | POLICY_LISTS)):
             async with session.get(f"{native}/v1/{path}") as response:
-                assert response.status == (200 if found >= GETS | LISTS else 401)
+                assert response.status == (200 if found >= needed else 401)
     return found
 
 
-async def _check_blocks(s3) -> None:
-    """A block makes the bucket private, and refuses what would make it public; ACLs and policies apart."""
+async def _is_public(server, s3) -> bool:
+    """Return whether a visitor gets a file, with which the bucket's status must agree."""
+    async with ClientSession() as session, session.get(f"{server.url}/own/x") as response:
+        assert (await s3.get_bucket_policy_status(Bucket="own"))["PolicyStatus"]["IsPublic"] is response.ok
+        return response.ok
+
+
+async def _check_blocks(server, s3) -> None:
+    """For ACLs and for policies, one switch refuses new ones and another suspends them. Neither undoes the other."""
     own, names = (
         {"Bucket": "own"},
         ("BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets"),
     )
-    acl, policy = partial(s3.put_bucket_acl, **own, ACL="public-read"), json.dumps(READ_POLICY)
+    private, delete = partial(s3.put_bucket_acl, ACL="private"), s3.delete_bucket_policy
     assert (await refusal(s3.get_public_access_block(**own)))[0] == "NoSuchPublicAccessBlockConfiguration"
-    for switches, blocks_acl, blocks_policy in (
-        ((True, True, False, False), True, False), ((False, False, False, True), False, True),
-        ((True, True, True, True), True, True), ((False, False, False, False), False, False),
-    ):  # fmt: skip
-        await s3.delete_public_access_block(**own)
-        await acl()
-        block = dict(zip(names, switches, strict=True))
-        await s3.put_public_access_block(**own, PublicAccessBlockConfiguration=block)
-        assert (await s3.get_public_access_block(**own))["PublicAccessBlockConfiguration"] == block
-        assert (await s3.get_bucket_policy_status(**own))["PolicyStatus"]["IsPublic"] is not blocks_acl
-        for change, is_blocked in (
-            (acl, blocks_acl), (partial(s3.put_bucket_policy, **own, Policy=policy), blocks_policy)
-        ):  # fmt: skip
-            await s3.put_bucket_acl(**own, ACL="private")
-            if is_blocked:
-                assert await refusal(change()) == ("AccessDenied", 403)
-                assert change is not acl or await _refusal_of_acl(s3, "authenticated-read") == "AccessDenied"
+    for publish, withdraw, unrelated, refusing, suspending in (
+        (partial(s3.put_bucket_acl, ACL="public-read"), private, delete, *names[:2]),
+        (partial(s3.put_bucket_policy, Policy=json.dumps(READ_POLICY)), delete, private, *names[2:]),
+    ):
+        await publish(**own)
+        await unrelated(**own)
+        for switch in names:
+            block = {name: name == switch for name in names}
+            await s3.put_public_access_block(**own, PublicAccessBlockConfiguration=block)
+            assert (await s3.get_public_access_block(**own))["PublicAccessBlockConfiguration"] == block
+            assert await _is_public(server, s3) is (switch != suspending)
+            if switch == refusing:
+                assert await refusal(publish(**own)) == ("AccessDenied", 403)
             else:
-                await change()
-            assert (await s3.get_bucket_policy_status(**own))["PolicyStatus"]["IsPublic"] is not is_blocked
-    await s3.put_bucket_acl(**own, ACL="private")
+                await publish(**own)
+            assert switch != names[0] or await _refusal_of_acl(s3, "authenticated-read") == "AccessDenied"
+            assert await _is_public(server, s3) is (switch != suspending)
+        await s3.delete_public_access_block(**own)
+        assert await _is_public(server, s3)
+        await s3.put_public_access_block(**own, PublicAccessBlockConfiguration={suspending: True})
+        await withdraw(**own)
+        await s3.delete_public_access_block(**own)
+        assert not await _is_public(server, s3)
 
 
 async def _check_mistakes_in_blocks(s3) -> None:
@@ -288,6 +300,11 @@ async def _check_changes_at_the_same_time(s3) -> None:
 
 async def _check_deleted_buckets(server, s3) -> None:
     """A later bucket of the same name is private."""
+    keys = server.cluster.nodes["n1"].services.access_keys
+    await keys.change("anonymous", lambda key: key.with_grant("own-0/folder", ("read",)))
+    await s3.put_bucket_policy(Bucket="own-0", Policy=json.dumps(READ_POLICY).replace(":own", ":own-0"))
+    async with ClientSession() as session, session.get(f"{server.url}/own-0/x") as response:
+        assert response.status == 404
     await s3.delete_bucket(Bucket="own-0")
     await s3.create_bucket(Bucket="own-0")
     assert not (await s3.get_bucket_policy_status(Bucket="own-0"))["PolicyStatus"]["IsPublic"]
@@ -332,7 +349,7 @@ BUCKET, FILES = "arn:aws:s3:::own", "arn:aws:s3:::own/*"
         ([7], "NotImplemented"),
     ],
 )
-def test_policies_that_say_more_are_refused(statements: list[object], code: str) -> None:
+def test_policies_that_say_more_are_no_public_grant(statements: list[object], code: str) -> None:
     with pytest.raises(S3Error) as caught:
         public_right(json.dumps({"Version": "2012-10-17", "Statement": statements}).encode(), "own")
     assert caught.value.s3_code == code

@@ -126,6 +126,7 @@ _REFUSALS: Mapping[type[errors.DynafsError], tuple[int, str]] = {
     errors.HeadersTooLarge: (400, "RequestHeaderSectionTooLarge"),
     errors.TargetTooLong: (414, "InvalidURI"),
     errors.RequestMalformed: (400, "BadRequest"),
+    errors.PolicyInvalid: (400, "MalformedPolicy"),
     errors.RequestInvalid: (400, "InvalidArgument"),
     XmlRefused: (400, "MalformedXML"),
 }

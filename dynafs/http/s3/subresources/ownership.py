@@ -6,8 +6,9 @@ from typing import get_args
 import msgspec
 from aiohttp import web
 
+from dynafs.catalog.acls import IGNORED_ACL
+from dynafs.files.acl_controls import LEGACY_POLICY, Ownership
 from dynafs.files.acl_controls import OWNERSHIP as SETTING
-from dynafs.files.acl_controls import Ownership
 from dynafs.http.fields import Headers
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
@@ -38,7 +39,8 @@ class OwnershipOperations:
         services, bucket = self._services, call.bucket
         wanted = _wanted_in(await call.document(services, "OwnershipControls"))
         settings = await services.bucket_settings.read(bucket)
-        if wanted == WITHOUT_ACL and "policy" not in settings and await services.public_access.rights(bucket):
+        is_granted = LEGACY_POLICY not in settings and await services.public_access.rights(bucket)
+        if wanted == WITHOUT_ACL and (is_granted or IGNORED_ACL in settings):
             raise S3Error(
                 "InvalidBucketAclWithObjectOwnership",
                 f"Bucket cannot have ACLs set with ObjectOwnership's {WITHOUT_ACL} setting",

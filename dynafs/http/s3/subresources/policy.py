@@ -1,10 +1,7 @@
-"""Policies of buckets: only those that let everyone read or list, which most policies are for.
+"""Policies of buckets.
 
-    {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject",
-     "Resource": "arn:aws:s3:::photos/*"}]}
-
-A policy is a way to write down a right of the anonymous key, see `catalog.public_access`. Its text is kept, because
-clients compare it with their own.
+While a member is too old for policies, or down before the cluster's first one, those that only let everyone read or
+list a whole bucket are stored the way older nodes do it: as a public grant, with their text. See `catalog.acls`.
 """
 
 from collections.abc import Collection, Sequence
@@ -14,12 +11,16 @@ import msgspec
 from aiohttp import web
 
 from dynafs.access import BucketRight, Right
+from dynafs.access.policy import parse_policy
+from dynafs.access.policy.bucket_rules import policy_text
 from dynafs.access.rights import given_by
-from dynafs.config.user_files import without_bom
+from dynafs.catalog.policies import policy_etag
+from dynafs.errors import NotSafe
+from dynafs.files.acl_controls import LEGACY_POLICY
+from dynafs.http.access.audit import DETAILS
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.errors import S3Error
-from dynafs.http.s3.subresources.public_access_block import POLICY, set_public_rights
 from dynafs.services import Services
 
 GET, LIST, LOCATION = "s3:GetObject", "s3:ListBucket", "s3:GetBucketLocation"
@@ -41,37 +42,46 @@ class PolicyOperations:
         self._services = services
 
     async def show(self, call: S3Call) -> web.StreamResponse:
-        """Show the policy that was set, or one that says what everyone may do."""
+        """Show the policy as it was given."""
         bucket, services = call.bucket, self._services
-        stored = (await services.bucket_settings.read(bucket)).get(POLICY)
-        text = "" if stored is None else msgspec.json.decode(stored, type=str)
-        rights = await services.public_access.rights(bucket)
-        if not rights:
+        settings = await services.bucket_settings.read(bucket)
+        text, legacy = policy_text(settings), policy_text(settings, LEGACY_POLICY)
+        if not text and legacy and (rights := await services.public_access.rights(bucket)):
+            # An operator may have changed the grant since.
+            is_current = given_by((public_right(legacy.encode(), bucket),)) == rights
+            text = legacy if is_current else msgspec.json.encode(policy_for(rights, bucket)).decode()
+        if not text:
             raise S3Error("NoSuchBucketPolicy", "The bucket policy does not exist")
-        if not text or given_by((public_right(text.encode(), bucket),)) != rights:
-            text = msgspec.json.encode(policy_for(rights, bucket)).decode()
         return ReadyResponse(200, {"Content-Type": "application/json"}, text.encode())
 
     async def show_status(self, call: S3Call) -> web.StreamResponse:
-        """Show whether everyone has a right in a bucket."""
-        await self._services.buckets.find(call.bucket)
-        rights = await self._services.public_access.rights(call.bucket)
-        return xml_response("PolicyStatus", {"IsPublic": bool(rights)})
+        """Show whether the bucket is public."""
+        return xml_response("PolicyStatus", {"IsPublic": await self._services.bucket_policies.is_public(call.bucket)})
 
     async def replace(self, call: S3Call) -> web.StreamResponse:
-        """Let everyone read or list the files of a bucket."""
-        await self._services.buckets.find(call.bucket)
-        body = await call.body(self._services)[0].whole(self._services.seats)
+        """Replace the policy."""
+        bucket, services = call.bucket, self._services
+        await services.buckets.find(bucket)
+        policy = parse_policy(await call.body(services)[0].whole(services.seats), bucket)
+        call.request[DETAILS] = {"policy": policy_etag(policy.text), "is_public": policy.is_public}
         try:
-            text = without_bom(body)
-        except ValueError as error:
-            raise S3Error("MalformedPolicy", f"the policy cannot be read: {error}") from None
-        await set_public_rights(self._services, call, (public_right(text, call.bucket),), text.decode())
+            services.bucket_policies.support.check()
+        except NotSafe as not_yet:
+            try:
+                right = public_right(policy.text.encode(), bucket)
+            except S3Error:
+                raise not_yet from None
+            await services.bucket_acls.replace_as_policy(bucket, right, policy.text)
+        else:
+            await services.bucket_policies.replace(bucket, policy.text)
         return ReadyResponse(204, {})
 
     async def remove(self, call: S3Call) -> web.StreamResponse:
-        """Make a bucket private."""
-        await set_public_rights(self._services, call, ())
+        """Remove the policy, and a public grant that may stand for one."""
+        services, bucket = self._services, call.bucket
+        had_policy = bool(policy_text(await services.bucket_settings.read(bucket)))
+        await services.bucket_policies.remove(bucket)
+        await services.bucket_acls.withdraw_unmarked(bucket, must_be_private=not had_policy)
         return ReadyResponse(204, {})
 
 
@@ -119,11 +129,7 @@ def _listed(value: object) -> Sequence[object]:
 
 
 def _refuse(what: str) -> NoReturn:
-    raise S3Error(
-        "NotImplemented",
-        f"{what} are not supported: a policy can let everyone read or list the files (s3:GetObject, "
-        "s3:ListBucket, or both); for all else, grant rights to access keys: `dynafs key allow`",
-    )
+    raise S3Error("NotImplemented", f"a public grant cannot express {what}")
 
 
 def policy_for(rights: Collection[Right], bucket: str) -> dict[str, object]:

@@ -1,0 +1,33 @@
+"""The answer to a request, and what gave it."""
+
+from typing import Literal, NamedTuple
+
+Source = Literal["operator", "grant", "owner", "acl", "key_policy", "bucket_policy", "public_access_block", "default"]
+
+
+class Decision(NamedTuple):
+    """statement, sid: index from 0 and name of the deciding statement. scope: of the deciding grant, or the bucket of
+    the statement if the request names none."""
+
+    is_allowed: bool
+    source: Source
+    statement: int | None = None
+    sid: str = ""
+    scope: str = ""
+
+    @property
+    def reason(self) -> str:
+        """What decided, for people."""
+        statement = f"Statement[{self.statement}]" + (f" ({self.sid[:100]!r})" if self.sid else "")
+        verb = "allows" if self.is_allowed else "denies"
+        policy = f"the policy of bucket {self.scope}" if self.scope else "the bucket's policy"
+        return {
+            "operator": "operators may do this",
+            "grant": f"the key's grant on {self.scope or 'the cluster'} allows it",
+            "owner": "the key created the bucket",
+            "acl": f"the public grant on {self.scope} allows it",
+            "key_policy": f"{statement} of the key's policy {verb} it",
+            "bucket_policy": f"{statement} of {policy} {verb} it",
+            "public_access_block": f"RestrictPublicBuckets disables {statement} of the bucket's policy",
+            "default": "every key may do this" if self.is_allowed else "no grant or policy allows it",
+        }[self.source]

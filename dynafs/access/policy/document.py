@@ -1,0 +1,83 @@
+"""Strict reading of a policy's JSON. Every error names its place."""
+
+import json
+from collections.abc import Callable, Collection
+from typing import NamedTuple, NoReturn, TypeVar
+
+from dynafs.errors import PolicyInvalid
+
+T = TypeVar("T")
+
+POLICY_SIZE_BYTES_MAX = 20 * 1024
+
+
+class Element(NamedTuple):
+    """A JSON value at a path. Objects are tuples of pairs, which keeps duplicate names visible."""
+
+    value: object
+    at: tuple[str | int, ...] = ()
+
+    def refuse(self, reason: str) -> NoReturn:
+        """Raise PolicyInvalid for this place."""
+        raise PolicyInvalid(reason, self.at) from None
+
+    def checked(self, parse: Callable[..., T], *arguments: object) -> T:
+        """Return the result of a function, whose ValueError is reported at this place."""
+        try:
+            return parse(*arguments)
+        except ValueError as error:
+            self.refuse(str(error))
+
+    def fields(self, known: Collection[str] | None = None) -> dict[str, "Element"]:
+        """Return the members of an object. known: the names that it may have."""
+        if not isinstance(self.value, tuple):
+            self.refuse("must be a JSON object")
+        found: dict[str, Element] = {}
+        for name, value in self.value:
+            member = Element(value, (*self.at, Element(name, self.at).text()))
+            if name in found:
+                member.refuse(f"{name[:100]!r} appears twice")
+            if known is not None and name not in known:
+                member.refuse(f"{name[:100]!r} is not supported; use {', '.join(known)}")
+            found[name] = member
+        return found
+
+    def items(self) -> list["Element"]:
+        """Return the items of a list, or a single value as the only one."""
+        if not isinstance(self.value, list):
+            return [self]
+        if not self.value:
+            self.refuse("must not be empty")
+        return [Element(value, (*self.at, index)) for index, value in enumerate(self.value)]
+
+    def text(self) -> str:
+        """Return a string."""
+        if not isinstance(self.value, str):
+            self.refuse("must be a string")
+        self.checked(self.value.encode)  # JSON can spell lone surrogates
+        return self.value
+
+    def scalar(self) -> str:
+        """Return a string, number or boolean as text."""
+        return json.dumps(self.value) if isinstance(self.value, int | float) else self.text()
+
+
+def read_document(document: str | bytes) -> tuple[str, Element]:
+    """Return the text without a byte order mark, and its root. Raises PolicyInvalid."""
+    data = document.encode(errors="surrogatepass") if isinstance(document, str) else document
+    if len(data) > POLICY_SIZE_BYTES_MAX:
+        raise PolicyInvalid(f"it has {len(data)} bytes; the limit is {POLICY_SIZE_BYTES_MAX}")
+    if b"\0" in data[:4]:
+        raise PolicyInvalid("it looks like UTF-16 or UTF-32; save it as UTF-8")
+    try:
+        text = data.decode("utf-8-sig")
+        return text, Element(json.loads(text, object_pairs_hook=tuple, parse_constant=lambda _: None))
+    except UnicodeDecodeError as error:
+        raise PolicyInvalid(f"byte {error.start} is not UTF-8; save it as UTF-8") from None
+    except json.JSONDecodeError as error:
+        reason = f"invalid JSON at line {error.lineno}, column {error.colno}: {error.msg}"
+        raise PolicyInvalid(reason, line=error.lineno, column=error.colno) from None
+    except RecursionError:
+        raise PolicyInvalid("it is nested too deeply") from None
+    except ValueError:
+        raise PolicyInvalid("a number has too many digits") from None

@@ -1,0 +1,83 @@
+"""The decision on a request: any Deny wins, then any grant or Allow suffices, and all else is refused."""
+
+from dynafs.access.actions import Action
+from dynafs.access.key import ROOT_KEY, AccessKey
+from dynafs.access.policy.bucket_rules import NO_RULES, BucketRules
+from dynafs.access.policy.decision import Decision, Source
+from dynafs.access.policy.request import Facts, Request
+from dynafs.access.policy.statements import Policy, Statement
+from dynafs.access.rights import IN_BUCKETS, Right
+
+#: Operators always may take these, so that no policy can lock them out.
+_ON_POLICIES = (Action.GET_POLICY, Action.PUT_POLICY, Action.DELETE_POLICY)
+#: Clients ask these of a bucket before they use a folder in it.
+_PROBES = (Action.HEAD_BUCKET, Action.GET_LOCATION, Action.GET_VERSIONING)
+_OPERATOR, _OWNER = Decision(is_allowed=True, source="operator"), Decision(is_allowed=True, source="owner")
+UNMATCHED = Decision(is_allowed=False, source="default")
+
+
+def evaluate(
+    key: AccessKey, request: Request, rules: BucketRules = NO_RULES, everyone: AccessKey | None = None, maker: str = ""
+) -> Decision:
+    """Decide a request. everyone: the anonymous key, whose grants are the ACLs. maker: id of the bucket's creator."""
+    action, own = request.action, key.parsed_policy
+    if action in _ON_POLICIES and key.allows(Right.OPERATE):
+        return _OPERATOR
+    if own is None and rules.policy is None:
+        return _granted(key, request, everyone, maker) or UNMATCHED
+    facts = facts_of(key, request)
+    if own and (found := own.denying(facts)):
+        return decided_by("key_policy", found)
+    if rules.policy and (found := rules.policy.denying(facts)):
+        return decided_by("bucket_policy", found)
+    return _granted(key, request, everyone, maker) or _allowed(facts, own, rules)
+
+
+def facts_of(key: AccessKey, request: Request) -> Facts:
+    """Return what statements see of a key's request."""
+    return Facts(request, key.id, "" if key.is_anonymous else key.username or key.id)
+
+
+def decided_by(source: Source, statement: Statement) -> Decision:
+    """Return the decision of a statement."""
+    return Decision(not statement.is_deny, source, statement.index, statement.sid)
+
+
+def _granted(key: AccessKey, request: Request, everyone: AccessKey | None, maker: str) -> Decision | None:
+    action = request.action
+    if key is ROOT_KEY:
+        return _OPERATOR
+    if action.needs_key and key.is_anonymous:
+        return None
+    if action.right not in IN_BUCKETS:
+        source: Source = "default" if action.right in (Right.ANY, Right.OPEN) else "grant"
+        return Decision(is_allowed=True, source=source) if key.allows(action.right) else None
+    for holder in (key, None if action.needs_key else everyone):
+        if holder is not None and (scope := _scope(holder, request)):
+            return Decision(is_allowed=True, source="acl" if holder.is_anonymous else "grant", scope=scope)
+    return _OWNER if maker == key.id else None
+
+
+def _scope(key: AccessKey, request: Request) -> str | None:
+    action, bucket = request.action, request.bucket
+    if scope := key.granting(action.right, bucket, None if action.target == "bucket" else request.path):
+        return scope
+    for folder, rights in key.folders_in(bucket).items():
+        if action in _PROBES or (request.is_early and action.right in rights):
+            return f"{bucket}/{folder}"
+    return None
+
+
+def _allowed(facts: Facts, own: Policy | None, rules: BucketRules) -> Decision:
+    action, policy = facts.request.action, rules.policy
+    if own and (found := own.allowing(facts)):
+        return decided_by("key_policy", found)
+    # A careless `s3:*` for everyone must not hand the bucket's access settings and locks to strangers.
+    is_reserved = action in _ON_POLICIES or (action.needs_key and action.right is Right.ADMIN)
+    if policy is None or (is_reserved and not facts.user):
+        return UNMATCHED
+    if found := policy.allowing(facts, skips_public=rules.is_restricted):
+        return decided_by("bucket_policy", found)
+    if rules.is_restricted and (found := policy.allowing(facts)):
+        return decided_by("public_access_block", found)._replace(is_allowed=False)
+    return UNMATCHED

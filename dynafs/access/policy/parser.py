@@ -1,0 +1,160 @@
+"""The grammar of policies."""
+
+import re
+from collections.abc import Iterator, Mapping
+from functools import lru_cache
+
+from dynafs.access.actions import Action
+from dynafs.access.policy.action_names import POLICY_ACTIONS, actions_named, names_like
+from dynafs.access.policy.condition_keys import normal_key
+from dynafs.access.policy.conditions import Condition, Operator
+from dynafs.access.policy.document import Element, read_document
+from dynafs.access.policy.patterns import Pattern, has_user_variable, patterns_for, per_user
+from dynafs.access.policy.statements import EVERYONE, Policy, Statement
+from dynafs.errors import PolicyInvalid
+
+STATEMENTS_MAX = 100
+#: Characters of all patterns that have both wildcards. Only these cost their length times that of the text.
+MIXED_PATTERNS_SIZE_MAX = 1024
+VERSION, OLD_VERSION = "2012-10-17", "2008-10-17"
+ARN_START = "arn:aws:s3:::"
+_FIELDS = ("Sid", "Effect", "Principal", "NotPrincipal", "Action", "NotAction", "Resource", "NotResource", "Condition")
+#: Twelve digits alone are an account of Amazon.
+_USER = re.compile(r"(?![0-9]{12}$)(?:arn:aws:iam::[0-9]*:user/)?(?!anonymous$)([^\s*?:/$]{1,128})")
+
+
+def parse_policy(document: str | bytes, bucket: str | None = None) -> Policy:
+    """Return the policy of a bucket, or without one, of a key. Raises PolicyInvalid."""
+    text, root = read_document(document)
+    fields = root.fields(("Version", "Id", "ID", "Statement"))  # MinIO writes ID
+    header = {name: one.text() for name, one in fields.items() if name != "Statement"}
+    if header.get("Version", VERSION) not in (VERSION, OLD_VERSION):
+        fields["Version"].refuse(f"{header['Version'][:100]!r} is not a version; use {VERSION}")
+    if "Statement" not in fields:
+        root.refuse("Statement is missing")
+    items = fields["Statement"].items()
+    if len(items) > STATEMENTS_MAX:
+        fields["Statement"].refuse(f"there are {len(items)} statements; the limit is {STATEMENTS_MAX}")
+    parser = _Parser(bucket, has_variables=header.get("Version") == VERSION)
+    return Policy(text, [parser.statement(index, one) for index, one in enumerate(items)])
+
+
+@lru_cache(maxsize=4096)
+def stored_policy(text: str, bucket: str | None = None) -> Policy:
+    """Return a policy that was accepted earlier. One that only a later release understands denies everything."""
+    try:
+        return parse_policy(text, bucket)
+    except PolicyInvalid:
+        everything = per_user(["*"], patterns_for)
+        return Policy(
+            text, [Statement(0, "UnreadablePolicy", is_deny=True, actions=POLICY_ACTIONS, resources=everything)]
+        )
+
+
+class _Parser:
+    """Compiles the statements of one policy."""
+
+    def __init__(self, bucket: str | None, *, has_variables: bool) -> None:
+        self._bucket, self._has_variables, self._mixed_size = bucket, has_variables, 0
+
+    def statement(self, index: int, element: Element) -> Statement:
+        fields = element.fields(_FIELDS)
+        effect = fields.get("Effect") or element.refuse("Effect is missing")
+        if effect.text() not in ("Allow", "Deny"):
+            effect.refuse(f"{effect.text()[:100]!r} is neither Allow nor Deny")
+        named, places = _either(element, fields, "Action").items(), _either(element, fields, "Resource").items()
+        actions = frozenset(action for one in named for action in _actions(one))
+        resources = [self._resource(one) for one in places]
+        statement = Statement(
+            index,
+            fields["Sid"].text() if "Sid" in fields else "",
+            is_deny=effect.value == "Deny",
+            actions=actions if "Action" in fields else POLICY_ACTIONS - actions,
+            resources=per_user(resources, patterns_for),
+            excludes_resources="NotResource" in fields,
+            principals=self._principals(element, fields),
+            excludes_principals="NotPrincipal" in fields,
+            conditions=tuple(self._conditions(fields["Condition"])) if "Condition" in fields else (),
+        )
+        if self._bucket is not None and "Action" in fields and "Resource" in fields:
+            _check_targets(named, {target for one in resources for target in _targets(one, self._bucket)})
+        return statement
+
+    def _principals(self, element: Element, fields: Mapping[str, Element]) -> frozenset[str]:
+        if self._bucket is None:
+            if given := fields.get("Principal") or fields.get("NotPrincipal"):
+                given.refuse("the policy of a key applies to that key, and names no principal")
+            return EVERYONE
+        given = _either(element, fields, "Principal")
+        if "NotPrincipal" in fields and fields["Effect"].value == "Allow":
+            given.refuse("NotPrincipal needs the effect Deny; with Allow it would make the bucket public")
+        if given.value == "*":
+            return EVERYONE
+        if not given.value or not isinstance(given.value, tuple):
+            given.refuse('use "*" or {"AWS": ["KEY"]}')
+        return frozenset(map(_principal, given.fields(("AWS",))["AWS"].items()))
+
+    def _resource(self, element: Element) -> str:
+        text = self._pattern(element)
+        if text != "*" and (not text.startswith(ARN_START) or text.partition("/")[0] == ARN_START):
+            element.refuse(f"{text[:100]!r} is not a resource such as {ARN_START}BUCKET/*")
+        resource = text.removeprefix(ARN_START)
+        if self._bucket is not None and not _targets(resource, self._bucket):
+            element.refuse(f"{text[:100]!r} names neither bucket {self._bucket} nor files in it")
+        return resource
+
+    def _conditions(self, element: Element) -> Iterator[Condition]:
+        for name, block in element.fields().items():
+            operator = block.checked(Operator.parse, name)
+            for key, values in (block.fields() or block.refuse("must not be empty")).items():
+                texts = [self._pattern(one) for one in values.items()]
+                yield values.checked(Condition, operator, values.checked(normal_key, key), texts)
+
+    def _pattern(self, element: Element) -> str:
+        text = element.scalar()
+        element.checked(has_user_variable, text)
+        if "${" in text and not self._has_variables:
+            element.refuse(f'variables need "Version": "{VERSION}"')
+        if "*" in text and "?" in text:
+            self._mixed_size += len(text)
+            if self._mixed_size > MIXED_PATTERNS_SIZE_MAX:
+                element.refuse(f"patterns with both * and ? may have {MIXED_PATTERNS_SIZE_MAX} characters in all")
+        return text
+
+
+def _either(element: Element, fields: Mapping[str, Element], name: str) -> Element:
+    found = [fields[one] for one in (name, f"Not{name}") if one in fields]
+    if len(found) != 1:
+        element.refuse(f"{name} and Not{name} exclude each other" if found else f"{name} is missing")
+    return found[0]
+
+
+def _principal(element: Element) -> str:
+    text = element.text()
+    if found := _USER.fullmatch(text):
+        return found[1]
+    if text != "*":
+        element.refuse(f'the principal {text[:100]!r} is not supported; use "*", a key id or arn:aws:iam:::user/KEY')
+    return text
+
+
+def _actions(element: Element) -> list[Action]:
+    if not names_like(element.text()):
+        element.refuse(f"the action {element.text()[:100]!r} is unknown")
+    return actions_named(element.text())
+
+
+def _targets(resource: str, bucket: str) -> list[str]:
+    """Return the kinds of `Action.target` that a resource can match in a bucket, for some user."""
+    pattern = Pattern(re.sub(r"\$\{\w[^}]*\}", "*", resource))
+    return ["file"] * pattern.may_extend(f"{bucket}/") + ["bucket", "listing"] * pattern.matches(bucket)
+
+
+def _check_targets(named: list[Element], targets: set[str]) -> None:
+    for one in named:
+        needed = {action.target for action in _actions(one)}
+        if needed and needed.isdisjoint(targets):
+            one.refuse(
+                f"{one.text()[:100]} does not apply to any resource of the statement: actions on files need "
+                f"{ARN_START}BUCKET/PATH, those on the bucket {ARN_START}BUCKET"
+            )

@@ -1,0 +1,118 @@
+"""Patterns with `*`, `?` and variables.
+
+The pieces between stars have fixed lengths, so taking the leftmost match of each is enough and nothing backtracks.
+"""
+
+import re
+from collections.abc import Callable, Iterable, Sequence
+from functools import cached_property, lru_cache, partial
+from typing import TypeVar
+
+T = TypeVar("T")
+
+USERS_CACHED_MAX = 128
+_SYMBOLS = re.compile(r"\$\{[^}]*\}?|.", re.DOTALL)
+_ESCAPES = {"${*}": "*", "${?}": "?", "${$}": "$"}
+_USER_VARIABLES = ("${aws:username}", "${aws:userid}")
+
+
+def has_user_variable(text: str) -> bool:
+    """Return whether a text depends on the caller. Raises ValueError for an unknown variable."""
+    variables = [symbol for symbol in _SYMBOLS.findall(text) if len(symbol) > 1 and symbol not in _ESCAPES]
+    for variable in variables:
+        if variable.lower() not in _USER_VARIABLES:
+            raise ValueError(f"the variable {variable[:100]!r} is not supported; use ${{aws:username}}")
+    return bool(variables)
+
+
+def substituted(text: str, user: str) -> str:
+    """Return a text with its variables replaced."""
+    return "".join(_literal(symbol, user) for symbol in _SYMBOLS.findall(text))
+
+
+def _literal(symbol: str, user: str) -> str:
+    return symbol if len(symbol) == 1 else _ESCAPES.get(symbol, user)
+
+
+class Pattern:
+    """One pattern. head: the text before its first wildcard."""
+
+    def __init__(self, text: str, user: str = "") -> None:
+        """user: the value of variables, in which wildcards have no meaning."""
+        symbols = _SYMBOLS.findall(text)
+        end = next((at for at, symbol in enumerate(symbols) if symbol in ("*", "?")), len(symbols))
+        self.head = "".join(_literal(symbol, user) for symbol in symbols[:end])
+        self.is_exact, self.is_prefix = end == len(symbols), set(symbols[end:]) == {"*"}
+        #: a regular expression for each character of each piece
+        self._pieces: list[list[str]] = [[]]
+        for symbol in symbols:
+            if symbol == "*":
+                self._pieces.append([])
+            else:
+                self._pieces[-1] += "." if symbol == "?" else map(re.escape, _literal(symbol, user))
+
+    @cached_property
+    def _compiled(self) -> list[re.Pattern[str]]:
+        return [re.compile("".join(piece), re.DOTALL) for piece in self._pieces]
+
+    def matches(self, text: str) -> bool:
+        """Return whether the whole text matches."""
+        pieces = self._compiled
+        if len(pieces) == 1:
+            return pieces[0].fullmatch(text) is not None
+        start, end = len(self._pieces[0]), len(text) - len(self._pieces[-1])
+        if start > end or not pieces[0].match(text) or not pieces[-1].match(text, end):
+            return False
+        for piece in pieces[1:-1]:
+            found = piece.search(text, start, end)
+            if found is None:
+                return False
+            start = found.end()
+        return True
+
+    def may_extend(self, start: str) -> bool:
+        """Return whether some longer text with this start matches."""
+        first = self._pieces[0]
+        if len(self._pieces) == 1 and len(first) <= len(start):
+            return False
+        return all(one in (".", re.escape(character)) for one, character in zip(first, start, strict=False))
+
+
+class Patterns:
+    """Alternative patterns. Most are exact or end with their only star, and take one call for all of them."""
+
+    def __init__(self, patterns: Iterable[Pattern]) -> None:
+        self.all = tuple(patterns)
+        self._exact = frozenset(one.head for one in self.all if one.is_exact)
+        self._prefixes = tuple(one.head for one in self.all if one.is_prefix)
+        self._others = tuple(one for one in self.all if not one.is_exact and not one.is_prefix)
+
+    def matches(self, text: str) -> bool:
+        """Return whether one of them matches."""
+        if text.startswith(self._prefixes) or text in self._exact:
+            return True
+        return bool(self._others) and any(one.matches(text) for one in self._others)
+
+    def matches_below(self, start: str) -> bool | None:
+        """Return whether longer texts with this start match, None if that depends on their rest."""
+        if start.startswith(self._prefixes):
+            return True
+        return None if any(one.may_extend(start) for one in self.all) else False
+
+
+def resolvable(texts: Iterable[str], user: str) -> list[str]:
+    """Return the texts that can match for a user. Without a key there is none, and variables match nothing."""
+    return [text for text in texts if user or not has_user_variable(text)]
+
+
+def patterns_for(texts: Iterable[str], user: str) -> Patterns:
+    """Return the patterns of a user."""
+    return Patterns(Pattern(text, user) for text in resolvable(texts, user))
+
+
+def per_user(texts: Sequence[str], compile_for: Callable[[Sequence[str], str], T]) -> Callable[[str], T]:
+    """Return a lookup by user. It compiles the texts once, or once for each recent user if they have variables."""
+    if any(map(has_user_variable, texts)):
+        return lru_cache(USERS_CACHED_MAX)(partial(compile_for, texts))
+    compiled = compile_for(texts, "")
+    return lambda _: compiled

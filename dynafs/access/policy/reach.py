@@ -1,0 +1,46 @@
+"""Where a key's rights reach, for requests that name no file."""
+
+from collections.abc import Iterator, Mapping
+
+from dynafs.access.actions import Action
+from dynafs.access.key import AccessKey
+from dynafs.access.policy.bucket_rules import rules_of
+from dynafs.access.policy.condition_keys import RequestContext
+from dynafs.access.policy.evaluation import facts_of
+from dynafs.access.policy.patterns import patterns_for
+from dynafs.access.policy.request import Request
+from dynafs.access.policy.statements import Policy, Statement
+from dynafs.access.rights import Right
+
+
+def is_listed(key: AccessKey, bucket: str, settings: Mapping[str, str], context: RequestContext, now_ms: int) -> bool:
+    """Return whether a key's list of buckets shows one. Public access adds none, and a Deny hides none."""
+    if key.allows(Right.LIST, bucket) or key.folders_in(bucket):
+        return True
+    own, listing = key.parsed_policy, facts_of(key, Request(Action.LIST_FILES, bucket, None, context, now_ms))
+    all_buckets = facts_of(key, Request(Action.LIST_BUCKETS, "", None, context, now_ms))
+    if own and (own.allowing(all_buckets) or own.allowing(listing)):
+        return True
+    policy = rules_of(bucket, settings).policy
+    return bool(policy and policy.allowing(listing, skips_public=True))
+
+
+def named_folders(key: AccessKey, bucket: str, policy: Policy) -> Iterator[str]:
+    """Yield the prefixes that a policy names for listings, as candidates of what a key may list."""
+    user = facts_of(key, Request(Action.LIST_FILES, bucket)).user
+    for statement in policy.statements:
+        for condition in statement.conditions:
+            if condition.key == "s3:prefix":
+                yield from (pattern.head for pattern in patterns_for(condition.texts, user).all)
+
+
+def denying_reads(
+    key: AccessKey, bucket: str, policy: Policy, context: RequestContext, now_ms: int
+) -> Statement | None:
+    """Return a Deny that may keep a key from reading some file of a bucket."""
+    for action in (Action.GET_FILE, Action.GET_VERSION):
+        facts = facts_of(key, Request(action, bucket, None, context, now_ms))
+        for statement in policy.denies.get(action, ()):
+            if statement.matches(facts) is not False:
+                return statement
+    return None

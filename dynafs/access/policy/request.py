@@ -1,0 +1,79 @@
+"""A request, as statements see it."""
+
+import math
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+
+from dynafs.access.actions import Action
+from dynafs.access.policy.condition_keys import EXISTING_TAG, NO_CONTEXT, RequestContext, parse_date
+
+DAY_S = 86_400
+
+
+@dataclass(slots=True)
+class Request:
+    """path: of the file, or the prefix of a listing; None in an early check. tags: of the file, None until read."""
+
+    action: Action
+    bucket: str = ""
+    path: str | None = None
+    context: RequestContext = NO_CONTEXT
+    now_ms: int = 0
+    tags: Mapping[str, str] | None = None
+
+    @property
+    def is_early(self) -> bool:
+        """Whether it asks if the action could be allowed for some path."""
+        return self.path is None and self.action.target in ("file", "listing")
+
+
+class Facts(dict[str, Sequence[str] | None]):
+    """{condition key: its values, as in `RequestContext`} of one caller's request, each computed on first use.
+
+    resource: the ARN without its constant start, None for a file that is not named yet.
+    """
+
+    def __init__(self, request: Request, key_id: str, user: str) -> None:
+        """user: empty for a request without a key."""
+        self.request, self.names, self.user = request, ("*", key_id, user), user
+        self.resource: str | None = request.bucket
+        if request.action.target == "file":
+            self.resource = None if request.path is None else f"{request.bucket}/{request.path}"
+
+    def __missing__(self, key: str) -> Sequence[str] | None:
+        found = self[key] = self._of_s3(key) if key.startswith("s3:") else self._of_aws(key)
+        return found
+
+    def _of_aws(self, key: str) -> Sequence[str] | None:
+        if key in ("aws:username", "aws:userid"):
+            return (self.user,) if self.user else ()
+        if key == "aws:principaltype":
+            return ("User" if self.user else "Anonymous",)
+        # `dynafs key check` can ask about another time.
+        given, now_s = self.request.context(key), self.request.now_ms // 1000
+        if key == "aws:currenttime":
+            return given or (f"{datetime.fromtimestamp(now_s, UTC):%Y-%m-%dT%H:%M:%SZ}",)
+        return (given or (str(now_s),)) if key == "aws:epochtime" else given
+
+    def _of_s3(self, key: str) -> Sequence[str] | None:
+        request = self.request
+        if request.is_early:
+            return None
+        if key == "s3:prefix":
+            return (request.path or "",) if request.action.target == "listing" else ()
+        if given := request.context(key):
+            return given
+        if key.startswith(EXISTING_TAG) and request.action.target == "file":
+            if request.tags is None:
+                return None
+            value = request.tags.get(key.removeprefix(EXISTING_TAG))
+            return () if value is None else (value,)
+        return self._retention_days() if key == "s3:object-lock-remaining-retention-days" else given
+
+    def _retention_days(self) -> Sequence[str] | None:
+        dates, now_s = self["s3:object-lock-retain-until-date"], self.request.now_ms / 1000
+        try:
+            return dates and [str(math.ceil((parse_date(date) - now_s) / DAY_S)) for date in dates]
+        except (ValueError, OverflowError):
+            return ()

@@ -1,0 +1,89 @@
+"""Compiled policies, and which of their statements match a request."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+from dynafs.access.actions import Action
+from dynafs.access.policy.condition_keys import EXISTING_TAG
+from dynafs.access.policy.conditions import Condition
+from dynafs.access.policy.patterns import Patterns
+from dynafs.access.policy.request import Facts
+
+EVERYONE = frozenset({"*"})
+
+
+@dataclass(frozen=True, slots=True)
+class Statement:
+    """index: in its policy, from 0. resources: by user. principals: key ids, user names or `*`."""
+
+    index: int
+    sid: str
+    is_deny: bool
+    actions: frozenset[Action]
+    resources: Callable[[str], Patterns]
+    excludes_resources: bool = False
+    principals: frozenset[str] = EVERYONE
+    excludes_principals: bool = False
+    conditions: Sequence[Condition] = ()
+
+    @property
+    def is_public(self) -> bool:
+        """Whether it allows something to callers that it does not name, by Amazon's definition."""
+        return not self.is_deny and "*" in self.principals and not any(one.names_callers for one in self.conditions)
+
+    @property
+    def reads_file_tags(self) -> bool:
+        """Whether it depends on the tags of the stored file."""
+        return any(one.key.startswith(EXISTING_TAG) for one in self.conditions)
+
+    def matches(self, facts: Facts) -> bool | None:
+        """Return whether it applies to a request for one of its actions, None if that is not known yet."""
+        if self.principals.isdisjoint(facts.names) != self.excludes_principals:
+            return False
+        patterns, resource = self.resources(facts.user), facts.resource
+        found = patterns.matches_below(f"{facts.request.bucket}/") if resource is None else patterns.matches(resource)
+        if found is self.excludes_resources:
+            return False
+        for condition in self.conditions:
+            values = facts[condition.key]
+            if values is None:
+                found = None
+            elif not condition.holds(values, facts.user):
+                return False
+        return None if found is None else True
+
+
+class Policy:
+    """A policy. text: the document as it was given."""
+
+    def __init__(self, text: str, statements: Sequence[Statement]) -> None:
+        self.text, self.statements = text, statements
+        self.is_public = any(one.is_public for one in statements)
+        self.has_deny = any(one.is_deny for one in statements)
+        self.reads_file_tags = any(one.reads_file_tags for one in statements)
+        self.denies: dict[Action, list[Statement]] = {}
+        self.allows: dict[Action, list[Statement]] = {}
+        for one in statements:
+            for action in one.actions:
+                (self.denies if one.is_deny else self.allows).setdefault(action, []).append(one)
+
+    def denying(self, facts: Facts) -> Statement | None:
+        """Return the first Deny that certainly applies."""
+        for one in self.denies.get(facts.request.action, ()):
+            if one.matches(facts):
+                return one
+        return None
+
+    def allowing(self, facts: Facts, *, skips_public: bool = False) -> Statement | None:
+        """Return the first Allow that may apply."""
+        for one in self.allows.get(facts.request.action, ()):
+            if one.matches(facts) is not False and not (skips_public and one.is_public):
+                return one
+        return None
+
+    def needs_tags(self, facts: Facts) -> bool:
+        """Return whether the tags of the file can change the result."""
+        action = facts.request.action
+        return any(
+            action in one.actions and one.reads_file_tags and one.matches(facts) is None for one in self.statements
+        )

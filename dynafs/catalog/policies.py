@@ -1,0 +1,201 @@
+"""Access policies of buckets: a setting in the bucket's record, which nodes cache for `LIFETIME_S`.
+
+Problem: a node that cannot read the record must not overlook a Deny, yet must keep serving buckets that have none.
+
+Rule: before a bucket gets its first Deny, all owners of its record store the mark `GUARD`, and all members drop the
+bucket from their caches. So a node that knows a bucket without the mark follows grants and reads nothing. With the
+mark, or where only an Allow could help, it needs a recent quorum read. The mark is removed with the last Deny.
+
+Alternatives: trusting the last known policy would let a partitioned node allow for as long as the partition lasts.
+"""
+
+import hashlib
+from collections import OrderedDict
+from collections.abc import Mapping
+from contextlib import suppress
+from functools import partial
+from typing import NamedTuple
+
+import msgspec
+
+from dynafs.access.policy import Policy, parse_policy
+from dynafs.access.policy.bucket_rules import NO_RULES, POLICY, BucketRules, policy_text, rules_of
+from dynafs.catalog.all_members import drain_all_members
+from dynafs.catalog.bucket_settings import ATTEMPTS_MAX, CACHED_MAX, LIFETIME_S, BucketSettings
+from dynafs.catalog.buckets import GUARD, Buckets
+from dynafs.catalog.policy_support import PolicySupport
+from dynafs.catalog.public_access import PublicAccess
+from dynafs.errors import BucketInUse, NotFound, Overloaded, PublicAccessBlocked, ReadQuorumLost
+from dynafs.files.acl_controls import LEGACY_POLICY, switches_of
+from dynafs.files.write_condition import WriteCondition
+from dynafs.jobs.tasks import SharedTasks
+from dynafs.membership.cluster import Cluster
+from dynafs.ports import Clock
+
+GUARD_SIZE_BYTES = 8
+
+
+class KnownRules(NamedTuple):
+    """doubt: why the bucket's policy could not be read. It has no Deny, but may allow more than `rules`."""
+
+    rules: BucketRules = NO_RULES
+    doubt: ReadQuorumLost | None = None
+
+
+class _Cached(NamedTuple):
+    """drops: see `Buckets.drops`; a bucket's rules must not outlive it."""
+
+    known: KnownRules
+    until_s: float
+    drops: int
+
+
+class _Unguarded(Exception):
+    """Not all members are known to expect a Deny."""
+
+
+def policy_etag(text: str) -> str:
+    """Return the ETag of a policy, which may be empty."""
+    return hashlib.sha256(text.encode()).hexdigest()[:32]
+
+
+class BucketPolicies:
+    """Reads, caches and changes the policies of buckets, for all APIs."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        support: PolicySupport,
+        buckets: Buckets,
+        settings: BucketSettings,
+        public: PublicAccess,
+        clock: Clock,
+    ) -> None:
+        self._cluster, self.support, self._buckets, self._settings = cluster, support, buckets, settings
+        self._public, self._clock = public, clock
+        self._cached: OrderedDict[str, _Cached] = OrderedDict()
+        self._reads = SharedTasks[KnownRules]()
+        self._changes = 0
+        settings.observers.append(self._drop)
+
+    def may_deny(self, bucket: str) -> bool:
+        """Return whether a bucket's policy has to be read before a grant counts."""
+        return self.support.is_enabled and not self._buckets.is_unguarded(bucket)
+
+    async def find(self, bucket: str) -> KnownRules:
+        """Return a bucket's rules, up to `LIFETIME_S` old; none for a missing one. Raises ReadQuorumLost."""
+        cached = self._cached.get(bucket)
+        if cached is not None and cached.drops == self._buckets.drops and self._clock.monotonic_s() < cached.until_s:
+            return cached.known
+        return await self._reads.run(bucket, self._fetch) if self.support.is_enabled else KnownRules()
+
+    def last_known(self, bucket: str) -> BucketRules:
+        """Return the rules that `find` last read, however old."""
+        cached = self._cached.get(bucket)
+        return NO_RULES if cached is None else cached.known.rules
+
+    async def _fetch(self, bucket: str) -> KnownRules:
+        began_s, drops, changes = self._clock.monotonic_s(), self._buckets.drops, self._changes
+        try:
+            state = await self._buckets.read(bucket)
+        except NotFound:
+            return KnownRules()
+        if state.lost is None:
+            known = KnownRules(rules_of(bucket, state.version.metadata))
+        elif GUARD in state.version.metadata:
+            raise state.lost
+        else:
+            known = KnownRules(doubt=state.lost)
+        is_current = changes == self._changes and not state.is_closing
+        self._cached[bucket] = _Cached(known, began_s + LIFETIME_S if is_current else 0, drops)
+        if len(self._cached) > CACHED_MAX:
+            self._cached.popitem(last=False)
+        return known
+
+    def _drop(self, bucket: str) -> None:
+        self._changes += 1
+        if bucket in self._cached:
+            self._cached[bucket] = self._cached[bucket]._replace(until_s=0)
+        self._reads.drop(bucket)
+
+    async def read(self, bucket: str) -> str:
+        """Return the policy as it was given, past the cache; empty for none. Raises NotFound, ReadQuorumLost."""
+        settings = await self._settings.read(bucket)
+        return policy_text(settings) or await self._legacy_text(bucket, settings)
+
+    async def _legacy_text(self, bucket: str, settings: Mapping[str, str]) -> str:
+        text = policy_text(settings, LEGACY_POLICY)
+        return text if text and await self._public.rights(bucket) else ""
+
+    async def is_public(self, bucket: str) -> bool:
+        """Return whether its policy, ACL or a public grant opens some of a bucket. Raises NotFound, ReadQuorumLost."""
+        return rules_of(bucket, await self._settings.read(bucket)).is_public or await self._public.has_any(bucket)
+
+    async def replace(self, bucket: str, document: str | bytes, only_if: WriteCondition | None = None) -> None:
+        """Store a policy. only_if: on the `policy_etag` of the current one.
+
+        Raises PolicyInvalid, PublicAccessBlocked, NotSafe, and what `BucketSettings.change` raises.
+        """
+        await self._store(bucket, parse_policy(document, bucket), only_if)
+
+    async def remove(self, bucket: str, only_if: WriteCondition | None = None) -> None:
+        """Remove the policy, if there is one. Raises what `BucketSettings.change` raises."""
+        await self._store(bucket, None, only_if)
+
+    async def _store(self, bucket: str, policy: Policy | None, only_if: WriteCondition | None) -> None:
+        settings = await self._settings.read(bucket)
+        change = _Change(bucket, policy, only_if, await self._legacy_text(bucket, settings))
+        # A refused policy must not rule out a downgrade.
+        change.check(settings)
+        if policy is not None:
+            await self.support.enable()
+        await self._commit(change)
+        if LEGACY_POLICY in settings:
+            # In this order, visitors always have one of both, and a retry finds what is left to do.
+            await self._public.replace(bucket, (), is_operator=True)
+            await self._settings.change(bucket, LEGACY_POLICY, "")
+
+    async def _commit(self, change: "_Change") -> None:
+        guard = ""
+        for _ in range(ATTEMPTS_MAX):
+            with suppress(_Unguarded):
+                await self._settings.update(change.bucket, partial(change.apply, guard))
+                return
+            with suppress(BucketInUse):
+                guard = await self._guard(change.bucket)
+        raise Overloaded(f"slow writes or other changes kept interrupting the change of the policy of {change.bucket}")
+
+    async def _guard(self, bucket: str) -> str:
+        """Make all members expect a Deny, and return the mark that stands for this."""
+        self.support.check_first_deny(f"bucket {bucket}")
+        mark = f'"{self._clock.random_bytes(GUARD_SIZE_BYTES).hex()}"'
+        settings = await self._settings.update(bucket, lambda old: {GUARD: old.get(GUARD, mark)}, at_all_owners=True)
+        await drain_all_members(self._cluster, f"changing the policy of bucket {bucket}", bucket)
+        return settings[GUARD]
+
+
+class _Change(NamedTuple):
+    """A new policy, or None to remove it. legacy: the text of a policy that is in effect as a public grant."""
+
+    bucket: str
+    policy: Policy | None
+    only_if: WriteCondition | None
+    legacy: str
+
+    def check(self, settings: Mapping[str, str]) -> None:
+        policy, current = self.policy, policy_text(settings) or self.legacy
+        is_retry = current == (policy.text if policy else "")
+        if self.only_if and not is_retry and (failure := self.only_if.failure_of_etag(policy_etag(current))):
+            raise failure
+        if policy and policy.is_public and "BlockPublicPolicy" in switches_of(settings):
+            raise PublicAccessBlocked(self.bucket, "BlockPublicPolicy")
+
+    def apply(self, guard: str, settings: Mapping[str, str]) -> dict[str, str]:
+        self.check(settings)
+        policy = self.policy
+        changes = {POLICY: msgspec.json.encode(policy.text).decode() if policy else ""}
+        if not (policy and policy.has_deny):
+            return changes | {GUARD: ""}
+        if settings.get(GUARD) != guard and not (GUARD in settings and rules_of(self.bucket, settings).has_deny):
+            raise _Unguarded
+        return changes
