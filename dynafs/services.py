@@ -270,7 +270,7 @@ class Services:
         self.authorize = self.authorizer.authorize
         catalog = Catalog(
             self.cluster, self.clock, self.gateway, self.buckets, self.bucket_settings, self.quotas, self.public_access,
-            self.bucket_deleter, self.access_keys, self.versioning,
+            self.bucket_deleter, self.access_keys, self.versioning, self.bucket_policies,
         )  # fmt: skip
         self.provisioner = Provisioner(catalog, self.authorize)
 

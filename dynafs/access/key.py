@@ -132,6 +132,14 @@ class AccessKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         held = set(self.grants.get(scope, ())).difference(rights)
         return self._changed(scope, held)
 
+    def with_username(self, username: str) -> Self:
+        """Return the key with this name in policies; empty for its id. Raises RequestInvalid."""
+        if username and self.is_anonymous:
+            raise RequestInvalid("username", "requests without a key have none")
+        if username in (ANONYMOUS_ID, ROOT_KEY.id) or (username and not ID_PATTERN.fullmatch(username)):
+            raise RequestInvalid("username", "use a name that could be the id of a key")
+        return msgspec.structs.replace(self, username=username)
+
     def with_rights(self, rights: tuple[ClusterRight, ...]) -> Self:
         """Return the key after `rights` are added to what it may do in the cluster."""
         if self.is_anonymous:

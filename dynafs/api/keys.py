@@ -29,6 +29,7 @@ class Key(Result, frozen=True):
     expires_unix_ms: 0 for never. grants: {bucket, prefix* or bucket/folder/: rights there}. rights: of the cluster.
     is_unreadable: its secret was sealed with a cluster secret that this node does not have, so it is rejected.
     full_grants: present if it has the right `purge`, which `grants` omits for older clients.
+    policy: JSON text, empty for none. username: its name in policies, empty if that is its id.
     """
 
     id: str
@@ -39,6 +40,8 @@ class Key(Result, frozen=True):
     rights: tuple[ClusterRight, ...]
     is_unreadable: bool = False
     full_grants: dict[str, tuple[BucketRight, ...]] | UnsetType = UNSET
+    policy: str = ""
+    username: str = ""
 
 
 class KeyUses(msgspec.Struct, frozen=True):
@@ -55,7 +58,8 @@ class Keys(msgspec.Struct, frozen=True):
     uses: KeyUses
 
 
-class NewKey(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+# Without defaults, because older nodes reject fields that they do not know.
+class NewKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, forbid_unknown_fields=True):
     """What a key is made with. id and secret: to import a key of another store; a node draws what is left out."""
 
     name: KeyName = ""
@@ -64,6 +68,8 @@ class NewKey(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     expires_unix_ms: UnixMs = 0
     grants: Grants = {}
     rights: tuple[ClusterRight, ...] = ()
+    policy: str = ""
+    username: KeyId | Literal[""] = ""
 
 
 class KeySecret(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -28,6 +28,7 @@ class BucketSpec(NewBucket, frozen=True, kw_only=True):
     for_copies: r and w apply only if the cluster has this many copies. owner: the key that may do everything in it, as
     if it had created it. public: the rights of everyone. ownership: S3's object ownership, empty for none.
     object_lock: also enables versioning; it cannot be turned off. default_retention: null for none.
+    policy: JSON text, empty for none.
     """
 
     for_copies: Copies | UnsetType = UNSET
@@ -42,17 +43,20 @@ class BucketSpec(NewBucket, frozen=True, kw_only=True):
     cors: CorsRules | UnsetType = UNSET
     public_access_block: tuple[Switch, ...] | UnsetType = UNSET
     ownership: Literal[Ownership, ""] | UnsetType = UNSET
+    policy: str | UnsetType = UNSET
 
 
 class KeySpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """An access key. Fields that are not given stay as they are. expires: null for never. secret: a new key needs
-    one."""
+    one. policy, username: as in `Key`."""
 
     name: KeyName | UnsetType = UNSET
     grants: Grants | UnsetType = UNSET
     rights: tuple[ClusterRight, ...] | UnsetType = UNSET
     expires: Annotated[datetime, Meta(tz=True)] | UnsetType | None = UNSET
     secret: ExistingSecret | UnsetType = UNSET
+    username: KeyId | Literal[""] | UnsetType = UNSET
+    policy: str | UnsetType = UNSET
 
 
 class Spec(Result, frozen=True, forbid_unknown_fields=True):

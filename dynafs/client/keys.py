@@ -23,14 +23,17 @@ class KeyCalls(Connection):
         grants: Mapping[str, Sequence[BucketRight]] | None = None,
         rights: Sequence[ClusterRight] = (),
         expires_unix_ms: int = 0,
+        key_id: str | None = None,
+        policy: str = "",
     ) -> MadeKey:
         """Make an access key; only this response has its secret. As token, `DynafsClient` takes ID.SECRET.
 
-        grants: {bucket or prefix*: rights there}. rights: of the cluster. expires_unix_ms: 0 for never.
+        grants: {bucket, prefix* or bucket/folder: rights there}. rights: of the cluster. expires_unix_ms: 0 for never.
+        key_id: None for a random one. policy: JSON text.
         """
         wanted = NewKey(
             name=name, grants={bucket: tuple(some) for bucket, some in (grants or {}).items()}, rights=tuple(rights),
-            expires_unix_ms=expires_unix_ms,
+            expires_unix_ms=expires_unix_ms, id=key_id, policy=policy,
         )  # fmt: skip
         return await self.json("POST", "/v1/keys", MadeKey, statuses=(201,), data=encoded(wanted))
 
@@ -40,27 +43,27 @@ class KeyCalls(Connection):
 
     async def key(self, key_id: str) -> Key:
         """Return one access key."""
-        return await self.json("GET", _path(key_id), Key)
+        return await self.json("GET", key_path(key_id), Key)
 
     async def allow_key(self, key_id: str, grant: KeyGrant) -> Key:
         """Add rights to a key; return the key. The key `anonymous` stands for requests without one."""
-        return await self.json("POST", f"{_path(key_id)}/allow", Key, data=encoded(grant))
+        return await self.json("POST", f"{key_path(key_id)}/allow", Key, data=encoded(grant))
 
     async def deny_key(self, key_id: str, grant: KeyGrant) -> Key:
         """Take rights from a key; return the key."""
-        return await self.json("POST", f"{_path(key_id)}/deny", Key, data=encoded(grant))
+        return await self.json("POST", f"{key_path(key_id)}/deny", Key, data=encoded(grant))
 
     async def expire_key(self, key_id: str, expires_unix_ms: int) -> Key:
         """Set when a key ends, 0 for never; return the key."""
-        return await self.json("POST", f"{_path(key_id)}/expire", Key, data=encoded(KeyExpiry(expires_unix_ms)))
+        return await self.json("POST", f"{key_path(key_id)}/expire", Key, data=encoded(KeyExpiry(expires_unix_ms)))
 
     async def reissue_key(self, key_id: str, secret: str | None = None) -> MadeKey:
         """Give an unreadable key a secret again: the one that its clients have, or a new one."""
-        return await self.json("POST", f"{_path(key_id)}/reissue", MadeKey, data=encoded(KeySecret(secret)))
+        return await self.json("POST", f"{key_path(key_id)}/reissue", MadeKey, data=encoded(KeySecret(secret)))
 
     async def revoke_key(self, key_id: str) -> None:
         """End a key for good. Every node rejects it within seconds."""
-        async with self.request("DELETE", _path(key_id), statuses=(204,)):
+        async with self.request("DELETE", key_path(key_id), statuses=(204,)):
             return
 
     async def sign_url(self, wanted: UrlToSign) -> SignedUrl:
@@ -69,5 +72,6 @@ class KeyCalls(Connection):
         return await self.json("POST", "/v1/signed-urls", SignedUrl, statuses=(201,), data=encoded(wanted))
 
 
-def _path(key_id: str) -> str:
+def key_path(key_id: str) -> str:
+    """Return the URL path of a key."""
     return f"/v1/keys/{quoted(key_id, 'id')}"

@@ -7,6 +7,7 @@ import msgspec
 from msgspec import UNSET
 
 from dynafs.access import ANONYMOUS_ID, Action
+from dynafs.access.policy.bucket_rules import policy_text
 from dynafs.access.rights import BUCKET_RIGHTS, given_by
 from dynafs.api.spec import BucketSpec, SpecChange
 from dynafs.catalog.bucket_settings import stored_setting
@@ -18,6 +19,7 @@ from dynafs.files.name import check_bucket
 from dynafs.files.versioning import versioning_of
 from dynafs.provisioning.catalog import Catalog, State
 from dynafs.provisioning.plan import Plan, Step, given_fields
+from dynafs.provisioning.policies import plan_bucket_policy
 from dynafs.provisioning.settings import SETTINGS, value_of
 from dynafs.provisioning.versioning import exported_versioning, plan_versioning
 from dynafs.quorum import QuorumPolicy
@@ -34,6 +36,7 @@ def export_bucket(state: State, name: str) -> BucketSpec:
     if settings.get(MAKER) in state.keys:
         fields["owner"] = settings[MAKER]
     fields["public"] = state.keys[ANONYMOUS_ID].grants.get(name)
+    fields["policy"] = policy_text(settings) or None
     fields |= {setting: value_of(setting, settings) for setting in SETTINGS}
     fields |= exported_versioning(versioning_of(settings))
     return BucketSpec(**{field: value for field, value in fields.items() if value is not None})
@@ -63,6 +66,8 @@ def _plan_bucket(plan: Plan, name: str, spec: BucketSpec) -> None:
                 plan.refuse((*at, field), f"is {current[field]} and cannot be changed while the bucket exists")
     else:
         policy, settings = _plan_creation(plan, name, fixed), {}
+    with plan.checking(*at, "policy"):
+        plan_bucket_policy(plan, name, spec, settings)
     # Before lifecycle rules, so that what they expire is already kept as a version.
     plan_versioning(plan, name, spec, policy, versioning_of(settings))
     for field, setting in SETTINGS.items():
@@ -117,6 +122,8 @@ def _plan_public(plan: Plan, name: str, spec: BucketSpec, settings: Mapping[str,
             plan.warn(at, "has no effect, because the key anonymous has expired")
     elif spec.public is not UNSET and plan.anonymous.rights_in(name) != given_by(rights):
         plan.warn(at, "everyone has more rights than these, through a prefix in keys.anonymous.grants")
+    elif spec.public == () and plan.anonymous.folders_in(name):
+        plan.warn(at, "some folders stay public, through keys.anonymous.grants")
     elif plan.anonymous.rights_in(name) and value_of(SWITCHES, settings):
         plan.warn(at, f"the bucket is public despite its {SWITCHES}, which binds only S3 clients")
 

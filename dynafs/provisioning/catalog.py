@@ -10,6 +10,7 @@ from dynafs.catalog.access_keys import AccessKeys
 from dynafs.catalog.bucket_deletion import BucketDeleter
 from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.catalog.buckets import Buckets
+from dynafs.catalog.policies import BucketPolicies
 from dynafs.catalog.public_access import PublicAccess
 from dynafs.catalog.quotas import Quotas
 from dynafs.catalog.versioning import VersioningSwitch
@@ -52,6 +53,7 @@ class Catalog(NamedTuple):
     deleter: BucketDeleter
     keys: AccessKeys
     versioning: VersioningSwitch
+    policies: BucketPolicies
 
     async def read(self) -> State:
         """Return the current state, past all caches. Raises ReadQuorumLost."""

@@ -1,7 +1,7 @@
 """Access keys in a spec: exporting one, and planning its changes.
 
 A grant of the anonymous key for a bucket appears as that bucket's `public`. The key itself has only the others: for
-prefixes, and for buckets that do not exist yet.
+folders, for prefixes, and for buckets that do not exist yet.
 """
 
 import hmac
@@ -20,6 +20,7 @@ from dynafs.errors import NotFound, RequestInvalid
 from dynafs.gateway.authorization import ROOT_KEY
 from dynafs.provisioning.catalog import State
 from dynafs.provisioning.plan import Plan, Step, given_fields
+from dynafs.provisioning.policies import check_storable, is_reformatted
 
 _EPOCH, _MS = datetime.fromtimestamp(0, UTC), timedelta(milliseconds=1)
 
@@ -61,6 +62,11 @@ def _plan_key(plan: Plan, key_id: str, spec: KeySpec) -> None:
             if change := plan.difference((*at, field), current, wanted):
                 changes.append(change)
                 changed[field] = change.after
+    if "policy" in changed:
+        with plan.checking(*at, "policy"):
+            policy = key.with_policy(changed["policy"] or "").parsed_policy
+            # No node can have an outdated copy of a new key, so its Deny does not count as a first one.
+            check_storable(plan, f"key {key_id}", policy if key is blank else key.parsed_policy, policy)
     secret = _new_secret(plan, key, spec)
     if secret and key is not blank:
         changes.append(SpecChange("change", (*at, "secret")))
@@ -79,7 +85,7 @@ def _plan_key(plan: Plan, key_id: str, spec: KeySpec) -> None:
 
 def _public_buckets(plan: Plan, anonymous: KeySpec) -> set[str]:
     """Return the buckets whose public access is not up to the spec of the anonymous key."""
-    named = anonymous.grants or {}
+    named = [scope.removesuffix("/") for scope in anonymous.grants or {}]
     for name in named:
         if name in plan.spec.buckets:
             plan.refuse(("keys", ANONYMOUS_ID, "grants", name), "set `public` of this bucket instead")
@@ -110,6 +116,8 @@ def _fields_of(key: AccessKey, elsewhere: Container[str]) -> dict[str, Any]:
         "grants": {scope: rights for scope, rights in sorted(key.grants.items()) if scope not in elsewhere},
         "rights": key.rights,
         "expires": _EPOCH + key.expires_unix_ms * _MS if key.expires_unix_ms else None,
+        "username": key.username,
+        "policy": key.policy,
     }
 
 
@@ -132,7 +140,16 @@ def _with_fields(key: AccessKey, fields: Mapping[str, Any], elsewhere: Container
                 key = key.with_grant(scope, rights)
             except RequestInvalid as error:
                 raise RequestInvalid("grants", error.reason, at=[scope]) from None
-    return key
+    return _with_policy_fields(key, fields)
+
+
+def _with_policy_fields(key: AccessKey, fields: Mapping[str, Any]) -> AccessKey:
+    if "username" in fields:
+        key = key.with_username(fields["username"] or "")
+    if "policy" not in fields:
+        return key
+    changed = key.with_policy(fields["policy"] or "")
+    return key if is_reformatted(key.policy, changed.policy) else changed
 
 
 def _unix_ms(moment: datetime) -> int:

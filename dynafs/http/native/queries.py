@@ -5,7 +5,7 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta
 
-from dynafs.api.scalars import BytesPerS, PastTime, VersionId
+from dynafs.api.scalars import BucketName, BytesPerS, PastTime, VersionId
 from dynafs.files.manifest import PAGE_CHUNKS
 from dynafs.files.name import BUCKET_PATTERN
 from dynafs.ring.names import NODE_PATTERN
@@ -193,6 +193,13 @@ class SessionQuery(msgspec.Struct, frozen=True):
     """Where rights are of interest."""
 
     bucket: JudgedBucket = ""
+
+
+class AccessQuery(msgspec.Struct, frozen=True):
+    """Where the caller wants to act."""
+
+    bucket: Annotated[BucketName, Meta(description="which need not exist")]
+    path: Annotated[str, Meta(description="a file, or a folder with its slash")] = ""
 
 
 class SpecQuery(msgspec.Struct, frozen=True):

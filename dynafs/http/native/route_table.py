@@ -4,6 +4,7 @@ The matcher, methods and `Allow`, parameters, access control and the OpenAPI doc
 reference page is tested against it.
 """
 
+import json
 from typing import Any, cast
 
 import msgspec
@@ -36,6 +37,7 @@ from dynafs.api.operating.ring_changes import ExpelledNode, RingChange, RingComm
 from dynafs.api.operating.ring_keys import RingKeys
 from dynafs.api.operating.ring_recovery import RecoveryCommit, RecoveryNodes, RecoveryPlan
 from dynafs.api.outcomes import Outcome
+from dynafs.api.policies import AccessAnswer, AccessQuestion, PathAccess, PolicyDraft, PolicyProblems, PolicyText
 from dynafs.api.spec import SPEC_SIZE_BYTES_MAX, Spec, SpecOutcome
 from dynafs.api.uploads import Copy, NewUpload, Upload, UploadPart
 from dynafs.api.versions import BucketVersioning, RestoreProgress, RestoreRequest, VersioningChange, VersionPage
@@ -69,6 +71,7 @@ from dynafs.http.native.operating.joining import JoinRoutes
 from dynafs.http.native.operating.keys import KeyRoutes, key_id
 from dynafs.http.native.operating.nodes import NodeRoutes, node_name
 from dynafs.http.native.operating.owners import OwnerRoutes
+from dynafs.http.native.operating.policies import CheckRoutes, PolicyRoutes
 from dynafs.http.native.operating.recovery import RecoveryRoutes
 from dynafs.http.native.operating.ring import RingRoutes
 from dynafs.http.native.operating.sessions import SessionRoutes
@@ -303,6 +306,39 @@ KEYS = Resource(KeyRoutes, (
           takes=JsonBody(KeyExpiry, '{"expires_unix_ms": 1798761600000}')),
 ))  # fmt: skip
 
+_BUCKET_POLICY, _KEY_POLICY = "/v1/buckets/{bucket}/policy", f"{_KEY}/policy"
+_STATEMENT = {"Effect": "Allow", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::photos/press/*"}
+_OF_KEY, _OF_BUCKET = (
+    json.dumps({"policy": json.dumps({"Statement": [one]})}) for one in (_STATEMENT, _STATEMENT | {"Principal": "*"})
+)
+_POLICY_REFUSED = {409: ("a node is down or runs an older release", None), **_RULES_CHANGED}
+POLICIES = Resource(PolicyRoutes, (
+    Route("GET", _BUCKET_POLICY, Action.GET_POLICY, PolicyRoutes.show_of_bucket, "Show a bucket's access policy",
+          PolicyText, 200, bucket_name),
+    Route("PUT", _BUCKET_POLICY, Action.PUT_POLICY, PolicyRoutes.set_of_bucket, "Replace a bucket's access policy",
+          PolicyText, 200, bucket_name, takes=JsonBody(PolicyText, _OF_BUCKET, size_bytes_max=LARGE),
+          headers=RULES_CONDITION, others=_POLICY_REFUSED),
+    Route("DELETE", _BUCKET_POLICY, Action.DELETE_POLICY, PolicyRoutes.remove_of_bucket,
+          "Remove a bucket's access policy", None, 204, bucket_name, headers=RULES_CONDITION, others=_RULES_CHANGED),
+    Route("GET", _KEY_POLICY, Action.OPERATE, PolicyRoutes.show_of_key, "Show a key's policy", PolicyText, 200, key_id),
+    Route("PUT", _KEY_POLICY, Action.OPERATE, PolicyRoutes.set_of_key, "Replace a key's policy", PolicyText, 200,
+          key_id, takes=JsonBody(PolicyText, _OF_KEY, size_bytes_max=LARGE), headers=RULES_CONDITION,
+          others=_POLICY_REFUSED),
+    Route("DELETE", _KEY_POLICY, Action.OPERATE, PolicyRoutes.remove_of_key, "Remove a key's policy", None, 204, key_id,
+          headers=RULES_CONDITION, others=_RULES_CHANGED),
+    Route("POST", "/v1/policies/validate", Action.AUTHENTICATED, PolicyRoutes.validate,
+          "Validate a policy without storing it", PolicyProblems,
+          takes=JsonBody(PolicyDraft, _OF_KEY, size_bytes_max=LARGE)),
+))  # fmt: skip
+
+CHECKS = Resource(CheckRoutes, (
+    Route("POST", f"{_KEY}/check", Action.OPERATE, CheckRoutes.of_key, "Check whether a key may do something",
+          AccessAnswer, 200, key_id,
+          takes=JsonBody(AccessQuestion, '{"action": "read", "bucket": "photos"}', size_bytes_max=16 << 10)),
+    Route("GET", "/v1/session/access", Action.OPEN, CheckRoutes.of_caller, "Show what the caller may do at a path",
+          PathAccess, query=queries.AccessQuery),
+))  # fmt: skip
+
 SPEC = Resource(SpecRoutes, (
     Route("GET", "/v1/spec", Action.OPERATE, SpecRoutes.export, "Export all buckets and keys", Spec),
     Route("POST", "/v1/spec/secrets", Action.EXPORT_SECRETS, SpecRoutes.export_secrets,
@@ -352,7 +388,7 @@ DOCUMENT = Resource(lambda services: DocumentRoutes(ROUTES, limits_of(services))
 
 RESOURCES: tuple[Resource[Any], ...] = (
     FILES, FORMS, BUCKETS, ARCHIVES, INSPECTION, CHUNKS, OWNERS, RING, TRUST, RECOVERY, NODES, JOBS, EVENTS, KEYS,
-    JOINING, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS, OUTCOMES, SESSIONS, DOCUMENT,
+    POLICIES, CHECKS, JOINING, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS, OUTCOMES, SESSIONS, DOCUMENT,
 )  # fmt: skip
 #: {path: the path that it is another spelling of}
 ALIASES = {"/v1/files/": "/v1/files"}

@@ -53,6 +53,7 @@ class KeyRoutes:
             id=made_id, name=new.name, created_unix_ms=int(time.time() * 1000), expires_unix_ms=new.expires_unix_ms,
             rights=tuple(one for one in CLUSTER_RIGHTS if one in new.rights),
         )  # fmt: skip
+        key = key.with_policy(new.policy).with_username(new.username)
         for bucket, rights in new.grants.items():
             key = key.with_grant(bucket, rights)
         if await self._find(made_id) is not None:
@@ -127,5 +128,7 @@ class KeyRoutes:
         return base64.urlsafe_b64encode(self._random_bytes(SECRET_SIZE_BYTES)).decode()
 
     def _shown(self, key: AccessKey) -> Key:
-        is_unreadable = self._keys.is_unreadable(key)
-        return Key(key.id, key.name, key.created_unix_ms, key.expires_unix_ms, key.grants, key.rights, is_unreadable)
+        return Key(
+            key.id, key.name, key.created_unix_ms, key.expires_unix_ms, key.grants, key.rights,
+            self._keys.is_unreadable(key), policy=key.policy, username=key.username,
+        )  # fmt: skip

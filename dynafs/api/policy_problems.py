@@ -1,0 +1,47 @@
+"""What is wrong with a policy, and where in its text."""
+
+import json
+import re
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+
+from dynafs.access.policy import parse_policy
+from dynafs.api.policies import PolicyProblem
+from dynafs.errors import PolicyInvalid
+
+_SEPARATORS = re.compile(r"[\s,:\ufeff]*")
+_decoder = json.JSONDecoder()
+
+
+def problems_of(text: str, bucket: str | None) -> list[PolicyProblem]:
+    """Return why a policy would be refused. bucket: None for a key's policy."""
+    try:
+        parse_policy(text, bucket)
+    except PolicyInvalid as error:
+        line, column = (error.line, error.column) if error.line else _position(text, error.at)
+        return [PolicyProblem(error.reason, tuple(error.at), line, column)]
+    return []
+
+
+def _position(text: str, at: Sequence[str | int]) -> tuple[int, int]:
+    """Return the line and column of an element; if it is missing, those of the closest one around it."""
+    start = value = _next_token(text, 0)
+    with suppress(LookupError, ValueError, RecursionError):
+        for part in at:
+            start, value = dict(_members(text, value))[part]
+    return text.count("\n", 0, start) + 1, start - text.rfind("\n", 0, start)
+
+
+def _members(text: str, opening: int) -> Iterator[tuple[str | int, tuple[int, int]]]:
+    """Yield each name or index of an object or array, with the offsets of the member and of its value."""
+    start, index = _next_token(text, opening + 1), 0
+    while text[opening] in "{[" and text[start] not in "}]":
+        name, end = _decoder.raw_decode(text, start) if text[opening] == "{" else (index, start)
+        value = _next_token(text, end)
+        yield name, (start, value)
+        start, index = _next_token(text, _decoder.raw_decode(text, value)[1]), index + 1
+
+
+def _next_token(text: str, offset: int) -> int:
+    found = _SEPARATORS.match(text, offset)
+    return found.end() if found else offset

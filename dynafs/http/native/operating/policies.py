@@ -1,0 +1,120 @@
+"""Policies of buckets and keys, and questions about what a key may do."""
+
+import msgspec
+from aiohttp import web
+
+from dynafs.access import ANONYMOUS_ID, AccessKey
+from dynafs.access.policy import NO_CONTEXT
+from dynafs.api.policies import AccessQuestion, PolicyDraft, PolicyProblems, PolicyText
+from dynafs.api.policy_problems import problems_of
+from dynafs.catalog.policies import policy_etag
+from dynafs.errors import NotFound, PolicyInvalid
+from dynafs.files.name import check_bucket
+from dynafs.gateway.access_check import AccessCheck
+from dynafs.gateway.authorization import NO_KEY, ROOT_KEY
+from dynafs.http.access.audit import DETAILS
+from dynafs.http.fields import write_condition_of
+from dynafs.http.native.queries import AccessQuery
+from dynafs.http.responses import json_response
+from dynafs.http.routing.parameters import NoQuery
+from dynafs.http.routing.route import Call
+from dynafs.services import Services
+
+
+class PolicyRoutes:
+    """Shows, changes and validates policies."""
+
+    def __init__(self, services: Services) -> None:
+        self._keys, self._policies = services.access_keys, services.bucket_policies
+
+    async def show_of_bucket(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
+        """Show a bucket's policy."""
+        return _shown(await self._policies.read(call.target))
+
+    async def set_of_bucket(self, call: Call[str, NoQuery, PolicyText]) -> web.StreamResponse:
+        """Replace a bucket's policy."""
+        text = _valid(call.body.policy, call.target)
+        await self._policies.replace(call.target, text, write_condition_of(call.request.headers))
+        return _shown(text)
+
+    async def remove_of_bucket(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
+        """Remove a bucket's policy."""
+        await self._policies.remove(call.target, write_condition_of(call.request.headers))
+        return web.Response(status=204)
+
+    async def show_of_key(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
+        """Show a key's policy."""
+        return _shown((await self._keys.show(call.target)).policy)
+
+    async def set_of_key(self, call: Call[str, NoQuery, PolicyText]) -> web.StreamResponse:
+        """Replace a key's policy."""
+        text = _valid(call.body.policy, None)
+        await self._change_key(call.request, call.target, text)
+        return _shown(text)
+
+    async def remove_of_key(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
+        """Remove a key's policy."""
+        await self._change_key(call.request, call.target, "")
+        return web.Response(status=204)
+
+    async def validate(self, call: Call[None, NoQuery, PolicyDraft]) -> web.StreamResponse:
+        """List the problems of a policy."""
+        call.request[DETAILS] = None  # an editor's drafts would crowd changes out of the audit log
+        bucket = check_bucket(call.body.bucket) if call.body.bucket else None
+        return json_response(PolicyProblems(problems_of(call.body.policy, bucket)))
+
+    async def _change_key(self, request: web.BaseRequest, key_id: str, text: str) -> None:
+        only_if = write_condition_of(request.headers)
+
+        def changed(key: AccessKey | None) -> AccessKey:
+            if key is None:
+                raise NotFound("key", key_id)
+            # A retry finds its own policy.
+            if only_if and key.policy != text and (failure := only_if.failure_of_etag(policy_etag(key.policy))):
+                raise failure
+            return key.with_policy(text)
+
+        await self._keys.change(key_id, changed)
+
+
+class CheckRoutes:
+    """Evaluates requests without carrying them out."""
+
+    def __init__(self, services: Services) -> None:
+        self._services, self._check = services, AccessCheck(services.authorizer)
+
+    async def of_key(self, call: Call[str, NoQuery, AccessQuestion]) -> web.StreamResponse:
+        """Answer whether a key may do something."""
+        services, key, rejection = self._services, await self._key(call.target), ""
+        if key.is_expired(services.clock.wall_ms()):
+            rejection = "the key has expired"
+        elif services.access_keys.is_unreadable(key):
+            rejection = "the key cannot be opened with this cluster.secret"
+        answer = await self._check.answer(key, call.body, rejection)
+        if key.is_anonymous and not services.settings.http.token:
+            answer.notes.append("this node has no http.token, so its HTTP port treats everyone as the key `token`")
+        return json_response(answer)
+
+    async def of_caller(self, call: Call[None, AccessQuery, None]) -> web.StreamResponse:
+        """Show what the caller may do at a path."""
+        query = call.query
+        return json_response(await self._check.at(call.caller.key, query.bucket, query.path, NO_CONTEXT))
+
+    async def _key(self, key_id: str) -> AccessKey:
+        if key_id == ANONYMOUS_ID:
+            return await self._services.bucket_access.everyone() or NO_KEY
+        return ROOT_KEY if key_id == ROOT_KEY.id else await self._services.access_keys.show(key_id)
+
+
+def _valid(text: str, bucket: str | None) -> str:
+    """Return a policy as it is stored. Raises PolicyInvalid with `problems` as evidence."""
+    if problems := problems_of(text, bucket):
+        first = problems[0]
+        error = PolicyInvalid(first.message, first.at, first.line, first.column)
+        error.evidence["problems"] = msgspec.to_builtins(problems)
+        raise error
+    return text.removeprefix("\ufeff")
+
+
+def _shown(text: str) -> web.StreamResponse:
+    return json_response(PolicyText(text), headers={"ETag": f'"{policy_etag(text)}"'})
