@@ -10,7 +10,8 @@ import typer
 from msgspec.structs import replace
 from rich.table import Table
 
-from dynafs.access.rights import BUCKET_RIGHTS, BucketRight
+from dynafs.access.key import covers, normal_scope
+from dynafs.access.rights import BUCKET_RIGHTS, BucketRight, given_by
 from dynafs.access.signed_url import LIFETIME_S_MAX
 from dynafs.api.keys import Key, KeyGrant, MadeKey, SignedUrl, UrlToSign
 from dynafs.cli.arguments import parse_bucket_rights, parse_cluster_rights, parse_duration_s
@@ -28,7 +29,9 @@ key_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shar
 KeyArgument = Annotated[str, typer.Argument(metavar="ID", help="Id of a key; `anonymous` for requests without one.")]
 BucketArgument = Annotated[
     str,
-    typer.Argument(metavar="BUCKET", help="A bucket or 'prefix*'. Without it, the rights are those in the cluster."),
+    typer.Argument(
+        metavar="BUCKET", help="A bucket, BUCKET/FOLDER or 'prefix*'. Without it, the rights are those in the cluster."
+    ),
 ]
 RightsArgument = Annotated[
     str, typer.Argument(metavar="RIGHTS", help="In a bucket read,write,purge,admin; in the cluster inspect,operate.")
@@ -46,7 +49,9 @@ def create(
     allow: Annotated[
         list[str] | None,
         typer.Option(
-            "--allow", metavar="BUCKET=RIGHTS", help=f"Rights in a bucket or 'prefix*': {', '.join(BUCKET_RIGHTS)}."
+            "--allow",
+            metavar="BUCKET=RIGHTS",
+            help=f"Rights in a bucket, BUCKET/FOLDER or 'prefix*': {', '.join(BUCKET_RIGHTS)}.",
         ),
     ] = None,
     cluster: Annotated[
@@ -59,6 +64,9 @@ def create(
     token: TokenOption = "",
     ca: CaOption = "",
     as_json: JsonOption = False,
+    key_id: Annotated[
+        str | None, typer.Option("--id", metavar="ID", help="The key's id, such as alice; default: a random one.")
+    ] = None,
 ) -> None:
     """Make an access key.
 
@@ -69,12 +77,13 @@ def create(
         bucket, _, rights = text.rpartition("=")
         if not bucket:
             raise typer.BadParameter(f"--allow {text[:50]!r}: write BUCKET=RIGHTS, for example photos=read,write")
+        _warn_of_pattern(bucket)
         grants[bucket] = (*grants.get(bucket, ()), *parse_bucket_rights(rights))
     made = talk(
         url, token, ca,
         lambda client: client.make_key(
             name, grants=grants, rights=parse_cluster_rights(cluster) if cluster else (),
-            expires_unix_ms=_end_unix_ms(expires) if expires else 0,
+            expires_unix_ms=_end_unix_ms(expires) if expires else 0, key_id=key_id,
         ), as_json=as_json,
     )  # fmt: skip
     show(made, _print_made, as_json=as_json)
@@ -101,7 +110,7 @@ def _print_keys(found: list[Key]) -> None:
         return
     table = Table("id", "name", "expires", "rights", box=None, pad_edge=False)
     for key in found:
-        table.add_row(key.id, key.name, _end_of(key), "  ".join(_rights_of(key)))
+        table.add_row(key.id, key.name, _end_of(key), "  ".join(_rights_of(key) + (["policy"] if key.policy else [])))
     out.print(table)
     for key in found:
         _print_unreadable(key)
@@ -131,7 +140,12 @@ def _print_key(key: Key) -> None:
 
 
 def _described(key: Key) -> list[str]:
-    return [f"{key.id}  {key.name}", f"expires  {_end_of(key)}", *(f"may  {one}" for one in _rights_of(key))]
+    lines = [f"{key.id}  {key.name}", f"expires  {_end_of(key)}", *(f"may  {one}" for one in _rights_of(key))]
+    if key.username:
+        lines.append(f"username  {key.username}")
+    if key.policy:
+        lines.append(f"has a policy: dynafs key policy show {key.id}")
+    return lines
 
 
 def _rights_of(key: Key) -> list[str]:
@@ -156,8 +170,9 @@ def allow(
     ca: CaOption = "",
     as_json: JsonOption = False,
 ) -> None:
-    """Add rights to a key. `dynafs key allow anonymous BUCKET read` makes a bucket public."""
+    """Add rights to a key. `dynafs key allow anonymous BUCKET/FOLDER read` makes a folder public."""
     grant = _grant(bucket, rights)
+    _warn_of_pattern(grant.bucket)
     found = talk(url, token, ca, lambda client: client.allow_key(key_id, grant), as_json=as_json)
     show(found, _print_key, as_json=as_json)
 
@@ -176,9 +191,27 @@ def deny(
     grant = _grant(bucket, rights)
     found = talk(url, token, ca, lambda client: client.deny_key(key_id, grant), as_json=as_json)
     show(found, _print_key, as_json=as_json)
+    if grant.bucket:
+        _warn_of_remaining(found, normal_scope(grant.bucket), parse_bucket_rights(rights))
+
+
+def _warn_of_pattern(scope: str) -> None:
+    folder = scope.partition("/")[2]
+    if any(sign in folder for sign in ("*", "?", "${")):
+        err.warn(f"{folder} is taken literally, as the name of one folder; patterns need a policy")
+
+
+def _warn_of_remaining(key: Key, taken: str, rights: tuple[BucketRight, ...]) -> None:
+    """Whoever takes a right expects it to be gone, so name the grants that still give some of it."""
+    for scope, held in key.grants.items():
+        overlaps = covers(scope, *taken.split("/", 1)) or covers(taken, *scope.split("/", 1))
+        if overlaps and given_by(held) & given_by(rights):
+            err.warn(f"{key.id} still has {','.join(held)} in {scope}")
 
 
 def _grant(bucket: str, rights: str) -> KeyGrant:
+    if not rights and "/" in bucket:
+        raise typer.BadParameter("name the rights after the folder, for example read,write")
     if not rights:  # the one word behind the key
         return KeyGrant(parse_cluster_rights(bucket))
     return KeyGrant(parse_bucket_rights(rights), bucket)

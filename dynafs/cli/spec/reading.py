@@ -1,4 +1,4 @@
-"""Reads a spec file. Unlike the API's JSON, it has sizes with units, dates, and references to secrets."""
+"""Reads a spec file. Unlike the API's JSON, it has sizes with units, dates, and references to secrets and policies."""
 
 import os
 import re
@@ -11,15 +11,19 @@ from typing import Any, TypeVar
 import msgspec
 import typer
 
+from dynafs.api.policy_problems import problems_of
 from dynafs.api.spec import BucketSpec, KeySpec, Place, Spec, SpecRemark
 from dynafs.cli.arguments import parse_size_bytes
+from dynafs.cli.output import message_of
+from dynafs.cli.policies.files import read_policy_file
 from dynafs.cli.spec.secret_files import read_key_secret
 from dynafs.cli.spec.toml_text import dotted, line_numbers
 from dynafs.config.user_files import user_path
 
 S = TypeVar("S", BucketSpec, KeySpec)
 
-_SOURCES = ("secret_file", "secret_env")
+#: {field of the API: the settings of a file that can give it}
+_SOURCES = {"secret": ("secret_file", "secret_env"), "policy": ("policy", "policy_file")}
 _PATH_PART = re.compile(r"\.(\w+)|\[(\d+)\]")
 _UNKNOWN = re.compile(r"Object contains unknown field `(.*)`", re.DOTALL)
 
@@ -28,7 +32,7 @@ class SpecFile:
     """A parsed file. Its `spec` is complete only if it has no `problems`."""
 
     def __init__(self, name: str, text: str, folder: Path) -> None:
-        """folder: where relative paths of secrets begin."""
+        """folder: where relative paths begin."""
         self._name, self._text, self._folder = name, text, folder
         self.problems: list[SpecRemark] = []
         try:
@@ -69,17 +73,18 @@ class SpecFile:
 
     def _entry(self, at: Place, table: dict[str, Any], kind: type[S]) -> S:
         """Convert field by field, so that one problem does not hide the next."""
-        known = [one for field in kind.__struct_fields__ for one in (_SOURCES if field == "secret" else (field,))]
+        known = [one for field in kind.__struct_fields__ for one in _SOURCES.get(field, (field,))]
         fields: dict[str, object] = {}
-        if all(source in table for source in _SOURCES):
-            self._refuse(at, "set either secret_file or secret_env")
+        for sources in _SOURCES.values():
+            if all(source in table for source in sources):
+                self._refuse(at, f"set either {' or '.join(sources)}")
         for field, value in table.items():
             if field not in known:
                 hint = "; a name with dots needs quotes" if isinstance(value, dict) else ""
                 self._refuse((*at, field), f"unknown setting; use {', '.join(known)}{hint}")
                 continue
             try:
-                given = {"secret": self._secret(field, value)} if field in _SOURCES else {field: _plain(field, value)}
+                given = self._given(at, field, value)
                 msgspec.convert(given, kind)
                 fields |= given
             except msgspec.ValidationError as error:
@@ -88,10 +93,28 @@ class SpecFile:
                 self._refuse((*at, field), str(error))
         return msgspec.convert(fields, kind)
 
-    def _secret(self, field: str, source: object) -> str:
-        """Return the secret in a file or variable. Raises ValueError."""
-        if not isinstance(source, str):
+    def _given(self, at: Place, field: str, value: object) -> dict[str, object]:
+        """Return a setting as the API has it. Raises BadParameter, ValueError."""
+        if field not in (*_SOURCES["secret"], "policy_file"):
+            return {field: _plain(field, value)}
+        if not isinstance(value, str):
             raise ValueError("write its name in quotes")  # noqa: TRY004
+        if field == "policy_file":
+            return {"policy": self._policy(value, str(at[1]) if at[0] == "buckets" else None)}
+        return {"secret": self._secret(field, value)}
+
+    def _policy(self, name: str, bucket: str | None) -> str:
+        """Return the policy in a file. It is validated here, where its lines are known. Raises ValueError."""
+        try:
+            file = read_policy_file(self._folder / user_path(name))
+        except OSError as error:
+            raise ValueError(message_of(error)) from None
+        if problems := problems_of(file.text, bucket):
+            raise ValueError(file.describe(problems[0]))
+        return file.text
+
+    def _secret(self, field: str, source: str) -> str:
+        """Return the secret in a file or variable. Raises ValueError."""
         if field == "secret_file":
             return read_key_secret(self._folder / user_path(source))
         if secret := os.environ.get(source, "").strip():
@@ -104,6 +127,8 @@ def _plain(field: str, value: Any) -> Any:
     """Return a value as the API has it. Raises BadParameter, ValueError."""
     if field == "quota" and isinstance(value, dict):
         return {name: _plain(name, one) for name, one in value.items()}
+    if field == "policy" and isinstance(value, dict):
+        return msgspec.json.encode(value).decode() if value else ""
     if field == "default_retention" and value == {}:
         return None
     if "size_bytes" in field and isinstance(value, str):

@@ -28,6 +28,12 @@ def inline(value: object) -> str:
             return str(value).lower()
 
 
+def verbatim(text: str) -> str:
+    """Return a string as TOML without escapes, on several lines, if it can be written so."""
+    is_plain = "'''" not in text and text.replace("\n", "").replace("\t", "").isprintable()
+    return f"'''\n{text}'''" if is_plain else inline(text)
+
+
 def dotted(place: Place) -> str:
     """Return a place such as buckets."example.com".cors[0]."""
     return "".join(

@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 
 from dynafs.api.spec import Spec, SpecChange
-from dynafs.cli.spec.toml_text import dotted, inline
+from dynafs.cli.spec.toml_text import dotted, inline, verbatim
 
 _SIGNS = {"add": "+", "change": "~", "remove": "-"}
 
@@ -19,7 +19,8 @@ def spec_text(spec: Spec, secret_files: Mapping[str, str]) -> str:
         for name, fields in entries.items():
             if fields.pop("secret", None):
                 fields["secret_file"] = secret_files[name]
-            lines += ["", f"[{dotted((section, name))}]", *_assignments(fields)]
+            policy = [f"policy = {verbatim(fields.pop('policy'))}"] if "policy" in fields else []
+            lines += ["", f"[{dotted((section, name))}]", *_assignments(fields), *policy]
             for field, value in fields.items():
                 for rule in value if _is_rules(value) else ():
                     lines += ["", f"[[{dotted((section, name, field))}]]", *_assignments(rule)]
@@ -29,7 +30,8 @@ def spec_text(spec: Spec, secret_files: Mapping[str, str]) -> str:
 def change_lines(change: SpecChange) -> Iterator[str]:
     """Yield a change as a diff. Of rules and tables, only the entries that differ."""
     place, field = dotted(change.at), str(change.at[-1])
-    before, after = (_entries(place, _readable(field, value)) for value in (change.before, change.after))
+    entries = _policy_entries if change.at[2:] == ("policy",) else _entries
+    before, after = (entries(place, _readable(field, value)) for value in (change.before, change.after))
     if set(before) == set(after):
         yield f"{_SIGNS[change.action]} {place}{' (order of rules)' if before else ''}"
     yield from (f"- {line}" for line in before if line not in after)
@@ -42,6 +44,14 @@ def _entries(place: str, value: Any) -> list[str]:
     if _is_rules(value):
         return [f"{place}[] = {inline(rule)}" for rule in value]
     return [] if value is None else [f"{place} = {inline(value)}"]
+
+
+def _policy_entries(place: str, value: Any) -> list[str]:
+    try:
+        document = msgspec.json.decode(value or "{}", type=dict[str, Any])
+    except msgspec.DecodeError:
+        return _entries(place, value)
+    return [line for name, one in document.items() for line in _entries(f"{place}.{dotted((name,))}", one)]
 
 
 def _assignments(fields: Mapping[str, object]) -> list[str]:

@@ -1,0 +1,1 @@
+"""Commands for policies, and for checking what a key may do."""

@@ -1,0 +1,146 @@
+"""`dynafs policy` and `dynafs key policy`."""
+
+import json
+from typing import Annotated
+
+import typer
+
+from dynafs.api.policies import PolicyProblems, PolicyText
+from dynafs.api.policy_problems import problems_of
+from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption, shared_options
+from dynafs.cli.output import EXIT_USAGE, fail, message_of, show, talk
+from dynafs.cli.policies.files import read_policy_file
+from dynafs.cli.terminal import err, out, print_json, print_text
+from dynafs.config.user_files import user_path
+from dynafs.errors import RequestInvalid
+
+bucket_policy_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shared_options)
+key_policy_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shared_options)
+
+BucketArgument = Annotated[str, typer.Argument(metavar="BUCKET", help="A bucket.")]
+KeyArgument = Annotated[str, typer.Argument(metavar="ID", help="Id of a key.")]
+FileArgument = Annotated[str, typer.Argument(metavar="FILE", help="A policy in Amazon's JSON; - for standard input.")]
+
+
+@bucket_policy_app.command("show")
+def show_of_bucket(
+    bucket: BucketArgument,
+    url: UrlOption = DEFAULT_URL,
+    token: TokenOption = "",
+    ca: CaOption = "",
+    as_json: JsonOption = False,
+) -> None:
+    """Print a bucket's policy."""
+    _show(bucket, talk(url, token, ca, lambda client: client.bucket_policy(bucket), as_json=as_json), as_json=as_json)
+
+
+@bucket_policy_app.command("set")
+def set_of_bucket(
+    bucket: BucketArgument,
+    file: FileArgument,
+    url: UrlOption = DEFAULT_URL,
+    token: TokenOption = "",
+    ca: CaOption = "",
+    as_json: JsonOption = False,
+) -> None:
+    """Replace a bucket's policy."""
+    text = _valid(file, bucket, as_json=as_json)
+    talk(url, token, ca, lambda client: client.set_bucket_policy(bucket, text), as_json=as_json)
+    _show_change(bucket, text, as_json=as_json)
+
+
+@bucket_policy_app.command("validate")
+def validate_of_bucket(bucket: BucketArgument, file: FileArgument, as_json: JsonOption = False) -> None:
+    """Validate a policy for a bucket, without a cluster."""
+    _valid(file, bucket, as_json=as_json)
+    show(PolicyProblems([]), lambda _: out.say("valid"), as_json=as_json)
+
+
+@bucket_policy_app.command("remove")
+def remove_of_bucket(
+    bucket: BucketArgument,
+    url: UrlOption = DEFAULT_URL,
+    token: TokenOption = "",
+    ca: CaOption = "",
+    as_json: JsonOption = False,
+) -> None:
+    """Remove a bucket's policy. Operators can do so whatever it denies."""
+    talk(url, token, ca, lambda client: client.remove_bucket_policy(bucket), as_json=as_json)
+    _show_change(bucket, "", as_json=as_json)
+
+
+@key_policy_app.command("show")
+def show_of_key(
+    key_id: KeyArgument,
+    url: UrlOption = DEFAULT_URL,
+    token: TokenOption = "",
+    ca: CaOption = "",
+    as_json: JsonOption = False,
+) -> None:
+    """Print a key's policy."""
+    _show(key_id, talk(url, token, ca, lambda client: client.key_policy(key_id), as_json=as_json), as_json=as_json)
+
+
+@key_policy_app.command("set")
+def set_of_key(
+    key_id: KeyArgument,
+    file: FileArgument,
+    url: UrlOption = DEFAULT_URL,
+    token: TokenOption = "",
+    ca: CaOption = "",
+    as_json: JsonOption = False,
+) -> None:
+    """Replace a key's policy. Its grants stay."""
+    text = _valid(file, None, as_json=as_json)
+    talk(url, token, ca, lambda client: client.set_key_policy(key_id, text), as_json=as_json)
+    _show_change(key_id, text, as_json=as_json)
+
+
+@key_policy_app.command("validate")
+def validate_of_key(file: FileArgument, as_json: JsonOption = False) -> None:
+    """Validate a policy for a key, without a cluster."""
+    _valid(file, None, as_json=as_json)
+    show(PolicyProblems([]), lambda _: out.say("valid"), as_json=as_json)
+
+
+@key_policy_app.command("remove")
+def remove_of_key(
+    key_id: KeyArgument,
+    url: UrlOption = DEFAULT_URL,
+    token: TokenOption = "",
+    ca: CaOption = "",
+    as_json: JsonOption = False,
+) -> None:
+    """Remove a key's policy. Its grants stay."""
+    talk(url, token, ca, lambda client: client.remove_key_policy(key_id), as_json=as_json)
+    _show_change(key_id, "", as_json=as_json)
+
+
+def _valid(name: str, bucket: str | None, *, as_json: bool) -> str:
+    """Return the policy in a file; exit unless it is valid."""
+    try:
+        file = read_policy_file(None if name == "-" else user_path(name.removeprefix("file://")))
+    except OSError as error:
+        fail(message_of(error), EXIT_USAGE)
+    if problems := problems_of(file.text, bucket):
+        message = file.describe(problems[0])
+        if as_json:
+            print_json({"error": {"code": RequestInvalid.code, "message": message, "problems": problems}})
+        fail(message, EXIT_USAGE)
+    return file.text
+
+
+def _show(holder: str, text: str, *, as_json: bool) -> None:
+    if as_json:
+        print_json(PolicyText(text))
+    elif not text:
+        err.say(f"{holder} has no policy")
+    elif text.isascii() and text.replace("\n", "").replace("\t", "").isprintable():
+        print_text(text.rstrip() + "\n")
+    else:
+        print_json(json.loads(text))  # escapes for the terminal that are also JSON, so the output can be set again
+
+
+def _show_change(holder: str, text: str, *, as_json: bool) -> None:
+    line = f"the policy of {holder} is {'set' if text else 'removed'}; all nodes follow within 5 s"
+    show(PolicyText(text), lambda _: out.say(line), as_json=as_json)
