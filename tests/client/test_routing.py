@@ -5,6 +5,7 @@ from collections import Counter
 
 import pytest
 
+from dynafs.api.keys import KeyGrant
 from dynafs.api.operating.ring import OwnerNode
 from dynafs.client import DynafsClient
 from dynafs.client.requests import routing
@@ -269,3 +270,14 @@ async def test_unreachable_owners_are_probed_once_per_backoff(monkeypatch: pytes
     assert network.probes == {"n1": 1, "n2": 1}
     assert network.fetches == 1
     await one.close()
+
+
+async def test_key_without_inspect_can_use_a_new_grant_at_once(cluster) -> None:
+    """Other nodes have cached the key without it."""
+    async with DynafsClient(cluster.url()) as operator:
+        await operator.make_bucket("demo")
+        made = await operator.make_key("app", grants={"demo": ("read",)})
+        async with DynafsClient(cluster.url(), f"{made.key.id}.{made.secret}") as client:
+            used = {await serving_node(client, "HEAD", path) for path in PATHS * 2}
+            await operator.allow_key(made.key.id, KeyGrant(bucket="demo", rights=("write",)))
+            assert used | {await serving_node(client, "PUT", path) for path in PATHS} == {"n1"}

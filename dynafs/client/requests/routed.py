@@ -49,6 +49,9 @@ class RoutedConnection(Connection):
         super().__init__(url, token, ca=ca)
         self._is_ring_aware = is_ring_aware
         self._routing: Routing | None = None
+        #: For keys without `inspect`, owners only stand in for `url`. Programs rely on that: a grant made at that node
+        #: reaches the others seconds later, and a proxy there sees all requests.
+        self._prefers_url = False
 
     async def __aenter__(self) -> Self:
         """Open the session."""
@@ -74,7 +77,10 @@ class RoutedConnection(Connection):
         if file is None or self._routing is None:
             return await super()._deliver(request, file)
         is_write = request.method not in ("GET", "HEAD")
-        *others, last = self._routing.addresses(file, is_write=is_write)
+        addresses = self._routing.addresses(file, is_write=is_write)
+        if self._prefers_url:
+            addresses = [Address(self.url), *(one for one in addresses if one.base != self.url)]
+        *others, last = addresses
         for address in others:
             try:
                 response = await self._send_to(address, request, is_write=is_write)
@@ -82,7 +88,7 @@ class RoutedConnection(Connection):
                 if is_write and _may_be_sent(error):
                     raise
             else:
-                if is_write or response.status not in REFUSED_ACCESS:
+                if is_write or address.node is None or response.status not in REFUSED_ACCESS:
                     return response
                 response.release()
         return await self._send_to(last, request, is_write=is_write)
@@ -132,6 +138,7 @@ class RoutedConnection(Connection):
         except ServerRefused as error:
             if error.remote_code != Forbidden.code:  # a valid key that may not inspect the cluster
                 raise
+            self._prefers_url = True
 
     async def _fetch(self, base: str, request: Outgoing, size_bytes_max: int, timeout_s: float) -> bytes:
         """Return the body of a response with status 200. Raises DynafsError."""
