@@ -43,7 +43,9 @@ class Moment(NamedTuple):
     def is_before_file(self, head: Version) -> bool:
         """Return whether a file is known to have been created later. One that predates versioning may have replaced
         other contents without a trace."""
-        known_since = max(self.number + 1, hybrid_time(self.versioning.enabled_ms))
+        # Enabling it again after a suspension moves `enabled_ms`, but not the floor.
+        versioned_since = min(self.versioning.floor, hybrid_time(self.versioning.enabled_ms))
+        known_since = max(self.number + 1, versioned_since)
         return not head.is_version or (head.history is not None and head.history.first >= known_since)
 
     def warnings(self, prefix: str, lifecycle: Lifecycle, now_ms: int) -> Iterator[str]:

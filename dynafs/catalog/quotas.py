@@ -45,6 +45,8 @@ QUOTA_LIFETIME_S = 5.0
 USAGE_LIFETIME_S = 1.0
 #: Cached quotas; the least recently read one is dropped.
 CACHED_MAX = 10_000
+#: Restores may fill this multiple of a quota, because the damage may have used it up. Each version fits once more.
+RESTORE_FACTOR = 2
 
 
 @dataclass(slots=True)
@@ -98,11 +100,12 @@ class Quotas:
         seen: Context | None = None,
         *,
         is_renamed: bool = False,
+        is_restored: bool = False,
     ) -> None:
         """Raise QuotaExceeded if a new version of a file makes its bucket larger than its quota.
 
         seen: context of the versions that it replaces, None if it replaces all of them. is_renamed: another name in
-        the bucket is deleted for it.
+        the bucket is deleted for it. is_restored: it is a copy of one of the file's own versions.
         """
         if name.bucket in SYSTEM_BUCKETS:
             return
@@ -117,8 +120,9 @@ class Quotas:
         except QuorumError:
             return
         files, more_bytes = 1 - before.files, size_bytes - before.size_bytes
-        exceeds_files = files > 0 and not known.quota.allows(usage.files + files, 0)
-        exceeds_size = more_bytes > 0 and not known.quota.allows(0, usage.size_bytes + more_bytes)
+        quota = known.quota.times(RESTORE_FACTOR) if is_restored else known.quota
+        exceeds_files = files > 0 and not quota.allows(usage.files + files, 0)
+        exceeds_size = more_bytes > 0 and not quota.allows(0, usage.size_bytes + more_bytes)
         if exceeds_files or exceeds_size:
             raise QuotaExceeded(name.bucket, known.quota.files_max, known.quota.size_bytes_max, *usage)
         known.usage, known.usage_until_s = usage, self._now_s() + USAGE_LIFETIME_S

@@ -95,8 +95,9 @@ async def copy_file(
             )
         is_renamed = is_move and source.name.bucket == target.name.bucket
         version, target = record.files[0], target._replace(is_renamed=is_renamed)
-        if source.name == target.name and not (is_by_id and version.history is not None):
-            target = _replacing_only(record, target)
+        if source.name == target.name:
+            is_restored = is_by_id and version.history is not None
+            target = target._replace(is_restored=True) if is_restored else _replacing_only(record, target)
         receipt = await _copy(services, source, await _with_attributes(version, attributes), target)
     elif source.request is not None and await services.outcomes.find(source.request) is not None:
         return receipt

@@ -39,7 +39,7 @@ class Target(NamedTuple):
     idempotency key. replaces: context of the versions to replace in a keep-both bucket; with None, a new version
     replaces nothing and a delete everything. is_renamed: another name of this bucket is deleted for it, which may free
     quota. lock: of the new version. marks_missing: the bucket is versioned, and a delete adds a marker even if
-    there is no file.
+    there is no file. is_restored: see `Quotas.check`.
     """
 
     name: FileName
@@ -51,6 +51,7 @@ class Target(NamedTuple):
     is_renamed: bool = False
     lock: Lock = NO_LOCK
     marks_missing: bool = False
+    is_restored: bool = False
 
 
 class Publisher:
@@ -123,7 +124,14 @@ class Publisher:
 
     def _check_quota(self, target: Target, size_bytes: int) -> Awaitable[None]:
         replaced = (target.replaces or {}) if target.keeps_both else None
-        return self._quotas.check(target.name, size_bytes, target.policy, replaced, is_renamed=target.is_renamed)
+        return self._quotas.check(
+            target.name,
+            size_bytes,
+            target.policy,
+            replaced,
+            is_renamed=target.is_renamed,
+            is_restored=target.is_restored,
+        )
 
 
 def _is_not_written(error: DynafsError) -> bool:

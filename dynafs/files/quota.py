@@ -28,6 +28,11 @@ class Quota(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
             self.size_bytes_max is None or size_bytes <= self.size_bytes_max
         )
 
+    def times(self, factor: int) -> "Quota":
+        """Return a multiple of this quota."""
+        files, size_bytes = self.files_max, self.size_bytes_max
+        return Quota(files_max=files and files * factor, size_bytes_max=size_bytes and size_bytes * factor)
+
     @classmethod
     def of(cls, settings: Mapping[str, str]) -> Self:
         """Return the quota in the settings of a bucket."""

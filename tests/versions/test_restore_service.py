@@ -6,9 +6,10 @@ import random
 import pytest
 
 from dynafs.access import Action
-from dynafs.errors import BucketStateInvalid, Forbidden, NotFound, RequestInvalid
+from dynafs.errors import BucketStateInvalid, Forbidden, NotFound, QuotaExceeded, RequestInvalid
 from dynafs.files.history.changes import Purge
 from dynafs.files.lifecycle import DAY_MS
+from dynafs.files.quota import Quota
 from dynafs.files.tags import encoded_tags
 from dynafs.files.version import TAGS_FIELD
 from dynafs.files.versioning import VersioningMode
@@ -194,3 +195,25 @@ async def test_refused_restores_change_nothing(bucket):
     with pytest.raises(BucketStateInvalid, match="enable versioning"):
         await bucket.restore(at_ms)
     assert await bucket.versions() == versions
+
+
+@with_bucket
+async def test_file_created_before_a_suspension_is_still_known_to_be_new(bucket):
+    await bucket.switch()
+    at_ms, _, _ = await bucket.now(), await bucket.put("new"), await bucket.now()
+    await bucket.switch(VersioningMode.SUSPENDED)
+    await bucket.switch()
+    assert await bucket.restore(at_ms) == {"new": "deleted"}
+
+
+@with_bucket
+async def test_full_bucket_can_be_restored_up_to_twice_its_quota(bucket):
+    await bucket.switch()
+    await bucket.services.quotas.set(BUCKET, Quota(files_max=2, size_bytes_max=7))
+    _, good_ms = await bucket.put("a", b"good"), await bucket.now()
+    _, bad_ms = await bucket.put("a", b"bad"), await bucket.now()
+    for at_ms, outcome in (good_ms, "restored"), (bad_ms, "restored"), (good_ms, "failed"):
+        with pytest.raises(QuotaExceeded):
+            await bucket.put("a")
+        assert await bucket.restore(at_ms) == {"a": outcome}
+        await bucket.now()
