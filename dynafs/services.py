@@ -243,7 +243,7 @@ class Services:
     def _make_committer(self) -> Committer:
         settings, cluster, store, decider = self.settings, self.cluster, self._store, self._decider
         blind = BlindWriter(cluster, store, self.stamps, decider, may_skip_read=settings.node.one_round_writes)
-        clocks = OwnerClocks(cluster, self.clock, settings.cluster.max_clock_skew_ms)
+        clocks = self._owner_clocks = OwnerClocks(cluster, self.clock, settings.cluster.max_clock_skew_ms)
         clocks.register(self.dispatcher)
         rows = Rows(self.records, decider, self.lister.next_row)
         history = HistoryWriter(self.records, store, decider, HeadServices(rows, clocks, cluster.timeout_s))
@@ -264,7 +264,9 @@ class Services:
         own_writes = OwnWriteReader(self.cluster, self.records)
         self.gateway = FileGateway(self.buckets, planner, self.uploader, self.assembly, own_writes, self.lister)
         past = PastReader(self.lister, self.versions)
-        self.history = HistoryGateway(self.buckets, self.bucket_settings, self.versions, past, self.gateway, self.clock)
+        self.history = HistoryGateway(
+            self.buckets, self.bucket_settings, self.versions, past, self.gateway, self.clock, self._owner_clocks
+        )
         self.multipart = MultipartGateway(planner, self.uploads, self.open_uploads, self.clock)
         self.authorizer = Authorizer(self.bucket_access, self.bucket_policies, self.gateway, self.clock)
         self.authorize = self.authorizer.authorize

@@ -9,6 +9,7 @@ from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.point_in_time import Moment, PastReader
 from dynafs.catalog.versions import START, ListedVersion, Position, VersionLister, VersionListing
+from dynafs.coordinator.history.clocks import OwnerClocks
 from dynafs.errors import BucketStateInvalid, NotFound, RequestInvalid
 from dynafs.files import FileName
 from dynafs.files.lifecycle import Lifecycle
@@ -75,9 +76,11 @@ class HistoryGateway:
         past: PastReader,
         files: FileGateway,
         clock: Clock,
+        clocks: OwnerClocks,
     ) -> None:
         self._buckets, self._settings, self._versions = buckets, settings, versions
         self._past, self._files, self._clock = past, files, clock
+        self.now_ms = clocks.median_ms
 
     async def list_versions(
         self, bucket: str, prefix: str, delimiter: str, after: Position, limit: int
@@ -120,7 +123,8 @@ class HistoryGateway:
         moment = await self._moment(wanted.bucket, wanted.at_ms)
         if not moment.versioning.is_enabled:
             raise BucketStateInvalid(f"enable versioning in {wanted.bucket} first, so that the restore can be undone")
-        now_ms, (started_ms, last_path) = self._clock.wall_ms(), _parse_cursor(after)
+        started_ms, last_path = _parse_cursor(after)
+        cursor_ms = started_ms or await self.now_ms()
         limit = min(max(limit, 1), RESTORED_FILES_MAX)
         warnings = await self._warnings(moment, wanted.path)
         files, _, more = await self._past.page(moment, wanted.folder, "", last_path, limit)
@@ -131,7 +135,7 @@ class HistoryGateway:
         in_time = takewhile(lambda one: one is files[0] or self._clock.monotonic_s() < end_s, files[:limit])
         results = await gather_bounded(map(restorer.restore, in_time), min(len(files), RESTORED_AT_ONCE))
         is_end = more is None and len(results) == len(files)
-        return RestorePage(results, None if is_end else f"{started_ms or now_ms}:{results[-1].path}", warnings)
+        return RestorePage(results, None if is_end else f"{cursor_ms}:{results[-1].path}", warnings)
 
     async def _quorum(self, bucket: str) -> QuorumPolicy:
         return self._buckets.quorum(await self._buckets.find(bucket), *NO_OVERRIDE)

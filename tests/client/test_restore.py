@@ -61,3 +61,15 @@ async def test_file_that_fails_temporarily_is_retried_and_counted_once(cluster, 
         report = await client.restore("demo", at=then)
         assert {action: count for action, count in report.counts.items() if count} == {"restored": 3}
         assert (failing, await current(client, "demo")) == (set(), BEFORE)
+
+
+async def test_restore_and_its_undo_through_a_node_with_a_wrong_clock(cluster, then, monkeypatch) -> None:
+    clock = cluster.nodes["n1"].services.clock
+    wall_ms = clock.wall_ms
+    async with DynafsClient(cluster.url(), is_ring_aware=False) as client:
+        for offset_ms in (-3_600_000, 3_600_000):
+            monkeypatch.setattr(clock, "wall_ms", lambda offset_ms=offset_ms: wall_ms() + offset_ms)
+            report = await client.restore("demo", at=then)
+            assert await current(client, "demo") == BEFORE
+            await client.restore("demo", at=iso_time(report.started_unix_ms))
+            assert await current(client, "demo") == DAMAGED

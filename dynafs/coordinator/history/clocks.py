@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Mapping
+from statistics import median_high
 
 from dynafs.errors import ClocksDisagree
 from dynafs.files.history.times import AgreedTime, agreed_time
@@ -11,6 +12,9 @@ from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock
 from dynafs.ring import file_hash
 from dynafs.wire.messages import ClockReply, ReadClock
+
+#: How long `median_ms` waits for slow members.
+MEDIAN_WAIT_S = 1.0
 
 
 class OwnerClocks:
@@ -22,6 +26,18 @@ class OwnerClocks:
     def register(self, dispatcher: Dispatcher) -> None:
         """Register the handler that returns this node's clock."""
         dispatcher.register(ReadClock, lambda _peer, _request, _body: Answer(ClockReply(self._clock.wall_ms())))
+
+    async def median_ms(self) -> int:
+        """Return the median clock of the members that answer. Unlike this node's own, it is comparable with the numbers
+        of versions even if one clock is wrong."""
+        cluster, own_ms = self._cluster, self._clock.wall_ms()
+        calls = [cluster.call(node, ReadClock()) for node in cluster.others if cluster.is_up(node)]
+        for call in calls:
+            call.add_done_callback(note_failure)
+        if calls:
+            await asyncio.wait(calls, timeout=MEDIAN_WAIT_S)
+        answered = [call for call in calls if call.done() and not call.cancelled() and call.exception() is None]
+        return median_high([own_ms, *(call.result().message.wall_ms for call in answered)])
 
     async def agree(self, key: bytes, known: Mapping[str, int]) -> AgreedTime:
         """Return the time of a majority. known: {owner: its clock}; the others are asked only if these are too few or

@@ -34,8 +34,8 @@ class _Position(NamedTuple):
     after: str
 
     @classmethod
-    def of(cls, services: Services, at: str, cursor: str) -> Self:
-        return resumed(cursor, cls(time_of(services, at), services.clock.wall_ms(), ""))
+    def of(cls, now_ms: int, at: str, cursor: str) -> Self:
+        return resumed(cursor, cls(past_ms(at, now_ms, UTC), now_ms, ""))
 
     def cursor(self, after: str | None) -> str | None:
         return None if after is None else cursor_of(self._replace(after=after))
@@ -57,7 +57,7 @@ async def wanted_version_id(services: Services, name: FileName, query: VersionQu
 
 async def past_page(services: Services, bucket: str, at: str, query: FilesQuery, limit: int) -> FilePage:
     """Return a page of a bucket's files as they were."""
-    position = _Position.of(services, at, query.cursor)
+    position = _Position.of(services.clock.wall_ms(), at, query.cursor)
     page = await services.history.list_at(bucket, query.prefix, query.delimiter, position.after, limit, position.at_ms)
     files = [
         msgspec.structs.replace(listed_file(one.path, one.version, 0), version_id=one.version_id)
@@ -78,7 +78,7 @@ class RestoreRoutes:
         services, bucket, body = self._services, call.target, call.body
         authorize = partial(services.authorize, call.caller.key)
         await authorize(Action.LIST_VERSIONS, bucket, body.path)
-        position = _Position.of(services, body.at, body.cursor)
+        position = _Position.of(await services.history.now_ms(), body.at, body.cursor)
         if not body.dry_run:
             # One refusal instead of one for each file.
             await authorize(Action.PUT_FILE, bucket)
