@@ -311,7 +311,7 @@ class Services:
         self.reaper = TombstoneReaper(self.cluster, store, self.disk, self._promises, clock, healing.tombstone_grace_s)
         restorer = ChunkRestorer(self.cluster, self.files, self.chunks)
         self.anti_entropy = AntiEntropy(self.cluster, store, self.disk, self._merge, restorer, clock, jobs, healing)
-        self.histories = HistoryRepair(self.buckets, self.lister, self.records, self.committer, jobs)
+        self.histories = HistoryRepair(self.buckets, self.lister, self.records, self.committer, store, jobs)
         self.walker = RecordWalk(
             self.cluster, store, self.handoff, self.reaper, self.files, restorer, clock, jobs, healing.walk_interval_s,
             self.histories,
@@ -330,8 +330,9 @@ class Services:
         puller = PartitionPull(jobs, self.cluster, store, self._merge, self.chunks, self.files)
         promises = PromiseSettlement(self.cluster, store, self._promises, self._decider, self.buckets.quorum_of)
         self.rebalancer = Rebalancer(
-            self.cluster, self.register, self.consensus, policies, puller, promises, jobs, self._ground.keys
-        )
+            self.cluster, self.register, self.consensus, policies, puller, promises, jobs, self._ground.keys,
+            self.histories.request,
+        )  # fmt: skip
         self.surveyor = StatusSurvey(
             self.cluster, store, clock, self.status, self.disk, self.register, lambda: self.compactor.dead_bytes
         )

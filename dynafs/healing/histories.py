@@ -20,12 +20,17 @@ from dynafs.files.history.recount import Tally
 from dynafs.files.name import rows_bucket
 from dynafs.files.versioning import versioning_of
 from dynafs.jobs.job import Job, JobRegistry
+from dynafs.ports import Store
 
 PAGE_ROWS = 256
 #: Counts of a file that clients keep changing.
 ATTEMPTS_MAX = 5
 #: Pause before a run that missed some files is repeated.
 RETRY_S = 60.0
+#: Pause before a run, in which the ring settles or the node connects to its peers.
+START_S = 1.0
+#: Not empty from a recovery until a run has covered all files, so that a restart resumes the job.
+DUE_FACT = "recount_due"
 
 
 class HistoryRepair:
@@ -37,10 +42,20 @@ class HistoryRepair:
         lister: ListingReader,
         records: ReplicatedRecords,
         committer: Committer,
+        store: Store,
         jobs: JobRegistry,
     ) -> None:
         self._buckets, self._lister, self._records, self._committer = buckets, lister, records, committer
+        self._store, self._requests = store, 0
         self.job = jobs.add("recount", self._recount_all, None)
+        if store.fact(DUE_FACT):
+            self.job.run_soon(START_S)
+
+    async def request(self) -> None:
+        """Schedule a run that survives a restart. Raises StoreError."""
+        self._requests += 1
+        await self._store.put_fact(DUE_FACT, b"1")
+        self.job.run_soon(START_S)
 
     async def finish_note(self, key: bytes, head: Version | None) -> None:
         """Apply the note of a head, if it has one. Raises DynafsError."""
@@ -49,13 +64,17 @@ class HistoryRepair:
                 await self._committer.finish_note(key, await self._buckets.quorum_of(FileName.from_key(key)))
 
     async def _recount_all(self, job: Job) -> None:
+        requests, is_complete = self._requests, True
         try:
             async for name in self._files():
                 await job.step()
                 if not await self._recount(name):
                     job.note(Overloaded(f"{name} changes faster than its versions can be counted"))
                     job.run_soon(RETRY_S)
+                    is_complete = False
                 job.status.items += 1
+            if is_complete and requests == self._requests:
+                await self._store.put_fact(DUE_FACT, b"")
         except DynafsError:
             job.run_soon(RETRY_S)
             raise

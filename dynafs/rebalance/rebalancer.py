@@ -7,6 +7,7 @@ done: each step is agreed on only once.
 """
 
 import asyncio
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
 from dynafs.errors import DynafsError, RingChanged
@@ -42,9 +43,10 @@ class Rebalancer:
         promises: PromiseSettlement,
         jobs: JobRegistry,
         keys: PeerKeys,
+        request_recount: Callable[[], Awaitable[None]],
     ) -> None:
         self._cluster, self._register, self._consensus, self._puller = cluster, register, consensus, puller
-        self._policies, self._promises, self._keys, self._jobs = policies, promises, keys, jobs
+        self._policies, self._promises, self._keys, self._request_recount = policies, promises, keys, request_recount
         self.job = jobs.add("ring", self._work, INTERVAL_S, RATE_BYTES_PER_S_MAX)
         #: whether a peer has sent its ring state since this node started
         self.has_asked = not cluster.others
@@ -104,7 +106,7 @@ class Rebalancer:
         if may_advance and self._register.state is view.state:
             if view.state.is_recovery and view.state.has_history and view.state.step is Step.SWITCHED:
                 # The lost nodes may have taken a file's head and left its rows, or the reverse.
-                self._jobs.run_soon("recount", MOVING_INTERVAL_S)
+                await self._request_recount()
             await self._consensus.propose(view.state.advanced())
 
     async def _is_pulled(self, view: RingView, r_min: int, needed: int) -> bool:

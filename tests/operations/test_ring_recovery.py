@@ -73,3 +73,17 @@ async def test_backup_of_one_node_is_enough(cluster):
     await run(cluster, f"ring recover {await add_node(cluster, 'n4')} {await add_node(cluster, 'n5')} --yes")
     await wait_for(cluster, "ring check", "up and agree")
     await read_back(cluster, files, "n5")
+
+
+async def test_recount_after_a_recovery_survives_a_restart(cluster):
+    await store(cluster, {"f": b"old"})
+    await run(cluster, "versioning demo on")
+    await request(cluster, "n1", "/v1/files/demo/f?w=3", "PUT", data=b"lost")
+    await cluster.stop("n2", "n3")
+    await cluster.nodes["n1"].store.put_record(FileName("demo", "f").key, b"")
+    cluster.nodes["n1"].services.jobs["recount"].pause()
+    await run(cluster, f"ring recover {await add_node(cluster, 'n4')} {await add_node(cluster, 'n5')} --yes")
+    await run(cluster, "ring transfers --wait")
+    await cluster.stop("n1")
+    await cluster.launch("n1")
+    await wait_for(cluster, "ls --versions demo", "3 B null latest")
