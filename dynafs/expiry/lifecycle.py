@@ -20,6 +20,7 @@ from collections.abc import AsyncIterator, Awaitable
 from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.listing import ListingReader
+from dynafs.catalog.version_clauses import check_rules_readable
 from dynafs.catalog.versions import VersionLister
 from dynafs.contents.files import FileReader
 from dynafs.coordinator.commit import Committer
@@ -81,8 +82,9 @@ class LifecycleKeeper:
 
     async def set(self, bucket: str, rules: Lifecycle, condition: WriteCondition | None = None) -> None:
         """Replace the rules of a bucket. Raises RequestInvalid for rules that contradict each other, NotSupported for
-        those that would delete files of an available bucket, and what `BucketSettings.change` raises."""
+        those that would delete files of an available bucket, NotSafe, and what `BucketSettings.change` raises."""
         rules.check_for(await self._buckets.find(bucket))
+        check_rules_readable(self._cluster, rules)
         await self._settings.change(bucket, SETTING, rules.stored, condition)
 
     async def _apply(self, job: Job) -> None:

@@ -48,8 +48,13 @@ class LifecycleRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
     @property
     def has_action(self) -> bool:
         """Whether it does anything while it is enabled."""
-        of_versions = self.noncurrent_days, self.keep_noncurrent, self.expire_markers
-        return any(one is not None for one in (self.expire_days, self.expire_on, self.abort_uploads_days, *of_versions))
+        others = self.expire_days, self.expire_on, self.abort_uploads_days
+        return self.has_version_clause or any(one is not None for one in others)
+
+    @property
+    def has_version_clause(self) -> bool:
+        """Whether it says anything about noncurrent versions or delete markers."""
+        return any(one is not None for one in (self.noncurrent_days, self.keep_noncurrent, self.expire_markers))
 
     @property
     def expires_files(self) -> bool:

@@ -12,9 +12,11 @@ from dynafs.access.rights import BUCKET_RIGHTS, given_by
 from dynafs.api.spec import BucketSpec, SpecChange
 from dynafs.catalog.bucket_settings import stored_setting
 from dynafs.catalog.buckets import MAKER
+from dynafs.catalog.version_clauses import check_rules_readable
 from dynafs.errors import RequestInvalid
 from dynafs.files import BucketPolicy
 from dynafs.files.acl_controls import SWITCHES
+from dynafs.files.lifecycle import Lifecycle
 from dynafs.files.name import check_bucket
 from dynafs.files.versioning import versioning_of
 from dynafs.provisioning.catalog import Catalog, State
@@ -79,6 +81,8 @@ def _plan_bucket(plan: Plan, name: str, spec: BucketSpec) -> None:
                 store = partial(_store, plan.catalog, name, field, stored)
                 plan.steps.append(Step([change], store, setting.action, name))
                 settings = {**settings, field: stored}
+    with plan.checking(*at, "lifecycle"):
+        check_rules_readable(plan.catalog.cluster, Lifecycle(spec.lifecycle or ()))
     with plan.checking(*at, "public"):
         _plan_public(plan, name, spec, settings)
 

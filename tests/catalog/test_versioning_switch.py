@@ -169,6 +169,11 @@ async def test_older_member_prevents_versioning_but_not_suspending(make_cluster)
     for change in (n1.versioning.set_mode("demo", ENABLED), n1.versioning.make_locked("locked", STRONG)):
         with pytest.raises(NotSafe, match="upgrade n3 first"):
             await change
+    # n3 would ignore all of the bucket's rules.
+    assert "upgrade n3 first" in await run(cluster, "lifecycle demo --noncurrent-days 3", code=2)
+    spec = {"buckets": {"new": {"lifecycle": [{"id": "old", "expire_markers": False}]}}}
+    assert b"upgrade n3 first" in (await request(cluster, "n1", "/v1/spec", "POST", json=spec))[1]
+    await run(cluster, "lifecycle demo --expire-days 3")
     await n1.versioning.set_mode("demo", SUSPENDED)
     await request(cluster, "n1", f"/v1/files/{NAME}", "DELETE")
     await n1.bucket_deleter.delete("demo")
