@@ -113,3 +113,14 @@ async def test_emptying_a_bucket_spares_locked_versions_and_brings_none_back(cli
     await run(f"legal-hold demo/a off --version-id {held}")
     await run("rm -r --all-versions demo --yes --bypass-governance")
     await run("rb demo")
+
+
+async def test_long_restore_logs_its_progress_without_a_terminal(client, run, monkeypatch) -> None:
+    await client.put("demo", "a", b"data")
+    monkeypatch.setattr("dynafs.cli.history.restore.LOG_INTERVAL_S", 0)
+    assert "1 files examined, 0 changed" in await run("restore demo --at now")
+
+
+async def test_keep_without_versioning_promises_nothing(run) -> None:
+    await run("mb plain")
+    assert "not kept until you run: dynafs versioning plain on" in await run("versioning plain --keep 30d")

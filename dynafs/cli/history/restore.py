@@ -1,6 +1,7 @@
 """`dynafs restore`: files as they were."""
 
 import shlex
+import time
 from collections.abc import Callable
 from contextlib import nullcontext
 from functools import partial
@@ -17,6 +18,8 @@ from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
 from dynafs.errors import BucketStateInvalid, NotFound
 
+#: Between progress lines when there is no terminal.
+LOG_INTERVAL_S = 2.0
 _VERBS = {"restored": "restore", "deleted": "delete"}
 _REASONS = {"unavailable": Gaps.REASON, "conflict": "it was written during the restore"}
 
@@ -80,6 +83,7 @@ class _Narrator:
     def __init__(self, command: str, *, as_json: bool) -> None:
         self._command, self._as_json = command, as_json
         self._examined = self._changed = 0
+        self._logged_s = time.monotonic()
         self.changes: list[RestoreChange] = []
 
     def begin(self, report: RestoreReport) -> None:
@@ -101,7 +105,11 @@ class _Narrator:
             self.changes += page.changes
         self._examined += len(page.changes) + page.unchanged
         self._changed += sum(change.action in _VERBS for change in page.changes)
-        status(f"{self._examined:,} files examined, {self._changed:,} changed")
+        line = f"{self._examined:,} files examined, {self._changed:,} changed"
+        status(line)
+        if not (err.is_interactive or page.dry_run) and time.monotonic() - self._logged_s >= LOG_INTERVAL_S:
+            self._logged_s = time.monotonic()
+            err.say(line)
 
     def end(self, report: RestoreReport) -> None:
         """Print the totals."""
