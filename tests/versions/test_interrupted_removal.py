@@ -1,0 +1,31 @@
+"""Deleting a bucket after a crash in the removal of its last version."""
+
+import asyncio
+
+from dynafs.files.history.changes import Purge
+from dynafs.files.name import rows_bucket
+from dynafs.storage.index.stored import stored_record
+from tests.support.versioned_world import BUCKET, Bucket, name_of, with_bucket
+
+
+@with_bucket
+async def test_deleting_a_bucket_finishes_an_interrupted_removal(bucket):
+    world, name = bucket.world, name_of("a")
+    await bucket.switch()
+    last, newer = await bucket.put("a"), await bucket.put("a")
+    await bucket.files.change(name, Purge(newer.version_id))
+    removal = asyncio.create_task(bucket.files.change(name, Purge(last.version_id)))
+    while sum(stored_record(node.store.read_record(name.key)).newest.is_file for node in world.nodes.values()) > 1:
+        await asyncio.sleep(0.0001)
+    removal.cancel()
+    world.kill(*world.running)
+    world.start()
+    await world.wait_connected()
+    services = Bucket(world).services
+
+    async def rows():
+        return (await services.lister.page(rows_bucket(BUCKET), "", "", b"", 10, services.own_quorum)).files
+
+    assert await rows()
+    await services.bucket_deleter.delete(BUCKET)
+    assert not await rows()
