@@ -235,7 +235,7 @@ class Services:
             self.records, self.committer, self.lister, clock, self.own_quorum,
             SecretSealer(cluster.secret, [cluster.secret_previous] if cluster.secret_previous else []), support,
         )  # fmt: skip
-        self.public_access = PublicAccess(self.access_keys, buckets, clock)
+        self.public_access = PublicAccess(self.access_keys, buckets, clock, settings)
         self.bucket_access = BucketAccess(self.access_keys, buckets, clock)
         self.bucket_acls = BucketAcls(settings, self.public_access, support)
         self.bucket_policies = BucketPolicies(self.cluster, support, buckets, settings, self.public_access, clock)

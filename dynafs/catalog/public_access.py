@@ -11,8 +11,10 @@ import msgspec
 
 from dynafs.access import ANONYMOUS_ID, AccessKey, BucketRight, Right
 from dynafs.access.key import covers, new_anonymous_key
+from dynafs.access.policy.reach import public_rights
 from dynafs.access.rights import given_by, names_of
 from dynafs.catalog.access_keys import AccessKeys
+from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.catalog.buckets import Buckets
 from dynafs.errors import BucketClosing, DynafsError, NotFound, RequestInvalid
 from dynafs.ports import Clock
@@ -21,8 +23,8 @@ from dynafs.ports import Clock
 class PublicAccess:
     """Shows and changes what everyone may do in a bucket."""
 
-    def __init__(self, keys: AccessKeys, buckets: Buckets, clock: Clock) -> None:
-        self._keys, self._buckets, self._clock = keys, buckets, clock
+    def __init__(self, keys: AccessKeys, buckets: Buckets, clock: Clock, settings: BucketSettings) -> None:
+        self._keys, self._buckets, self._clock, self._settings = keys, buckets, clock, settings
 
     async def rights(self, bucket: str) -> frozenset[Right]:
         """Return what everyone may do, past the cache. Raises ReadQuorumLost."""
@@ -46,12 +48,11 @@ class PublicAccess:
         return await self.rights(bucket) == given_by(rights)
 
     async def shown(self, buckets: Sequence[str]) -> list[tuple[BucketRight, ...]]:
-        """Return what everyone may do in each of these buckets, up to `access_keys.LIFETIME_S` old. Raises
-        ReadQuorumLost."""
-        known = await self._keys.find(ANONYMOUS_ID)
-        if known is None or known.key.is_expired(self._clock.wall_ms()):
-            return [()] * len(buckets)
-        return [names_of(known.key.rights_in(bucket)) for bucket in buckets]
+        """Return what everyone may do in each of these buckets by a grant or its policy, up to `access_keys.LIFETIME_S`
+        old. Raises ReadQuorumLost."""
+        known, now_ms = await self._keys.find(ANONYMOUS_ID), self._clock.wall_ms()
+        key = new_anonymous_key(now_ms) if known is None or known.key.is_expired(now_ms) else known.key
+        return [names_of(key.rights_in(one) | public_rights(one, await self._settings.shown(one))) for one in buckets]
 
     async def replace(self, bucket: str, rights: Sequence[BucketRight], *, is_operator: bool = False) -> None:
         """Grant everyone these rights and no others; without any, the bucket is private. Other nodes apply it after at

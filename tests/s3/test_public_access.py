@@ -196,6 +196,8 @@ async def _is_public(server, s3) -> bool:
     """Return whether a visitor gets a file, with which the bucket's status must agree."""
     async with ClientSession() as session, session.get(f"{server.url}/own/x") as response:
         assert (await s3.get_bucket_policy_status(Bucket="own"))["PolicyStatus"]["IsPublic"] is response.ok
+        shown = await server.cluster.nodes["n1"].services.public_access.shown(["own"])
+        assert shown == [("get", "list", "read") if response.ok else ()]
         return response.ok
 
 

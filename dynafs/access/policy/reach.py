@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 
 from dynafs.access.actions import Action
-from dynafs.access.key import AccessKey
+from dynafs.access.key import ANONYMOUS_ID, AccessKey
 from dynafs.access.policy.bucket_rules import rules_of
 from dynafs.access.policy.condition_keys import RequestContext
 from dynafs.access.policy.evaluation import facts_of
@@ -23,6 +23,19 @@ def is_listed(key: AccessKey, bucket: str, settings: Mapping[str, str], context:
         return True
     policy = rules_of(bucket, settings).policy
     return bool(policy and policy.allowing(listing, skips_public=True))
+
+
+def public_rights(bucket: str, settings: Mapping[str, str]) -> frozenset[Right]:
+    """Return the rights that a bucket's policy allows everyone in the whole bucket without a condition."""
+    policy, is_restricted = rules_of(bucket, settings)
+    if policy is None or is_restricted:
+        return frozenset()
+    found = set()
+    for action in (Action.GET_FILE, Action.LIST_FILES, Action.PUT_FILE):
+        facts = facts_of(AccessKey(id=ANONYMOUS_ID), Request(action, bucket))
+        if any(not one.conditions and one.matches(facts) for one in policy.allows.get(action, ())):
+            found.add(action.right)
+    return frozenset(found | {Right.READ} if found >= {Right.GET, Right.LIST} else found)
 
 
 def named_folders(key: AccessKey, bucket: str, policy: Policy) -> Iterator[str]:
