@@ -9,11 +9,20 @@ from dynafs.access.policy.action_names import POLICY_ACTIONS, actions_named, nam
 from dynafs.access.policy.condition_keys import normal_key
 from dynafs.access.policy.conditions import Condition, Operator
 from dynafs.access.policy.document import Element, read_document
-from dynafs.access.policy.patterns import Pattern, has_user_variable, patterns_for, per_user
+from dynafs.access.policy.patterns import (
+    Pattern,
+    fixed_start,
+    has_user_variable,
+    longest_literal,
+    patterns_for,
+    per_user,
+)
 from dynafs.access.policy.statements import EVERYONE, Policy, Statement
 from dynafs.errors import PolicyInvalid
 
 STATEMENTS_MAX = 100
+#: Wildcards of a policy, not counting a star that ends a pattern. Each takes a search of the text.
+WILDCARDS_MAX = 256
 #: Characters of all patterns that have both wildcards. Only these cost their length times that of the text.
 MIXED_PATTERNS_SIZE_MAX = 1024
 VERSION, OLD_VERSION = "2012-10-17", "2008-10-17"
@@ -55,7 +64,8 @@ class _Parser:
     """Compiles the statements of one policy."""
 
     def __init__(self, bucket: str | None, *, has_variables: bool) -> None:
-        self._bucket, self._has_variables, self._mixed_size = bucket, has_variables, 0
+        self._bucket, self._has_variables = bucket, has_variables
+        self._wildcards = self._mixed_size = 0
 
     def statement(self, index: int, element: Element) -> Statement:
         fields = element.fields(_FIELDS)
@@ -63,6 +73,8 @@ class _Parser:
         if effect.text() not in ("Allow", "Deny"):
             effect.refuse(f"{effect.text()[:100]!r} is neither Allow nor Deny")
         named, places = _either(element, fields, "Action").items(), _either(element, fields, "Resource").items()
+        for one in named:
+            self._count_wildcards(one)
         actions = frozenset(action for one in named for action in _actions(one))
         resources = [self._resource(one) for one in places]
         statement = Statement(
@@ -75,6 +87,8 @@ class _Parser:
             principals=self._principals(element, fields),
             excludes_principals="NotPrincipal" in fields,
             conditions=tuple(self._conditions(fields["Condition"])) if "Condition" in fields else (),
+            starts=tuple(map(fixed_start, resources)) if "Resource" in fields else ("",),
+            needle=longest_literal(resources[0]) if "Resource" in fields and len(resources) == 1 else "",
         )
         if self._bucket is not None and "Action" in fields and "Resource" in fields:
             _check_targets(named, {target for one in resources for target in _targets(one, self._bucket)})
@@ -115,11 +129,18 @@ class _Parser:
         element.checked(has_user_variable, text)
         if "${" in text and not self._has_variables:
             element.refuse(f'variables need "Version": "{VERSION}"')
+        self._count_wildcards(element)
+        return text
+
+    def _count_wildcards(self, element: Element) -> None:
+        text = element.scalar()
+        self._wildcards += text[:-1].count("*") + text.count("?")
+        if self._wildcards > WILDCARDS_MAX:
+            element.refuse(f"a policy may have {WILDCARDS_MAX} wildcards, besides a * at the end of each pattern")
         if "*" in text and "?" in text:
             self._mixed_size += len(text)
             if self._mixed_size > MIXED_PATTERNS_SIZE_MAX:
                 element.refuse(f"patterns with both * and ? may have {MIXED_PATTERNS_SIZE_MAX} characters in all")
-        return text
 
 
 def _either(element: Element, fields: Mapping[str, Element], name: str) -> Element:

@@ -12,6 +12,7 @@ T = TypeVar("T")
 
 USERS_CACHED_MAX = 128
 _SYMBOLS = re.compile(r"\$\{[^}]*\}?|.", re.DOTALL)
+_NOT_LITERAL = re.compile(r"\$\{[^}]*\}?|[*?]")
 _ESCAPES = {"${*}": "*", "${?}": "?", "${$}": "$"}
 _USER_VARIABLES = ("${aws:username}", "${aws:userid}")
 
@@ -23,6 +24,16 @@ def has_user_variable(text: str) -> bool:
         if variable.lower() not in _USER_VARIABLES:
             raise ValueError(f"the variable {variable[:100]!r} is not supported; use ${{aws:username}}")
     return bool(variables)
+
+
+def fixed_start(text: str) -> str:
+    """Return what all matches of a pattern start with, for any user."""
+    return _NOT_LITERAL.split(text, 1)[0]
+
+
+def longest_literal(text: str) -> str:
+    """Return a text that all matches of a pattern contain, for any user."""
+    return max(_NOT_LITERAL.split(text), key=len)
 
 
 def substituted(text: str, user: str) -> str:
@@ -43,6 +54,7 @@ class Pattern:
         end = next((at for at, symbol in enumerate(symbols) if symbol in ("*", "?")), len(symbols))
         self.head = "".join(_literal(symbol, user) for symbol in symbols[:end])
         self.is_exact, self.is_prefix = end == len(symbols), set(symbols[end:]) == {"*"}
+        self._needle = longest_literal(text)
         #: a regular expression for each character of each piece
         self._pieces: list[list[str]] = [[]]
         for symbol in symbols:
@@ -57,6 +69,8 @@ class Pattern:
 
     def matches(self, text: str) -> bool:
         """Return whether the whole text matches."""
+        if self._needle not in text:
+            return False
         pieces = self._compiled
         if len(pieces) == 1:
             return pieces[0].fullmatch(text) is not None
@@ -91,7 +105,10 @@ class Patterns:
         """Return whether one of them matches."""
         if text.startswith(self._prefixes) or text in self._exact:
             return True
-        return bool(self._others) and any(one.matches(text) for one in self._others)
+        for one in self._others:  # noqa: SIM110 - a generator costs more than the match
+            if one.matches(text):
+                return True
+        return False
 
     def matches_below(self, start: str) -> bool | None:
         """Return whether longer texts with this start match, None if that depends on their rest."""

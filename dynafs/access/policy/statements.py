@@ -1,6 +1,6 @@
 """Compiled policies, and which of their statements match a request."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 from dynafs.access.actions import Action
@@ -14,7 +14,11 @@ EVERYONE = frozenset({"*"})
 
 @dataclass(frozen=True, slots=True)
 class Statement:
-    """index: in its policy, from 0. resources: by user. principals: key ids, user names or `*`."""
+    """index: in its policy, from 0. resources: by user. principals: key ids, user names or `*`.
+
+    starts, needle: each resource that it applies to has one of the starts and contains the needle, so that most
+    statements are skipped without a call.
+    """
 
     index: int
     sid: str
@@ -25,6 +29,8 @@ class Statement:
     principals: frozenset[str] = EVERYONE
     excludes_principals: bool = False
     conditions: Sequence[Condition] = ()
+    starts: tuple[str, ...] = ("",)
+    needle: str = ""
 
     @property
     def is_public(self) -> bool:
@@ -69,14 +75,14 @@ class Policy:
 
     def denying(self, facts: Facts) -> Statement | None:
         """Return the first Deny that certainly applies."""
-        for one in self.denies.get(facts.request.action, ()):
+        for one in _candidates(self.denies, facts):
             if one.matches(facts):
                 return one
         return None
 
     def allowing(self, facts: Facts, *, skips_public: bool = False) -> Statement | None:
         """Return the first Allow that may apply."""
-        for one in self.allows.get(facts.request.action, ()):
+        for one in _candidates(self.allows, facts):
             if one.matches(facts) is not False and not (skips_public and one.is_public):
                 return one
         return None
@@ -87,3 +93,10 @@ class Policy:
         return any(
             action in one.actions and one.reads_file_tags and one.matches(facts) is None for one in self.statements
         )
+
+
+def _candidates(by_action: Mapping[Action, Sequence[Statement]], facts: Facts) -> Sequence[Statement]:
+    found, resource = by_action.get(facts.request.action, ()), facts.resource
+    if resource is None:
+        return found
+    return [one for one in found if one.needle in resource and resource.startswith(one.starts)]
