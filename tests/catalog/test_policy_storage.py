@@ -1,0 +1,82 @@
+"""Policies on nodes that cache them, and that lose their peers."""
+
+import asyncio
+
+import pytest
+
+from dynafs.access import AccessKey, Action
+from dynafs.access.key import ROOT_KEY
+from dynafs.catalog import access_keys, policies
+from dynafs.errors import NotSafe, PreconditionFailed, ReadQuorumLost
+from dynafs.files import BucketPolicy
+from dynafs.files.write_condition import WriteCondition
+from tests.catalog.test_versioning_switch import formats, services_of
+from tests.support.lost_nodes import request
+from tests.support.policy_documents import document, key_document, statement
+
+ALLOW, DENY = document(statement(resource="*")), document(statement("Deny", resource="*"))
+APP, AVAILABLE = AccessKey(id="app"), BucketPolicy(r=1, w=1, consistency="available")
+
+
+@pytest.fixture(autouse=True)
+def expired_caches(monkeypatch):
+    for module in (policies, access_keys):
+        monkeypatch.setattr(module, "LIFETIME_S", 0)
+
+
+async def status(cluster, at, bucket):
+    return (await request(cluster, at, f"/v1/files/{bucket}/f"))[0]
+
+
+async def stop(cluster, *names):
+    await cluster.stop(*names)
+    async with asyncio.timeout(20):
+        while any(one.cluster.is_up(name) for one in services_of(cluster) for name in names):
+            await asyncio.sleep(0.01)
+
+
+async def test_node_without_a_quorum_serves_only_what_no_policy_could_forbid(cluster):
+    n1, _, n3 = services_of(cluster)
+    buckets = ("plain", "allowing", "denying")
+    for bucket in buckets:
+        await n1.buckets.make(bucket, AVAILABLE)
+        await request(cluster, "n3", f"/v1/files/{bucket}/f?w=3", "PUT", data=b"x")
+        assert await status(cluster, "n3", bucket) == 200
+    await n1.access_keys.store(APP, "s" * 16)
+    await n1.access_keys.change("app", lambda key: key.with_policy(key_document(statement("Deny"))))
+    assert set(formats(cluster).values()) == {2}
+    await n1.bucket_policies.replace("allowing", ALLOW)
+    await n3.authorize(APP, Action.GET_FILE, "allowing", "f")
+    await n1.bucket_policies.replace("denying", DENY)
+    await stop(cluster, "n1", "n2")
+    assert [await status(cluster, "n3", bucket) for bucket in buckets] == [200, 200, 503]
+    visitor = AccessKey(id="anonymous")
+    for unknown in (n3.authorize(visitor, Action.GET_FILE, "allowing", "f"), n3.access_keys.find("app")):
+        with pytest.raises(ReadQuorumLost):
+            await unknown
+    n3.buckets.drop_all()
+    assert [await status(cluster, "n3", bucket) for bucket in buckets] == [200, 200, 503]
+
+
+async def test_only_the_first_deny_needs_all_nodes(cluster):
+    n1, n2, _ = nodes = services_of(cluster)
+    await request(cluster, "n2", "/v1/files/demo/f", "PUT", data=b"x")
+    await n1.access_keys.store(APP, "s" * 16)
+    await asyncio.gather(*(one.bucket_policies.replace("demo", DENY) for one in nodes))
+    assert [await status(cluster, name, "demo") for name in cluster.names] == [403] * 3
+    assert "bucket demo denies" in (await n2.authorizer.decide(ROOT_KEY, Action.GET_CHUNK)).reason
+    await stop(cluster, "n3")
+    largest, unchanged = DENY.ljust(20_480, "\n"), WriteCondition(if_match=f'"{policies.policy_etag(DENY)}"')
+    await n1.bucket_policies.replace("demo", largest, unchanged)
+    with pytest.raises(PreconditionFailed):
+        await n2.bucket_policies.remove("demo", unchanged)
+    assert await n2.bucket_policies.read("demo") == largest
+    await n1.bucket_policies.remove("demo")
+    await n1.bucket_policies.replace("demo", ALLOW)
+    for change in (
+        n1.bucket_policies.replace("demo", DENY),
+        n1.access_keys.change("app", lambda key: key.with_policy(key_document(statement("Deny")))),
+    ):
+        with pytest.raises(NotSafe, match=r"first Deny.*n3"):
+            await change
+    assert await status(cluster, "n2", "demo") == 200

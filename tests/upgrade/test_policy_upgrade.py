@@ -1,0 +1,61 @@
+"""Public buckets of 0b0fedb, during and after a rolling upgrade."""
+
+import asyncio
+
+import pytest
+from aiohttp import ClientSession
+from botocore.exceptions import ClientError
+
+from dynafs.client import DynafsClient
+from tests.s3.conftest import S3Client
+from tests.support.policy_documents import document, statement
+from tests.support.processes import ProcessCluster
+from tests.support.releases import release
+
+PUBLIC, FOLDER = document(statement(resource="*/*")), document(statement(resource="*/folder/*"))
+BY_ACL, BY_POLICY = ["acl-1", "acl-2"], ["policy-1", "policy-2", "narrowed"]
+BUCKETS = [*BY_ACL, *BY_POLICY, "mixed"]
+
+
+@pytest.fixture
+async def nodes(tmp_path):
+    made = ProcessCluster(tmp_path / "cluster", 2, has_s3=True)
+    yield made
+    await made.stop()
+
+
+async def public_at(url):
+    async with ClientSession() as session:
+        return [bucket for bucket in BUCKETS if (await session.head(f"{url}/{bucket}/f")).ok]
+
+
+async def test_public_access_of_an_old_node_holds_and_is_withdrawn_by_either_setting(nodes, tmp_path):
+    await nodes.launch("n1", source=release("0b0fedb", tmp_path))
+    await nodes.launch("n2")
+    await nodes.wait_ready()
+    async with DynafsClient(nodes.url("n1")) as client:
+        await asyncio.gather(*(client.put(bucket, "f", b"x") for bucket in BUCKETS))
+        made = await client.make_key("s3", grants={"*": ("admin",)})
+    first, second = (S3Client(nodes.s3_url(name), made.key.id, made.secret) for name in nodes.names)
+    for bucket in BY_ACL:
+        await first.put_bucket_acl(Bucket=bucket, ACL="public-read")
+    for bucket in BY_POLICY:
+        await first.put_bucket_policy(Bucket=bucket, Policy=PUBLIC)
+    await second.put_bucket_policy(Bucket="mixed", Policy=PUBLIC)
+    with pytest.raises(ClientError, match="upgrade n1 first"):
+        await second.put_bucket_policy(Bucket="mixed", Policy=FOLDER)
+    for name, s3 in zip(nodes.names, (first, second), strict=True):
+        assert await public_at(nodes.s3_url(name)) == BUCKETS
+        assert (await s3.get_bucket_policy(Bucket="mixed"))["Policy"] == PUBLIC
+
+    await nodes.stop("n1")
+    await nodes.start("n1")
+    await nodes.wait_ready()
+    await first.put_bucket_policy(Bucket="narrowed", Policy=FOLDER)
+    assert await public_at(nodes.s3_url("n1")) == [one for one in BUCKETS if one != "narrowed"]
+    for kind in ("acl", "policy"):
+        await first.put_bucket_acl(Bucket=f"{kind}-1", ACL="private")
+        await first.delete_bucket_policy(Bucket=f"{kind}-2")
+    assert await public_at(nodes.s3_url("n1")) == ["mixed"]
+    for s3 in (first, second):
+        await s3.close()
