@@ -49,9 +49,8 @@ class PolicyInvalid(RequestInvalid):
     def __init__(self, reason: str, at: Sequence[str | int] = (), line: int = 0, column: int = 0) -> None:
         """line, column: of a syntax error, from 1."""
         path = "".join(f"[{one}]" if isinstance(one, int) else f".{repr(one[:100])[1:-1]}" for one in at)[1:]
-        message = f"{path}: {reason}" if path else reason
-        super().__init__("policy", message, at=list(at), path=path, line=line, column=column)
-        self.reason, self.at, self.path, self.line, self.column = reason, tuple(at), path, line, column
+        super().__init__("policy", reason, path, at=list(at), path=path, line=line, column=column)
+        self.at, self.path, self.line, self.column = tuple(at), path, line, column
 
 
 class KeyExists(DynafsError):

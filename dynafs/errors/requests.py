@@ -55,8 +55,10 @@ class RequestInvalid(DynafsError):
 
     code = "request_invalid"
 
-    def __init__(self, field: str, message: str, **evidence: object) -> None:
-        super().__init__(f"{field}: {message}", field=field, **evidence)
+    def __init__(self, field: str, message: str, place: object = "", **evidence: object) -> None:
+        """place: where in the field, for the message."""
+        where = f"{field}: {place}" if place else field
+        super().__init__(f"{where}: {message}", field=field, **evidence)
         self.field, self.reason = field, message
 
 
