@@ -22,6 +22,7 @@ from dynafs.cli.history.locks import legal_hold, retention
 from dynafs.cli.history.restore import restore
 from dynafs.cli.history.versioning import object_lock, versioning
 from dynafs.cli.lock import add_lock_command
+from dynafs.cli.mirror.command import mirror
 from dynafs.cli.nodes.commands import config_app, credentials, serve
 from dynafs.cli.operating.buckets import add_bucket_commands
 from dynafs.cli.operating.census import add_census_command
@@ -122,6 +123,7 @@ app.command()(credentials)
 app.command()(join_token)
 add_transfer_commands(app)
 add_sync_command(app)
+app.command()(mirror)
 add_file_commands(app)
 app.command()(rm)
 add_folder_commands(app)

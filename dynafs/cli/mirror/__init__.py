@@ -1,0 +1,1 @@
+"""`dynafs mirror`: its arguments, its output and its metrics."""

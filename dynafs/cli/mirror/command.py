@@ -1,0 +1,81 @@
+"""The arguments of `dynafs mirror`."""
+
+import os
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from dynafs.cli.arguments import parse_duration_s
+from dynafs.cli.options import JsonOption, directory_path, is_given
+from dynafs.cli.output import EXIT_USAGE, error_json, fail
+from dynafs.cli.terminal import print_json
+from dynafs.config.user_files import user_path
+from dynafs.errors import RequestInvalid
+from dynafs.mirror.locations import parse_location
+from dynafs.mirror.options import Options, SettingName
+
+_SOURCE = typer.Argument(
+    metavar="SOURCE", help="PROFILE:[BUCKET[/FOLDER]] for an AWS profile with endpoint_url, or URL[/BUCKET[/FOLDER]]."
+)
+_SKIP = typer.Option(
+    "--skip-setting", metavar="NAME", help=f"Leave a bucket setting alone; repeatable: {', '.join(SettingName)}."
+)
+_STATE = typer.Option(
+    "--state", metavar="DIRECTORY", parser=directory_path,
+    help="Where to remember what was copied; default: ~/.cache/dynafs/mirror.",
+)  # fmt: skip
+_METRICS_FILE = typer.Option(
+    "--metrics-file", metavar="FILE", parser=user_path, help="Write Prometheus metrics here after each pass."
+)
+
+
+def mirror(
+    context: typer.Context,
+    source: Annotated[str, _SOURCE],
+    target: Annotated[str, typer.Argument(metavar="TARGET", help="Like SOURCE. Missing buckets are created.")],
+    dry_run: Annotated[bool, typer.Option("--dry-run", "-n", help="Only list what would change.")] = False,
+    verify: Annotated[bool, typer.Option("--verify", help="Also read and compare all versions on both sides.")] = False,
+    overwrite: Annotated[bool, typer.Option("--overwrite", help="Replace files that are newer on TARGET.")] = False,
+    delete: Annotated[
+        bool, typer.Option("--delete", help="Overwrite, and delete files, versions and settings that only TARGET has.")
+    ] = False,
+    force: Annotated[bool, typer.Option("--force", help="Let --delete remove more than half of a bucket.")] = False,
+    watch: Annotated[bool, typer.Option("--watch", help="Repeat until stopped.")] = False,
+    interval: Annotated[str, typer.Option(metavar="TIME", help="The pause between the passes of --watch.")] = "5m",
+    workers: Annotated[int, typer.Option(metavar="COUNT", min=1, max=128, help="Files, and parts, in parallel.")] = 16,
+    skipped: Annotated[list[SettingName] | None, _SKIP] = None,
+    no_settings: Annotated[bool, typer.Option("--no-settings", help="Leave all bucket settings alone.")] = False,
+    source_profile: Annotated[str, typer.Option(metavar="PROFILE", help="Credentials for a URL in SOURCE.")] = "",
+    target_profile: Annotated[str, typer.Option(metavar="PROFILE", help="Credentials for a URL in TARGET.")] = "",
+    state: Annotated[Path | None, _STATE] = None,
+    metrics_listen: Annotated[str, typer.Option(metavar="HOST:PORT", help="Serve Prometheus metrics here.")] = "",
+    metrics_file: Annotated[Path | None, _METRICS_FILE] = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Copy between S3 endpoints, with history, tags, locks and bucket settings.
+
+    Run it again to resume, or to catch up. It exits with 1 if anything failed or, with --verify, differs.
+    """
+    if find_spec("botocore") is None:
+        fail('this command needs the extra mirror; in a clone of dynafs: pip install ".[mirror]"', EXIT_USAGE)
+    for option, needed, has_it in (("force", "delete", delete), ("interval", "watch", watch)):
+        if is_given(context, option) and not has_it:
+            fail(f"--{option} goes with --{needed}", EXIT_USAGE)
+    from dynafs.cli.mirror.metrics import MirrorMetrics  # noqa: PLC0415
+    from dynafs.cli.mirror.running import run_mirror  # noqa: PLC0415
+
+    settings = frozenset(SettingName if no_settings else skipped or ())
+    options = Options(dry_run, verify, overwrite or delete, delete, force, workers, settings)
+    state = state or user_path(os.environ.get("XDG_CACHE_HOME") or "~/.cache") / "dynafs/mirror"
+    interval_s = parse_duration_s(interval) if watch else None
+    try:
+        sides = parse_location("SOURCE", source, source_profile), parse_location("TARGET", target, target_profile)
+        metrics = MirrorMetrics(source, target, metrics_listen, metrics_file)
+        code = run_mirror(*sides, options, state, interval_s, metrics, as_json=as_json)
+    except RequestInvalid as error:
+        if as_json:
+            print_json(error_json(error))
+        fail(error.message, EXIT_USAGE)
+    raise typer.Exit(code)

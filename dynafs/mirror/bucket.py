@@ -1,0 +1,109 @@
+"""One pass over one bucket or folder."""
+
+from concurrent.futures import Future, wait
+from contextlib import closing
+from queue import SimpleQueue
+
+from dynafs.mirror.context import Context
+from dynafs.mirror.file import mirror_file
+from dynafs.mirror.guards import check_deletions, check_distinct
+from dynafs.mirror.inventory import Inventory
+from dynafs.mirror.report import MirrorFailed
+from dynafs.mirror.s3.attributes import check_readable
+from dynafs.mirror.s3.endpoint import RequestFailed
+from dynafs.mirror.s3.folder import Folder
+from dynafs.mirror.s3.uploads import abort_uploads
+from dynafs.mirror.settings import BucketSettings
+
+#: No further key starts while those in flight have this many versions in memory.
+VERSIONS_IN_FLIGHT = 50_000
+#: After this many files in a row have used up their retries, an endpoint counts as down.
+OUTAGE_FILES = 32
+
+
+def mirror_bucket(context: Context) -> None:
+    """Mirror files and settings. Raises MirrorFailed for what concerns the whole bucket."""
+    source, target, options, report = context.source, context.target, context.options, context.report
+    source.inspect()
+    has_target = _exists(target)
+    settings = BucketSettings(context, has_target=has_target)
+    if has_target and not options.dry_run:
+        check_distinct(source, target)
+    with closing(Inventory()) as inventory:
+        for side in (source, target) if has_target else (source,):
+            for page in side.pages():
+                inventory.add(page, is_target=side is target)
+                report.add("listed", len(page))
+        totals = inventory.totals(has_history=settings.will_have_history)
+        if options.delete and not options.force:
+            check_deletions(totals)
+        _check_rights(context, inventory)
+        settings.before_files()
+        if not options.dry_run:
+            context.ledger.prune(target.bucket, inventory.target_has)
+            for key in context.ledger.open_uploads(target.bucket):
+                abort_uploads(target, key)
+                context.ledger.end_upload(target.bucket, key)
+        report.add("files", totals.keys)
+        errors_before = report.counts["errors"]
+        _Files(context, settings).run(inventory)
+    is_complete = report.counts["errors"] == errors_before
+    settings.after_files(is_complete=is_complete, has_surplus=totals.surplus > 0 and not options.delete)
+
+
+def _exists(folder: Folder) -> bool:
+    try:
+        folder.inspect()
+    except RequestFailed as error:
+        if error.code == "NoSuchBucket":
+            return False
+        raise
+    return True
+
+
+def _check_rights(context: Context, inventory: Inventory) -> None:
+    try:
+        if sample := inventory.sample():
+            check_readable(context.source, sample)
+    except RequestFailed as error:
+        context.report.error(context.source.name(), f"{error}; copies may lack tags or locks")
+
+
+class _Files:
+    """Runs keys in parallel, with a bounded number in flight."""
+
+    def __init__(self, context: Context, settings: BucketSettings) -> None:
+        self._context, self._settings = context, settings
+        self._running: dict[Future[None], tuple[str, int]] = {}
+        self._done = SimpleQueue[Future[None]]()
+        self._versions = self._outages = 0
+
+    def run(self, inventory: Inventory) -> None:
+        context = self._context
+        try:
+            for key, originals, copies in inventory.histories():
+                future = context.file_threads.submit(mirror_file, context, self._settings, key, originals, copies)
+                self._running[future] = key, len(originals) + len(copies)
+                self._versions += len(originals) + len(copies)
+                future.add_done_callback(self._done.put)
+                while len(self._running) >= 2 * context.options.workers or self._versions > VERSIONS_IN_FLIGHT:
+                    self._collect()
+            while self._running:
+                self._collect()
+        except Exception:
+            wait([future for future in self._running if not future.cancel()])  # or they would race with the next pass
+            raise
+
+    def _collect(self) -> None:
+        future, report = self._done.get(), self._context.report
+        key, versions = self._running.pop(future)
+        self._versions -= versions
+        report.add("files_done")
+        try:
+            future.result()
+            self._outages = 0
+        except MirrorFailed as error:
+            report.error(self._context.source.name(key), str(error))
+            self._outages += isinstance(error, RequestFailed) and error.is_transient
+        if self._outages >= OUTAGE_FILES:
+            raise MirrorFailed(f"gave up for this pass after {OUTAGE_FILES} files failed in a row")

@@ -1,0 +1,32 @@
+"""What all work on one bucket shares during a pass."""
+
+from collections.abc import Callable
+from concurrent.futures import Executor
+from typing import NamedTuple
+
+from dynafs.mirror.ledger import Ledger
+from dynafs.mirror.options import Options
+from dynafs.mirror.report import Report
+from dynafs.mirror.s3.folder import Folder
+
+
+class Context(NamedTuple):
+    """Files and parts have separate threads, because a file waits for its parts."""
+
+    source: Folder
+    target: Folder
+    options: Options
+    ledger: Ledger
+    report: Report
+    file_threads: Executor
+    part_threads: Executor
+    now_s: Callable[[], float]
+
+    @property
+    def has_history(self) -> bool:
+        """Whether all versions are mirrored, or only the current one."""
+        return bool(self.source.versioning and self.target.versioning)
+
+    def note(self, key: str, text: str) -> None:
+        """Report a difference that remains."""
+        self.report.note(self.source.name(key), text)

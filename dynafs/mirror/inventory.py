@@ -1,0 +1,71 @@
+"""Both listings of a bucket in a temporary database.
+
+Merging two streams instead would rely on their order, in which stores differ, and would act on a listing before it is
+known to be complete.
+"""
+
+import sqlite3
+from collections.abc import Iterator
+from itertools import groupby
+from operator import itemgetter
+from typing import NamedTuple
+
+from dynafs.mirror.s3.folder import Entry, oldest_first
+
+
+class Totals(NamedTuple):
+    """originals, copies: versions of source and target. surplus: how many more the target has, summed over keys."""
+
+    keys: int
+    originals: int
+    copies: int
+    surplus: int
+
+
+class Inventory:
+    """SQLite unlinks the file at once, so nothing is left after a crash."""
+
+    def __init__(self) -> None:
+        self._db = sqlite3.connect("")
+        self._db.executescript(f"""
+            PRAGMA journal_mode = OFF;
+            CREATE TABLE entries (is_target, {", ".join(Entry._fields)});
+            CREATE INDEX by_key ON entries (key, version_id);
+        """)
+
+    def add(self, page: list[Entry], *, is_target: bool) -> None:
+        """Store a page of a listing."""
+        rows = [(is_target, *entry) for entry in page]
+        self._db.executemany("INSERT INTO entries VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", rows)
+
+    def target_has(self, key: str, version_id: str) -> bool:
+        """Return whether the target has listed a version."""
+        query = "SELECT 1 FROM entries WHERE key = ? AND version_id = ? AND is_target"
+        return self._db.execute(query, (key, version_id)).fetchone() is not None
+
+    def sample(self) -> Entry | None:
+        """Return any version of the source that has contents."""
+        row = self._db.execute("SELECT * FROM entries WHERE NOT is_target AND NOT is_marker LIMIT 1").fetchone()
+        return Entry(*row[1:]) if row else None
+
+    def totals(self, *, has_history: bool) -> Totals:
+        """Count all versions, or only current files."""
+        query = """
+            SELECT count(*), total(originals), total(copies), total(max(0, copies - originals)) FROM (
+                SELECT sum(counts AND NOT is_target) AS originals, sum(counts AND is_target) AS copies
+                FROM (SELECT key, is_target, ? OR (is_latest AND NOT is_marker) AS counts FROM entries) GROUP BY key
+            )
+        """
+        return Totals(*map(int, self._db.execute(query, (has_history,)).fetchone()))
+
+    def histories(self) -> Iterator[tuple[str, list[Entry], list[Entry]]]:
+        """Yield each key with its versions on source and target, oldest first."""
+        for key, rows in groupby(self._db.execute("SELECT * FROM entries ORDER BY key, rowid"), itemgetter(1)):
+            sides: tuple[list[Entry], list[Entry]] = [], []
+            for is_target, _, *fields in rows:
+                sides[is_target].append(Entry(key, *fields))
+            yield key, oldest_first(sides[0]), oldest_first(sides[1])
+
+    def close(self) -> None:
+        """Free the disk space."""
+        self._db.close()

@@ -1,0 +1,114 @@
+"""The local memory of one mirror: which version is a copy of which. It may be lost, or lag behind, at any time."""
+
+import sqlite3
+from collections.abc import Callable
+from contextlib import ExitStack, closing
+from fcntl import LOCK_EX, LOCK_NB, flock
+from pathlib import Path
+from threading import Lock
+from typing import Any, NamedTuple
+
+from dynafs.errors import RequestInvalid
+from dynafs.mirror.s3.folder import NULL_ID, Entry
+
+_SCHEMA = """
+    PRAGMA journal_mode = WAL;
+    PRAGMA synchronous = NORMAL;
+    CREATE TABLE IF NOT EXISTS copies (
+        bucket, key, version_id, etag, origin, origin_etag, seen, PRIMARY KEY (bucket, key, version_id)
+    ) WITHOUT ROWID;
+    CREATE TABLE IF NOT EXISTS uploads (bucket, key, PRIMARY KEY (bucket, key));
+    CREATE TABLE IF NOT EXISTS last_pass (id PRIMARY KEY, started_s);
+"""
+
+
+class Origin(NamedTuple):
+    """The source version behind a copy. seen: a digest of its attributes when they were last carried over."""
+
+    identity: str
+    etag: str
+    seen: str
+
+
+def identity_of(entry: Entry) -> str:
+    """Return what tells a version from all others of its key. Null versions share their id."""
+    return f"{entry.etag} {entry.modified_s}" if entry.version_id == NULL_ID else f"{entry.etag} {entry.version_id}"
+
+
+class Ledger:
+    """An SQLite file for one process and all its threads. A dry run gets a temporary copy. Raises RequestInvalid."""
+
+    def __init__(self, path: Path, *, is_dry_run: bool) -> None:
+        self._lock = Lock()
+        try:
+            with ExitStack() as stack:
+                if not is_dry_run:
+                    path.parent.mkdir(0o700, parents=True, exist_ok=True)
+                    flock(stack.enter_context(path.with_suffix(".lock").open("a")), LOCK_EX | LOCK_NB)
+                self._db = sqlite3.connect("" if is_dry_run else path, isolation_level=None, check_same_thread=False)
+                stack.callback(self._db.close)
+                if is_dry_run and path.exists():
+                    with closing(sqlite3.connect(path)) as stored:
+                        stored.backup(self._db)
+                self._db.executescript(_SCHEMA)
+                self._opened = stack.pop_all()
+        except BlockingIOError:
+            raise RequestInvalid("TARGET", "another process is running the same mirror") from None
+        except OSError as error:
+            raise RequestInvalid("--state", f"{path.parent}: {error.strerror}") from None
+        except sqlite3.Error as error:
+            raise RequestInvalid("--state", f"{path}: {error}; it is safe to delete this file") from None
+
+    def _run(self, statement: str, *values: object) -> list[Any]:
+        with self._lock:
+            return self._db.execute(statement, values).fetchall()
+
+    def origins(self, bucket: str, copies: list[Entry]) -> dict[Entry, Origin]:
+        """Return the known origins of the target's versions of one key."""
+        if not copies:
+            return {}
+        listed = {(copy.version_id, copy.etag): copy for copy in copies}
+        columns = "version_id, etag, origin, origin_etag, seen"
+        rows = self._run(f"SELECT {columns} FROM copies WHERE bucket = ? AND key = ?", bucket, copies[0].key)  # noqa: S608
+        return {listed[row[:2]]: Origin(*row[2:]) for row in rows if row[:2] in listed}
+
+    def record(self, bucket: str, original: Entry, copy: Entry, seen: str) -> None:
+        """Remember a copy."""
+        row = (bucket, copy.key, copy.version_id, copy.etag, identity_of(original), original.etag, seen)
+        self._run("REPLACE INTO copies VALUES (?, ?, ?, ?, ?, ?, ?)", *row)
+
+    def prune(self, bucket: str, exists: Callable[[str, str], bool]) -> None:
+        """Forget copies that are gone. exists: gets a key and a version id."""
+        after = ("", "")
+        query = (
+            "SELECT key, version_id FROM copies WHERE bucket = ? AND (key, version_id) > (?, ?) ORDER BY 1, 2 LIMIT ?"
+        )
+        while rows := self._run(query, bucket, *after, 1000):
+            for row in rows:
+                if not exists(*row):
+                    self._run("DELETE FROM copies WHERE bucket = ? AND key = ? AND version_id = ?", bucket, *row)
+            after = rows[-1]
+
+    def begin_upload(self, bucket: str, key: str) -> None:
+        """Remember a multipart upload, before it is created."""
+        self._run("REPLACE INTO uploads VALUES (?, ?)", bucket, key)
+
+    def end_upload(self, bucket: str, key: str) -> None:
+        """Forget a multipart upload that is completed or aborted."""
+        self._run("DELETE FROM uploads WHERE bucket = ? AND key = ?", bucket, key)
+
+    def open_uploads(self, bucket: str) -> list[str]:
+        """Return the keys for which an upload may be left."""
+        return [key for (key,) in self._run("SELECT key FROM uploads WHERE bucket = ?", bucket)]
+
+    def complete_pass(self, started_s: float) -> None:
+        """Remember the start of a pass that had no errors."""
+        self._run("REPLACE INTO last_pass VALUES (1, ?)", started_s)
+
+    def last_complete_s(self) -> float:
+        """Return when the last complete pass started; 0 if none is known."""
+        return float(self._run("SELECT total(started_s) FROM last_pass")[0][0])
+
+    def close(self) -> None:
+        """Close the file, and release it for other processes."""
+        self._opened.close()

@@ -1,0 +1,32 @@
+"""What the user asks of a mirror."""
+
+from enum import StrEnum
+from typing import NamedTuple
+
+
+class SettingName(StrEnum):
+    """The bucket settings that a mirror carries."""
+
+    VERSIONING = "versioning"
+    OBJECT_LOCK = "object-lock"
+    DEFAULT_RETENTION = "default-retention"
+    ENCRYPTION = "encryption"
+    TAGS = "tags"
+    CORS = "cors"
+    LIFECYCLE = "lifecycle"
+    OWNERSHIP = "ownership"
+    PUBLIC_ACCESS_BLOCK = "public-access-block"
+    ACL = "acl"
+    POLICY = "policy"
+
+
+class Options(NamedTuple):
+    """The flags of the command, under their names. skipped: settings that stay as they are on the target."""
+
+    dry_run: bool
+    verify: bool
+    overwrite: bool
+    delete: bool
+    force: bool
+    workers: int
+    skipped: frozenset[SettingName]

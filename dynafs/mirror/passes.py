@@ -1,0 +1,78 @@
+"""A mirror from one location to another, and its passes."""
+
+import sqlite3
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
+from pathlib import Path
+from threading import Event
+
+from dynafs.errors import RequestInvalid
+from dynafs.mirror.bucket import mirror_bucket
+from dynafs.mirror.context import Context
+from dynafs.mirror.guards import OVERLAP, are_nested
+from dynafs.mirror.ledger import Ledger
+from dynafs.mirror.locations import Location
+from dynafs.mirror.options import Options
+from dynafs.mirror.report import MirrorFailed, Report
+from dynafs.mirror.s3.endpoint import Endpoint
+from dynafs.mirror.s3.folder import Folder, digest_of
+
+
+class Mirror:
+    """Owns connections, threads and the ledger. state: the directory of ledgers. Raises RequestInvalid."""
+
+    def __init__(
+        self, source: Location, target: Location, options: Options, state: Path, now_s: Callable[[], float]
+    ) -> None:
+        if target.bucket and not source.bucket:
+            raise RequestInvalid("TARGET", "a whole endpoint does not fit into a bucket; name a bucket in SOURCE, too")
+        if not target.bucket:
+            target = target._replace(bucket=source.bucket, prefix=source.prefix)
+        self._source, self._target, self._options, self._now_s = source, target, options, now_s
+        with ExitStack() as stack:
+            stop = Event()
+            self._from, self._to = (
+                stack.enter_context(closing(Endpoint(side, 3 * options.workers, stop))) for side in (source, target)
+            )
+            is_same_bucket = (self._from.url, source.bucket) == (self._to.url, target.bucket)
+            if is_same_bucket and are_nested(source.prefix, target.prefix):
+                raise RequestInvalid("TARGET", OVERLAP)
+            name = digest_of((self._from.url, source.bucket, source.prefix, self._to.url, target.bucket, target.prefix))
+            self.ledger = stack.enter_context(closing(Ledger(state / f"{name}.sqlite", is_dry_run=options.dry_run)))
+            self._parts, self._files = (stack.enter_context(ThreadPoolExecutor(options.workers)) for _ in range(2))
+            stack.callback(stop.set)
+            self._opened = stack.pop_all()
+
+    def run_pass(self, report: Report) -> None:
+        """Mirror everything once. Failures go into the report."""
+        started_s = self._now_s()
+        for bucket in self._buckets(report):
+            source = Folder(self._from, bucket, self._source.prefix)
+            target = Folder(self._to, self._target.bucket or bucket, self._target.prefix, lists_metadata=False)
+            try:
+                mirror_bucket(
+                    Context(source, target, self._options, self.ledger, report, self._files, self._parts, self._now_s)
+                )
+            except MirrorFailed as error:
+                report.error(source.name(), str(error))
+            except BrokenPipeError:
+                raise
+            except (sqlite3.Error, OSError) as error:
+                report.error(source.name(), f"the state directory or the temporary directory: {error}")
+        if not report.errors and not self._options.dry_run:
+            self.ledger.complete_pass(started_s)
+
+    def _buckets(self, report: Report) -> list[str]:
+        try:
+            buckets = [self._source.bucket] if self._source.bucket else self._from.buckets()
+        except MirrorFailed as error:
+            report.error(self._from.url, str(error))
+            return []
+        if not buckets:  # a backup of nothing must not count as complete
+            report.error(self._from.url, "the source has no bucket that this access key can see")
+        return buckets
+
+    def close(self) -> None:
+        """Stop the transfers in flight, abort their multipart uploads, and release everything."""
+        self._opened.close()

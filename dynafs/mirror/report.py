@@ -1,0 +1,68 @@
+"""What a pass did, and what it could not carry."""
+
+from collections import Counter
+from collections.abc import Callable
+from threading import Lock
+from typing import Literal
+
+import msgspec
+
+ERRORS_MAX, EXAMPLES_MAX = 1000, 5
+NEVER_CARRIED = (
+    "version ids and modification times: the target assigns its own, and the order of versions is kept",
+    "owners and ACLs of files",
+    "access keys, quotas and other settings outside the S3 API: see `dynafs export`",
+)
+
+Count = Literal[
+    "listed", "files", "files_done", "copied", "copied_bytes", "delete_markers", "updated", "deleted", "settings",
+    "verified", "errors",
+]  # fmt: skip
+
+
+class MirrorFailed(Exception):
+    """A file, a setting or a bucket is not mirrored. The pass goes on with the others."""
+
+
+class Note(msgspec.Struct):
+    """One kind of difference that does not fail a pass."""
+
+    text: str
+    count: int = 0
+    examples: list[str] = []
+
+
+class Report:
+    """Collects the results of one pass from all threads, in bounded memory. The callbacks get a name and a text."""
+
+    def __init__(self, on_change: Callable[[str, str], object], on_error: Callable[[str, str], object]) -> None:
+        self._on_change, self._on_error, self._lock = on_change, on_error, Lock()
+        self.counts = Counter[Count]()
+        self.errors: list[dict[str, str]] = []
+        self.notes: dict[str, Note] = {}
+
+    def add(self, count: Count, amount: int = 1) -> None:
+        """Increase a count."""
+        with self._lock:
+            self.counts[count] += amount
+
+    def change(self, count: Count, name: str, action: str) -> None:
+        """Record a change of the target, or one that a dry run would make."""
+        self.add(count)
+        self._on_change(name, action)
+
+    def error(self, name: str, message: str) -> None:
+        """Record what makes the pass incomplete."""
+        with self._lock:
+            self.counts["errors"] += 1
+            if len(self.errors) < ERRORS_MAX:
+                self.errors.append({"name": name, "message": message})
+        self._on_error(name, message)
+
+    def note(self, name: str, text: str) -> None:
+        """Record a difference that remains."""
+        with self._lock:
+            note = self.notes.setdefault(text, Note(text))
+            note.count += 1
+            if len(note.examples) < EXAMPLES_MAX and name not in note.examples:
+                note.examples.append(name)

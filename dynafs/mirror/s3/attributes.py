@@ -1,0 +1,128 @@
+"""What a version has beside its contents: metadata, tags, retention and legal hold."""
+
+import re
+from base64 import b64encode
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from datetime import datetime
+from typing import NamedTuple
+from urllib.parse import quote, urlencode
+
+from dynafs.mirror.s3.endpoint import RequestFailed, Response
+from dynafs.mirror.s3.folder import NULL_ID, Entry, Folder
+
+Headers = Mapping[str, str]
+
+_META = "x-amz-meta-"
+_STANDARD = ("cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires")
+_MODE, _UNTIL, _HOLD = (f"x-amz-object-lock-{name}" for name in ("mode", "retain-until-date", "legal-hold"))
+_ENCRYPTION = "x-amz-server-side-encryption"
+#: A retention that ends this soon would be in the past when the request arrives.
+_RETENTION_MARGIN_S = 2
+
+
+class Retention(NamedTuple):
+    """mode: GOVERNANCE or COMPLIANCE. until: in ISO 8601."""
+
+    mode: str
+    until: str
+
+    @property
+    def until_s(self) -> int:
+        """The end in whole seconds; stores differ in the fractions that they keep."""
+        return int(datetime.fromisoformat(self.until).timestamp())
+
+
+class Attributes(NamedTuple):
+    """metadata: as request headers. hold: ON, OFF, or empty if it never had one."""
+
+    metadata: dict[str, str]
+    tags: list[tuple[str, str]]
+    retention: Retention | None
+    hold: str
+
+    def retention_at(self, now_s: float) -> Retention | None:
+        """Return the retention unless it is over: S3 rejects a date in the past."""
+        return self.retention if self.retention and self.retention.until_s > now_s + _RETENTION_MARGIN_S else None
+
+    def headers(self, now_s: float, *, has_lock: bool) -> dict[str, str]:
+        """Return the request headers that give a new version all of this atomically."""
+        headers = dict(self.metadata)
+        if self.tags:
+            headers["x-amz-tagging"] = urlencode(self.tags, quote_via=quote)
+        if has_lock and (retention := self.retention_at(now_s)):
+            headers[_MODE], headers[_UNTIL] = retention
+        if has_lock and self.hold:
+            headers[_HOLD] = self.hold
+        return headers
+
+
+def headers_of(response: Response, entry: Entry | None = None) -> Headers:
+    """Return the raw headers of a response. Raises RequestFailed if the listed version has been overwritten."""
+    headers: Headers = response["ResponseMetadata"]["HTTPHeaders"]
+    if entry and entry.version_id == NULL_ID and headers.get("etag", "").strip('"') != entry.etag:
+        raise RequestFailed("the file keeps changing", 412)
+    return headers
+
+
+def head(folder: Folder, entry: Entry) -> Headers:
+    """Return the headers of a version."""
+    return headers_of(folder.call("head_object", entry), entry)
+
+
+def read_attributes(folder: Folder, entry: Entry, headers: Headers | None = None) -> Attributes:
+    """Return the attributes of a version. headers: its own, if they are at hand."""
+    headers = headers or head(folder, entry)
+    has_tags = headers.get("x-amz-tagging-count", "0") != "0"
+    tags = folder.call("get_object_tagging", entry)["TagSet"] if has_tags else []
+    retention = Retention(headers[_MODE], headers[_UNTIL]) if headers.get(_MODE) and headers.get(_UNTIL) else None
+    pairs = sorted((tag["Key"], tag["Value"]) for tag in tags)
+    return Attributes(metadata_in(headers), pairs, retention, headers.get(_HOLD, ""))
+
+
+def check_readable(folder: Folder, entry: Entry) -> None:
+    """Raise RequestFailed if the access key may not read tags or locks. A GET would omit them silently."""
+    locks = ("get_object_retention", "get_object_legal_hold") if folder.has_lock else ()
+    for operation in ("get_object_tagging", *locks):
+        try:
+            folder.call(operation, entry)
+        except RequestFailed as error:
+            if error.status == 403:
+                raise
+
+
+def metadata_in(headers: Headers) -> dict[str, str]:
+    """Return the metadata in response headers, in a form that every store returns unchanged."""
+    found = {
+        name: _text(name, headers[name]) for name in sorted(headers) if name in _STANDARD or name.startswith(_META)
+    }
+    # Some stores keep this framing of an upload as if it were an encoding of the contents.
+    if encoding := re.sub(r"aws-chunked,?\s*", "", found.pop("content-encoding", "")).rstrip(", "):
+        found["content-encoding"] = encoding
+    return found
+
+
+def _text(name: str, value: str) -> str:
+    if value.isascii():
+        return value
+    with suppress(UnicodeError):
+        value = value.encode("latin-1").decode()  # http.client reads all headers as Latin-1
+    return f"=?UTF-8?B?{b64encode(value.encode()).decode()}?=" if name.startswith(_META) else value
+
+
+def md5_in(headers: Headers) -> str:
+    """Return the ETag if it is the MD5 of the contents, else an empty string."""
+    etag = headers.get("etag", "").strip('"')
+    return etag if re.fullmatch("[0-9a-f]{32}", etag) and headers.get(_ENCRYPTION, "AES256") == "AES256" else ""
+
+
+def left_behind(headers: Headers) -> Iterator[str]:
+    """Yield the properties of a version that no copy gets."""
+    if headers.get("x-amz-storage-class", "STANDARD") != "STANDARD":
+        yield "storage class"
+    if headers.get(_ENCRYPTION):
+        yield "encryption of single files; the target's default applies"
+    if headers.get("x-amz-website-redirect-location"):
+        yield "website redirect"
+    if headers.get("x-amz-missing-meta"):
+        yield "metadata that the source cannot send as headers"

@@ -1,0 +1,54 @@
+"""The contents of a version as a stream."""
+
+import hashlib
+from contextlib import closing
+from typing import Any
+
+from dynafs.mirror.s3.attributes import headers_of
+from dynafs.mirror.s3.endpoint import RequestFailed
+from dynafs.mirror.s3.folder import Entry, Folder
+
+BLOCK_BYTES = 1 << 19
+WITH_CHECKSUM = {"x-amz-checksum-mode": "ENABLED"}
+
+
+class Download:
+    """A GET in flight, which can be the body of a PUT. piece: a Range or a PartNumber."""
+
+    def __init__(self, folder: Folder, entry: Entry, **piece: Any) -> None:
+        self._endpoint = folder.endpoint
+        response = self._endpoint.call_once("get_object", **folder.selecting(entry), **piece, Headers=WITH_CHECKSUM)
+        self._body = response["Body"]
+        self.size_bytes: int = response.get("ContentLength", entry.size_bytes)
+        #: If set, it is updated with all that is read.
+        self.digest: Any = None
+        try:
+            self.headers = headers_of(response, entry)
+        except RequestFailed:
+            self.close()
+            raise
+
+    def read(self, _size: int = -1) -> bytes:
+        """Return the next block, of a size that suits us. Raises RequestFailed if the response ends early."""
+        with self._endpoint.translating("get_object"):
+            block: bytes = self._body.read(BLOCK_BYTES)
+        if self.digest is not None:
+            self.digest.update(block)
+        return block
+
+    def close(self) -> None:
+        """Release the connection."""
+        self._body.close()
+
+
+def hash_contents(folder: Folder, entry: Entry, algorithm: str) -> str:
+    """Read a whole version, and return its hash."""
+
+    def attempt() -> str:
+        with closing(Download(folder, entry)) as download:
+            download.digest = digest = hashlib.new(algorithm, usedforsecurity=False)
+            while download.read():
+                pass
+        return digest.hexdigest()
+
+    return folder.endpoint.retrying(attempt)

@@ -1,0 +1,189 @@
+"""A botocore client for one explicit endpoint. Its own retries are off: they would duplicate versions."""
+
+from base64 import b64encode
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from hashlib import md5
+from threading import Event
+from typing import Any, TypeVar
+from xml.etree.ElementTree import ParseError
+
+from botocore.config import Config
+from botocore.exceptions import BotoCoreError, ClientError
+from botocore.parsers import ResponseParserError
+from botocore.session import Session
+from urllib3.exceptions import HTTPError
+
+from dynafs.errors import RequestInvalid
+from dynafs.mirror.locations import Location, endpoint_url
+from dynafs.mirror.report import MirrorFailed
+
+T = TypeVar("T")
+Response = dict[str, Any]
+
+RETRY_DELAYS_S = (0.5, 2.0, 8.0)
+#: Up to this size, sending a body in vain costs less than the round trip of `Expect: 100-continue`.
+SMALL_BYTES = 1 << 20
+
+
+class Stopped(BaseException):
+    """The command is ending. Raised in worker threads, which get no signals."""
+
+
+class RequestFailed(MirrorFailed):
+    """An error response, or no usable response (status 0)."""
+
+    def __init__(self, message: str, status: int = 0, code: str = "") -> None:
+        super().__init__(message)
+        self.status, self.code = status, code
+
+    @property
+    def is_transient(self) -> bool:
+        """Whether another attempt may succeed. If so, a write may have taken effect."""
+        return self.status in (0, 200, 408, 429, 500, 502, 503, 504) or self.code == "RequestTimeout"
+
+    @property
+    def is_stale(self) -> bool:
+        """Whether the file has changed since it was listed."""
+        return self.status in (404, 412) or self.code == "ConditionalRequestConflict"
+
+    @property
+    def is_unsupported(self) -> bool:
+        """Whether the store lacks the feature."""
+        return self.status in (405, 501) or self.code in ("NotImplemented", "NotSupported")
+
+    @property
+    def may_lack_feature(self) -> bool:
+        """Whether a simpler request is worth a try: some stores call what they do not know invalid."""
+        return self.is_unsupported or self.code in ("InvalidArgument", "InvalidRequest")
+
+
+class Endpoint:
+    """Sends requests from any thread. Raises RequestInvalid if the endpoint or its credentials are not configured."""
+
+    def __init__(self, location: Location, connections: int, stop: Event) -> None:
+        self.role, self._stop = location.role.lower(), stop
+        try:
+            self._client = _client(location, connections)
+        except (BotoCoreError, ClientError, ValueError) as error:
+            raise RequestInvalid(location.role, str(error)) from None
+        self.url: str = self._client.meta.endpoint_url
+        events = self._client.meta.events
+        events.register("provide-client-params.s3", _take_extras)
+        events.register_last("before-call.s3", _apply_extras)
+        for operation in ("ListObjectVersions", "ListObjectsV2"):
+            events.register(f"before-parse.s3.{operation}", _keep_xml)
+
+    def call_once(self, operation: str, **arguments: Any) -> Response:
+        """Send one request. Beside botocore's arguments it takes raw `Headers` and `Query`. Raises RequestFailed."""
+        with self.translating(operation):
+            response: Response = getattr(self._client, operation)(**arguments)
+        return response
+
+    def call(self, operation: str, **arguments: Any) -> Response:
+        """Send an idempotent request, with retries."""
+        return self.retrying(lambda: self.call_once(operation, **arguments))
+
+    def retrying(self, attempt: Callable[[], T]) -> T:
+        """Run something idempotent, and repeat it after transient failures."""
+        for delay_s in RETRY_DELAYS_S:
+            try:
+                return attempt()
+            except RequestFailed as error:
+                if not error.is_transient:
+                    raise
+            self.pause(delay_s)
+        return attempt()
+
+    def pause(self, delay_s: float) -> None:
+        """Wait before a retry. Raises Stopped."""
+        if self._stop.wait(delay_s):
+            raise Stopped
+
+    @contextmanager
+    def translating(self, operation: str) -> Iterator[None]:
+        """Turn the errors of the libraries into RequestFailed. Once the command is ending, allow only cleanup."""
+        if self._stop.is_set() and operation != "abort_multipart_upload":
+            raise Stopped
+        try:
+            yield
+        except ClientError as error:
+            code, message = (error.response.get("Error", {}).get(name) or "" for name in ("Code", "Message"))
+            status = error.response["ResponseMetadata"]["HTTPStatusCode"]
+            raise RequestFailed(f"{self.role}: {error.operation_name}: {message} ({code})", status, code) from None
+        except (BotoCoreError, HTTPError, ResponseParserError, ParseError) as error:
+            if isinstance(error.__context__, RequestFailed):  # reading the body from the other endpoint failed
+                raise error.__context__ from None
+            raise RequestFailed(f"{self.role}: {str(error)[:500]}") from None
+
+    def buckets(self) -> list[str]:
+        """Return the names of all buckets."""
+        pages = [self.call("list_buckets")]
+        while token := pages[-1].get("ContinuationToken"):
+            pages.append(self.call("list_buckets", ContinuationToken=token))
+        if "Buckets" not in pages[0]:
+            raise MirrorFailed(f"{self.role}: the response is no list of buckets; is this the S3 port?")
+        return [bucket["Name"] for page in pages for bucket in page.get("Buckets", ())]
+
+    def create_bucket(self, name: str, *, has_lock: bool) -> None:
+        """Create a bucket in the client's region."""
+        arguments: dict[str, Any] = {"ObjectLockEnabledForBucket": True} if has_lock else {}
+        if (region := self._client.meta.region_name) != "us-east-1":
+            arguments["CreateBucketConfiguration"] = {"LocationConstraint": region}
+        try:
+            self.call("create_bucket", Bucket=name, **arguments)
+        except RequestFailed as error:
+            if error.code != "BucketAlreadyOwnedByYou":
+                raise
+
+    def close(self) -> None:
+        """Close the connections."""
+        self._client.close()
+
+
+def _client(location: Location, connections: int) -> Any:
+    session = Session(profile=location.profile or None)
+    profile = session.get_scoped_config()
+    # Never AWS_ENDPOINT_URL or Amazon's default: either would send one side's files and key to the wrong store.
+    services = session.full_config.get("services", {}).get(profile.get("services"), {})
+    url = location.url or services.get("s3", {}).get("endpoint_url") or profile.get("endpoint_url")
+    if not url:
+        hint = f"aws configure set --profile {location.profile} endpoint_url URL"
+        raise RequestInvalid(location.role, f"the profile has no endpoint_url; set one with: {hint}")
+    session.get_component("credential_provider").remove("iam-role")  # it would probe for instance metadata
+    if session.get_credentials() is None:
+        raise RequestInvalid(location.role, "no credentials; use a profile with an access key")
+    session.get_component("response_parser_factory").set_parser_defaults(timestamp_parser=str)
+    config = Config(
+        retries={"total_max_attempts": 1, "mode": "standard"}, defaults_mode="legacy", parameter_validation=False,
+        max_pool_connections=connections, connect_timeout=10, read_timeout=120, signature_version="s3v4",
+        # MD5 protects the contents, and needs no second pass over a stream.
+        request_checksum_calculation="when_required", response_checksum_validation="when_required",
+        s3={"payload_signing_enabled": False},
+    )  # fmt: skip
+    region = profile.get("region") or session.get_config_variable("region") or "us-east-1"
+    return session.create_client(
+        "s3", region, endpoint_url=endpoint_url(location.role, url), verify=profile.get("ca_bundle"), config=config
+    )
+
+
+def _take_extras(params: dict[str, Any], context: dict[str, Any], **_: Any) -> None:
+    context["extras"] = params.pop("Headers", {}), params.pop("Query", "")
+
+
+def _apply_extras(params: dict[str, Any], context: dict[str, Any], **_: Any) -> None:
+    """Add what botocore would reject or reformat, such as an `Expires` that is no date."""
+    headers, body, (more, query) = params["headers"], params["body"], context["extras"]
+    headers.update(more)
+    if query:
+        params["url"] += f"&{query}"
+    if int(headers.get("Content-Length", 0)) <= SMALL_BYTES:
+        headers.pop("Expect", None)
+    if body and isinstance(body, bytes):  # a configuration: older stores accept no other checksum for it
+        headers["Content-MD5"] = b64encode(md5(body, usedforsecurity=False).digest()).decode()
+
+
+def _keep_xml(response_dict: dict[str, Any], customized_response_dict: Response, **_: Any) -> None:
+    """Pass a listing on unparsed: botocore separates versions from delete markers, which loses their order."""
+    if response_dict["status_code"] < 300:
+        customized_response_dict["Xml"], response_dict["body"] = response_dict["body"], b""

@@ -1,0 +1,155 @@
+"""One side of a mirror: a bucket or a folder in it, and its listings."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from datetime import datetime
+from hashlib import blake2b
+from typing import Any, NamedTuple
+from urllib.parse import unquote_plus
+from xml.etree.ElementTree import Element, fromstring
+
+from dynafs.mirror.report import MirrorFailed
+from dynafs.mirror.s3.endpoint import Endpoint, RequestFailed, Response
+
+NULL_ID = "null"
+
+
+class Entry(NamedTuple):
+    """A version or a delete marker."""
+
+    #: relative to the folder
+    key: str
+    version_id: str
+    is_marker: bool = False
+    size_bytes: int = 0
+    #: without quotes
+    etag: str = ""
+    modified_s: float = 0
+    is_latest: bool = True
+    #: a digest of metadata and tags; empty unless the store lists them, as dynafs and MinIO do
+    described: str = ""
+
+
+@dataclass
+class Folder:
+    """The keys of a bucket that begin with a prefix."""
+
+    endpoint: Endpoint
+    bucket: str
+    prefix: str
+    #: Enabled, Suspended or empty
+    versioning: str = ""
+    has_lock: bool = False
+    #: turned off when the store turns out to lack the feature
+    lists_metadata: bool = True
+    #: features of writes that it has refused
+    unsupported: set[str] = field(default_factory=set)
+
+    def name(self, key: str = "") -> str:
+        """Return the full name of a key, or that of the folder."""
+        return f"{self.bucket}/{self.prefix}{key}" if self.prefix or key else self.bucket
+
+    def at(self, key: str) -> dict[str, str]:
+        """Return the request arguments that select a key."""
+        return {"Bucket": self.bucket, "Key": self.prefix + key}
+
+    def selecting(self, entry: Entry) -> dict[str, str]:
+        """Return the request arguments that select a version."""
+        return self.at(entry.key) | ({"VersionId": entry.version_id} if self.versioning else {})
+
+    def call(self, operation: str, entry: Entry, **arguments: Any) -> Response:
+        """Send an idempotent request about a version."""
+        return self.endpoint.call(operation, **self.selecting(entry), **arguments)
+
+    def setting(self, operation: str) -> Response:
+        """Return a configuration of the bucket; empty if it has none, or if the store lacks the feature."""
+        try:
+            response = self.endpoint.call(operation, Bucket=self.bucket)
+        except RequestFailed as error:
+            if error.is_unsupported or (error.status == 404 and error.code != "NoSuchBucket"):
+                return {}
+            raise
+        return {name: value for name, value in response.items() if name != "ResponseMetadata"}
+
+    def inspect(self) -> None:
+        """Find out whether the bucket has versioning and Object Lock."""
+        self.versioning = self.setting("get_bucket_versioning").get("Status", "")
+        lock = self.setting("get_object_lock_configuration") if self.versioning else {}
+        self.has_lock = lock.get("ObjectLockConfiguration", {}).get("ObjectLockEnabled") == "Enabled"
+
+    def history(self, key: str) -> list[Entry]:
+        """List the versions of one key, oldest first."""
+        found: list[Entry] = []
+        for page in self.pages(key, 100):
+            found += [entry for entry in page if entry.key == key]
+            if page and page[-1].key != key:
+                break
+        return oldest_first(found)
+
+    def pages(self, below: str = "", size: int = 1000) -> Iterator[list[Entry]]:
+        """List all versions. Raises MirrorFailed unless the store confirms the end of the listing."""
+        position: dict[str, str] = {}
+        while True:
+            root = self._page(Prefix=self.prefix + below, MaxKeys=size, **position)
+            page = _fields(root)
+            decode = unquote_plus if page.get("EncodingType") == "url" else str
+            try:
+                items = [(one, _fields(one)) for one in root if _name(one) in ("Version", "DeleteMarker", "Contents")]
+                entries = [self._entry(decode(fields["Key"]), one, fields) for one, fields in items]
+            except (KeyError, ValueError) as error:
+                raise MirrorFailed(f"{self.endpoint.role}: the listing has a malformed entry: {error}") from None
+            yield entries
+            if page.get("IsTruncated") == "false":
+                return
+            markers = {
+                "KeyMarker": decode(page.get("NextKeyMarker", "")),
+                "VersionIdMarker": page.get("NextVersionIdMarker"),
+                "ContinuationToken": page.get("NextContinuationToken"),
+            }
+            previous, position = position, {name: value for name, value in markers.items() if value}
+            if position in ({}, previous):
+                raise MirrorFailed(f"{self.endpoint.role}: the listing is incomplete, and cannot be continued")
+
+    def _page(self, **arguments: Any) -> Element:
+        operation = "list_object_versions" if self.versioning else "list_objects_v2"
+        query = "metadata=true" if self.lists_metadata else ""
+        try:
+            response = self.endpoint.call(operation, Bucket=self.bucket, EncodingType="url", Query=query, **arguments)
+        except RequestFailed as error:
+            if not query or not (error.is_unsupported or error.status == 400):
+                raise
+            self.lists_metadata = False
+            return self._page(**arguments)
+        with self.endpoint.translating(operation):
+            return fromstring(response["Xml"])  # noqa: S314 - botocore's own parser
+
+    def _entry(self, key: str, element: Element, fields: dict[str, str]) -> Entry:
+        if not key.startswith(self.prefix):
+            raise ValueError(f"{key!r} is outside the folder")
+        metadata = [sorted(_fields(one).items()) for one in element if _name(one) == "UserMetadata"]
+        is_marker = _name(element) == "DeleteMarker"
+        return Entry(
+            key.removeprefix(self.prefix), fields.get("VersionId") or NULL_ID, is_marker,
+            0 if is_marker else int(fields["Size"]), "" if is_marker else fields["ETag"].strip('"'),
+            datetime.fromisoformat(fields["LastModified"]).timestamp(), fields.get("IsLatest") != "false",
+            digest_of((metadata, fields.get("UserTags"))) if any(metadata) else "",
+        )  # fmt: skip
+
+
+def oldest_first(listed: list[Entry]) -> list[Entry]:
+    """Order the entries of one key by their place in the listing; times are too coarse. Pages may overlap."""
+    unique = {entry.version_id: entry for entry in listed}
+    return sorted(unique.values(), key=lambda entry: not entry.is_latest)[::-1]
+
+
+def digest_of(value: object) -> str:
+    """Return a short digest of plain values."""
+    return blake2b(repr(value).encode(), digest_size=12).hexdigest()
+
+
+def _name(element: Element) -> str:
+    return element.tag.rpartition("}")[2]
+
+
+def _fields(element: Element) -> dict[str, str]:
+    return {_name(child): child.text or "" for child in element}

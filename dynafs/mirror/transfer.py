@@ -1,0 +1,196 @@
+"""Copies the contents and attributes of one version, in constant memory.
+
+A multipart file is copied with the same part sizes, so it keeps its ETag and can be recognized without being read.
+"""
+
+from base64 import b64encode
+from collections.abc import Callable, Iterator
+from concurrent.futures import wait
+from contextlib import closing, contextmanager, suppress
+from functools import partial
+from hashlib import md5
+from itertools import combinations
+from shutil import copyfileobj
+from tempfile import SpooledTemporaryFile
+from typing import Any
+
+from dynafs.mirror.context import Context
+from dynafs.mirror.report import MirrorFailed
+from dynafs.mirror.s3.attributes import Attributes, Headers, headers_of, left_behind, md5_in, read_attributes
+from dynafs.mirror.s3.checksums import COMPUTABLE, PREFIX, Checksum, checksum_in, compute
+from dynafs.mirror.s3.download import WITH_CHECKSUM, Download
+from dynafs.mirror.s3.endpoint import SMALL_BYTES, RequestFailed, Response
+from dynafs.mirror.s3.folder import NULL_ID, Entry
+from dynafs.mirror.s3.uploads import abort_upload, abort_uploads
+
+PART_BYTES, PARTS_MAX, PUT_BYTES_MAX = 16 << 20, 10_000, 5 << 30
+_CONDITIONS = "conditions"
+_Written = tuple[Response, Attributes]
+
+
+class Transfer:
+    """One attempt to append a version. top: the target's latest version, as far as we know."""
+
+    def __init__(self, context: Context, entry: Entry, top: Entry | None) -> None:
+        self._context, self._entry, self._top = context, entry, top
+        self._source, self._target = context.source, context.target
+        self._checksum: Checksum | None = None
+        self._dropped = set(context.target.unsupported)
+        self._lost: list[str] = []
+
+    def run(self) -> tuple[Entry, Attributes]:
+        """Return the copy, and the attributes of the original. After RequestFailed the copy may exist or not."""
+        entry, pieces = self._entry, self._pieces()
+        response, attributes = self._with_fallback(partial(self._multipart, pieces) if pieces else self._single)
+        copy = entry._replace(version_id=response.get("VersionId") or NULL_ID, etag=response["ETag"].strip('"'))
+        if copy.etag != entry.etag:
+            self._lost.append("an ETag that the target computes differently")
+        for what in self._lost:
+            self._context.note(entry.key, f"not carried: {what}")
+        return copy, attributes
+
+    def _with_fallback(self, write: Callable[[], _Written]) -> _Written:
+        """Write; if the target refuses, find out whether it lacks conditional writes, the checksum, or both."""
+        known = self._dropped
+        try:
+            return write()
+        except RequestFailed as error:
+            if not error.may_lack_feature:
+                raise
+            refusal = error
+        features = sorted({_CONDITIONS, *([self._checksum.algorithm] if self._checksum else [])} - known)
+        for dropped in (*combinations(features, 1), *combinations(features, 2)):
+            self._dropped = known.union(dropped)
+            try:
+                written = write()
+            except RequestFailed as error:
+                if not error.may_lack_feature:
+                    raise
+            else:
+                self._target.unsupported.update(dropped)
+                return written
+        raise refusal
+
+    def _condition(self) -> dict[str, str]:
+        """Keeps a delayed earlier attempt from adding a duplicate, and this one from replacing a client's write."""
+        if _CONDITIONS in self._dropped:
+            return {}
+        return {"IfNoneMatch": "*"} if self._top is None or self._top.is_marker else {"IfMatch": f'"{self._top.etag}"'}
+
+    def _pieces(self) -> list[dict[str, Any]]:
+        """Return the GET arguments of each part; none for a single PUT."""
+        size, (_, dash, count) = self._entry.size_bytes, self._entry.etag.partition("-")
+        if count == "1" and size <= PUT_BYTES_MAX:
+            return [{}]
+        if count.isdecimal() and int(count) > 1 and self._readable_parts() == int(count):
+            return [{"PartNumber": number} for number in range(1, int(count) + 1)]
+        if size <= (PART_BYTES if dash else PUT_BYTES_MAX):
+            return []
+        step = max(PART_BYTES, -(-size // PARTS_MAX))
+        return [{"Range": f"bytes={start}-{min(start + step, size) - 1}"} for start in range(0, size, step)]
+
+    def _readable_parts(self) -> int:
+        try:
+            return int(self._source.call("head_object", self._entry, PartNumber=1).get("PartsCount", 0))
+        except RequestFailed as error:
+            if error.is_unsupported or error.status in (400, 416):
+                return 0
+            raise
+
+    def _describe(self, found: Headers, *, is_multipart: bool) -> tuple[dict[str, str], Attributes]:
+        """Return the headers of the copy, and find out what it will lack."""
+        attributes, now_s = read_attributes(self._source, self._entry, found), self._context.now_s()
+        headers = attributes.headers(now_s, has_lock=self._target.has_lock)
+        self._lost, self._checksum = list(left_behind(found)), None
+        if checksum := checksum_in(found):
+            fits = checksum.algorithm in COMPUTABLE if is_multipart else not checksum.is_composite
+            if fits and checksum.algorithm not in self._dropped:
+                self._checksum = checksum
+                headers |= checksum.upload_headers() if is_multipart else {PREFIX + checksum.algorithm: checksum.value}
+            else:
+                self._lost.append(f"a stored {checksum.algorithm.upper()} checksum")
+        if attributes.retention and not attributes.retention_at(now_s):
+            self._lost.append("a retention that has ended")
+        return headers, attributes
+
+    def _send(self, operation: str, **arguments: Any) -> Response:
+        return self._target.endpoint.call_once(operation, **self._target.at(self._entry.key), **arguments)
+
+    def _single(self, *, trusts_etag: bool = True) -> _Written:
+        with closing(Download(self._source, self._entry)) as download:
+            headers, attributes = self._describe(download.headers, is_multipart=False)
+            known = md5_in(download.headers) if trusts_etag else ""
+            try:
+                with _body(download, known, must_spool=not known) as body:
+                    response = self._send("put_object", Headers=headers, **body, **self._condition())
+            except RequestFailed as error:
+                if not known or error.code != "BadDigest":
+                    raise
+                return self._single(trusts_etag=False)  # some ETags only look like an MD5
+        self._context.report.add("copied_bytes", download.size_bytes)
+        return response, attributes
+
+    def _multipart(self, pieces: list[dict[str, Any]]) -> _Written:
+        key, target, ledger = self._entry.key, self._target, self._context.ledger
+        found = headers_of(self._source.call("head_object", self._entry, Headers=WITH_CHECKSUM), self._entry)
+        headers, attributes = self._describe(found, is_multipart=True)
+        abort_uploads(target, key)  # left by a killed run, whose ledger may be gone
+        ledger.begin_upload(target.bucket, key)
+        upload_id = self._send("create_multipart_upload", Headers=headers)["UploadId"]
+        try:
+            parts = {"Parts": self._parts(upload_id, pieces)}
+            response = self._send(
+                "complete_multipart_upload", UploadId=upload_id, MultipartUpload=parts, **self._condition()
+            )
+        except BaseException:
+            with suppress(RequestFailed):  # the next pass tries again
+                abort_upload(target, key, upload_id)
+                ledger.end_upload(target.bucket, key)
+            raise
+        ledger.end_upload(target.bucket, key)
+        return response, attributes
+
+    def _parts(self, upload_id: str, pieces: list[dict[str, Any]]) -> list[dict[str, Any]]:
+        def copy(number: int, piece: dict[str, Any]) -> tuple[int, dict[str, Any]]:
+            return self._target.endpoint.retrying(partial(self._part, upload_id, number, piece))
+
+        futures = [self._context.part_threads.submit(copy, number, piece) for number, piece in enumerate(pieces, 1)]
+        try:
+            parts = [future.result() for future in futures]
+        finally:
+            wait([future for future in futures if not future.cancel()])
+        if sum(size for size, _ in parts) != self._entry.size_bytes:
+            raise MirrorFailed("source: the parts do not add up to the size of the file")
+        return [part for _, part in parts]
+
+    def _part(self, upload_id: str, number: int, piece: dict[str, Any]) -> tuple[int, dict[str, Any]]:
+        part: dict[str, Any] = {"PartNumber": number}
+        # Checksums go into headers, before the body. With Object Lock, Amazon demands one.
+        must_spool = self._target.has_lock or self._checksum is not None
+        with (
+            closing(Download(self._source, self._entry, **piece)) as download,
+            _body(download, "", must_spool=must_spool) as body,
+        ):
+            if self._checksum:
+                part[f"Checksum{self._checksum.algorithm.upper()}"] = compute(self._checksum.algorithm, body["Body"])
+            response = self._send("upload_part", UploadId=upload_id, **part, **body)
+        if md5_in(headers_of(response)) not in ("", download.digest.hexdigest()):
+            raise RequestFailed(f"target: part {number} arrived damaged")
+        self._context.report.add("copied_bytes", download.size_bytes)
+        return download.size_bytes, part | {"ETag": response["ETag"]}
+
+
+@contextmanager
+def _body(download: Download, known_md5: str, *, must_spool: bool) -> Iterator[dict[str, Any]]:
+    """Yield the body arguments of a PUT. Without `known_md5`, the download computes it; spooling gets it in advance."""
+    if not known_md5:
+        download.digest = md5(usedforsecurity=False)
+    arguments: dict[str, Any] = {"Body": download, "ContentLength": download.size_bytes}
+    with SpooledTemporaryFile(SMALL_BYTES) as spool:
+        if must_spool:
+            copyfileobj(download, spool)
+            spool.seek(0)
+            arguments["Body"], known_md5 = spool, download.digest.hexdigest()
+        if known_md5:
+            arguments["ContentMD5"] = b64encode(bytes.fromhex(known_md5)).decode()
+        yield arguments

@@ -1,0 +1,54 @@
+"""Two nodes for each module, as the profiles `here` and `there`."""
+
+import os
+import shutil
+from functools import cache
+from itertools import count
+
+import botocore.session
+import pytest
+import pytest_asyncio
+
+from tests.mirror.sites import site
+from tests.s3.conftest import SECRET
+
+_numbers = count()
+_shared_loader = cache(botocore.session.create_loader)
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def here(tmp_path_factory):
+    async with site(tmp_path_factory.mktemp("here")) as made:
+        yield made
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def there(tmp_path_factory):
+    async with site(tmp_path_factory.mktemp("there")) as made:
+        yield made
+
+
+@pytest.fixture
+def bucket(here, there, tmp_path, monkeypatch):
+    """Set up the user's machine, and return an unused bucket name."""
+    for name in [name for name in os.environ if name.startswith("AWS_")]:
+        monkeypatch.delenv(name)
+    key = f"aws_access_key_id = tester\naws_secret_access_key = {SECRET}\n"
+    (tmp_path / "config").write_text(
+        f"[default]\n{key}[profile keyless]\nendpoint_url = {here.url}\n"
+        f"[profile here]\n{key}endpoint_url = {here.url}\n[profile there]\n{key}endpoint_url = {there.url}\n"
+    )
+    monkeypatch.setenv("AWS_CONFIG_FILE", str(tmp_path / "config"))
+    monkeypatch.setenv("AWS_SHARED_CREDENTIALS_FILE", str(tmp_path / "credentials"))
+    monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
+    monkeypatch.setenv("AWS_ENDPOINT_URL", here.url)  # must have no effect
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    for module in ("file", "s3.endpoint"):
+        monkeypatch.setattr(f"dynafs.mirror.{module}.RETRY_DELAYS_S", (0, 0, 0))
+    monkeypatch.setattr("botocore.session.create_loader", _shared_loader)  # parsing its models takes longest
+    return f"bucket-{next(_numbers)}"
+
+
+@pytest.fixture
+def lose_state(tmp_path):
+    return lambda: shutil.rmtree(tmp_path / "cache")
