@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from ipaddress import ip_network
 from typing import Annotated, get_args, get_origin
 
 import msgspec
@@ -192,6 +193,11 @@ def _check_access(settings: Settings, problems: Problems) -> None:
     if bool(http.tls_certificate) != bool(http.tls_key):
         missing = "tls_key" if http.tls_certificate else "tls_certificate"
         problems.add(f"http.{missing}", "is missing; HTTPS needs both a certificate and its key")
+    for proxy in http.trusted_proxies:
+        try:
+            ip_network(proxy)
+        except ValueError:
+            problems.add("http.trusted_proxies", f"{excerpt(proxy)}: use an IP address, or a network like 10.0.0.0/24")
     if http.insecure:
         return
     for field, address in (

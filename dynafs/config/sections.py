@@ -187,6 +187,9 @@ class HttpSettings(Section, frozen=True):
     """Bytes per second that are sent and received with one access key, as above."""
     allow_plain: bool = False
     """Serve a public address without TLS, because a TLS proxy is in front of it. A token stays required."""
+    trusted_proxies: tuple[str, ...] = ()
+    """Addresses or networks, such as "10.0.0.0/24", of reverse proxies that set X-Forwarded-For and X-Forwarded-Proto.
+    Conditions of policies believe these headers from no other sender."""
 
     @property
     def has_tls(self) -> bool:

@@ -1,6 +1,7 @@
 """What a reverse proxy says about the request that it forwards.
 
-Any client can send these headers, so they may only shape the response to that client.
+Any client can send these headers, so they may only shape the response to that client. Policies rely on
+`access.proxies` instead.
 """
 
 from collections.abc import Mapping
