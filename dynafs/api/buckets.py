@@ -40,7 +40,8 @@ class Bucket(Result, frozen=True):
     """A bucket, its policy, its quota, what it holds, and the rules that delete its files.
 
     size_bytes: of all its files, with all their versions, without copies. files and size_bytes are null while no owner
-    of some files can be reached. Writes of the last moment may be missing.
+    of some files can be reached, and for a key that may not list the whole bucket. Writes of the last moment may be
+    missing.
 
     public: what everyone may do in it without a key; null while that cannot be read. full_lifecycle: present if
     rules have clauses about versions, which `lifecycle` omits for older clients.

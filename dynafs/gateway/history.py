@@ -1,6 +1,7 @@
 """The history service: version listings, files at a point in time, and restores."""
 
 import re
+from contextlib import suppress
 from itertools import takewhile
 from typing import NamedTuple
 
@@ -10,7 +11,7 @@ from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.point_in_time import Moment, PastReader
 from dynafs.catalog.versions import START, ListedVersion, Position, VersionLister, VersionListing
 from dynafs.coordinator.history.clocks import OwnerClocks
-from dynafs.errors import BucketStateInvalid, NotFound, RequestInvalid
+from dynafs.errors import BucketStateInvalid, Forbidden, NotFound, RequestInvalid, Unauthorized
 from dynafs.files import FileName
 from dynafs.files.lifecycle import Lifecycle
 from dynafs.gateway.files import FileGateway
@@ -119,7 +120,7 @@ class HistoryGateway:
     async def restore(self, wanted: Restore, after: str, limit: int, authorize: Authorize) -> RestorePage:
         """Restore up to `limit` files after a cursor, which is empty at first. Raises RequestInvalid for another
         cursor, and BucketStateInvalid unless versioning is enabled; errors of single files are in their results."""
-        await authorize(Action.LIST_VERSIONS, wanted.bucket, wanted.path)
+        await authorize(Action.LIST_VERSIONS, wanted.bucket, wanted.folder)
         moment = await self._moment(wanted.bucket, wanted.at_ms)
         if not moment.versioning.is_enabled:
             raise BucketStateInvalid(f"enable versioning in {wanted.bucket} first, so that the restore can be undone")
@@ -129,7 +130,9 @@ class HistoryGateway:
         warnings = await self._warnings(moment, wanted.path)
         files, _, more = await self._past.page(moment, wanted.folder, "", last_path, limit)
         if not after and wanted.path != wanted.folder and (itself := await self._past.file(moment, wanted.path)):
-            files.insert(0, itself)
+            with suppress(Forbidden, Unauthorized):  # the user of folder "a/" must not learn of a file "a"
+                await authorize(Action.LIST_VERSIONS, wanted.bucket, wanted.path)
+                files.insert(0, itself)
         restorer = Restorer(self._files, wanted.bucket, authorize, wanted.is_dry_run, started_ms)
         end_s = self._clock.monotonic_s() + RESTORE_PAGE_S
         in_time = takewhile(lambda one: one is files[0] or self._clock.monotonic_s() < end_s, files[:limit])

@@ -6,9 +6,9 @@ was examined, so what a client writes meanwhile stays.
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable
 from enum import StrEnum
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 from dynafs.access import Action
 from dynafs.catalog.point_in_time import PastFile
@@ -19,10 +19,16 @@ from dynafs.files.write_condition import WriteCondition
 from dynafs.gateway.files import FileGateway
 from dynafs.gateway.requests import CopySource, Write
 
-#: Raises unless the client may take an action on a bucket and path.
-Authorize = Callable[[Action, str, str], Awaitable[None]]
 #: Pauses before the retries of a write, for example after its coordinator has died.
 RETRY_PAUSES_S = (0.1, 1.0)
+
+
+class Authorize(Protocol):
+    """`Authorizer.authorize` for one client."""
+
+    def __call__(self, action: Action, bucket: str, path: str, /, *, file: Version | None = None) -> Awaitable[None]:
+        """Raise unless the client may take the action."""
+        ...
 
 
 class RestoreOutcome(StrEnum):
@@ -75,8 +81,9 @@ class Restorer(NamedTuple):
             return _result(file, RestoreOutcome.UNCHANGED)
         if self.started_ms is not None and file.head.modified_ms > self.started_ms:
             return _result(file, RestoreOutcome.CONFLICT)
-        for action in (Action.GET_VERSION, Action.PUT_FILE) if file.then else (Action.DELETE_FILE,):
-            await self.authorize(action, self.bucket, file.path)
+        if file.then:
+            await self.authorize(Action.GET_VERSION, self.bucket, file.path, file=file.then.version)
+        await self.authorize(Action.PUT_FILE if file.then else Action.DELETE_FILE, self.bucket, file.path)
         result = _result(file, RestoreOutcome.RESTORED if file.then else RestoreOutcome.DELETED)
         if self.is_dry_run:
             return result

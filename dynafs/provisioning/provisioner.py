@@ -5,6 +5,7 @@ from collections.abc import Awaitable, Callable
 import msgspec
 
 from dynafs.access import ANONYMOUS_ID, AccessKey, Action
+from dynafs.access.policy import NO_CONTEXT, RequestContext
 from dynafs.api.spec import KeySpec, Spec, SpecChange, SpecOutcome
 from dynafs.errors import DynafsError, Forbidden, NotFound, RequestInvalid
 from dynafs.provisioning.buckets import export_bucket, plan_buckets
@@ -19,7 +20,9 @@ REQUEST_S_MAX = 20.0
 class Provisioner:
     """The buckets and keys of a cluster as a whole."""
 
-    def __init__(self, catalog: Catalog, authorize: Callable[[AccessKey, Action, str], Awaitable[None]]) -> None:
+    def __init__(
+        self, catalog: Catalog, authorize: Callable[[AccessKey, Action, str, None, RequestContext], Awaitable[None]]
+    ) -> None:
         self._catalog, self._authorize = catalog, authorize
 
     async def export(self, *, with_secrets: bool = False) -> Spec:
@@ -33,7 +36,7 @@ class Provisioner:
             del keys[ANONYMOUS_ID]
         return Spec({name: export_bucket(state, name) for name in state.buckets}, keys)
 
-    async def plan(self, spec: Spec, caller: AccessKey, *, prune: bool) -> Plan:
+    async def plan(self, spec: Spec, caller: AccessKey, *, prune: bool, context: RequestContext = NO_CONTEXT) -> Plan:
         """Return the steps to a spec. Raises RequestInvalid with all `problems` as evidence, ReadQuorumLost."""
         plan = Plan(self._catalog, await self._catalog.read(), spec, prune=prune)
         if prune and not (spec.buckets or spec.access_keys):
@@ -43,7 +46,7 @@ class Provisioner:
         for step in plan.steps:
             with plan.checking(*step.changes[0].at):
                 try:
-                    await self._authorize(caller, step.action, step.bucket)
+                    await self._authorize(caller, step.action, step.bucket, None, context)
                 except NotFound:  # the caller may create the bucket, but has no grant for its settings
                     raise Forbidden(step.action.right, step.bucket) from None
         if plan.problems:

@@ -49,10 +49,10 @@ class Deployment:
         self.cluster, self.url, self.s3_url = cluster, cluster.url(), s3_url
         self._opened, self._numbers = opened, itertools.count()
 
-    async def user(self, grants: dict[str, list[str]], rights: tuple[str, ...] = ()) -> User:
+    async def user(self, grants: dict[str, list[str]], rights: tuple[str, ...] = (), policy: str = "") -> User:
         """Create an access key. grants: {bucket: rights in it}. rights: in the cluster."""
         async with DynafsClient(self.url, TOKEN, is_ring_aware=False) as owner:
-            made = await owner.make_key(f"user-{next(self._numbers)}", grants=grants, rights=rights)
+            made = await owner.make_key(f"user-{next(self._numbers)}", grants=grants, rights=rights, policy=policy)
         token, enter = f"{made.key.id}.{made.secret}", self._opened.enter_async_context
         client = await enter(DynafsClient(self.url, token, is_ring_aware=False))
         http = await enter(ClientSession(self.url, headers={"Authorization": f"Bearer {token}"}))
@@ -83,10 +83,12 @@ class Deployment:
 
 
 @asynccontextmanager
-async def deploy(path: Path, count: int = 3) -> AsyncIterator[Deployment]:
-    """Run a cluster of `count` nodes during the block."""
+async def deploy(path: Path, count: int = 3, **http: object) -> AsyncIterator[Deployment]:
+    """Run a cluster of `count` nodes during the block. http: further settings."""
     majority, s3_address = count // 2 + 1, f"127.0.0.1:{free_port()}"
-    cluster = LocalCluster(path, count, count, majority, majority, http={"token": TOKEN}, timeouts={"request_s": 20})
+    cluster = LocalCluster(
+        path, count, count, majority, majority, http={"token": TOKEN, **http}, timeouts={"request_s": 20}
+    )
     async with AsyncExitStack() as opened:
         opened.push_async_callback(cluster.stop)
         await cluster.launch("n1", s3={"listen": s3_address})

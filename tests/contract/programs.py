@@ -8,13 +8,14 @@ from shutil import which
 
 from dynafs.filesystem import DynafsFileSystem
 from tests.cli.in_process import dynafs
-from tests.contract.deployment import Deployment
+from tests.contract.deployment import Deployment, User
 from tests.support.missing import skip_unless_ci
 
 
-async def command(deployment: Deployment, *arguments: object):
+async def command(deployment: Deployment, *arguments: object, user: User | None = None):
     """Run `dynafs`, which has to succeed; return its JSON."""
-    code, output, errors = await dynafs("--json", "--token", deployment.admin.token, *arguments, url=deployment.url)
+    token = (user or deployment.admin).token
+    code, output, errors = await dynafs("--json", "--token", token, *arguments, url=deployment.url)
     assert code == 0, output + errors
     return json.loads(output)
 

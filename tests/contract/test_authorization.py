@@ -1,17 +1,13 @@
-"""Every route shows `authorize` its key, action, bucket and path.
-
-Grants cover whole buckets, so these tests add a rule that denies exactly one action on one path.
-"""
+"""A Deny of one action on one path holds for real clients, on every way to read, list and write."""
 
 import json
-from contextlib import contextmanager
 
 import pytest
 import pytest_asyncio
 
 from dynafs.access import Action
-from dynafs.errors import Forbidden
-from tests.contract.write_requests import ALL, Attempt, Refused, copy, fast_path, native, s3, s3_copy, s3_tagging
+from tests.contract.policies import bucket_policy, on_path, refused
+from tests.contract.write_requests import ALL, Attempt, copy, fast_path, native, s3, s3_copy, s3_tagging
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -24,37 +20,22 @@ async def one(deployment):
     return Attempt(deployment, user, bucket, bucket, "dir/file", b"new", {})
 
 
-@contextmanager
-def denied(one: Attempt, *what):
-    """Deny the user one (action, bucket, path)."""
-    services = one.deployment.cluster.nodes["n1"].services
-    by_grants = services.authorize
-
-    async def authorize(key, action, bucket="", path=None):
-        if (key.id, action, bucket, path) == (one.user.key_id, *what):
-            raise Forbidden(action.right, bucket)
-        await by_grants(key, action, bucket, path)
-
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(services, "authorize", authorize)
-        yield
-
-
-async def refused(request) -> None:
-    with pytest.raises(Refused, match="403"):
-        await request
+def denied(one: Attempt, action: Action, bucket: str, path: str):
+    """Deny the user an action on one file or listing prefix."""
+    rule = on_path("Deny", action.permission, bucket, path)
+    return bucket_policy(one.deployment, bucket, rule, principal={"AWS": one.user.key_id})
 
 
 @pytest.mark.parametrize("write", ALL)
 async def test_writes(one, write) -> None:
-    with denied(one, Action.PUT_FILE_TAGS if write is s3_tagging else Action.PUT_FILE, one.bucket, one.path):
+    async with denied(one, Action.PUT_FILE_TAGS if write is s3_tagging else Action.PUT_FILE, one.bucket, one.path):
         await refused(write(one))
     await write(one)
 
 
 async def test_reads(one) -> None:
     http, client = one.user.http, one.user.s3
-    with denied(one, Action.GET_FILE, one.bucket, one.path):
+    async with denied(one, Action.GET_FILE, one.bucket, one.path):
         for url in (one.url, one.url.replace("dir/f", "dir%2F%66")):
             await refused(fast_path(one.deployment, one.user, "GET", url))
         await refused(native(http.get(one.url, headers={"Range": "bytes=0-1"})))
@@ -65,15 +46,14 @@ async def test_reads(one) -> None:
         await refused(s3(client.get_object(**one.named, Range="bytes=0-1")))
         await refused(s3(client.head_object(**one.named)))
         await refused(s3(client.get_object_attributes(**one.named, ObjectAttributes=["ETag"])))
-    with denied(one, Action.GET_FILE_METADATA, one.bucket, one.path):
+    async with denied(one, Action.GET_FILE_METADATA, one.bucket, one.path):
         await refused(native(http.get(f"/v1/metadata/{one.bucket}/{one.path}")))
-    with denied(one, Action.GET_CHUNK, "", None):
         await refused(native(http.get(f"/v1/chunks/{'0' * 64}")))
 
 
 async def test_copy_sources(one) -> None:
     upload = {**one.named, "UploadId": (await one.user.s3.create_multipart_upload(**one.named))["UploadId"]}
-    with denied(one, Action.GET_FILE, one.bucket, "source"):
+    async with denied(one, Action.GET_FILE, one.bucket, "source"):
         await refused(copy(one))
         await refused(s3_copy(one))
         await refused(s3(one.user.s3.upload_part_copy(**upload, PartNumber=1, CopySource=f"{one.bucket}/source")))
@@ -81,7 +61,7 @@ async def test_copy_sources(one) -> None:
 
 async def test_deletes(one) -> None:
     move = {"from_bucket": one.bucket, "from_path": one.path, "to_bucket": one.bucket, "to_path": "b", "is_move": True}
-    with denied(one, Action.DELETE_FILE, one.bucket, one.path):
+    async with denied(one, Action.DELETE_FILE, one.bucket, one.path):
         await refused(native(one.user.http.delete(one.url)))
         await refused(native(one.user.http.post("/v1/copies", json=move)))
         await refused(s3(one.user.s3.delete_object(**one.named)))
@@ -97,22 +77,22 @@ async def test_multipart_calls(one) -> None:
     http, client, new = one.user.http, one.user.s3, {"bucket": one.bucket, "path": one.path}
     upload_id = json.loads(await native(http.post("/v1/uploads", json=new)))["id"]
     url, upload = f"/v1/uploads/{upload_id}", {**one.named, "UploadId": upload_id}
-    with denied(one, Action.PUT_FILE, one.bucket, one.path):
+    async with denied(one, Action.PUT_FILE, one.bucket, one.path):
         await refused(native(http.post("/v1/uploads", json=new)))
         await refused(native(http.put(f"{url}/parts/1", data=b"part")))
         await refused(s3(client.create_multipart_upload(**one.named)))
         await refused(s3(client.upload_part(**upload, PartNumber=1, Body=b"part")))
-    with denied(one, Action.LIST_PARTS, one.bucket, one.path):
+    async with denied(one, Action.LIST_PARTS, one.bucket, one.path):
         await refused(native(http.get(url)))
         await refused(s3(client.list_parts(**upload)))
-    with denied(one, Action.ABORT_UPLOAD, one.bucket, one.path):
+    async with denied(one, Action.ABORT_UPLOAD, one.bucket, one.path):
         await refused(native(http.delete(url)))
         await refused(s3(client.abort_multipart_upload(**upload)))
 
 
 async def test_listing_prefixes(one) -> None:
     client = one.user.s3
-    with denied(one, Action.LIST_FILES, one.bucket, "dir/"):
+    async with denied(one, Action.LIST_FILES, one.bucket, "dir/"):
         for route in ("files", "archives"):
             await refused(native(one.user.http.get(f"/v1/{route}/{one.bucket}?prefix=dir/")))
     for action, listing in (
@@ -121,6 +101,6 @@ async def test_listing_prefixes(one) -> None:
         (Action.LIST_VERSIONS, client.list_object_versions),
         (Action.LIST_UPLOADS, client.list_multipart_uploads),
     ):
-        with denied(one, action, one.bucket, "dir/"):
+        async with denied(one, action, one.bucket, "dir/"):
             await refused(s3(listing(Bucket=one.bucket, Prefix="dir/")))
             await listing(Bucket=one.bucket, Prefix="other/")

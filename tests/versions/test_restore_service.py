@@ -87,7 +87,7 @@ async def test_writes_between_listing_and_commit_stay(bucket):
     at_ms, _ = await damage(bucket)
     written = {}
 
-    async def write_first(action, _, path):
+    async def write_first(action, _, path, **__):
         if action in (Action.PUT_FILE, Action.DELETE_FILE):
             written[path] = (await bucket.put(path, b"concurrent")).contents
 
@@ -111,7 +111,7 @@ async def test_forbidden_files_fail_alone(bucket):
     at_ms, good = await damage(bucket)
     bad = await bucket.state()
 
-    async def authorize(action, name, path):
+    async def authorize(action, name, path, **_):
         if (action, path) in (
             (Action.DELETE_FILE, "new"),
             (Action.GET_VERSION, "replaced"),

@@ -12,7 +12,7 @@ from urllib.parse import unquote
 
 from aiohttp import web
 
-from dynafs.access import ANONYMOUS_ID, AccessKey, Credential, SignedUrl, read_credential
+from dynafs.access import ANONYMOUS_ID, AccessKey, Credential, Right, SignedUrl, read_credential
 from dynafs.access.credential import readings_of
 from dynafs.access.key import check_key_id
 from dynafs.access.signed_url import SIGNATURE_FIELDS
@@ -62,9 +62,10 @@ def share_of(request: web.BaseRequest) -> str:
     return address if caller is None else caller.share(address)
 
 
-def made_by(caller: Caller) -> dict[str, str]:
-    """Return the settings of a bucket that a caller makes: it belongs to its access key, if that is one."""
-    return {MAKER: caller.key.id} if caller.has_own_key else {}
+def made_by(caller: Caller, bucket: str) -> dict[str, str]:
+    """Return the settings of a bucket that a caller makes. Owning it is part of the grant `create`; a policy gives no
+    more than it names."""
+    return {MAKER: caller.key.id} if caller.has_own_key and caller.key.allows(Right.CREATE, bucket) else {}
 
 
 class Callers:

@@ -7,11 +7,15 @@ from urllib.parse import quote
 import msgspec
 from aiohttp import web
 
-from dynafs.access import AccessKey, Action
+from dynafs.access import Action
 from dynafs.errors import NotFound, RequestInvalid
 from dynafs.files import FileName, Version
 from dynafs.files.name import folders_of
 from dynafs.files.ranges import ByteRange
+from dynafs.http.access.conditions import (
+    VERSION_ID,
+)
+from dynafs.http.access.permissions import Access
 from dynafs.http.connections.outflow import Data, Outflow
 from dynafs.http.native.history.past import time_of
 from dynafs.http.native.queries import ArchiveQuery
@@ -37,8 +41,10 @@ class ArchiveRoutes:
         await services.buckets.find(bucket)
         outflow = Outflow.of(call.request, services.settings.http)
         at_ms = None if query.at is None else time_of(services, query.at)
-        source = _Source(services, bucket, call.caller.key, outflow, at_ms)
-        async with aclosing(source.archive(query.prefix, _names_of(query.names))) as pieces:
+        source = _Source(services, bucket, call.access, outflow, at_ms)
+        names = _names_of(query.names)
+        await source.authorize(query.prefix, names)
+        async with aclosing(source.archive(query.prefix, names)) as pieces:
             first = await anext(pieces, None)
             if first is None:
                 raise NotFound("file", f"{bucket}/{query.prefix[:200]}")
@@ -59,10 +65,26 @@ async def _chained(first: Data, others: AsyncIterator[Data]) -> AsyncIterator[Da
 class _Source:
     """Reads the files of one archive."""
 
-    def __init__(self, services: Services, bucket: str, key: AccessKey, outflow: Outflow, at_ms: int | None) -> None:
+    def __init__(self, services: Services, bucket: str, access: Access, outflow: Outflow, at_ms: int | None) -> None:
         """at_ms: read them as they were at this time."""
-        self._services, self._bucket, self._key, self._outflow = services, bucket, key, outflow
-        self._at_ms = at_ms
+        self._services, self._bucket, self._access, self._outflow = services, bucket, access, outflow
+        self._at_ms, self._action = at_ms, Action.GET_FILE if at_ms is None else Action.GET_VERSION
+
+    async def authorize(self, prefix: str, names: list[str]) -> None:
+        """Refuse an archive with a forbidden file before it begins, while the client can still be told why."""
+        access, count = self._access, 0
+        if not await access.has_policies(self._bucket) and await access.allows(
+            Action.READ_BUCKET, self._bucket, prefix
+        ):
+            return
+        async for path in self._paths(prefix, names):
+            if (count := count + 1) > FILES_MAX:
+                return
+            await self._admit(path)
+
+    async def _admit(self, path: str) -> None:
+        access = self._access if self._at_ms is None else self._access.deferring(VERSION_ID)
+        await access.require(self._action, self._bucket, path)
 
     async def archive(self, prefix: str, names: list[str]) -> AsyncGenerator[Data, None]:
         """Yield an archive of these names below a prefix, nothing when none of them exists. Raises DynafsError."""
@@ -104,7 +126,7 @@ class _Source:
                     yield path
 
     async def _listed(self, folder: str) -> AsyncIterator[str]:
-        await self._services.authorize(self._key, Action.LIST_FILES, self._bucket, folder)
+        await self._access.require(Action.LIST_FILES, self._bucket, folder)
         position: bytes | None = b""
         while position is not None:
             page = await self._services.gateway.list(self._bucket, folder, "", position, LISTED_AT_ONCE)
@@ -113,7 +135,7 @@ class _Source:
             position = page.after
 
     async def _listed_at(self, folder: str, at_ms: int) -> AsyncIterator[str]:
-        await self._services.authorize(self._key, Action.LIST_VERSIONS, self._bucket, folder)
+        await self._access.require(Action.LIST_VERSIONS, self._bucket, folder)
         position: str | None = ""
         while position is not None:
             page = await self._services.history.list_at(self._bucket, folder, "", position, LISTED_AT_ONCE, at_ms)
@@ -123,10 +145,12 @@ class _Source:
 
     async def _version(self, name: FileName) -> Version:
         services, at_ms = self._services, self._at_ms
-        action = Action.GET_FILE if at_ms is None else Action.GET_VERSION
-        await services.authorize(self._key, action, name.bucket, name.path)
+        await self._admit(name.path)
         version_id = None if at_ms is None else (await services.history.version_at(name, at_ms)).version_id
-        return await services.gateway.newest(name, version_id)
+        async with self._access.reading(self._action, name):
+            version = await services.gateway.newest(name, version_id)
+        await self._access.confirm(self._action, name, version)
+        return version
 
     async def _contents(self, name: FileName, version: Version) -> AsyncIterator[Data]:
         if version.inline is not None:

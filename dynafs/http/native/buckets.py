@@ -11,22 +11,26 @@ from msgspec import UNSET
 from dynafs.access import Action, BucketRight
 from dynafs.api.buckets import Bucket, Buckets, NewBucket
 from dynafs.api.files import BucketPage, FilePage
-from dynafs.catalog.bucket_access import listed_for
 from dynafs.catalog.bucket_settings import setting_etag
 from dynafs.errors import NotFound, ReadQuorumLost
 from dynafs.files import StoredPolicy
 from dynafs.files.cors import SETTING as CORS
 from dynafs.files.cors import Cors
+from dynafs.files.lifecycle import NO_RULES, Lifecycle
 from dynafs.files.lifecycle import SETTING as LIFECYCLE
-from dynafs.files.lifecycle import Lifecycle
 from dynafs.files.name import check_bucket
 from dynafs.files.quota import Quota
 from dynafs.files.versioning import Versioning, versioning_of
 from dynafs.gateway import QuorumOverride
-from dynafs.http.access.callers import Caller, made_by
+from dynafs.http.access.callers import made_by
+from dynafs.http.access.conditions import (
+    listing_facts,
+)
+from dynafs.http.access.permissions import Access
 from dynafs.http.fields import write_condition_of
 from dynafs.http.native.cursors import cursor_of, position_of
 from dynafs.http.native.history.past import past_page
+from dynafs.http.native.permissions import as_listed
 from dynafs.http.native.queries import BucketsQuery, FilesQuery, ListingQuery
 from dynafs.http.responses import json_response, listed_file
 from dynafs.http.routing.parameters import NoQuery, decoded
@@ -52,20 +56,20 @@ class BucketRoutes:
         buckets, caller = self._services.buckets, call.caller
         with suppress(NotFound):
             await buckets.find(call.target)
-            await self._services.authorize(caller.key, Action.RECREATE_BUCKET, call.target)
+            await call.access.require(Action.RECREATE_BUCKET, call.target)
         given = {name: value for name, value in msgspec.structs.asdict(call.body).items() if value is not UNSET}
-        await buckets.make(call.target, msgspec.structs.replace(buckets.default, **given), made_by(caller))
-        await self._services.authorize(caller.key, Action.RECREATE_BUCKET, call.target)
-        return json_response(await self._describe_one(call.target), 201)
+        await buckets.make(call.target, msgspec.structs.replace(buckets.default, **given), made_by(caller, call.target))
+        await call.access.require(Action.RECREATE_BUCKET, call.target)
+        return json_response(await _visible(call.access, await self._describe_one(call.target)), 201)
 
     async def show(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Describe a bucket."""
-        return json_response(await self._describe_one(call.target))
+        return json_response(await _visible(call.access, await self._describe_one(call.target)))
 
     async def show_all(self, call: Call[None, BucketsQuery, None]) -> web.StreamResponse:
         """Describe the buckets that the caller may read, a page at a time."""
-        names, cursor = await self._names(call.caller, call.query.cursor, call.query.limit)
-        return json_response(Buckets(await self._describe(names), cursor))
+        names, cursor = await self._names(call.access, call.query.cursor, call.query.limit)
+        return json_response(Buckets([await _visible(call.access, one) for one in await self._describe(names)], cursor))
 
     async def limit(self, call: Call[str, NoQuery, Quota]) -> web.StreamResponse:
         """Replace a bucket's quota."""
@@ -146,18 +150,20 @@ class BucketRoutes:
         """List the names of the buckets that the caller may read, a page at a time."""
         query = call.query
         limit = query.limit or self._rows_max
-        names, cursor = await self._names(call.caller, query.cursor, limit, query.prefix, query.delimiter)
+        names, cursor = await self._names(call.access, query.cursor, limit, query.prefix, query.delimiter)
         return json_response(BucketPage(names, cursor))
 
     async def _names(
-        self, caller: Caller, cursor: str, limit: int, prefix: str = "", delimiter: str = ""
+        self, access: Access, cursor: str, limit: int, prefix: str = "", delimiter: str = ""
     ) -> tuple[list[str], str | None]:
         """Return a page of the buckets that a caller may read, and the cursor of the next page."""
         after: bytes | None = position_of(cursor)
         rows, names = limit, list[str]()
         while after is not None and len(names) < limit:
             page = await self._services.gateway.list_buckets(prefix, delimiter, after, rows)
-            names += [name for name, _ in listed_for(caller.key, page.files)]
+            names += [
+                name for name, _ in await self._services.authorizer.listed(access.key, page.files, access.context)
+            ]
             after, rows = page.after, self._rows_max
         # The cursor must not name a bucket that the caller may not read, either.
         last = None if after is None and len(names) <= limit else names[limit - 1].encode()
@@ -167,12 +173,26 @@ class BucketRoutes:
         """List a bucket's files, a page at a time."""
         services, bucket, query = self._services, call.target, call.query
         limit = query.limit or self._rows_max
+        access = call.access.given(listing_facts(query.delimiter, query.limit))
         if query.at is not None:
-            await services.authorize(call.caller.key, Action.LIST_VERSIONS, bucket, query.prefix)
-            return json_response(await past_page(services, bucket, query.at, query, limit))
-        await services.authorize(call.caller.key, Action.LIST_FILES, bucket, query.prefix)
+            await access.require(Action.LIST_VERSIONS, bucket, query.prefix)
+            return json_response(await past_page(access, bucket, query.at, query, limit))
+        await access.require(Action.LIST_FILES, bucket, query.prefix)
         quorum = QuorumOverride(query.r, None, query.consistency)
         after = position_of(query.cursor)
         page = await services.gateway.list(bucket, query.prefix, query.delimiter, after, limit, quorum)
-        files = [listed_file(path, version, page.siblings.get(path, 0)) for path, version in page.files]
+        rows = page.files
+        if await access.has_policies(bucket):
+            rows = [(path, await as_listed(access, Action.LIST_FILES, bucket, path, one)) for path, one in rows]
+        files = [listed_file(path, version, page.siblings.get(path, 0)) for path, version in rows]
         return json_response(FilePage(bucket, files, page.prefixes, cursor_of(page.after)))
+
+
+async def _visible(access: Access, bucket: Bucket) -> Bucket:
+    """Return a description without what would tell the user of one folder about the others."""
+    if not await access.allows(Action.LIST_FILES, bucket.bucket, ""):
+        bucket = msgspec.structs.replace(bucket, files=None, size_bytes=None)
+        shows_rules = await access.allows(Action.GET_LIFECYCLE, bucket.bucket)
+    else:
+        shows_rules = await access.includes(Action.LIST_FILES, Action.GET_LIFECYCLE, bucket.bucket, "")
+    return bucket if shows_rules else msgspec.structs.replace(bucket, lifecycle=NO_RULES)

@@ -5,6 +5,7 @@ import time
 import msgspec
 from aiohttp import web
 
+from dynafs.access import Action
 from dynafs.admission.reservation import Client
 from dynafs.api.headers import CONTEXT, SESSION, VERSION
 from dynafs.errors import NotFound, RequestInvalid
@@ -14,6 +15,7 @@ from dynafs.files.ranges import ByteRange
 from dynafs.gateway import BodyInfo, QuorumOverride, Write, Written
 from dynafs.http.access.audit import subject_of
 from dynafs.http.access.callers import share_of
+from dynafs.http.access.permissions import Access
 from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
 from dynafs.http.download import Sender
@@ -53,17 +55,17 @@ class FileRoutes:
         """Store the body."""
         services, request, name, query = self._services, call.request, call.target, call.query
         headers, pace = request.headers, Pace(share_of(request), self._settings)
-        write, session = write_of(services, name, headers, request_key(request), query), sent_token(headers)
+        write, session = await write_of(call.access, name, headers, request_key(request), query), sent_token(headers)
         info = body_info_of(name, headers, request.content_length, pace)
         written = await services.gateway.put(write, info, body_of(request, pace))
         return ReadyResponse(201, *self._stored(name, written, session))
 
     async def put_plain(
-        self, name: FileName, headers: Headers, body: bytes, client: Client
+        self, access: Access, name: FileName, headers: Headers, body: bytes, client: Client
     ) -> tuple[dict[str, str], bytes]:
         """Store a small body that is here already, and whose headers say at most what type it has and what it may
         replace; return the fields and the body of the response."""
-        write = Write(name, write_condition_of(headers), creates_bucket=True)
+        write = Write(name, write_condition_of(headers), creates_bucket=await access.may_create_bucket(name))
         info = BodyInfo(len(body), content_type_of(headers, name.path), client=client)
         return self._stored(name, await self._services.gateway.put(write, info, body), SessionToken())
 
@@ -83,6 +85,7 @@ class FileRoutes:
         quorum = QuorumOverride(query.r, None, query.consistency)
         version_id = await wanted_version_id(services, name, query)
         record = await services.gateway.stat(name, quorum, request.headers.get(SESSION), version_id)
+        await call.access.confirm(Action.GET_FILE if version_id is None else Action.GET_VERSION, name, *record.files)
         if len(record.files) > 1 and query.version is None:
             return siblings_response(name, record, services.context_tokens.issue(name.key, record))
         version, now_s = _chosen(name, record, query.version), time.time()
@@ -96,10 +99,11 @@ class FileRoutes:
         ranges = None if conditions is None else select_ranges(conditions, current, version.size_bytes, now_s)
         return await self._send_some(request, name, version, ranges, fields)
 
-    async def get_plain(self, name: FileName) -> tuple[dict[str, str], Version] | None:
+    async def get_plain(self, access: Access, name: FileName) -> tuple[dict[str, str], Version] | None:
         """Return a file's newest version, and the fields of a response with all of it; None if it has siblings."""
         record = await self._services.gateway.stat(name)
         versions = record.files
+        await access.confirm(Action.GET_FILE, name, *versions)
         return None if len(versions) > 1 else (self._fields(name, record, versions[0], time.time()), versions[0])
 
     def _fields(self, name: FileName, record: Record, version: Version, now_s: float) -> dict[str, str]:
@@ -134,7 +138,10 @@ class FileRoutes:
         if query.bypass_governance:
             raise RequestInvalid("bypass_governance", "it applies to the removal of a version; add version_id")
         headers = call.request.headers
-        write, session = write_of(services, name, headers, request_key(call.request), query), sent_token(headers)
+        write, session = (
+            await write_of(call.access, name, headers, request_key(call.request), query),
+            sent_token(headers),
+        )
         written = await services.gateway.delete(write)
         subject_of(call.request).deleted.append(str(name))
         version = written.receipt.version

@@ -12,6 +12,10 @@ from dynafs.files import FileName
 from dynafs.files.name import check_bucket
 from dynafs.http.access.audit import DETAILS, subject_of
 from dynafs.http.access.callers import share_of
+from dynafs.http.access.conditions import (
+    metadata_facts,
+    precondition_facts,
+)
 from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
 from dynafs.http.disposition import boundary_of
@@ -24,6 +28,7 @@ from dynafs.http.request_keys import request_key
 from dynafs.http.responses import json_response, stored_file
 from dynafs.http.routing.parameters import decoded
 from dynafs.http.routing.route import Call
+from dynafs.http.upload_headers import metadata_of
 from dynafs.services import Services
 from dynafs.wire.session_token import OwnWrite
 
@@ -77,10 +82,13 @@ class FormRoutes:
             while (part := await form.next_file()) is not None:
                 name = FileName.parse(bucket, prefix + _path_of(part.filename))
                 subject_of(request).set_file(name)
-                await services.authorize(call.caller.key, Action.PUT_FILE, bucket, name.path)
+                access = call.access.given(precondition_facts(part.headers)).given(
+                    metadata_facts(metadata_of(part.headers))
+                )
+                await access.require(Action.PUT_FILE, bucket, name.path)
                 _check_part(part.headers)
                 key = request_key(request, part=f"/{len(stored) + 1}" if stored else "")
-                write = write_of(services, name, part.headers, key, call.query)
+                write = await write_of(access, name, part.headers, key, call.query)
                 info = body_info_of(name, part.headers, None, pace)
                 receipt, is_available, _ = await services.gateway.put(write, info, form.pieces())
                 stored.append(stored_file(name, receipt))

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from functools import partial
 
 from dynafs.access import Action
-from dynafs.errors import DynafsError, Forbidden, NameInvalid, Unauthorized
+from dynafs.errors import DynafsError, Forbidden, NameInvalid, NotFound, Unauthorized
 from dynafs.http.access.audit import Sent
 from dynafs.http.access.callers import Caller
 from dynafs.http.common_fields import completed
@@ -15,6 +15,7 @@ from dynafs.http.connections.pace import Pace
 from dynafs.http.errors import error_parts
 from dynafs.http.exchange import Exchange
 from dynafs.http.native.files import FileRoutes
+from dynafs.http.native.permissions import access_of
 from dynafs.http.plain.plain_reads import PlainRead, plain_read
 from dynafs.http.plain.plain_writes import PlainWrite, plain_write
 from dynafs.http.plain.ready import rendered
@@ -52,7 +53,7 @@ class NativeReads:
         """See `plain_read`."""
         return plain_read(data)
 
-    async def find(self, read: PlainRead) -> FoundFile | None:
+    async def find(self, read: PlainRead, peer: str) -> FoundFile | None:
         """Return the file if the caller may read it. Raises DynafsError."""
         caller = self._find_caller(read.method, read.headers["Host"], read.headers)
         if caller is None:
@@ -61,8 +62,13 @@ class NativeReads:
             name = file_name(read.path[len(_FILES) :])
         except NameInvalid:
             return None  # the router reports a missing right first
-        await self._services.authorize(caller.key, Action.GET_FILE, name.bucket, name.path)
-        found = await self._routes.get_plain(name)
+        access = access_of(self._services, caller, peer, read.headers)
+        await access.require(Action.GET_FILE, name.bucket, name.path)
+        try:
+            found = await self._routes.get_plain(access, name)
+        except NotFound as error:
+            await access.check_absence(error, Action.GET_FILE, name.bucket, name.path)
+            raise
         return None if found is None else FoundFile(name, found[1], found[0], caller)
 
     def refusal(self, error: DynafsError, read: PlainRead, request_id: str) -> tuple[int, dict[str, str], bytes]:  # noqa: ARG002  of `PlainApi`
@@ -120,6 +126,7 @@ class NativeWrites:
     ) -> tuple[dict[str, str], bytes]:
         """Store the file; return the fields and the body of the response. Raises DynafsError."""
         name = file_name(write.path[len(_FILES) :])
-        await self._services.authorize(caller.key, Action.PUT_FILE, name.bucket, name.path)
+        access = access_of(self._services, caller, connection.address, write.headers)
+        await access.require(Action.PUT_FILE, name.bucket, name.path)
         client = Pace(caller.share(connection.address), self._settings)
-        return await self._routes.put_plain(name, write.headers, write.body, client)
+        return await self._routes.put_plain(access, name, write.headers, write.body, client)

@@ -184,14 +184,15 @@ LOCKS = Resource(LockRoutes, (
 ))  # fmt: skip
 
 ARCHIVES = Resource(ArchiveRoutes, (
-    Route("GET", "/v1/archives/{bucket}", Action.READ_BUCKET, ArchiveRoutes.get, "Read several files as a zip archive",
-          "application/zip", 200, bucket_name, queries.ArchiveQuery),
+    Route("GET", "/v1/archives/{bucket}", Action.GET_FILE_METADATA, ArchiveRoutes.get,
+          "Read several files as a zip archive", "application/zip", 200, bucket_name, queries.ArchiveQuery,
+          version_action=Action.GET_VERSION),
 ))  # fmt: skip
 
 INSPECTION = Resource(InspectionRoutes, (
     Route("GET", "/v1/metadata/{bucket}/{path}", Action.GET_FILE_METADATA, InspectionRoutes.metadata,
           "Show a file's version and where its data lies", FileMetadata, 200, file_name, queries.MetadataQuery,
-          others=_MARKER, version_action=Action.GET_VERSION_METADATA),
+          others=_MARKER, version_action=Action.GET_VERSION),
     Route("GET", "/v1/explain/{bucket}/{path}", Action.INSPECT, InspectionRoutes.explain,
           "Explain which node holds what of a file, and what repair does next", Explanation, 200, file_name,
           queries.ExplainQuery),

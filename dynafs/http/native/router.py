@@ -8,12 +8,19 @@ from urllib.parse import unquote
 from aiohttp import web
 
 from dynafs.access import Action
-from dynafs.errors import MethodNotAllowed, NotFound
+from dynafs.errors import DynafsError, MethodNotAllowed, NotFound
 from dynafs.http.access.audit import DETAILS
-from dynafs.http.access.callers import Caller
+from dynafs.http.access.callers import Caller, without_signature
+from dynafs.http.access.conditions import (
+    VERSION_ID,
+    Facts,
+    present,
+)
+from dynafs.http.access.permissions import Access
 from dynafs.http.bodies import json_body, small_body
 from dynafs.http.errors import error_response
 from dynafs.http.fields import check_fields
+from dynafs.http.native.permissions import access_of
 from dynafs.http.native.route_table import ALIASES, RESOURCES
 from dynafs.http.routing.parameters import QueryParser, file_name, limits_of, query_pairs
 from dynafs.http.routing.path_tree import PathTree
@@ -60,19 +67,39 @@ class Router:
         """Return the response. Raises DynafsError. path and query: raw, still percent-encoded."""
         place = self._paths.find(ALIASES.get(path, path))
         operation = None if place is None else place.operations.get(request.method)
-        await self._services.authorize(caller.key, *_asked(place, operation, path, query))
-        if place is None:
-            raise NotFound("route", path[:200])
-        if operation is None:
-            return _without_operation(request.method, place.allowed)
+        access = access_of(
+            self._services, caller, request.remote or "", request.headers, query, is_put=request.method == "PUT"
+        )
+        query = without_signature(query)
+        if place is None or operation is None:
+            return await _without_route(access, place, request.method, path)
+        route, rest = operation.route, path[place.fixed_size :]
+        action, bucket, file = _asked(route, rest, query)
+        if query and file is not None:
+            access = access.given(_version_in(query))
+        is_early = action.target in ("file", "listing") and (file is None or isinstance(route.takes, JsonBody))
+        try:
+            await (access.deferring("s3:") if is_early else access).require(action, bucket, file)
+            return await operation.handler(
+                Call(request, caller, *await self._parse(request, operation, rest, query), access)
+            )
+        except DynafsError as error:
+            if file is not None:
+                await access.check_absence(error, action, bucket, file)
+            raise
+
+    async def _parse(
+        self, request: web.BaseRequest, operation: _Operation, rest: str, query: str
+    ) -> tuple[object, object, object]:
+        """Return the target, the query and the body of a call."""
         check_fields(request, takes_conditions=operation.takes_conditions)
-        target = operation.route.target(path[place.fixed_size :])
+        target = operation.route.target(rest)
         parameters = operation.query.parse(query)
         takes = operation.route.takes
         body = await self._body(request, takes) if isinstance(takes, JsonBody) else None
         if body is not None:
             request[DETAILS] = body
-        return await operation.handler(Call(request, caller, target, parameters, body))
+        return target, parameters, body
 
     def has(self, path: str) -> bool:
         """Return whether any route serves a path."""
@@ -86,20 +113,30 @@ class Router:
         return json_body(body, takes.kind, takes.example, takes.blanks)
 
 
-def _asked(place: _Place | None, operation: _Operation | None, path: str, query: str) -> tuple[Action, str, str | None]:
+def _asked(route: AnyRoute, rest: str, query: str) -> tuple[Action, str, str | None]:
     """Return the action, bucket and path to authorize. Names are validated later, so that a refusal comes first."""
-    if place is None or operation is None:
-        # Only a caller with a key learns which other paths and methods there are.
-        is_open = place is not None and any(one.route.action is Action.OPEN for one in place.operations.values())
-        return Action.OPEN if is_open else Action.AUTHENTICATED, "", None
-    route = operation.route
     if "{bucket}" not in route.path:
         return route.action, "", None
-    bucket, _, rest = path[place.fixed_size :].partition("/")
+    bucket, _, path = rest.partition("/")
     action = route.action
     if query and route.version_action and any(name in ("version_id", "at") for name, _ in query_pairs(query)):
         action = route.version_action
-    return action, unquote(bucket), unquote(rest) if route.target is file_name else None
+    return action, unquote(bucket), unquote(path) if route.target is file_name and action.target == "file" else None
+
+
+def _version_in(query: str) -> Facts:
+    """Return the version that a query names. The handler finds and confirms the one of a point in time."""
+    fields = dict(query_pairs(query))
+    return {VERSION_ID: None if "at" in fields else present(fields.get("version_id"))}
+
+
+async def _without_route(access: Access, place: _Place | None, method: str, path: str) -> web.StreamResponse:
+    """Only a caller with a key learns which other paths and methods there are."""
+    is_open = place is not None and any(one.route.action is Action.OPEN for one in place.operations.values())
+    await access.require(Action.OPEN if is_open else Action.AUTHENTICATED)
+    if place is None:
+        raise NotFound("route", path[:200])
+    return _without_operation(method, place.allowed)
 
 
 def allowed_methods(methods: Iterable[str]) -> str:

@@ -17,6 +17,12 @@ from dynafs.files.content_type import guess_content_type
 from dynafs.gateway import Attributes, BodyInfo, CopySource, Write
 from dynafs.http.access.audit import subject_of
 from dynafs.http.access.callers import share_of
+from dynafs.http.access.conditions import (
+    METADATA,
+    PRECONDITIONS,
+    copy_facts,
+    metadata_facts,
+)
 from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
 from dynafs.http.native.writes import write_of
@@ -67,9 +73,12 @@ class UploadRoutes:
         name = FileName.parse(new.bucket, new.path)
         subject_of(call.request).set_file(name)
         content_type = guess_content_type(name.path) if new.content_type is UNSET else new.content_type
-        await self._services.authorize(call.caller.key, Action.PUT_FILE, name.bucket, name.path)
+        # Preconditions come with the completion.
+        access = call.access.deferring(*PRECONDITIONS).given(metadata_facts(new.metadata))
+        await access.require(Action.PUT_FILE, name.bucket, name.path)
         info = BodyInfo(content_type=check_content_type(content_type), metadata=check_user_metadata(new.metadata))
-        new_id, session = await self._uploads.begin(Write(name, creates_bucket=True), info)
+        write = Write(name, creates_bucket=await access.may_create_bucket(name))
+        new_id, session = await self._uploads.begin(write, info)
         return json_response(_shown(new_id, session, []), 201)
 
     async def show(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
@@ -81,7 +90,7 @@ class UploadRoutes:
     async def put_part(self, call: Call[PartName, NoQuery, None]) -> web.StreamResponse:
         """Store a part, or replace it."""
         services, request, (wanted, number) = self._services, call.request, call.target
-        session = await self._find(call, wanted, Action.PUT_FILE)
+        session = await self._find(call, wanted, Action.PUT_FILE, *PRECONDITIONS)
         if session.result:
             raise RequestInvalid("id", "the upload is complete")
         settings = services.settings.http
@@ -94,7 +103,7 @@ class UploadRoutes:
         """Make the file out of its parts. Asked again, return the same result."""
         token = sent_token(call.request.headers)
         session = await self._find(call, call.target, Action.PUT_FILE)
-        write = write_of(self._services, session.name, call.request.headers, request_key(call.request))
+        write = await write_of(call.access, session.name, call.request.headers, request_key(call.request))
         done, is_available = await self._uploads.complete(call.target, session, write)
         fields = session_field(token, session.name, Stamp.parse(done.result), is_available=is_available)
         return json_response(_result(done), 201, fields)
@@ -107,7 +116,7 @@ class UploadRoutes:
 
     async def copy(self, call: Call[None, NoQuery, Copy]) -> web.StreamResponse:
         """Copy or move a file. A source that changes while it is moved stays. Conditions are about the target."""
-        services, caller, wanted = self._services, call.caller, call.body
+        services, wanted = self._services, call.body
         token = sent_token(call.request.headers)
         source = FileName.parse(wanted.from_bucket, wanted.from_path)
         target = FileName.parse(wanted.to_bucket, wanted.to_path)
@@ -116,10 +125,15 @@ class UploadRoutes:
         subject.source = str(source)
         version_id = None if wanted.from_version_id is UNSET else wanted.from_version_id
         reading = Action.GET_FILE if version_id is None else Action.GET_VERSION
-        await services.authorize(caller.key, reading, source.bucket, source.path)
-        await services.authorize(caller.key, Action.PUT_FILE, target.bucket, target.path)
+        reader = call.access.on_version(version_id).given(dict.fromkeys(PRECONDITIONS, ()))
+        replaces = wanted.metadata is not UNSET or wanted.content_type is not UNSET
+        writer = call.access.given(copy_facts(source, replaces_metadata=replaces))
+        if wanted.metadata is not UNSET:
+            writer = writer.given(metadata_facts(wanted.metadata))
+        await reader.require(reading, source.bucket, source.path)
+        await writer.require(Action.PUT_FILE, target.bucket, target.path)
         if wanted.is_move:
-            await services.authorize(caller.key, Action.DELETE_FILE, source.bucket, source.path)
+            await reader.require(Action.DELETE_FILE, source.bucket, source.path)
             if source == target:
                 raise RequestInvalid("to_path", "a file cannot be moved onto itself")
             if version_id is not None:
@@ -128,18 +142,26 @@ class UploadRoutes:
         origin = CopySource(
             source, headers.get(SESSION), wanted.is_move, request_key(call.request, wanted, "/source"), version_id
         )
-        write = write_of(services, target, headers, request_key(call.request, wanted))
-        receipt, is_available, _ = await services.gateway.copy(origin, write, _attributes(wanted))
+        write = await write_of(writer, target, headers, request_key(call.request, wanted))
+        attributes = _attributes(wanted)
+
+        async def confirmed(version: Version) -> Attributes:
+            await reader.confirm(reading, source, version)
+            await writer.check_copied_tags(source, version, target)
+            return attributes
+
+        async with reader.reading(reading, source):
+            receipt, is_available, _ = await services.gateway.copy(origin, write, confirmed)
         if wanted.is_move:
             subject.deleted.append(str(source))
         fields = session_field(token, target, receipt.version.stamp, is_available=is_available)
         return json_response(stored_file(target, receipt), 201, fields)
 
-    async def _find(self, call: Call[Any, NoQuery, None], wanted: str, action: Action) -> UploadSession:
-        """Return an upload if the caller may take the action on its file."""
+    async def _find(self, call: Call[Any, NoQuery, None], wanted: str, action: Action, *deferred: str) -> UploadSession:
+        """Return an upload if the caller may take the action on its file. deferred: see `Access.deferring`."""
         session = await self._uploads.find(wanted)
         subject_of(call.request).set_file(session.name)
-        await self._services.authorize(call.caller.key, action, session.bucket, session.path)
+        await call.access.deferring(METADATA, *deferred).require(action, session.bucket, session.path)
         return session
 
 

@@ -5,20 +5,20 @@ from dynafs.contents.outcomes import RequestKey
 from dynafs.files import FileName
 from dynafs.gateway import BodyInfo, QuorumOverride, Write
 from dynafs.gateway.requests import NO_OVERRIDE
+from dynafs.http.access.permissions import Access
 from dynafs.http.fields import Headers, write_condition_of
 from dynafs.http.native.queries import QuorumQuery
 from dynafs.http.routing.parameters import context_of
 from dynafs.http.upload_headers import content_type_of, expected_digests, metadata_of
-from dynafs.services import Services
 
 
-def write_of(
-    services: Services, name: FileName, headers: Headers, request: RequestKey | None, query: QuorumQuery | None = None
+async def write_of(
+    access: Access, name: FileName, headers: Headers, request: RequestKey | None, query: QuorumQuery | None = None
 ) -> Write:
     """Return the write that a request or a part of a form asks for. Raises RequestInvalid."""
     quorum = NO_OVERRIDE if query is None else QuorumOverride(query.r, query.w, query.consistency)
-    seen = context_of(headers, services.context_tokens, name)
-    return Write(name, write_condition_of(headers), request, seen, quorum, creates_bucket=True)
+    seen = context_of(headers, access.services.context_tokens, name)
+    return Write(name, write_condition_of(headers), request, seen, quorum, await access.may_create_bucket(name))
 
 
 def body_info_of(name: FileName, headers: Headers, size_bytes: int | None, client: Client) -> BodyInfo:

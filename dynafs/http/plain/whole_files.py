@@ -55,7 +55,7 @@ class PlainApi(Protocol):
         """Return the plain read that these bytes are, None when they are, or may be, anything else."""
         ...
 
-    async def find(self, read: PlainRead) -> FoundFile | None:
+    async def find(self, read: PlainRead, peer: str) -> FoundFile | None:
         """Return the file, None when the request's headers matter for the response. Raises DynafsError."""
         ...
 
@@ -109,7 +109,7 @@ class WholeFiles:
 
     async def _find(self, read: PlainRead, connection: ClientConnection) -> tuple[dict[str, str], bytes | Chunk] | None:
         """Return the fields and the body of the response, None as `respond` does."""
-        found = await self._api.find(read)
+        found = await self._api.find(read, connection.address)
         if found is None:
             return None
         name, version, fields, caller = found

@@ -8,6 +8,7 @@ from aiohttp import web
 
 from dynafs.access import Action
 from dynafs.http.access.callers import Caller
+from dynafs.http.access.permissions import Access
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.services import Services
 
@@ -23,7 +24,7 @@ class Call(NamedTuple, Generic[T, Q, B]):
     """One request with its parameters.
 
     caller: its sender. target: what the path names, None for a fixed path. body: the decoded JSON body, None when the
-    route has none or its handler reads the body from the request.
+    route has none or its handler reads the body from the request. access: authorizes further actions.
     """
 
     request: web.BaseRequest
@@ -31,6 +32,7 @@ class Call(NamedTuple, Generic[T, Q, B]):
     target: T
     query: Q
     body: B
+    access: Access
 
 
 #: The call of a route with a fixed path and without parameters.
@@ -76,7 +78,8 @@ class Route(Generic[R, T, Q, B]):
     target: parses a path from its first parameter on, still percent-encoded. query: struct with a field for each query
     parameter, see `parameters.QueryParser`. takes: JSON body, or the media type of a body that the handler reads.
     others: {status: (description, struct of the body)} of responses beside `status`. version_action: authorized
-    instead of `action` if the query has `version_id` or `at`.
+    instead of `action` if the query has `version_id` or `at`. The handler must authorize again with whatever the URL's
+    path does not say: the files of a form, the prefix of a listing, a JSON body.
     """
 
     method: str

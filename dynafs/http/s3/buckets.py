@@ -6,7 +6,6 @@ from collections.abc import Mapping
 from aiohttp import web
 
 from dynafs.access import Action
-from dynafs.catalog.bucket_access import listed_for
 from dynafs.catalog.bucket_settings import stored_setting
 from dynafs.catalog.buckets import created_ms
 from dynafs.errors import BucketNotEmpty, NotFound
@@ -62,7 +61,7 @@ class BucketOperations:
             page = await services.gateway.list_buckets(prefix, "", after, rows)
             found += [
                 (name, created_ms(version))
-                for name, version in listed_for(key, page.files)
+                for name, version in await services.authorizer.listed(key, page.files, call.access.context)
                 if not region or region == version.metadata.get(LOCATION, DEFAULT_REGION)
             ]
             after = page.after
@@ -79,11 +78,15 @@ class BucketOperations:
         if not _NAME.fullmatch(bucket):
             raise S3Error("InvalidBucketName", "use 3 to 63 lower-case letters, digits, '.' and '-'")
         public, has_lock = public_rights(call.headers), _wants_lock(call)
-        settings = made_by(caller) | given_ownership(call.headers)
+        settings = made_by(caller, bucket) | given_ownership(call.headers)
         if public:
             check_has_acl(settings, "InvalidBucketAclWithObjectOwnership")
         if call.request.body_exists:
             settings |= _settings_in(await call.document(services, "CreateBucketConfiguration"))
+        await _authorize_settings(call, {
+            Action.PUT_BUCKET_ACL: bool(public), Action.PUT_VERSIONING: has_lock, Action.PUT_OBJECT_LOCK: has_lock,
+            Action.PUT_BUCKET_TAGS: TAGS in settings, Action.PUT_OWNERSHIP: bool(given_ownership(call.headers)),
+        })  # fmt: skip
         try:
             await services.buckets.find_open(bucket)
         except NotFound:
@@ -109,7 +112,7 @@ class BucketOperations:
 
     async def _check_owner(self, call: S3Call) -> None:
         """Raise S3Error unless the caller may do everything in the bucket."""
-        if not await call.may(self._services, Action.RECREATE_BUCKET):
+        if not await call.access.allows(Action.RECREATE_BUCKET, call.bucket):
             raise S3Error("BucketAlreadyExists", "The requested bucket name is not available. Select another one.")
 
     async def head(self, call: S3Call) -> web.StreamResponse:
@@ -145,6 +148,13 @@ class BucketOperations:
         """Accept that a bucket shall have no configuration of some kind."""
         await self._services.buckets.find(call.bucket)
         return web.Response(status=204)
+
+
+async def _authorize_settings(call: S3Call, asked: Mapping[Action, bool]) -> None:
+    """Raise S3Error if a new bucket is to have a setting that policies would not let the caller change."""
+    for action, is_asked in asked.items():
+        if is_asked and not await call.access.includes(Action.CREATE_BUCKET, action, call.bucket):
+            raise S3Error("AccessDenied", f"Access Denied: such a bucket also needs {action.permission}")
 
 
 def _wants_lock(call: S3Call) -> bool:

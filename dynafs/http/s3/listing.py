@@ -130,7 +130,7 @@ class ListingOperations:
         described = {key: f"<ETag>&quot;{shown_etag(services, one)[1:-1]}&quot;</ETag>" for key, one in files}
         if wants_metadata(call):
             for key, version in files:
-                described[key] += await metadata_of(call, services, key, version)
+                described[key] += await metadata_of(call, key, version)
         return described
 
 
@@ -139,13 +139,11 @@ def wants_metadata(call: S3Call) -> bool:
     return call.parsed.query.get("metadata") == "true"
 
 
-async def metadata_of(
-    call: S3Call, services: Services, key: str, version: Version, noncurrent_id: str | None = None
-) -> str:
+async def metadata_of(call: S3Call, key: str, version: Version, noncurrent_id: str | None = None) -> str:
     """Render the metadata and the tags of a listed version, as far as the caller may read them."""
-    if not await call.may(services, action_on(Action.GET_FILE, noncurrent_id), key):
+    if not await call.access.allows(action_on(Action.GET_FILE, noncurrent_id), call.bucket, key, file=version):
         return ""
-    has_tags = await call.may(services, action_on(Action.GET_FILE_TAGS, noncurrent_id), key)
+    has_tags = await call.access.allows(action_on(Action.GET_FILE_TAGS, noncurrent_id), call.bucket, key, file=version)
     return listed_metadata(version, has_tags=has_tags)
 
 

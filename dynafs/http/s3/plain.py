@@ -2,7 +2,8 @@
 
 from collections.abc import Mapping
 
-from dynafs.errors import DynafsError
+from dynafs.access import Action
+from dynafs.errors import DynafsError, NotFound
 from dynafs.files import FileName
 from dynafs.http.access.callers import Callers
 from dynafs.http.exchange import Exchange
@@ -14,6 +15,7 @@ from dynafs.http.s3.errors import error_parts
 from dynafs.http.s3.files.objects import ObjectOperations
 from dynafs.http.s3.minio import API_BUCKET
 from dynafs.http.s3.parsing import OVERRIDES, parse_request
+from dynafs.http.s3.permissions import access_of
 from dynafs.http.s3.router import check_request, route_of
 from dynafs.services import Services
 
@@ -40,7 +42,7 @@ class S3Reads:
         """See `plain_s3_read`."""
         return plain_s3_read(data, self._size_bytes_max)
 
-    async def find(self, read: PlainRead) -> FoundFile | None:
+    async def find(self, read: PlainRead, peer: str) -> FoundFile | None:
         """Return the file if the sender may read it; None for what is no file, and while rates are limited. Raises
         DynafsError."""
         parsed = parse_request(read.method, read.path, read.headers, self._domains)
@@ -50,9 +52,14 @@ class S3Reads:
             return None  # perhaps a probe or a call of MinIO's APIs, which the server tells apart
         sender = await self._authenticator.find(parsed)
         self._exchange.note_use(sender.caller)
-        await check_request(self._services, route_of(parsed), parsed, sender.caller)
+        access = access_of(self._services, sender.caller, peer, parsed, "GetObject")
+        await check_request(access, route_of(parsed), parsed)
         name = FileName.parse(parsed.bucket, parsed.key)
-        version, fields = await self._objects.find(name, sender, parsed.query)
+        try:
+            version, fields = await self._objects.find(access, name, sender, parsed.query)
+        except NotFound as error:
+            await access.check_absence(error, Action.GET_FILE, name.bucket, name.path)
+            raise
         if wants_checksum(parsed.headers):
             fields = checksums_of(version) | fields
         return FoundFile(name, version, fields, sender.caller)

@@ -8,10 +8,11 @@ import asyncio
 
 from aiohttp import web
 
-from dynafs.access import Right
-from dynafs.errors import NotFound, QuorumError
+from dynafs.access import Action
+from dynafs.errors import DynafsError
 from dynafs.http.access.callers import Callers
 from dynafs.http.s3.parsing import S3Request, Scheme
+from dynafs.http.s3.permissions import access_of
 from dynafs.services import Services
 
 #: MinIO's `ready` does not depend on other nodes either, and deployments wait for it before they start the next one.
@@ -22,7 +23,7 @@ PROBE_PATHS = LIVENESS | READINESS
 LOOKUP_TIMEOUT_S = 0.5
 
 
-async def is_probe(services: Services, callers: Callers, request: S3Request) -> bool:
+async def is_probe(services: Services, callers: Callers, request: S3Request, peer: str) -> bool:
     """Return whether a request is a health probe."""
     if request.path not in PROBE_PATHS or request.method not in ("GET", "HEAD"):
         return False
@@ -30,11 +31,12 @@ async def is_probe(services: Services, callers: Callers, request: S3Request) -> 
         return False
     try:
         async with asyncio.timeout(LOOKUP_TIMEOUT_S):
-            everyone = await callers.everyone()
-            if not everyone.key.allows(Right.GET if request.key else Right.LIST, request.bucket):
+            everyone = access_of(services, await callers.everyone(), peer, request, "")
+            action = Action.GET_FILE if request.key else Action.LIST_FILES
+            if not await everyone.allows(action, request.bucket, request.key):
                 return True
             await services.buckets.find(request.bucket)
-    except (NotFound, QuorumError, TimeoutError):
+    except (DynafsError, TimeoutError):
         return True
     return False
 

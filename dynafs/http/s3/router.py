@@ -7,10 +7,10 @@ from typing import Any, NamedTuple, NoReturn
 from aiohttp import web
 
 from dynafs.access import Action
-from dynafs.errors import MethodNotAllowed
-from dynafs.http.access.callers import Caller
+from dynafs.errors import DynafsError, MethodNotAllowed
+from dynafs.http.access.permissions import Access
 from dynafs.http.s3.buckets import CONFIGURATIONS, BucketOperations
-from dynafs.http.s3.call import S3Call, check_owner, is_allowed
+from dynafs.http.s3.call import S3Call, check_owner
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.files.attributes import AttributeOperations
 from dynafs.http.s3.files.deletion import DeletionOperations
@@ -19,6 +19,7 @@ from dynafs.http.s3.files.objects import ObjectOperations
 from dynafs.http.s3.listing import ListingOperations
 from dynafs.http.s3.old_signature import check_link_covers
 from dynafs.http.s3.parsing import PARAMETERS, S3Request, Scheme
+from dynafs.http.s3.permissions import CHECKED_ELSEWHERE, sets_tags
 from dynafs.http.s3.subresources.acl import AclOperations
 from dynafs.http.s3.subresources.cors import CorsOperations
 from dynafs.http.s3.subresources.encryption import EncryptionOperations
@@ -118,7 +119,7 @@ OPERATIONS: Mapping[tuple[str, str, str], Operation] = {
     ("DELETE", "bucket", "publicAccessBlock"): Operation(
         "DeletePublicAccessBlock", Action.PUT_ACCESS_BLOCK, BlockOperations.remove
     ),
-    ("HEAD", "bucket", ""): Operation("HeadBucket", Action.LIST_FILES, BucketOperations.head),
+    ("HEAD", "bucket", ""): Operation("HeadBucket", Action.HEAD_BUCKET, BucketOperations.head),
     ("PUT", "bucket", ""): Operation("CreateBucket", Action.CREATE_BUCKET, BucketOperations.create),
     ("DELETE", "bucket", ""): Operation("DeleteBucket", Action.DELETE_BUCKET, BucketOperations.delete),
     ("POST", "bucket", "delete"): Operation("DeleteObjects", Action.DELETE_FILE, DeletionOperations.delete_many),
@@ -207,9 +208,7 @@ def route_of(request: S3Request) -> Route:
     return Route(kind, subresource, operation)
 
 
-async def check_request(
-    services: Services, route: Route, request: S3Request, caller: Caller, version_id: str | None = None
-) -> Operation:
+async def check_request(access: Access, route: Route, request: S3Request, version_id: str | None = None) -> Operation:
     """Return the operation if the caller may run it, and all that the request asks for is supported. Raises
     DynafsError."""
     kind, subresource, operation = route
@@ -217,15 +216,19 @@ async def check_request(
         _refuse(request.method, kind, subresource)
     # The right comes first: nothing shows whether a file or a bucket exists to callers without it.
     action = action_on(_action_of(request.method, operation), version_id)
-    if subresource == "delete" and await is_allowed(services, caller.key, Action.DELETE_VERSION, request.bucket):
+    if operation is not None and operation.name in CHECKED_ELSEWHERE:
+        access = access.deferring(*CHECKED_ELSEWHERE[operation.name])
+    if subresource == "delete" and await access.allows(Action.DELETE_VERSION, request.bucket):
         action = Action.DELETE_VERSION  # either right admits a DeleteObjects, which authorizes each entry
     path = request.key or (request.query.get("prefix", "") if action in _BY_PREFIX else None)
-    await services.authorize(caller.key, action, request.bucket, path)
+    await access.require(action, request.bucket, path)
     check_owner(request.headers.get("X-Amz-Expected-Bucket-Owner"))
     if operation is None:
         _refuse(request.method, kind, subresource)
     if request.scheme is Scheme.V2_QUERY:
         check_link_covers(subresource)
+    if sets_tags(request.headers, operation.name):
+        await access.require(Action.PUT_FILE_TAGS, request.bucket, path)
     check_supported(request, operation.name, subresource)
     return operation
 
@@ -247,10 +250,20 @@ class S3Router:
 
     async def dispatch(self, route: Route, call: S3Call) -> web.StreamResponse:
         """Return the response. Raises DynafsError."""
-        if route.kind == "object" and (given := call.parsed.query.get("versionId")) is not None:
-            call = call._replace(version_id=await named_version(self._services, call.bucket, given))
-        operation = await check_request(self._services, route, call.parsed, call.sender.caller, call.version_id)
-        return await self._handlers[operation.handler](call)
+        action = _action_of(call.parsed.method, route.operation)
+        if (
+            route.kind == "object"
+            and action is not Action.PUT_FILE
+            and (given := call.parsed.query.get("versionId")) is not None
+        ):
+            version_id = await named_version(self._services, call.bucket, given)
+            call = call._replace(version_id=version_id, access=call.access.on_version(version_id))
+        try:
+            operation = await check_request(call.access, route, call.parsed, call.version_id)
+            return await self._handlers[operation.handler](call)
+        except DynafsError as error:
+            await call.access.check_absence(error, action_on(action, call.version_id), call.bucket, call.parsed.key)
+            raise
 
 
 def _subresource_in(query: Mapping[str, str]) -> str:

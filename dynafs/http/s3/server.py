@@ -26,6 +26,7 @@ from dynafs.http.s3.errors import error_parts
 from dynafs.http.s3.forms import FormUploads, is_form
 from dynafs.http.s3.minio import check_is_s3
 from dynafs.http.s3.parsing import parse_request
+from dynafs.http.s3.permissions import access_of
 from dynafs.http.s3.plain import S3Reads, completed
 from dynafs.http.s3.probes import is_probe, probe_response
 from dynafs.http.s3.router import S3Router, route_of
@@ -106,7 +107,7 @@ class S3Server:
         if "Transfer-Encoding" in request.headers:
             check_transfer_coding(request.headers["Transfer-Encoding"], request.version)
         parsed = parse_request(request.method, request.raw_path, request.headers, self._settings.domains)
-        if await is_probe(self._services, self._callers, parsed):
+        if await is_probe(self._services, self._callers, parsed, request.client.address):
             self._exchange.admit(request, UNKNOWN, is_limited=False)
             return probe_response(self._services, parsed)
         route, subject = route_of(parsed), subject_of(request)
@@ -123,7 +124,8 @@ class S3Server:
             return await self._forms.post(request, parsed)
         sender = await self._authenticator.find(parsed)
         self._exchange.admit(request, sender.caller)
-        return await self._router.dispatch(route, S3Call(request, parsed, sender))
+        access = access_of(self._services, sender.caller, request.client.address, parsed, subject.operation)
+        return await self._router.dispatch(route, S3Call(request, parsed, sender, access))
 
     async def close(self) -> None:
         """Stop listening, and give requests under way time to finish."""

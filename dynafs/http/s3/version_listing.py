@@ -62,7 +62,7 @@ class VersionListingOperations:
         if listed.is_marker:
             return f"<DeleteMarker>{common}</DeleteMarker>"
         noncurrent_id = None if listed.is_latest else listed.version_id
-        more = await metadata_of(call, services, listed.path, version, noncurrent_id) if wants_metadata(call) else ""
+        more = await metadata_of(call, listed.path, version, noncurrent_id) if wants_metadata(call) else ""
         return (
             f"<Version>{common}<ETag>&quot;{shown_etag(services, version)[1:-1]}&quot;</ETag>"
             f"<Size>{version.size_bytes}</Size><StorageClass>STANDARD</StorageClass>{more}</Version>"

@@ -1,11 +1,13 @@
 """Version ids in S3 requests and responses."""
 
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Iterator, Mapping
+from contextlib import asynccontextmanager, contextmanager
 
 from dynafs.access import Action
 from dynafs.errors import NotFound, VersionIsMarker
 from dynafs.files.history.ids import NULL_ID
+from dynafs.gateway import CopySource
+from dynafs.http.access.permissions import Access
 from dynafs.http.s3.errors import VERSION_HEADER, S3Error
 from dynafs.services import Services
 
@@ -54,11 +56,12 @@ def new_version_field(version_id: str) -> dict[str, str]:
     return {} if version_id in ("", NULL_ID) else {VERSION_HEADER: version_id}
 
 
-@contextmanager
-def reading_copy_source() -> Iterator[None]:
-    """Raise Amazon's error for a copy of a delete marker, which is not that of a GET."""
+@asynccontextmanager
+async def reading_copy_source(access: Access, source: CopySource) -> AsyncIterator[None]:
+    """Raise Amazon's errors for a copy of a missing file or of a delete marker."""
     try:
-        yield
+        async with access.reading(action_on(Action.GET_FILE, source.version_id), source.name):
+            yield
     except VersionIsMarker as error:
         raise S3Error("InvalidRequest", f"{error.message}, which cannot be copied") from None
 

@@ -5,14 +5,18 @@ from typing import Any
 import msgspec
 from aiohttp import web
 
-from dynafs.access import AccessKey, Action
+from dynafs.access import Action
 from dynafs.api.locks import LegalHoldChange, RetentionChange, VersionRetention
-from dynafs.errors import Forbidden, RequestInvalid, Unauthorized
+from dynafs.errors import RequestInvalid
 from dynafs.files import FileName, Version
 from dynafs.files.history.changes import Purge, SetLegalHold, SetRetention
-from dynafs.files.history.locks import NO_LOCK, Retention
+from dynafs.files.history.locks import NO_LOCK, Lock, Retention
 from dynafs.gateway import QuorumOverride
 from dynafs.http.access.audit import DETAILS, subject_of
+from dynafs.http.access.conditions import (
+    lock_facts,
+)
+from dynafs.http.access.permissions import Access
 from dynafs.http.fields import write_condition_of
 from dynafs.http.native.queries import DeleteQuery, LegalHoldQuery, RetentionQuery
 from dynafs.http.request_keys import request_key
@@ -21,19 +25,11 @@ from dynafs.http.routing.route import Call
 from dynafs.services import Services
 
 
-async def visible_lock(
-    services: Services, key: AccessKey, name: FileName, version: Version
-) -> tuple[VersionRetention | None, bool]:
-    """Return a version's retention and legal hold; neither if the key may not see them."""
-    if version.lock == NO_LOCK:
-        return None, False
-    try:
-        for action in (Action.GET_RETENTION, Action.GET_LEGAL_HOLD):
-            await services.authorize(key, action, name.bucket, name.path)
-    except (Forbidden, Unauthorized):
-        return None, False
-    kept = version.lock.retention
-    return None if kept is None else VersionRetention(kept.mode, kept.until_ms), bool(version.lock.legal_hold)
+async def visible_lock(access: Access, name: FileName, version: Version) -> tuple[VersionRetention | None, bool]:
+    """Return a version's retention and legal hold, as far as the caller may see them."""
+    lock = await access.visible_lock(name, version)
+    kept = lock.retention
+    return None if kept is None else VersionRetention(kept.mode, kept.until_ms), bool(lock.legal_hold)
 
 
 class LockRoutes:
@@ -45,21 +41,22 @@ class LockRoutes:
     async def set_retention(self, call: Call[FileName, RetentionQuery, RetentionChange]) -> web.StreamResponse:
         """Set, extend or remove a version's retention."""
         query, wanted = call.query, call.body.retention
-        await self._admit(call, Action.BYPASS_GOVERNANCE if query.bypass_governance else None)
         retention = None if wanted is None else Retention(wanted.mode, wanted.until_unix_ms)
+        await self._admit(call, Action.PUT_RETENTION, Lock(retention), bypasses=query.bypass_governance)
         change = SetRetention(query.version_id, retention, query.bypass_governance)
         return _changed(await self._services.gateway.change(call.target, change))
 
     async def set_legal_hold(self, call: Call[FileName, LegalHoldQuery, LegalHoldChange]) -> web.StreamResponse:
         """Place or lift a legal hold."""
-        await self._admit(call, None if call.body.legal_hold else Action.LIFT_LEGAL_HOLD)
+        action = Action.PUT_LEGAL_HOLD if call.body.legal_hold else Action.LIFT_LEGAL_HOLD
+        await self._admit(call, action, Lock(None, call.body.legal_hold))
         change = SetLegalHold(call.query.version_id, call.body.legal_hold)
         return _changed(await self._services.gateway.change(call.target, change))
 
     async def purge(self, call: Call[FileName, DeleteQuery, None], version_id: str) -> web.StreamResponse:
         """Remove a version for good."""
         request, name, query = call.request, call.target, call.query
-        await self._admit(call, Action.BYPASS_GOVERNANCE if query.bypass_governance else None)
+        await self._admit(call, Action.DELETE_VERSION, NO_LOCK, bypasses=query.bypass_governance)
         if request_key(request) is not None:
             raise RequestInvalid("Idempotency-Key", "removing a version takes no key; a repeated request gets 404")
         change = Purge(version_id, query.bypass_governance, condition=write_condition_of(request.headers))
@@ -67,12 +64,14 @@ class LockRoutes:
         subject_of(request).deleted.append(str(name))
         return _changed(removed)
 
-    async def _admit(self, call: Call[FileName, Any, Any], also: Action | None) -> None:
-        """Authorize an action beyond the route's. The audit log omits queries, so tell it the version and bypass."""
+    async def _admit(
+        self, call: Call[FileName, Any, Any], action: Action, lock: Lock, *, bypasses: bool = False
+    ) -> None:
+        """Authorize a change that sets this lock. The audit log omits queries, so tell it the version and bypass."""
         query = {name: value for name, value in msgspec.to_builtins(call.query).items() if value}
         call.request[DETAILS] = query | (msgspec.to_builtins(call.body) or {})
-        if also is not None:
-            await self._services.authorize(call.caller.key, also, call.target.bucket, call.target.path)
+        for one in (action, Action.BYPASS_GOVERNANCE) if bypasses else (action,):
+            await call.access.given(lock_facts(lock)).require(one, call.target.bucket, call.target.path)
 
 
 def _changed(version: Version) -> web.Response:

@@ -2,7 +2,6 @@
 
 import asyncio
 from datetime import UTC
-from functools import partial
 from typing import NamedTuple, Self, cast
 
 import msgspec
@@ -18,7 +17,12 @@ from dynafs.errors import RequestInvalid
 from dynafs.files import FileName
 from dynafs.gateway.history import Restore, Restored
 from dynafs.http.access.audit import subject_of
+from dynafs.http.access.conditions import (
+    VERSION_ID,
+)
+from dynafs.http.access.permissions import Access
 from dynafs.http.native.cursors import cursor_of, resumed
+from dynafs.http.native.permissions import as_listed
 from dynafs.http.native.queries import FilesQuery, VersionQuery
 from dynafs.http.responses import json_response, listed_file
 from dynafs.http.routing.parameters import NoQuery
@@ -55,14 +59,14 @@ async def wanted_version_id(services: Services, name: FileName, query: VersionQu
     return (await services.history.version_at(name, time_of(services, query.at))).version_id
 
 
-async def past_page(services: Services, bucket: str, at: str, query: FilesQuery, limit: int) -> FilePage:
+async def past_page(access: Access, bucket: str, at: str, query: FilesQuery, limit: int) -> FilePage:
     """Return a page of a bucket's files as they were."""
+    services, files = access.services, []
     position = _Position.of(services.clock.wall_ms(), at, query.cursor)
     page = await services.history.list_at(bucket, query.prefix, query.delimiter, position.after, limit, position.at_ms)
-    files = [
-        msgspec.structs.replace(listed_file(one.path, one.version, 0), version_id=one.version_id)
-        for one in page.versions
-    ]
+    for one in page.versions:
+        version = await as_listed(access, Action.LIST_VERSIONS, bucket, one.path, one.version)
+        files.append(msgspec.structs.replace(listed_file(one.path, version, 0), version_id=one.version_id))
     cursor = position.cursor(page.after)
     return FilePage(bucket, files, page.prefixes, cursor, position.at_ms, page.unavailable, page.warnings)
 
@@ -76,17 +80,15 @@ class RestoreRoutes:
     async def restore(self, call: Call[str, NoQuery, RestoreRequest]) -> web.StreamResponse:
         """Restore one page of files."""
         services, bucket, body = self._services, call.target, call.body
-        authorize = partial(services.authorize, call.caller.key)
-        await authorize(Action.LIST_VERSIONS, bucket, body.path)
         position = _Position.of(await services.history.now_ms(), body.at, body.cursor)
         if not body.dry_run:
             # One refusal instead of one for each file.
-            await authorize(Action.PUT_FILE, bucket)
-            await authorize(Action.GET_VERSION, bucket)
+            await call.access.require(Action.PUT_FILE, bucket)
+            await call.access.deferring(VERSION_ID).require(Action.GET_VERSION, bucket)
             # A version created in the millisecond of `started_ms` would survive the undo.
             await asyncio.sleep(0.002)
         wanted = Restore(bucket, body.path, position.at_ms, body.dry_run)
-        page = await services.history.restore(wanted, position.after, body.limit, authorize)
+        page = await services.history.restore(wanted, position.after, body.limit, call.access.require)
         changes = [_change(one) for one in page.files if one.outcome != "unchanged"]
         if not body.dry_run:
             subject_of(call.request).deleted += [f"{bucket}/{one.path}" for one in changes if one.action == "deleted"]

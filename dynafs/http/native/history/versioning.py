@@ -35,7 +35,7 @@ class VersioningRoutes:
         """Enable or suspend versioning, and set how long versions stay."""
         bucket, status, days = call.target, call.body.status, call.body.keep_days
         if days is not UNSET:
-            await self._services.authorize(call.caller.key, Action.PUT_LIFECYCLE, bucket)
+            await call.access.require(Action.PUT_LIFECYCLE, bucket)
             await self._rules_with(bucket, days)  # fail before the switch, which cannot be taken back
         if status is not UNSET:
             await self._services.versioning.set_mode(bucket, VersioningMode(status))

@@ -2,12 +2,17 @@
 
 from aiohttp import web
 
-from dynafs.access import AccessKey, Action
+from dynafs.access import Action
 from dynafs.api.versions import VersionEntry, VersionPage
 from dynafs.files import FileName
 from dynafs.gateway.history import Position, VersionListing
+from dynafs.http.access.conditions import (
+    listing_facts,
+)
+from dynafs.http.access.permissions import Access
 from dynafs.http.native.cursors import cursor_of, resumed
 from dynafs.http.native.history.locks import visible_lock
+from dynafs.http.native.permissions import as_listed
 from dynafs.http.native.queries import HistoryQuery, VersionsQuery
 from dynafs.http.responses import json_response
 from dynafs.http.routing.route import Call
@@ -18,31 +23,34 @@ class VersionRoutes:
     """Lists versions and delete markers, a page at a time."""
 
     def __init__(self, services: Services) -> None:
-        self._services, self._history = services, services.history
+        self._history = services.history
         self._rows_max = services.settings.limits.listing_rows_max
 
     async def of_bucket(self, call: Call[str, VersionsQuery, None]) -> web.StreamResponse:
         """List those below a prefix."""
         bucket, query = call.target, call.query
-        await self._services.authorize(call.caller.key, Action.LIST_VERSIONS, bucket, query.prefix)
+        access = call.access.given(listing_facts(query.delimiter, query.limit))
+        await access.require(Action.LIST_VERSIONS, bucket, query.prefix)
         after, limit = resumed(query.cursor, Position()), query.limit or self._rows_max
         if query.latest:
             page = await self._history.list_latest(bucket, query.prefix, query.delimiter, after.path, limit)
         else:
             page = await self._history.list_versions(bucket, query.prefix, query.delimiter, after, limit)
-        return await self._response(call.caller.key, bucket, page)
+        return await self._response(access, bucket, page)
 
     async def of_file(self, call: Call[FileName, HistoryQuery, None]) -> web.StreamResponse:
         """List those of exactly one path."""
+        access = call.access.given(listing_facts("", call.query.limit))
+        await access.require(Action.LIST_VERSIONS, call.target.bucket, call.target.path)
         after = resumed(call.query.cursor, Position())
         page = await self._history.versions_of(call.target, after.version_id, call.query.limit or self._rows_max)
-        return await self._response(call.caller.key, call.target.bucket, page)
+        return await self._response(access, call.target.bucket, page)
 
-    async def _response(self, key: AccessKey, bucket: str, page: VersionListing) -> web.StreamResponse:
+    async def _response(self, access: Access, bucket: str, page: VersionListing) -> web.StreamResponse:
         entries = []
         for one in page.versions:
-            version = one.version
-            lock = await visible_lock(self._services, key, FileName(bucket, one.path), version)
+            version = await as_listed(access, Action.LIST_VERSIONS, bucket, one.path, one.version)
+            lock = await visible_lock(access, FileName(bucket, one.path), version)
             entries.append(VersionEntry(
                 one.path, one.version_id, one.is_latest, one.is_marker, version.size_bytes, version.etag,
                 version.content_type, version.modified_ms, version.user_metadata, version.header_fields, *lock,

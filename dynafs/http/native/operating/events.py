@@ -29,7 +29,7 @@ class EventRoutes:
     """Sends events for as long as their reader stays."""
 
     def __init__(self, services: Services) -> None:
-        self._services, self._changes = services, services.changes
+        self._changes = services.changes
 
     async def stream(self, call: Call[None, EventsQuery, None]) -> web.StreamResponse:
         """Send an event at the beginning, and after each change of what the query names."""
@@ -37,11 +37,11 @@ class EventRoutes:
         name = query.node
         if query.watch == "files":
             name = check_bucket(query.bucket)
-            await self._services.authorize(call.caller.key, Action.READ_BUCKET, name)
+            await call.access.require(Action.READ_BUCKET, name, "")
         elif query.bucket:
             raise RequestInvalid("bucket", "only goes with watch=files")
         else:
-            await self._services.authorize(call.caller.key, Action.INSPECT)
+            await call.access.require(Action.INSPECT)
         event = b"event: change\ndata: " + msgspec.json.encode(Change(query.watch, name)) + b"\n\n"
         with self._changes.watch(query.watch, name) as watcher:
             fields = {"Content-Type": EVENT_STREAM, "Cache-Control": "no-store", "X-Accel-Buffering": "no"}

@@ -2,6 +2,7 @@
 
 from aiohttp import web
 
+from dynafs.access import Action
 from dynafs.api.files import ChunkCopies, FileMetadata
 from dynafs.api.operating.placement import Place, Places
 from dynafs.files import FileName
@@ -28,11 +29,12 @@ class InspectionRoutes:
         services, name, query = self._services, call.target, call.query
         version_id = await wanted_version_id(services, name, query)
         record = await services.gateway.stat(name, QuorumOverride(query.r, None, query.consistency), None, version_id)
+        await call.access.confirm(Action.GET_FILE if version_id is None else Action.GET_VERSION, name, *record.files)
         version = record.files[0]
         holders = await services.inspector.holders(name, version)
         if version_id is not None and version.history is not None and "current" not in holders.values():
             holders = await services.inspector.holders(name.row(version.internal_id), version)
-        retention, legal_hold = await visible_lock(services, call.caller.key, name, version)
+        retention, legal_hold = await visible_lock(call.access, name, version)
         manifest, shown = version.manifest, file_version(version)
         layout = manifest.layout(version.size_bytes) if manifest else Layout(1, ())
         total = layout.chunk_count
@@ -53,7 +55,10 @@ class InspectionRoutes:
 
     async def explain(self, call: Call[FileName, ExplainQuery, None]) -> web.StreamResponse:
         """Explain which node holds what of a file, and what repair does next, whether or not the file exists."""
-        return json_response(await self._services.explainer.explain(call.target, call.query.version_id))
+        version_id = call.query.version_id
+        action = Action.GET_FILE if version_id is None else Action.GET_VERSION
+        await call.access.on_version(version_id).refuse_denied(action, call.target)
+        return json_response(await self._services.explainer.explain(call.target, version_id))
 
     async def locate(self, call: Call[FileName, NoQuery, None]) -> web.StreamResponse:
         """List the nodes of a file's preference list, whether or not the file exists."""

@@ -4,7 +4,6 @@ import msgspec
 from aiohttp import web
 
 from dynafs.access import ANONYMOUS_ID, AccessKey
-from dynafs.access.policy import NO_CONTEXT
 from dynafs.api.policies import AccessQuestion, PolicyDraft, PolicyProblems, PolicyText
 from dynafs.api.policy_problems import problems_of
 from dynafs.catalog.policies import policy_etag
@@ -98,7 +97,7 @@ class CheckRoutes:
     async def of_caller(self, call: Call[None, AccessQuery, None]) -> web.StreamResponse:
         """Show what the caller may do at a path."""
         query = call.query
-        return json_response(await self._check.at(call.caller.key, query.bucket, query.path, NO_CONTEXT))
+        return json_response(await self._check.at(call.caller.key, query.bucket, query.path, call.access.context))
 
     async def _key(self, key_id: str) -> AccessKey:
         if key_id == ANONYMOUS_ID:

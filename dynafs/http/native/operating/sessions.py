@@ -1,17 +1,21 @@
 """Sessions of the console, and signed URLs."""
 
+import asyncio
 import time
+from itertools import compress
 
 import msgspec
 from aiohttp import web
 
-from dynafs.access import Action, Credential, sign_url
+from dynafs.access import Action, BucketRight, Credential, Right, sign_url
+from dynafs.access.rights import names_of
 from dynafs.api.keys import Login, Session, SignedUrl, UrlToSign
 from dynafs.errors import RequestInvalid, Unauthorized
 from dynafs.files import FileName
 from dynafs.files.history.ids import check_version_id
 from dynafs.files.name import check_bucket
 from dynafs.http.access.callers import Caller, Callers
+from dynafs.http.access.permissions import Access
 from dynafs.http.access.session import end_of_session
 from dynafs.http.forwarded import uses_tls
 from dynafs.http.native.queries import SessionQuery
@@ -20,17 +24,28 @@ from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call, PlainCall
 from dynafs.services import Services
 
+#: {right: the actions that stand for it}
+_TYPICAL = {
+    Right.GET: (Action.GET_FILE,),
+    Right.LIST: (Action.LIST_FILES,),
+    Right.READ: (Action.GET_FILE_METADATA, Action.READ_BUCKET),
+    Right.WRITE: (Action.PUT_FILE, Action.DELETE_FILE),
+    Right.PURGE: (Action.DELETE_VERSION,),
+    Right.ADMIN: (Action.DELETE_BUCKET, Action.PUT_LIFECYCLE),
+    Right.CREATE: (Action.CREATE_BUCKET,),
+}
+
 
 class SessionRoutes:
     """Logs the console in and out, and signs URLs for a caller."""
 
     def __init__(self, services: Services) -> None:
-        self._services, self._callers = services, Callers.of(services)
+        self._callers = Callers.of(services)
 
     async def show(self, call: Call[None, SessionQuery, None]) -> web.StreamResponse:
         """Show as which key this request is served."""
-        key, bucket = call.caller.key, call.query.bucket
-        rights = await self._services.bucket_access.rights(key, check_bucket(bucket)) if bucket else ()
+        bucket = call.query.bucket
+        rights = await _rights_in(call.access, check_bucket(bucket)) if bucket else ()
         return json_response(msgspec.structs.replace(self._shown(call.caller), bucket_rights=rights))
 
     async def log_in(self, call: Call[None, NoQuery, Login]) -> web.StreamResponse:
@@ -53,7 +68,9 @@ class SessionRoutes:
             if wanted.method != "GET":
                 raise RequestInvalid("version_id", "a version cannot be overwritten; use the method GET")
             action, query = Action.GET_VERSION, {"version_id": check_version_id(wanted.version_id)}
-        await self._services.authorize(caller.key, action, name.bucket, name.path)
+        # Conditions apply to the request that uses the link, which may come from elsewhere.
+        access = call.access.deferring("aws:", "s3:").on_version(query.get("version_id"))
+        await access.require(action, name.bucket, name.path)
         if not caller.secret:
             raise Unauthorized("signing a URL takes a key: the URL holds as long as its key")
         expires_s = int(time.time()) + wanted.lasts_s
@@ -63,6 +80,15 @@ class SessionRoutes:
     def _shown(self, caller: Caller) -> Session:
         key, needs_key = caller.key, self._callers.needs_key
         return Session(key.id, key.name, needs_key, key.expires_unix_ms, key.grants, key.rights)
+
+
+async def _rights_in(access: Access, bucket: str) -> tuple[BucketRight, ...]:
+    """Return what grants and policies allow at the top of a bucket, which may be missing."""
+
+    async def holds(actions: tuple[Action, ...]) -> bool:
+        return all([await access.allows(one, bucket, None if one.target == "bucket" else "") for one in actions])
+
+    return names_of(frozenset(compress(_TYPICAL, await asyncio.gather(*map(holds, _TYPICAL.values())))))
 
 
 def _is_secure(request: web.BaseRequest) -> bool:

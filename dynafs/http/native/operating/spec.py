@@ -29,7 +29,9 @@ class SpecRoutes:
         done: list[SpecChange] = []
         # The audit log gets the changes instead of the body, which has secrets.
         call.request[DETAILS] = done
-        plan = await self._provisioner.plan(call.body, call.caller.key, prune=call.query.prune)
+        plan = await self._provisioner.plan(
+            call.body, call.caller.key, prune=call.query.prune, context=call.access.context
+        )
         if call.query.dry_run:
             changes = [change for step in plan.steps for change in step.changes]
             return json_response(SpecOutcome(changes, plan.kept, plan.warnings))

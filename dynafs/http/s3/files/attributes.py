@@ -12,7 +12,7 @@ from dynafs.http.s3.documents import Content
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.etags import shown_etag
 from dynafs.http.s3.files.parts import is_multipart, part_checksum, parts_of
-from dynafs.http.s3.versions import version_field
+from dynafs.http.s3.versions import action_on, version_field
 from dynafs.multipart.upload_sessions import PARTS_MAX
 from dynafs.services import Services
 
@@ -27,10 +27,10 @@ class AttributeOperations:
 
     async def attributes(self, call: S3Call) -> web.StreamResponse:
         """Show those attributes of a file that the client names."""
-        if call.version_id is not None:
-            key = call.sender.caller.key
-            await self._services.authorize(key, Action.GET_VERSION_METADATA, call.bucket, call.name.path)
+        action = Action.GET_FILE_ATTRIBUTES if call.version_id is None else Action.GET_VERSION_METADATA
+        await call.access.require(action, call.bucket, call.name.path)
         version = await self._services.gateway.newest(call.name, call.version_id)
+        await call.access.confirm(action_on(Action.GET_FILE, call.version_id), call.name, version)
         checksum = {element_of(field): value for field, value in checksums_of(version).items()}
         found: dict[str, Content] = {
             "ETag": shown_etag(self._services, version).strip('"'), "Checksum": checksum or None,

@@ -17,6 +17,10 @@ from dynafs.files.history.changes import Purge
 from dynafs.files.write_condition import WriteCondition
 from dynafs.gateway import Write
 from dynafs.http.access.audit import DETAILS, PATH_SIZE_MAX, subject_of
+from dynafs.http.access.conditions import (
+    IF_MATCH,
+    present,
+)
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, retry_key_of, write_condition_of, xml_response
 from dynafs.http.s3.documents import Content, Element
@@ -112,7 +116,8 @@ class DeletionOperations:
         try:
             version_id = await named_version(services, call.bucket, given_id)
             action = action_on(Action.DELETE_FILE, version_id)
-            await services.authorize(call.sender.caller.key, action, call.bucket, key)
+            access = call.access.on_version(version_id).given({IF_MATCH: present(entry.get("ETag"))})
+            await access.require(action, call.bucket, key)
             name, wanted = FileName.parse(call.bucket, key), DeleteCondition.by_element(entry)
             if version_id is None:
                 deleted = await self._delete(call, name, wanted)
@@ -146,7 +151,7 @@ class DeletionOperations:
 
     async def _purge(self, call: S3Call, name: FileName, version_id: str, wanted: DeleteCondition) -> Deleted:
         services = self._services
-        bypasses = await bypasses_governance(call, services, name.path)
+        bypasses = await bypasses_governance(call.access.on_version(version_id), name, call.headers)
         try:
             purge = Purge(version_id, bypasses, condition=await self._condition(name, version_id, wanted))
             version = await services.gateway.change(name, purge)

@@ -74,7 +74,7 @@ class MultipartOperations:
         }
         info = BodyInfo(None, attributes.content_type or "", metadata, has_md5_etag=True)
         algorithm = checksum_fields.get("X-Amz-Checksum-Algorithm", "").lower()
-        lock = await given_lock(self._services, call.sender.caller.key, name, call.headers)
+        lock = await given_lock(call.access, name, call.headers)
         upload_id, session = await self._uploads.begin(Write(name, lock=lock), info, algorithm, is_listed=True)
         return xml_response(
             "InitiateMultipartUploadResult", {"Bucket": name.bucket, "Key": name.path, "UploadId": upload_id},
@@ -99,9 +99,9 @@ class MultipartOperations:
         """Make a part of a range of another file; whole chunks do not move."""
         services, source = self._services, await source_of(call, self._services)
         upload_id, session, number = await self._find_for_part(call)
-        with reading_copy_source():
+        async with reading_copy_source(call.access, source):
             version = await services.gateway.newest(source.name, source.version_id)
-        check_source(call, version)
+        await check_source(call, source, version)
         chosen = _copied_range(call.headers.get("X-Amz-Copy-Source-Range"), version.size_bytes)
         algorithm = session.checksum_algorithm if may_checksum_parts(services) else ""
         checksum = await copied_checksum(call, services, source.name, version, chosen, algorithm) if algorithm else {}

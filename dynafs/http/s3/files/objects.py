@@ -6,11 +6,13 @@ from functools import partial
 
 from aiohttp import web
 
+from dynafs.access import Action
 from dynafs.files import FileName, Version
 from dynafs.files.conditions import Validators, needs_contents, select_ranges
 from dynafs.files.ranges import ByteRange
 from dynafs.files.version import CHECKSUM_TYPE_FIELD, HEADER_FIELDS
 from dynafs.gateway import UNCHANGED, Attributes, BodyInfo, CopySource
+from dynafs.http.access.permissions import Access
 from dynafs.http.download import Sender
 from dynafs.http.fields import Headers
 from dynafs.http.plain.ready import ReadyResponse
@@ -42,7 +44,13 @@ from dynafs.http.s3.subresources.lifecycle import expiration_of
 from dynafs.http.s3.subresources.locks import given_lock, lock_fields
 from dynafs.http.s3.subresources.tags import COUNT_HEADER, HEADER, given_field, given_tags, tags_of
 from dynafs.http.s3.unsupported import ENCRYPTION, check_write, encryption_field
-from dynafs.http.s3.versions import SOURCE_VERSION_HEADER, new_version_field, reading_copy_source, version_field
+from dynafs.http.s3.versions import (
+    SOURCE_VERSION_HEADER,
+    action_on,
+    new_version_field,
+    reading_copy_source,
+    version_field,
+)
 from dynafs.multipart.upload_sessions import PARTS_MAX
 from dynafs.services import Services
 
@@ -63,7 +71,7 @@ class ObjectOperations:
         services, name, headers = self._services, call.name, call.headers
         check_write(headers, services.settings.s3)
         await check_file_acl(services, call.bucket, call.headers)
-        lock = await given_lock(services, call.sender.caller.key, name, headers)
+        lock = await given_lock(call.access, name, headers)
         attributes, write = attributes_of(headers), write_of(call, lock=lock)
         metadata = {**(attributes.metadata or {}), **(attributes.header_fields or {}), **given_field(headers)}
         body, pace = call.body(services, metadata)
@@ -81,7 +89,7 @@ class ObjectOperations:
     async def get(self, call: S3Call) -> web.StreamResponse:
         """Send a file, or a range of it, or only its header fields."""
         request, name, now_s = call.request, call.name, time.time()
-        version, fields = await self.find(name, call.sender, call.parsed.query, call.version_id)
+        version, fields = await self.find(call.access, name, call.sender, call.parsed.query, call.version_id)
         current, conditions = Validators(version.etag, version.modified_ms // 1000), read_conditions_of(call)
         if conditions is not None and not needs_contents(conditions, current, now_s):
             return not_modified_response(fields)
@@ -104,15 +112,26 @@ class ObjectOperations:
         return await self._sender.send(request, name, version, [chosen], response)
 
     async def find(
-        self, name: FileName, sender: authentication.Sender, query: Mapping[str, str], version_id: str | None = None
+        self,
+        access: Access,
+        name: FileName,
+        sender: authentication.Sender,
+        query: Mapping[str, str],
+        version_id: str | None = None,
     ) -> tuple[Version, dict[str, str]]:
         """Return a version of a file, and the fields of a response with all of it but its length and checksum."""
         services = self._services
         version = (await services.gateway.stat(name, version_id=version_id)).files[0]
+        reading = action_on(Action.GET_FILE, version_id)
+        await access.confirm(reading, name, version)
         fields = self._fields(version, sender, query)
+        if sender.caller.is_known and (tags := tags_of(version)):
+            counting = action_on(Action.GET_FILE_TAGS, version_id)
+            if await access.includes(reading, counting, name.bucket, name.path, file=version):
+                fields[COUNT_HEADER] = str(len(tags))
         fields |= await version_field(services, name.bucket, version.version_id)
         if version.history is not None:
-            fields |= await lock_fields(services, sender.caller.key, name, version.lock)
+            fields |= lock_fields(await access.visible_lock(name, version))
         if version_id is None:  # the date would be wrong for a noncurrent version
             fields |= await expiration_of(services, name, version.modified_ms)
         return version, fields
@@ -127,8 +146,6 @@ class ObjectOperations:
             **version.fields_in(HEADER_FIELDS),
             **{META_PREFIX + name: encoded(value) for name, value in version.user_metadata.items()},
         }
-        if sender.caller.is_known and (tags := tags_of(version)):
-            fields[COUNT_HEADER] = str(len(tags))
         for name, field in OVERRIDES.items() if query else ():
             if (value := query.get(name)) is not None:
                 if not sender.is_signed:
@@ -157,16 +174,16 @@ class ObjectOperations:
                 "This copy request is illegal because it is trying to copy an object to itself without changing the "
                 "object's metadata, storage class, website redirect location or encryption attributes.",
             )
-        lock = await given_lock(services, call.sender.caller.key, name, headers)
+        lock = await given_lock(call.access, name, headers)
         write = write_of(call, headers["X-Amz-Copy-Source"], lock=lock)
         given = attributes_of(headers) if directive == "REPLACE" else UNCHANGED
         if has_new_tags:
             given = given._replace(tags=given_tags(headers))
-        attributes = partial(self._copy_attributes, call, source.name, given)
-        if is_in_place and write.condition is None:
-            copied = await written(services.gateway.amend(name, attributes, lock), name)
-        else:
-            with reading_copy_source():
+        attributes = partial(self._copy_attributes, call, source, given)
+        async with reading_copy_source(call.access, source):
+            if is_in_place and write.condition is None:
+                copied = await written(services.gateway.amend(name, attributes, lock), name)
+            else:
                 copied = await written(services.gateway.copy(source, write, attributes), name)
         version = copied.receipt.version
         fields = await version_field(services, source.name.bucket, copied.source_version_id, SOURCE_VERSION_HEADER)
@@ -179,14 +196,18 @@ class ObjectOperations:
             headers={**fields, **self._encrypted},
         )  # fmt: skip
 
-    async def _copy_attributes(self, call: S3Call, source: FileName, given: Attributes, version: Version) -> Attributes:
+    async def _copy_attributes(
+        self, call: S3Call, source: CopySource, given: Attributes, version: Version
+    ) -> Attributes:
         """Return the attributes of a copy of this version. Raises PreconditionFailed if it is not to be copied."""
-        check_source(call, version)
+        await check_source(call, source, version)
+        if given.tags is None:
+            await call.access.check_copied_tags(source.name, version, call.name)
         algorithm = call.headers.get("X-Amz-Checksum-Algorithm", "").lower()
         if not algorithm:
             return given
         whole = ByteRange(0, version.size_bytes)
-        checksum = await copied_checksum(call, self._services, source, version, whole, algorithm)
+        checksum = await copied_checksum(call, self._services, source.name, version, whole, algorithm)
         return given._replace(checksum={**checksum, CHECKSUM_TYPE_FIELD: "FULL_OBJECT"})
 
 

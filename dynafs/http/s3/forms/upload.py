@@ -17,6 +17,11 @@ from dynafs.files.version import TAGS_FIELD
 from dynafs.gateway import BodyInfo, Replaces, Write
 from dynafs.http.access.audit import DETAILS, subject_of
 from dynafs.http.access.callers import Caller, Callers, share_of
+from dynafs.http.access.conditions import (
+    REQUEST_TAG,
+    tag_facts,
+)
+from dynafs.http.access.permissions import Access
 from dynafs.http.connections.pace import Pace
 from dynafs.http.exchange import Exchange
 from dynafs.http.fields import Headers
@@ -31,6 +36,7 @@ from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.forms.fields import FormClaim, SentForm
 from dynafs.http.s3.forms.policy import Policy
 from dynafs.http.s3.parsing import S3Request
+from dynafs.http.s3.permissions import access_of, signature_facts
 from dynafs.http.s3.subresources.acl import HEADER as ACL_HEADER
 from dynafs.http.s3.subresources.acl import check_file_acl
 from dynafs.http.s3.subresources.locks import given_lock
@@ -77,7 +83,11 @@ class FormUploads:
         claim = FormClaim.of(fields)
         caller = await self._caller_of(claim)
         self._exchange.admit(request, caller)
-        await self._services.authorize(caller.key, Action.PUT_FILE, parsed.bucket, fields.get("key"))
+        headers = CIMultiDict({ACL_HEADER if field == "acl" else field: value for field, value in fields.items()})
+        access = access_of(self._services, caller, request.client.address, parsed, "PostObject", headers)
+        if claim is not None:
+            access = access.given(signature_facts("POST", is_old=claim.scope is None))
+        await access.deferring(REQUEST_TAG).require(Action.PUT_FILE, parsed.bucket, fields.get("key"))
         policy = ANY_FORM
         if claim is not None:
             policy = Policy.of(claim.policy)
@@ -85,8 +95,7 @@ class FormUploads:
         if not fields.get("key"):
             raise S3Error("InvalidArgument", "Bucket POST must contain a field named 'key', before the file")
         name = FileName.parse(parsed.bucket, fields["key"])
-        headers = CIMultiDict({ACL_HEADER if field == "acl" else field: value for field, value in fields.items()})
-        receipt = await self._store(caller, name, headers, sized(form.pieces(), policy), pace)
+        receipt = await self._store(access, name, headers, sized(form.pieces(), policy), pace)
         request[DETAILS] = [stored_file(name, receipt)]
         return _response(request, parsed, fields, receipt.version, encryption_field(self._services.settings.s3))
 
@@ -100,17 +109,21 @@ class FormUploads:
         return caller
 
     async def _store(
-        self, caller: Caller, name: FileName, headers: Headers, contents: AsyncIterator[bytes], pace: Pace
+        self, access: Access, name: FileName, headers: Headers, contents: AsyncIterator[bytes], pace: Pace
     ) -> Receipt:
         services = self._services
         for field in headers:
             if instead := next((hint for start, hint in _REFUSED.items() if field.startswith(start)), None):
                 raise NotSupported(f"the field {field[:100]} is not supported in forms; {instead}", field=field[:100])
+        tags = _tags_in(headers)
+        access = access.given(tag_facts(tags.get(TAGS_FIELD, "")))
+        for action in (Action.PUT_FILE, Action.PUT_FILE_TAGS) if tags else (Action.PUT_FILE,):
+            await access.require(action, name.bucket, name.path)
         check_write(headers, services.settings.s3)
         await check_file_acl(services, name.bucket, headers)
         attributes, condition = attributes_of(headers), write_condition_of(headers)
-        metadata = {**(attributes.metadata or {}), **(attributes.header_fields or {}), **_tags_in(headers)}
-        lock = await given_lock(services, caller.key, name, headers)
+        metadata = {**(attributes.metadata or {}), **(attributes.header_fields or {}), **tags}
+        lock = await given_lock(access, name, headers)
         write = Write(name, condition, replaces=Replaces.CURRENT, lock=lock)
         info = BodyInfo(None, attributes.content_type or "", metadata, client=pace, has_md5_etag=True)
         return (await written(services.gateway.put(write, info, checked(contents, headers, metadata)), name)).receipt

@@ -4,16 +4,15 @@ import re
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 
-from dynafs.access import AccessKey, Action
+from dynafs.access import Action
 from dynafs.files import FileName
 from dynafs.files.history.locks import NO_LOCK, Lock, Retention
 from dynafs.files.versioning import DefaultRetention, RetentionMode
+from dynafs.http.access.permissions import Access
 from dynafs.http.fields import Headers
-from dynafs.http.s3.call import S3Call, is_allowed
 from dynafs.http.s3.documents import Element
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.unsupported import LOCK_HEADERS
-from dynafs.services import Services
 
 _MODE_HEADER, _UNTIL_HEADER, _HOLD_HEADER = LOCK_HEADERS
 _MODES = {mode.name: mode for mode in RetentionMode}
@@ -21,34 +20,39 @@ _EPOCH, _MILLISECOND = datetime.fromtimestamp(0, UTC), timedelta(milliseconds=1)
 _INTEGER = re.compile("-?[0-9]{1,10}")
 
 
-async def given_lock(services: Services, key: AccessKey, name: FileName, headers: Headers) -> Lock:
-    """Return the lock that a write asks for, if the key may set it. Raises S3Error, Forbidden, Unauthorized."""
+def lock_in(headers: Headers) -> Lock:
+    """Return the lock that a write asks for. Raises S3Error."""
     mode, until, hold = map(headers.get, LOCK_HEADERS)
     if mode is None and until is None and hold is None:
         return NO_LOCK
-    if retention := _retention(mode, until, "InvalidArgument"):
-        await services.authorize(key, Action.PUT_RETENTION, name.bucket, name.path)
-    if hold is None:
-        return Lock(retention)
-    await services.authorize(key, Action.PUT_LEGAL_HOLD, name.bucket, name.path)
-    return Lock(retention, _is_held(hold, "InvalidArgument"))
+    return Lock(_retention(mode, until, "InvalidArgument"), None if hold is None else _is_held(hold, "InvalidArgument"))
 
 
-async def lock_fields(services: Services, key: AccessKey, name: FileName, lock: Lock) -> dict[str, str]:
-    """Return the headers for those parts of a lock that the key may read."""
+async def given_lock(access: Access, name: FileName, headers: Headers) -> Lock:
+    """Return the lock that a write asks for, if the caller may set it. Raises S3Error, Forbidden, Unauthorized."""
+    lock = lock_in(headers)
+    if lock.retention is not None:
+        await access.require(Action.PUT_RETENTION, name.bucket, name.path)
+    if lock.legal_hold is not None:
+        await access.require(Action.PUT_LEGAL_HOLD, name.bucket, name.path)
+    return lock
+
+
+def lock_fields(lock: Lock) -> dict[str, str]:
+    """Return the headers that show a lock."""
     fields = {}
-    if lock.retention is not None and await is_allowed(services, key, Action.GET_RETENTION, name.bucket, name.path):
+    if lock.retention is not None:
         fields = {_MODE_HEADER: lock.retention.mode.name, _UNTIL_HEADER: shown_date(lock.retention)}
-    if lock.legal_hold is not None and await is_allowed(services, key, Action.GET_LEGAL_HOLD, name.bucket, name.path):
+    if lock.legal_hold is not None:
         fields[_HOLD_HEADER] = shown_hold(lock)
     return fields
 
 
-async def bypasses_governance(call: S3Call, services: Services, path: str) -> bool:
+async def bypasses_governance(access: Access, name: FileName, headers: Headers) -> bool:
     """Return whether a request asks to bypass governance, and may. Some tools always ask, so a missing right matters
     only once a retention is in the way."""
-    is_asked = call.headers.get("X-Amz-Bypass-Governance-Retention", "").lower() == "true"
-    return is_asked and await call.may(services, Action.BYPASS_GOVERNANCE, path)
+    is_asked = headers.get("X-Amz-Bypass-Governance-Retention", "").lower() == "true"
+    return is_asked and await access.allows(Action.BYPASS_GOVERNANCE, name.bucket, name.path)
 
 
 def shown_date(retention: Retention) -> str:

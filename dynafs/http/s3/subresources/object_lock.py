@@ -7,6 +7,9 @@ from dynafs.errors import LockNotEnabled
 from dynafs.files.history.changes import SetLegalHold, SetRetention
 from dynafs.files.history.locks import Lock
 from dynafs.http.access.audit import DETAILS
+from dynafs.http.access.conditions import (
+    lock_facts,
+)
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.subresources import locks
@@ -50,7 +53,9 @@ class LockOperations:
         """Set, extend, shorten or remove the retention of a version."""
         await self._check_enabled(call.bucket)
         retention = locks.retention_in(await call.document(self._services, "Retention"))
-        bypasses = await locks.bypasses_governance(call, self._services, call.name.path)
+        access = call.access.given(lock_facts(Lock(retention)))
+        await access.require(Action.PUT_RETENTION, call.bucket, call.name.path)
+        bypasses = await locks.bypasses_governance(access, call.name, call.headers)
         call.request[DETAILS] = {"retention": retention, "bypass_governance": bypasses}
         return await self._change(call, SetRetention(call.version_id, retention, bypasses))
 
@@ -66,8 +71,8 @@ class LockOperations:
         await self._check_enabled(call.bucket)
         is_on = locks.hold_in(await call.document(self._services, "LegalHold"))
         call.request[DETAILS] = {"legal_hold": is_on}
-        if not is_on:
-            await self._services.authorize(call.sender.caller.key, Action.LIFT_LEGAL_HOLD, call.bucket, call.name.path)
+        action = Action.PUT_LEGAL_HOLD if is_on else Action.LIFT_LEGAL_HOLD
+        await call.access.given(lock_facts(Lock(None, is_on))).require(action, call.bucket, call.name.path)
         return await self._change(call, SetLegalHold(call.version_id, is_on))
 
     async def _check_enabled(self, bucket: str) -> None:

@@ -2,14 +2,18 @@
 
 from aiohttp import web
 
+from dynafs.access import Action
 from dynafs.errors import OutcomeUnknown, PreconditionFailed
 from dynafs.files.history.changes import SetTags
 from dynafs.files.tags import BUCKET_TAGS_MAX, FILE_TAGS_MAX, SETTING, decoded_tags
+from dynafs.http.access.conditions import (
+    tag_facts,
+)
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.subresources.tags import tag_set, tags_in, tags_of
-from dynafs.http.s3.versions import refusing_current_marker, version_field
+from dynafs.http.s3.versions import action_on, refusing_current_marker, version_field
 from dynafs.services import Services
 
 
@@ -23,12 +27,15 @@ class TaggingOperations:
         """Show the tags of a file."""
         with refusing_current_marker():
             version = await self._services.gateway.newest(call.name, call.version_id)
+        await call.access.confirm(action_on(Action.GET_FILE_TAGS, call.version_id), call.name, version)
         fields = await version_field(self._services, call.bucket, version.version_id)
         return xml_response("Tagging", tag_set(tags_of(version)), headers=fields)
 
     async def replace(self, call: S3Call) -> web.StreamResponse:
         """Replace the tags of a file."""
         tags = tags_in(await call.document(self._services, "Tagging"), FILE_TAGS_MAX)
+        action = action_on(Action.PUT_FILE_TAGS, call.version_id)
+        await call.access.given(tag_facts(tags)).require(action, call.bucket, call.name.path)
         return web.Response(headers=await self._store(call, tags))
 
     async def remove(self, call: S3Call) -> web.StreamResponse:

@@ -1,0 +1,86 @@
+"""The values that both APIs supply for the conditions of policies. Pure.
+
+A value describes what the node will do, not what the client has sent: a header that the operation ignores must not
+satisfy a condition, and another spelling of a value must not escape one.
+"""
+
+from collections.abc import Mapping, Sequence
+from datetime import UTC
+
+from dynafs.api.times import iso_time
+from dynafs.config import HttpSettings
+from dynafs.files import FileName
+from dynafs.files.history.locks import UNTIL_MS_MAX, Lock
+from dynafs.files.tags import decoded_tags
+from dynafs.http.access.proxies import is_secure, source_address
+from dynafs.http.fields import Headers, items_of
+
+#: Empty if the request has no value; None if a later step checks it.
+Values = Sequence[str] | None
+#: {condition key in lower case: its values}
+Facts = Mapping[str, Values]
+
+VERSION_ID, COPY_SOURCE, DIRECTIVE = "s3:versionid", "s3:x-amz-copy-source", "s3:x-amz-metadata-directive"
+IF_MATCH, IF_NONE_MATCH = PRECONDITIONS = ("s3:if-match", "s3:if-none-match")
+AUTH_TYPE = "s3:authtype"
+#: Prefixes of several keys.
+REQUEST_TAG, METADATA = "s3:requestobjecttag", "s3:x-amz-meta-"
+
+
+def present(value: str | None) -> Sequence[str]:
+    """Return the values of an optional field."""
+    return (value,) if value else ()
+
+
+def client_values(settings: HttpSettings, peer: str, headers: Headers, name: str) -> Values:
+    """Look up a key that describes the client. Raises RequestInvalid."""
+    match name:
+        case "aws:sourceip":
+            return (source_address(settings, peer, headers),)
+        case "aws:securetransport":
+            return ("true" if is_secure(settings, peer, headers) else "false",)
+        case "aws:referer":
+            return present(headers.get("Referer"))
+        case "aws:useragent":
+            return present(headers.get("User-Agent"))
+    return ()
+
+
+def precondition_facts(headers: Headers) -> Facts:
+    """Describe a conditional write. If-None-Match counts only as `*`: with an ETag it prevents no overwrite."""
+    return {
+        IF_MATCH: items_of(headers, "If-Match"),
+        IF_NONE_MATCH: ("*",) if items_of(headers, "If-None-Match") == ["*"] else (),
+    }
+
+
+def listing_facts(delimiter: str, limit: int | None) -> Facts:
+    """Describe a listing. limit: None unless the client has named one."""
+    return {"s3:delimiter": present(delimiter), "s3:max-keys": () if limit is None else (str(limit),)}
+
+
+def copy_facts(source: FileName, *, replaces_metadata: bool) -> Facts:
+    """Describe a copy."""
+    return {COPY_SOURCE: (str(source),), DIRECTIVE: ("REPLACE" if replaces_metadata else "COPY",)}
+
+
+def metadata_facts(metadata: Mapping[str, str]) -> Facts:
+    """Describe the user metadata that a request stores."""
+    return {METADATA + name.lower(): (value,) for name, value in metadata.items()}
+
+
+def tag_facts(stored: str) -> Facts:
+    """Describe the tags that a request stores."""
+    tags = decoded_tags(stored)
+    return {f"{REQUEST_TAG}keys": tuple(tags), **{f"{REQUEST_TAG}/{name}": (value,) for name, value in tags.items()}}
+
+
+def lock_facts(lock: Lock) -> Facts:
+    """Describe the retention and the legal hold that a request sets."""
+    retention, hold = lock.retention, lock.legal_hold
+    until_ms = 0 if retention is None else min(max(retention.until_ms, 0), UNTIL_MS_MAX)  # validated later
+    return {
+        "s3:object-lock-mode": () if retention is None else (retention.mode.name,),
+        "s3:object-lock-retain-until-date": () if retention is None else (iso_time(until_ms, UTC),),
+        "s3:object-lock-legal-hold": () if hold is None else ("ON" if hold else "OFF",),
+    }

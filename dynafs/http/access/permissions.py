@@ -1,0 +1,145 @@
+"""What one request may do: the authorizer, bound to the request's key and context. Handlers ask nothing else."""
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from typing import NamedTuple
+
+from dynafs.access import AccessKey, Action
+from dynafs.access.policy import Decision, RequestContext
+from dynafs.errors import DynafsError, Forbidden, NameInvalid, NotFound, Unauthorized
+from dynafs.files import FileName, Version
+from dynafs.files.history.ids import NULL_ID
+from dynafs.files.history.locks import Lock
+from dynafs.files.version import TAGS_FIELD
+from dynafs.http.access.conditions import VERSION_ID, Facts, present, tag_facts
+from dynafs.services import Services
+
+_BY_POLICY = ("key_policy", "bucket_policy")
+_READS = (Action.GET_FILE, Action.GET_FILE_METADATA)
+
+
+class Access(NamedTuple):
+    """The permissions of one request. Arguments and errors are those of `Authorizer.authorize`."""
+
+    services: Services
+    key: AccessKey
+    context: RequestContext
+
+    def given(self, facts: Facts) -> "Access":
+        """Return the same with further values for conditions."""
+        context = self.context
+        return Access(self.services, self.key, lambda name: facts[name] if name in facts else context(name))
+
+    def deferring(self, *prefixes: str) -> "Access":
+        """Return the same for an early check. A later one must supply the condition keys with these prefixes."""
+        context = self.context
+        return Access(self.services, self.key, lambda name: None if name.startswith(prefixes) else context(name))
+
+    def on_version(self, version_id: str | None) -> "Access":
+        """Return the same for a version; None stands for the file itself."""
+        return self.given({VERSION_ID: present(version_id)})
+
+    async def require(
+        self, action: Action, bucket: str = "", path: str | None = None, *, file: Version | None = None
+    ) -> None:
+        """Raise Forbidden or Unauthorized unless the action is allowed."""
+        await self.services.authorize(self.key, action, bucket, path, self._context_of(action, file), file=file)
+
+    async def allows(
+        self, action: Action, bucket: str, path: str | None = None, *, file: Version | None = None
+    ) -> bool:
+        """Return whether the action is allowed."""
+        return (await self._decide(action, bucket, path, file)).is_allowed
+
+    async def has_policies(self, bucket: str) -> bool:
+        """Return whether a policy applies. If none does, checks of each file can be skipped."""
+        return bool(await self.services.authorizer.policies(self.key, bucket))
+
+    async def refuse_denied(self, action: Action, name: FileName, file: Version | None = None) -> None:
+        """Raise like `require` if a statement denies an action that needs no Allow here."""
+        if _is_denied(await self._decide(action, name.bucket, name.path, file)):
+            await self.require(action, name.bucket, name.path, file=file)
+
+    async def includes(
+        self, done: Action, extra: Action, bucket: str, path: str | None = None, *, file: Version | None = None
+    ) -> bool:
+        """Return whether an authorized action may have a side effect for which Amazon asks a further permission.
+
+        A grant includes it unless a statement denies it. A policy has to name it.
+        """
+        if not await self.has_policies(bucket):
+            return True
+        decision = await self._decide(extra, bucket, None if extra.target == "bucket" else path, file)
+        if decision.is_allowed or _is_denied(decision):
+            return decision.is_allowed
+        decision = await self._decide(done, bucket, path, file)
+        return decision.is_allowed and decision.source not in _BY_POLICY
+
+    async def may_create_bucket(self, name: FileName) -> bool:
+        """Return whether an authorized write is to create its bucket if that is missing."""
+        if not await self.has_policies(name.bucket):
+            return True
+        is_known = self.services.buckets.cached_versioning(name.bucket) is not None
+        return not is_known and await self.includes(Action.PUT_FILE, Action.CREATE_BUCKET, name.bucket, name.path)
+
+    async def confirm(self, action: Action, name: FileName, *versions: Version) -> None:
+        """Authorize a read again, for the versions that it has found. They need not be the one whose tags were checked:
+        the file may have been replaced since, have siblings, or be chosen by a time."""
+        for policy in await self.services.authorizer.policies(self.key, name.bucket):
+            if policy.reads_file_tags or action not in _READS:
+                for version in versions:
+                    await self.require(action, name.bucket, name.path, file=version)
+                return
+
+    async def visible_lock(self, name: FileName, version: Version) -> Lock:
+        """Return those parts of a version's lock that may be read."""
+        retention, hold = version.lock.retention, version.lock.legal_hold
+        if retention is not None and not await self.allows(Action.GET_RETENTION, name.bucket, name.path, file=version):
+            retention = None
+        if hold is not None and not await self.allows(Action.GET_LEGAL_HOLD, name.bucket, name.path, file=version):
+            hold = None
+        return Lock(retention, hold)
+
+    async def check_copied_tags(self, source: FileName, version: Version, target: FileName) -> None:
+        """Refuse a copy if a statement denies reading or storing the tags that it inherits."""
+        if tags := version.metadata.get(TAGS_FIELD):
+            await self.refuse_denied(Action.GET_FILE_TAGS, source, version)
+            for action in (Action.PUT_FILE, Action.PUT_FILE_TAGS):
+                await self.given(tag_facts(tags)).refuse_denied(action, target)
+
+    async def check_absence(self, error: DynafsError, action: Action, bucket: str, path: str) -> None:
+        """Raise another error for a failed read where policies call for it. As on Amazon, it is the permission to list
+        a name that shows whether the file exists, not the permission to get it."""
+        if action not in _READS:
+            return
+        if isinstance(error, NotFound) and error.evidence["what"] == "file":
+            if not await self.includes(action, Action.LIST_FILES, bucket, path):
+                await self.require(Action.LIST_FILES, bucket, path)
+        elif isinstance(error, Forbidden | Unauthorized) and await self.has_policies(bucket):
+            listing = await self._decide(Action.LIST_FILES, bucket, path)
+            is_listed = listing.is_allowed and listing.source in _BY_POLICY
+            if is_listed and not _is_denied(await self._decide(action, bucket, path)):
+                with suppress(NameInvalid):
+                    await self.services.gateway.stat(FileName.parse(bucket, path))
+
+    @asynccontextmanager
+    async def reading(self, action: Action, name: FileName) -> AsyncIterator[None]:
+        """Apply `check_absence` to a block that reads another file than the one in the request's URL."""
+        try:
+            yield
+        except NotFound as error:
+            await self.check_absence(error, action, name.bucket, name.path)
+            raise
+
+    async def _decide(self, action: Action, bucket: str, path: str | None, file: Version | None = None) -> Decision:
+        context = self._context_of(action, file)
+        return await self.services.authorizer.decide(self.key, action, bucket, path, context, file=file)
+
+    def _context_of(self, action: Action, file: Version | None) -> RequestContext:
+        if file is None or "ObjectVersion" not in action.permission:
+            return self.context
+        return self.on_version(file.version_id or NULL_ID).context
+
+
+def _is_denied(decision: Decision) -> bool:
+    return not decision.is_allowed and decision.source in _BY_POLICY

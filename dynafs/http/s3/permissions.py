@@ -1,0 +1,109 @@
+"""S3 requests as policies see them."""
+
+from collections.abc import Mapping
+
+from dynafs.http.access import conditions
+from dynafs.http.access.callers import Caller
+from dynafs.http.access.conditions import (
+    COPY_SOURCE,
+    DIRECTIVE,
+    METADATA,
+    PRECONDITIONS,
+    REQUEST_TAG,
+    Facts,
+    Values,
+    present,
+)
+from dynafs.http.access.permissions import Access
+from dynafs.http.fields import Headers
+from dynafs.http.s3.call import attributes_of, copy_source_in, number_in
+from dynafs.http.s3.parsing import S3Request, Scheme
+from dynafs.http.s3.signature import ALGORITHM, UNSIGNED
+from dynafs.http.s3.subresources.locks import lock_in
+from dynafs.http.s3.subresources.tags import given_tags
+from dynafs.services import Services
+
+_LOCK = "s3:object-lock-"
+_CREATIONS = ("PutObject", "PostObject", "CopyObject", "CreateMultipartUpload")
+#: What CreateMultipartUpload has settled for the whole upload.
+_SETTLED = (
+    REQUEST_TAG, _LOCK, DIRECTIVE, "s3:x-amz-acl", "s3:x-amz-grant-", "s3:x-amz-server-side-", "s3:x-amz-storage-class",
+    "s3:x-amz-website-", METADATA,
+)  # fmt: skip
+#: {operation: prefixes of condition keys that its handler checks with the body, or another request of the upload does}
+CHECKED_ELSEWHERE: Mapping[str, tuple[str, ...]] = {
+    "CreateMultipartUpload": (*PRECONDITIONS, COPY_SOURCE),
+    "UploadPart": (*PRECONDITIONS, *_SETTLED),
+    "UploadPartCopy": (*PRECONDITIONS, *_SETTLED),
+    "CompleteMultipartUpload": (COPY_SOURCE, *_SETTLED),
+    "DeleteObjects": (*PRECONDITIONS, conditions.VERSION_ID),
+    "PutObjectTagging": (REQUEST_TAG,),
+    "PutObjectRetention": (_LOCK,),
+    "PutObjectLegalHold": (_LOCK,),
+}
+
+
+def signature_facts(place: str, *, is_old: bool) -> Facts:
+    """Describe a signature. is_old: of version 2."""
+    return {conditions.AUTH_TYPE: (place,), "s3:signatureversion": ("AWS" if is_old else ALGORITHM,)}
+
+
+_SIGNATURES: Mapping[Scheme, Facts] = {
+    Scheme.NONE: {},
+    Scheme.V4_HEADER: signature_facts("REST-HEADER", is_old=False),
+    Scheme.V4_QUERY: signature_facts("REST-QUERY-STRING", is_old=False),
+    Scheme.V2_HEADER: signature_facts("REST-HEADER", is_old=True),
+    Scheme.V2_QUERY: signature_facts("REST-QUERY-STRING", is_old=True),
+}
+
+
+def access_of(
+    services: Services, caller: Caller, peer: str, request: S3Request, operation: str, form: Headers | None = None
+) -> Access:
+    """Return the permissions of a request. form: its fields, which take the place of the x-amz-* headers."""
+
+    def context(name: str) -> Values:
+        if name.startswith("aws:"):
+            return conditions.client_values(services.settings.http, peer, request.headers, name)
+        described = request if form is None else request._replace(headers=form, scheme=Scheme.NONE)
+        return _facts_with(name, described, operation).get(name, ())
+
+    return Access(services, caller.key, context)
+
+
+def _facts_with(name: str, request: S3Request, operation: str) -> Facts:
+    """Return the group of values that has a condition key. Raises S3Error for a malformed one."""
+    headers, query = request.headers, request.query
+    if name.startswith(METADATA):
+        is_stored = _is_stored("Metadata", headers, operation)
+        return conditions.metadata_facts(attributes_of(headers).metadata or {}) if is_stored else {}
+    if name.startswith("s3:x-amz-"):
+        return {name: present(_header(name, headers, operation))}
+    if name in PRECONDITIONS:
+        return conditions.precondition_facts(headers)
+    if name.startswith(_LOCK) and operation in _CREATIONS:
+        return conditions.lock_facts(lock_in(headers))
+    if name.startswith(REQUEST_TAG) and sets_tags(headers, operation):
+        return conditions.tag_facts(given_tags(headers))
+    limit = number_in(query, "max-keys", 0, 1 << 31) if query.get("max-keys") else None
+    return {**_SIGNATURES[request.scheme], **conditions.listing_facts(query.get("delimiter", ""), limit)}
+
+
+def _header(name: str, headers: Headers, operation: str) -> str | None:
+    value = headers.get(name.removeprefix("s3:"))
+    if name == COPY_SOURCE:
+        return "/".join(copy_source_in(headers)[:2]) if operation in ("CopyObject", "UploadPartCopy") else None
+    if name == DIRECTIVE:
+        return value and value.upper()
+    return (value or UNSIGNED) if name == "s3:x-amz-content-sha256" else value
+
+
+def sets_tags(headers: Headers, operation: str) -> bool:
+    """Return whether an operation stores the tags in its header."""
+    return bool(headers.get("X-Amz-Tagging")) and _is_stored("Tagging", headers, operation)
+
+
+def _is_stored(what: str, headers: Headers, operation: str) -> bool:
+    if operation == "CopyObject":
+        return headers.get(f"X-Amz-{what}-Directive", "").upper() == "REPLACE"
+    return operation in _CREATIONS

@@ -1,0 +1,220 @@
+"""Every route of both APIs is classified here, and a Deny of its permission refuses it.
+
+The tables are written by hand, so that a new route fails a test until someone has decided what policies mean for it.
+"""
+
+import json
+from string import Template
+
+import pytest
+import pytest_asyncio
+from aiohttp import ClientSession, FormData
+
+from dynafs.http.native.route_table import ROUTES
+from dynafs.http.s3.router import OPERATIONS
+from tests.contract.deployment import deploy
+from tests.contract.policies import document, on_path, statement
+from tests.contract.write_requests import native
+from tests.support.history import moment
+from tools.bench.s3_requests import Signer
+
+pytestmark = pytest.mark.asyncio(loop_scope="module")
+
+NAMED = {"bucket": "$bucket", "path": "dir/file"}
+COPY = {"from_bucket": "$bucket", "from_path": "dir/file", "to_bucket": "$bucket", "to_path": "copy"}
+RESTORE = {"at": "$then", "path": "dir"}
+READS = [("GetObject", ""), ("GetObjectVersion", "version_id=$version"), ("GetObjectVersion", "at=$then")]
+#: {route: [(permission, query or JSON body)]}
+NATIVE = {
+    "GET /v1/files/{bucket}/{path}": READS,
+    "HEAD /v1/files/{bucket}/{path}": READS,
+    "GET /v1/metadata/{bucket}/{path}": READS,
+    "GET /v1/explain/{bucket}/{path}": READS[:2],
+    "GET /v1/chunks/{id}": READS[:1],
+    "HEAD /v1/chunks/{id}": [("GetObjectVersion", "")],
+    "GET /v1/archives/{bucket}": [
+        ("GetObject", "prefix=dir/"), ("GetObjectVersion", "prefix=dir/&at=$then"), ("ListBucket", "prefix=dir/"),
+        ("ListBucketVersions", "prefix=dir/&at=$then"),
+    ],
+    "GET /v1/files/{bucket}": [("ListBucket", "prefix=dir/"), ("ListBucketVersions", "prefix=dir/&at=$then")],
+    "GET /v1/versions/{bucket}": [("ListBucketVersions", "prefix=dir/")],
+    "GET /v1/versions/{bucket}/{path}": [("ListBucketVersions", "")],
+    "POST /v1/restores/{bucket}": [(one, RESTORE) for one in ("ListBucketVersions", "GetObjectVersion", "PutObject")],
+    "PUT /v1/files/{bucket}/{path}": [("PutObject", "")],
+    "POST /v1/files/{bucket}": [("PutObject", "")],
+    "POST /v1/files/{bucket}/{path}": [("PutObject", "")],
+    "DELETE /v1/files/{bucket}/{path}": [
+        ("DeleteObject", ""), ("DeleteObjectVersion", "version_id=null"),
+        ("BypassGovernanceRetention", "version_id=null&bypass_governance=true"),
+    ],
+    "POST /v1/copies": [
+        ("GetObject", COPY), ("GetObjectVersion", {**COPY, "from_version_id": "$version"}),
+        ("PutObject", {**COPY, "to_path": "dir/file"}), ("DeleteObject", {**COPY, "is_move": True}),
+    ],
+    "POST /v1/uploads": [("PutObject", NAMED)],
+    "GET /v1/uploads/{upload}": [("ListMultipartUploadParts", "")],
+    "DELETE /v1/uploads/{upload}": [("AbortMultipartUpload", "")],
+    "PUT /v1/uploads/{upload}/parts/{number}": [("PutObject", "")],
+    "POST /v1/uploads/{upload}/complete": [("PutObject", "")],
+    "POST /v1/signed-urls": [("GetObject", {**NAMED, "lasts_s": 9})],
+    "PUT /v1/retention/{bucket}/{path}": [("PutObjectRetention", {"retention": None})],
+    "PUT /v1/legal-holds/{bucket}/{path}": [("PutObjectLegalHold", {"legal_hold": False})],
+}  # fmt: skip
+#: {route: permission on the whole bucket}
+NATIVE_BUCKETS = {
+    "GET /v1/files": "ListAllMyBuckets",
+    "GET /v1/buckets": "ListAllMyBuckets",
+    "GET /v1/events": "ListBucket",
+    "GET /v1/buckets/{bucket}": "ListBucket",
+    "PUT /v1/buckets/{bucket}": "CreateBucket",
+    "DELETE /v1/buckets/{bucket}": "DeleteBucket",
+    "GET /v1/buckets/{bucket}/lifecycle": "GetLifecycleConfiguration",
+    "PUT /v1/buckets/{bucket}/lifecycle": "PutLifecycleConfiguration",
+    "GET /v1/buckets/{bucket}/cors": "GetBucketCORS",
+    "PUT /v1/buckets/{bucket}/cors": "PutBucketCORS",
+    "GET /v1/buckets/{bucket}/versioning": "GetBucketVersioning",
+    "PUT /v1/buckets/{bucket}/versioning": "PutBucketVersioning",
+    "PUT /v1/buckets/{bucket}/object-lock": "PutBucketObjectLockConfiguration",
+    "GET /v1/buckets/{bucket}/policy": "GetBucketPolicy",
+    "PUT /v1/buckets/{bucket}/policy": "PutBucketPolicy",
+    "DELETE /v1/buckets/{bucket}/policy": "DeleteBucketPolicy",
+}
+#: They show no file: only the node, the caller's own rights, or the receipt of its own write.
+WITHOUT_FILES = {
+    "GET /healthz", "GET /readyz", "GET /openapi.json", "GET /v1/ring/owners", "GET /v1/session", "POST /v1/session",
+    "DELETE /v1/session", "GET /v1/session/access", "POST /v1/policies/validate", "GET /v1/outcomes/{request_key}",
+}  # fmt: skip
+#: They take a right in the cluster, which policies neither give nor take.
+FOR_OPERATORS = {
+    "PUT /v1/buckets/{bucket}/quota", "GET /v1/ring/locate/{bucket}/{path}", "GET /v1/ring", "GET /v1/ring/status",
+    "GET /v1/ring/history", "GET /v1/ring/plan", "GET /v1/ring/transfers", "POST /v1/ring/stage", "POST /v1/ring/clear",
+    "POST /v1/ring/commit", "POST /v1/ring/cancel", "POST /v1/ring/expel", "POST /v1/ring/trust",
+    "POST /v1/ring/recovery-plan", "POST /v1/ring/recover", "GET /metrics", "GET /v1/activity", "GET /v1/audit",
+    "GET /v1/cluster", "POST /v1/nodes/{node}/drain", "POST /v1/nodes/{node}/resume", "POST /v1/nodes/{node}/restart",
+    "GET /v1/nodes/{node}/restart-check", "POST /v1/ring/throttle", "GET /v1/jobs", "POST /v1/jobs/{name}/start",
+    "POST /v1/jobs/{name}/pause", "POST /v1/jobs/{name}/resume", "POST /v1/jobs/{name}/limit",
+    "POST /v1/jobs/census/start", "GET /v1/census", "GET /v1/hints", "GET /v1/keys", "POST /v1/keys",
+    "POST /v1/keys/{key}/reissue", "GET /v1/keys/{key}", "DELETE /v1/keys/{key}", "POST /v1/keys/{key}/allow",
+    "POST /v1/keys/{key}/deny", "POST /v1/keys/{key}/expire", "GET /v1/keys/{key}/policy", "PUT /v1/keys/{key}/policy",
+    "DELETE /v1/keys/{key}/policy", "POST /v1/keys/{key}/check", "POST /v1/join-tokens", "GET /v1/spec",
+    "POST /v1/spec/secrets", "POST /v1/spec",
+}  # fmt: skip
+
+#: {permission: S3 operations}
+S3 = {
+    "GetObject": "GetObject HeadObject GetObjectAttributes",
+    "PutObject": "PutObject CopyObject CreateMultipartUpload UploadPart UploadPartCopy CompleteMultipartUpload",
+    "DeleteObject": "DeleteObject DeleteObjects",
+    "ListMultipartUploadParts": "ListParts",
+    "ListAllMyBuckets": "ListBuckets",
+    "ListBucket": "ListObjects ListObjectsV2 HeadBucket",
+    "ListBucketVersions": "ListObjectVersions",
+    "ListBucketMultipartUploads": "ListMultipartUploads",
+    "GetBucketObjectLockConfiguration": "GetObjectLockConfiguration",
+    "PutBucketObjectLockConfiguration": "PutObjectLockConfiguration",
+    "GetEncryptionConfiguration": "GetBucketEncryption",
+    "PutEncryptionConfiguration": "PutBucketEncryption DeleteBucketEncryption",
+    "GetLifecycleConfiguration": "GetBucketLifecycleConfiguration",
+    "PutLifecycleConfiguration": "PutBucketLifecycleConfiguration DeleteBucketLifecycle",
+    "PutBucketOwnershipControls": "PutBucketOwnershipControls DeleteBucketOwnershipControls",
+    "GetBucketPublicAccessBlock": "GetPublicAccessBlock",
+    "PutBucketPublicAccessBlock": "PutPublicAccessBlock DeletePublicAccessBlock",
+    "GetBucketCORS": "GetBucketCors",
+    "PutBucketCORS": "PutBucketCors DeleteBucketCors",
+    "PutBucketTagging": "PutBucketTagging DeleteBucketTagging",
+} | {name: name for name in (
+    "CreateBucket", "DeleteBucket", "GetBucketLocation", "GetBucketVersioning", "PutBucketVersioning", "GetBucketAcl",
+    "PutBucketAcl", "GetBucketPolicy", "PutBucketPolicy", "DeleteBucketPolicy", "GetBucketPolicyStatus",
+    "GetBucketOwnershipControls", "GetBucketTagging", "GetObjectAcl", "PutObjectAcl", "GetObjectTagging",
+    "PutObjectTagging", "DeleteObjectTagging", "GetObjectRetention", "PutObjectRetention", "GetObjectLegalHold",
+    "PutObjectLegalHold", "AbortMultipartUpload",
+)}  # fmt: skip
+#: With a version id, these become ...ObjectVersion...
+WITH_VERSIONS = (
+    "GetObject", "DeleteObject", "GetObjectAcl", "PutObjectAcl", "GetObjectTagging", "PutObjectTagging",
+    "DeleteObjectTagging",
+)  # fmt: skip
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def scene(tmp_path_factory):
+    """Return a node, a key that is granted everything in buckets, and the values for the placeholders above."""
+    async with deploy(tmp_path_factory.mktemp("denials"), 1) as deployment:
+        bucket, client = await deployment.versioned_bucket(), deployment.admin.client
+        await client.put(bucket, "dir/a", b"precedes the denied file")
+        version = (await client.put(bucket, "dir/file", b"old")).version_id
+        names = {"bucket": bucket, "version": version, "then": (await moment()).replace("+00:00", "Z")}
+        yield deployment, await deployment.user({"*": ["admin"]}), names
+
+
+async def check_deny(deployment, user, rule: dict, is_refused) -> None:
+    """The request must pass without the statement, or its refusal would prove nothing."""
+    await deployment.admin.client.set_key_policy(user.key_id, document(rule))
+    was_refused = await is_refused()
+    await deployment.admin.client.remove_key_policy(user.key_id)
+    assert (was_refused, await is_refused()) == (True, False), rule
+
+
+async def test_every_route_is_classified() -> None:
+    routes = {f"{route.method} {route.path}": route.action for route in ROUTES}
+    assert sorted(routes) == sorted([*NATIVE, *NATIVE_BUCKETS, *WITHOUT_FILES, *FOR_OPERATORS])
+    assert {routes[one].right for one in FOR_OPERATORS} <= {"inspect", "operate", "token"}
+    assert sorted(one.name for one in OPERATIONS.values()) == sorted(" ".join(S3.values()).split())
+
+
+@pytest.mark.parametrize(("route", "permission", "given"), [(one, *way) for one in NATIVE for way in NATIVE[one]])
+async def test_native_file_routes(scene, route, permission, given) -> None:
+    deployment, _, names = scene
+    user, bucket = deployment.admin, names["bucket"]
+    await user.client.put(bucket, "dir/file", b"new")
+    upload = json.loads(await native(user.http.post("/v1/uploads", json={**NAMED, "bucket": bucket})))["id"]
+    method, url = route.format(bucket=bucket, path="dir/file", upload=upload, number=1, id="0" * 64).split()
+    given = json.loads(Template(json.dumps(given)).substitute(names))
+
+    async def is_refused() -> bool:
+        options = {"params" if isinstance(given, str) else "json": given}
+        if route.startswith("POST /v1/files"):
+            options["data"] = FormData(quote_fields=False)
+            options["data"].add_field("file", b"new", filename="dir/file")
+        async with user.http.request(method, url, **options) as response:
+            return response.status == 403 or b'"code":"forbidden"' in await response.read()
+
+    path = "dir/*" if permission.startswith("ListBucket") else "dir/file*"
+    await check_deny(deployment, user, on_path("Deny", f"s3:{permission}", bucket, path), is_refused)
+
+
+@pytest.mark.parametrize("route", NATIVE_BUCKETS)
+async def test_native_bucket_routes(scene, route) -> None:
+    deployment, user, names = scene
+    query = {"watch": "files", "bucket": names["bucket"]} if route.endswith("events") else {}
+
+    async def is_refused() -> bool:
+        async with user.http.request(*route.format(**names).split(), params=query) as response:
+            return response.status == 403
+
+    await check_deny(deployment, user, statement("Deny", f"s3:{NATIVE_BUCKETS[route]}", "*"), is_refused)
+
+
+@pytest.mark.parametrize("route", OPERATIONS, ids=[one.name for one in OPERATIONS.values()])
+async def test_s3_operations(scene, route) -> None:
+    (deployment, user, names), (method, kind, subresource) = scene, route
+    [permission] = [f"s3:{one}" for one in S3 if OPERATIONS[route].name in S3[one].split()]
+    resource = {"service": "", "bucket": names["bucket"], "object": f"{names['bucket']}/dir/file"}[kind]
+    method, is_copy, _ = method.partition(" ")
+    query = [subresource, f"x-amz-copy-source={names['bucket']}/dir/a" if is_copy else ""]
+    signer = Signer(user.key_id, user.secret, is_presigned=True)
+
+    async def is_refused() -> bool:
+        url, _ = signer.sign(method, f"{deployment.s3_url}/{resource}?{'&'.join(query)}")
+        async with ClientSession() as browser, browser.request(method, url) as response:
+            return response.status == 403
+
+    denied = resource if kind == "object" else "*"
+    # Either permission admits a batch; test_authorization.py checks its entries.
+    action = f"{permission}*" if subresource == "delete" else permission
+    await check_deny(deployment, user, statement("Deny", action, denied), is_refused)
+    if kind == "object" and permission.removeprefix("s3:") in WITH_VERSIONS:
+        query.append("versionId=null")
+        action = permission.replace("Object", "ObjectVersion")
+        rule = statement("Deny", action, denied, StringEquals={"s3:VersionId": "null"})
+        await check_deny(deployment, user, rule, is_refused)
