@@ -96,7 +96,7 @@ class PartUpload:
         try:
             upload = await with_retries(lambda: self._calls.show_upload(resume))
         except ServerRefused as error:
-            if error.status != 404:
+            if error.status not in (403, 404):  # a policy may allow uploads, but not listing their parts
                 raise
             return None
         is_same = (upload.bucket, upload.path, upload.content_type) == (wanted.bucket, wanted.path, wanted.content_type)

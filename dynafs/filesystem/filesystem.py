@@ -74,7 +74,8 @@ class DynafsFileSystem(ReadingFileSystem):
             await self._makedirs(target, exist_ok=True)
             return
         try:
-            await self.session.run(source, lambda client: client.copy(*split(source), *split(target)))
+            async with self._as_file(source):
+                await self.session.run(source, lambda client: client.copy(*split(source), *split(target)))
         except FileNotFoundError:
             # fsspec copies a folder by its files, and asks for the folder itself, too.
             if not await self._isdir(source):
@@ -112,9 +113,10 @@ class DynafsFileSystem(ReadingFileSystem):
         async def move(names: tuple[str, str]) -> None:
             (source, target), key = names, token_hex(16)
             try:
-                await self.session.run(
-                    source, lambda client: client.move(*split(source), *split(target), request_key=key)
-                )
+                async with self._as_file(source):
+                    await self.session.run(
+                        source, lambda client: client.move(*split(source), *split(target), request_key=key)
+                    )
             except FileNotFoundError:
                 if not recursive:
                     raise
@@ -138,7 +140,8 @@ class DynafsFileSystem(ReadingFileSystem):
                 if is_first:  # else an earlier attempt has deleted the file, and its response was lost
                     await client.delete(bucket, f"{name}/")
 
-        await self.session.run(path, delete)
+        async with self._as_file(path):
+            await self.session.run(path, delete)
 
     async def _rm(
         self,

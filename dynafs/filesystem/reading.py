@@ -4,8 +4,8 @@ import errno
 import os
 import posixpath
 from asyncio import to_thread
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, suppress
 from datetime import UTC, datetime
 from typing import Any
 
@@ -16,6 +16,7 @@ from fsspec.utils import isfilelike
 
 from dynafs.client import DynafsClient, Prefix
 from dynafs.client.destination import open_destination
+from dynafs.client.folders import DENIED, is_confined_to
 from dynafs.config.user_files import user_path
 from dynafs.errors import RangeNotSatisfiable, ServerRefused
 from dynafs.filesystem.entries import Entry, file_entry, folder_entry, folders_between, of_file, split
@@ -39,6 +40,8 @@ class ReadingFileSystem(AsyncFileSystem):  # type: ignore[misc]
                 if name:
                     return file_entry(path, await client.describe(bucket, name))
             except ServerRefused as error:
+                if error.status in DENIED and await is_confined_to(client, bucket, name):
+                    return folder_entry(path)
                 if error.status != 404:
                     raise
             return folder_entry(path) if await client.has_files(bucket, name and f"{name}/") or not name else None
@@ -164,12 +167,22 @@ class ReadingFileSystem(AsyncFileSystem):  # type: ignore[misc]
         local = user_path(lpath)
         await to_thread(local.parent.mkdir, parents=True, exist_ok=True)
         try:
-            async with open_destination(local) as file:
+            async with self._as_file(path), open_destination(local) as file:
                 await self._download(path, file.write, callback)
         except (FileNotFoundError, IsADirectoryError):
             if not await self._stands_for_folder(path):
                 raise
             await to_thread(local.mkdir, exist_ok=True)
+
+    @asynccontextmanager
+    async def _as_file(self, path: str) -> AsyncIterator[None]:
+        """fsspec tries each folder as a file, too. Report no such file for the folder that the key is confined to."""
+        try:
+            yield
+        except PermissionError:
+            if await self.session.run(path, lambda client: is_confined_to(client, *split(path))):
+                raise os_error(errno.ENOENT, path) from None
+            raise
 
     async def _stands_for_folder(self, path: str) -> bool:
         """Some tools mark a folder by an empty file without a trailing slash. Raises FileNotFoundError."""

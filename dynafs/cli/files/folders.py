@@ -1,5 +1,6 @@
 """`dynafs du` and `tree`: folders of a bucket."""
 
+from functools import partial
 from typing import Annotated
 
 import msgspec
@@ -12,6 +13,7 @@ from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, U
 from dynafs.cli.output import human_size, show, talk
 from dynafs.cli.terminal import out, print_json
 from dynafs.client import DynafsClient
+from dynafs.client.folders import list_permitted
 from dynafs.errors import NotFound
 from dynafs.files import FileName
 
@@ -39,7 +41,7 @@ async def files_at(client: DynafsClient, target: str) -> dict[FileName, ListedFi
     """Return the file of this name, and all in the folder of this name. Raises NotFound when there are none."""
     bucket, _, path = target.partition("/")
     inside = path if path.endswith("/") or not path else f"{path}/"
-    listed = [one async for one in client.list(bucket, path) if isinstance(one, ListedFile)]
+    listed = [one for one in await list_permitted(partial(client.list, bucket), path) if isinstance(one, ListedFile)]
     found = {FileName(bucket, one.path): one for one in listed if one.path == path or one.path.startswith(inside)}
     if not found:
         raise NotFound("file or folder", target)

@@ -17,6 +17,7 @@ from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, U
 from dynafs.cli.output import EXIT_USAGE, fail, human_size, show, split_target, talk
 from dynafs.cli.terminal import err, out, print_json, print_null
 from dynafs.client import DynafsClient, Prefix
+from dynafs.client.folders import list_permitted
 
 Target = Annotated[str, typer.Argument(metavar="BUCKET/PATH", help="A file in the cluster.")]
 
@@ -59,7 +60,7 @@ def ls(
             fail("--versions goes with neither --at nor --null", EXIT_USAGE)
 
         async def history(client: DynafsClient) -> list[VersionEntry | Prefix]:
-            return [row async for row in client.list_versions(bucket, prefix, delimiter)]
+            return await list_permitted(lambda start: client.list_versions(bucket, start, delimiter), prefix)
 
         show(talk(url, token, ca, history, as_json=as_json), _print_versions, as_json=as_json)
         return
@@ -68,7 +69,9 @@ def ls(
     async def work(client: DynafsClient) -> list[ListedFile | Prefix | Bucket]:
         if not bucket:
             return [one async for one in client.described_buckets()]
-        return [row async for row in client.list(bucket, prefix, delimiter, at=at, on_page=gaps.note)]
+        return await list_permitted(
+            lambda start: client.list(bucket, start, delimiter, at=at, on_page=gaps.note), prefix
+        )
 
     rows = talk(url, token, ca, work, as_json=as_json)
     for path in gaps.unavailable:

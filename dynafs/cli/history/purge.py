@@ -11,6 +11,7 @@ from dynafs.cli.history.locks import locks_of
 from dynafs.cli.output import human_size, split_target
 from dynafs.cli.terminal import out
 from dynafs.client import DynafsClient
+from dynafs.client.folders import list_permitted
 from dynafs.client.requests.retries import asks_for_patience, delete_with_retries
 from dynafs.errors import NotFound, ServerRefused, VersionLocked
 from dynafs.files import FileName
@@ -40,7 +41,11 @@ class Purge(NamedTuple):
         wanted = None if self.version_id is None else check_version_id(self.version_id)
         folder = path if path.endswith("/") or not path else f"{path}/"
         found: Histories = {}
-        async for one in client.list_versions(bucket, path) if self.is_recursive else client.versions(bucket, path):
+        if self.is_recursive:
+            listed = await list_permitted(lambda prefix: client.list_versions(bucket, prefix), path)
+        else:
+            listed = [one async for one in client.versions(bucket, path)]
+        for one in listed:
             assert isinstance(one, VersionEntry)
             if (one.path == path or one.path.startswith(folder)) and wanted in (None, one.version_id):
                 found.setdefault(FileName(bucket, one.path), []).append(one)

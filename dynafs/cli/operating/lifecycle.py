@@ -9,7 +9,8 @@ from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, U
 from dynafs.cli.output import show, talk
 from dynafs.cli.terminal import out
 from dynafs.client import DynafsClient
-from dynafs.files.lifecycle import KEPT_VERSIONS_MAX, LifecycleRule
+from dynafs.errors import ServerRefused
+from dynafs.files.lifecycle import KEPT_VERSIONS_MAX, Lifecycle, LifecycleRule
 
 
 def add_lifecycle_command(app: typer.Typer) -> None:
@@ -68,9 +69,21 @@ def lifecycle(
 
     async def work(client: DynafsClient) -> Bucket:
         found = await client.bucket(bucket)
+        if not found.lifecycle.rules:
+            await _check_visible(client, found)
         return await client.set_lifecycle(bucket, found.lifecycle.changed(prefix, **changes)) if changes else found
 
     show(talk(url, token, ca, work, as_json=as_json), _print_rules, as_json=as_json)
+
+
+async def _check_visible(client: DynafsClient, bucket: Bucket) -> None:
+    """Raise ServerRefused if the rules are hidden from this key: a change would drop them."""
+    try:
+        await client.json("GET", f"/v1/buckets/{bucket.bucket}/lifecycle", Lifecycle)
+    except ServerRefused as error:
+        # A public `read` shows the rules in the description, although this route refuses it.
+        if error.status == 403 and "read" not in (bucket.public or ()):
+            raise
 
 
 def _parse_number(text: str, unit: str, most: int) -> int | None:

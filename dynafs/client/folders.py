@@ -1,0 +1,38 @@
+"""Folders for keys that are confined to one. Such a key may use "alice/", but nothing else that begins with "alice"."""
+
+from collections.abc import AsyncIterator, Callable
+from typing import TypeVar
+
+from dynafs.client.client import DynafsClient
+from dynafs.errors import ServerRefused
+
+T = TypeVar("T")
+#: The statuses of a refusal, without a key and with one.
+DENIED = (401, 403)
+
+
+async def is_confined_to(client: DynafsClient, bucket: str, path: str) -> bool:
+    """Return whether a path without a final slash can only mean a folder, because no more may be listed."""
+    if not path or path.endswith("/"):
+        return False
+    return not await _may_list(client, bucket, path) and await _may_list(client, bucket, f"{path}/")
+
+
+async def list_permitted(listing: Callable[[str], AsyncIterator[T]], prefix: str) -> list[T]:
+    """Return the listing of a prefix; if that is refused, the listing of the folder of this name."""
+    try:
+        return [one async for one in listing(prefix)]
+    except ServerRefused as error:
+        if error.status not in DENIED or not prefix or prefix.endswith("/"):
+            raise
+    return [one async for one in listing(f"{prefix}/")]
+
+
+async def _may_list(client: DynafsClient, bucket: str, prefix: str) -> bool:
+    try:
+        await client.has_files(bucket, prefix)
+    except ServerRefused as error:
+        if error.status not in DENIED:
+            raise
+        return False
+    return True
