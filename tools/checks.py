@@ -12,6 +12,7 @@ BIN = Path(sys.executable).parent
 TYPED_TOOLS = (
     "tools/bench/minio_cluster.py",
     "tools/bench/sizing.py",
+    "tools/bench/policies.py",
     "tools/bench/versions.py",
     "tools/clients/programs/mc.py",
     "tools/clients/programs/pgbackrest.py",
