@@ -10,6 +10,7 @@ from dynafs.access import ANONYMOUS_ID, Action
 from dynafs.access.policy.bucket_rules import policy_text
 from dynafs.access.rights import BUCKET_RIGHTS, given_by
 from dynafs.api.spec import BucketSpec, SpecChange
+from dynafs.catalog.acls import IGNORED_ACL
 from dynafs.catalog.bucket_settings import stored_setting
 from dynafs.catalog.buckets import MAKER
 from dynafs.catalog.version_clauses import check_rules_readable
@@ -133,5 +134,8 @@ def _plan_public(plan: Plan, name: str, spec: BucketSpec, settings: Mapping[str,
 
 
 async def _store(catalog: Catalog, bucket: str, setting: str, stored: str) -> None:
+    if setting == SWITCHES and "IgnorePublicAcls" not in stored:
+        # Only `public` makes a bucket public here. A suspended ACL would return with the next change of the block.
+        await catalog.settings.change(bucket, IGNORED_ACL, "")
     await catalog.settings.change(bucket, setting, stored)
     catalog.quotas.drop(bucket)

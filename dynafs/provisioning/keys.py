@@ -62,11 +62,7 @@ def _plan_key(plan: Plan, key_id: str, spec: KeySpec) -> None:
             if change := plan.difference((*at, field), current, wanted):
                 changes.append(change)
                 changed[field] = change.after
-    if "policy" in changed:
-        with plan.checking(*at, "policy"):
-            policy = key.with_policy(changed["policy"] or "").parsed_policy
-            # No node can have an outdated copy of a new key, so its Deny does not count as a first one.
-            check_storable(plan, f"key {key_id}", policy if key is blank else key.parsed_policy, policy)
+    _check_cluster(plan, key, changed)
     secret = _new_secret(plan, key, spec)
     if secret and key is not blank:
         changes.append(SpecChange("change", (*at, "secret")))
@@ -81,6 +77,19 @@ def _plan_key(plan: Plan, key_id: str, spec: KeySpec) -> None:
 
     if changes:
         plan.steps.append(Step(changes, partial(keys.change, key_id, updated)))
+
+
+def _check_cluster(plan: Plan, key: AccessKey, changed: Mapping[str, Any]) -> None:
+    """Refuse changes that need all members, while one is down or too old."""
+    at, is_new = ("keys", key.id), key.id not in plan.state.keys
+    if "policy" in changed:
+        with plan.checking(*at, "policy"):
+            policy = key.with_policy(changed["policy"] or "").parsed_policy
+            # No node can have an outdated copy of a new key, so its Deny does not count as a first one.
+            check_storable(plan, f"key {key.id}", policy if is_new else key.parsed_policy, policy)
+    if changed.get("username"):
+        with plan.checking(*at, "username"):
+            plan.catalog.policies.support.check()
 
 
 def _public_buckets(plan: Plan, anonymous: KeySpec) -> set[str]:

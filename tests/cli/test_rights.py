@@ -12,6 +12,7 @@ from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
 from tests.cli.in_process import dynafs
 from tests.cli.test_apply import PAGE, SECRET, TOKEN, store, workplace
+from tests.s3.conftest import S3Client
 
 __all__ = ["store", "workplace"]
 
@@ -193,3 +194,21 @@ async def test_an_export_with_a_public_policy_and_a_block_applies_elsewhere(stor
     assert "BlockPublicPolicy" in await store.apply(other, "--dry-run", code=1)
     await store.apply(other + "public_access_block = []")
     assert "team/a" in await operator.bucket_policy("team")
+
+
+async def test_an_ignored_acl_does_not_return_after_apply_has_lifted_its_block(store, operator):
+    await store.apply('[buckets.team]\n[keys.alice]\nsecret_env = "WEBSITE_SECRET"\ngrants = { team = ["admin"] }')
+    s3 = S3Client(f"http://{store.s3}", "alice", SECRET)
+    await s3.put_bucket_acl(Bucket="team", ACL="public-read")
+    await s3.put_public_access_block(Bucket="team", PublicAccessBlockConfiguration={"IgnorePublicAcls": True})
+    await store.apply("[buckets.team]\npublic = []\npublic_access_block = []")
+    await s3.delete_public_access_block(Bucket="team")
+    await s3.close()
+    assert (await operator.key("anonymous")).grants == {}
+
+
+async def test_a_caller_learns_its_access_under_the_conditions_of_its_request(store, operator):
+    home = {"IpAddress": {"aws:SourceIp": "127.0.0.0/8"}, "StringLike": {"s3:prefix": "${aws:username}/*"}}
+    made = await operator.make_key("", key_id="alice", policy=policy("Allow", "s3:ListBucket", "team", Condition=home))
+    async with connect(store, f"alice.{made.secret}") as client:
+        assert await client.access_at("team", "alice/") == {"actions": ["s3:ListBucket"], "folders": ["alice/"]}

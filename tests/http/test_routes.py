@@ -54,7 +54,7 @@ def test_no_two_routes_share_a_method_and_a_path() -> None:
 def test_only_probes_and_logins_are_open_and_only_operators_change_the_cluster() -> None:
     """The right that each route needs, by the kind of route."""
     assert {route.path for route in ROUTES if route.action.right is Right.OPEN} == {
-        "/healthz", "/readyz", "/v1/session",
+        "/healthz", "/readyz", "/v1/session", "/v1/session/access",
     }  # fmt: skip
     for route in ROUTES:
         if route.method not in ("GET", "HEAD"):
@@ -64,6 +64,7 @@ def test_only_probes_and_logins_are_open_and_only_operators_change_the_cluster()
             is_for_callers = route.path.startswith(("/v1/session", "/v1/signed-urls", "/v1/uploads", "/v1/copies"))
             # A dry run only lists; the handler authorizes the writes.
             is_for_callers |= route.path == "/v1/restores/{bucket}"
+            is_for_callers |= route.path == "/v1/policies/validate"  # it stores nothing
             needed = (Right.WRITE, Right.ADMIN, Right.CREATE) if is_of_bucket else (Right.OPERATE, Right.TOKEN)
             assert is_for_callers or route.action.right in needed, route.path
         if route.action.right in (Right.READ, Right.WRITE, Right.ADMIN, Right.CREATE):
