@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from dynafs.api.keys import KeyGrant
+from dynafs.api.policy_problems import problems_of
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
 from tests.cli.in_process import dynafs
@@ -167,6 +168,14 @@ async def test_policy_files_as_they_are_saved(data, said):
     code, out, err = await dynafs("policy", "validate", "team", "-", data=data)
     assert (out + err).startswith(said)
     assert code == (0 if said == "valid\n" else 2)
+
+
+@pytest.mark.parametrize(
+    ("text", "cause"),
+    [(" ", "empty"), ("[1,\n]", "trailing comma"), ("// mine\n{}", "comments"), ("{“a”: 1}", "straight")],
+)
+def test_a_syntax_error_names_its_cause(text, cause):
+    assert cause in problems_of(text, None)[0].message
 
 
 async def test_apply_and_export_carry_policies_and_folders(store, operator):

@@ -75,9 +75,21 @@ def read_document(document: str | bytes) -> tuple[str, Element]:
     except UnicodeDecodeError as error:
         raise PolicyInvalid(f"byte {error.start} is not UTF-8; save it as UTF-8") from None
     except json.JSONDecodeError as error:
-        reason = f"invalid JSON at line {error.lineno}, column {error.colno}: {error.msg}"
+        reason = f"invalid JSON at line {error.lineno}, column {error.colno}: {_cause_of(error)}"
         raise PolicyInvalid(reason, line=error.lineno, column=error.colno) from None
     except RecursionError:
         raise PolicyInvalid("it is nested too deeply") from None
     except ValueError:
         raise PolicyInvalid("a number has too many digits") from None
+
+
+def _cause_of(error: json.JSONDecodeError) -> str:
+    """Name the usual mistakes of editing and pasting, for which the decoder only says what it expected."""
+    before, rest = error.doc[: error.pos].rstrip(), error.doc[error.pos :]
+    if not (before or rest):
+        return "the policy is empty"
+    if before.endswith(",") and rest.startswith(("}", "]")):
+        return "remove the trailing comma before this bracket"
+    if rest.startswith(("//", "/*", "#", "```")):
+        return "remove comments and Markdown fences"
+    return "use straight double quotes" if rest.startswith(("'", "“", "”")) else error.msg
