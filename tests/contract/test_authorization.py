@@ -46,6 +46,8 @@ async def test_reads(one) -> None:
         await refused(s3(client.get_object(**one.named, Range="bytes=0-1")))
         await refused(s3(client.head_object(**one.named)))
         await refused(s3(client.get_object_attributes(**one.named, ObjectAttributes=["ETag"])))
+    async with denied(one, Action.GET_FILE_ATTRIBUTES, one.bucket, one.path):
+        await refused(s3(client.get_object_attributes(**one.named, ObjectAttributes=["ETag"])))
     async with denied(one, Action.GET_FILE_METADATA, one.bucket, one.path):
         await refused(native(http.get(f"/v1/metadata/{one.bucket}/{one.path}")))
         await refused(native(http.get(f"/v1/chunks/{'0' * 64}")))

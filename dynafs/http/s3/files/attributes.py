@@ -28,7 +28,7 @@ class AttributeOperations:
     async def attributes(self, call: S3Call) -> web.StreamResponse:
         """Show those attributes of a file that the client names."""
         action = Action.GET_FILE_ATTRIBUTES if call.version_id is None else Action.GET_VERSION_METADATA
-        await call.access.require(action, call.bucket, call.name.path)
+        await call.access.refuse_denied(action, call.name)  # an Allow of the read is enough, as for HEAD
         version = await self._services.gateway.newest(call.name, call.version_id)
         await call.access.confirm(action_on(Action.GET_FILE, call.version_id), call.name, version)
         checksum = {element_of(field): value for field, value in checksums_of(version).items()}
