@@ -22,6 +22,7 @@ from dynafs.cli.history.locks import legal_hold, retention
 from dynafs.cli.history.restore import restore
 from dynafs.cli.history.versioning import object_lock, versioning
 from dynafs.cli.lock import add_lock_command
+from dynafs.cli.minio.command import import_minio
 from dynafs.cli.mirror.command import mirror
 from dynafs.cli.nodes.commands import config_app, credentials, serve
 from dynafs.cli.operating.buckets import add_bucket_commands
@@ -141,6 +142,7 @@ add_job_commands(app)
 add_attach_command(app)
 app.add_typer(config_app, name="config", help="Check the settings of a node.")
 app.add_typer(ring_app, name="ring", help="Show and change which nodes own which data.")
+key_app.command("import-minio")(import_minio)
 app.add_typer(key_app, name="key", help="Make and change access keys.")
 key_app.command()(check)
 key_app.add_typer(key_policy_app, name="policy", help="Show and change the policy of a key.")

@@ -1,0 +1,117 @@
+"""Reads the zip file that `mc admin cluster iam export` writes."""
+
+import zipfile
+import zlib
+from datetime import datetime
+from pathlib import Path
+from typing import Annotated, Literal, NamedTuple, TypeVar
+
+import msgspec
+
+T = TypeVar("T")
+#: For the archive, and for each file in it after decompression.
+SIZE_BYTES_MAX = 16 << 20
+
+Names = str | list[str] | None
+Value = str | bool | int | float
+
+
+class ArchiveInvalid(ValueError):
+    """The file is not an export that can be imported. The message contains no secret."""
+
+
+class MinioStatement(msgspec.Struct, rename="pascal", forbid_unknown_fields=True):
+    """A policy statement. An unknown field might restrict it, so none is ignored."""
+
+    effect: Literal["Allow", "Deny"]
+    sid: str = ""
+    action: Names = None
+    not_action: Names = None
+    resource: Names = None
+    not_resource: Names = None
+    condition: dict[str, dict[str, Value | list[Value]]] | None = None
+
+
+class MinioPolicy(msgspec.Struct, rename="pascal"):
+    """A named policy, or that of a service account."""
+
+    statement: list[MinioStatement] | None
+    version: str = ""
+
+
+class User(msgspec.Struct, rename="camel"):
+    """A user of MinIO's own identity provider."""
+
+    status: str
+    secret_key: str = ""
+
+
+class ServiceAccount(User, kw_only=True):
+    """A further key of a user. expiration: 1970 or earlier for never."""
+
+    parent: str
+    name: str = ""
+    session_policy: MinioPolicy | None = None
+    expiration: Annotated[datetime, msgspec.Meta(tz=True)] | None = None
+
+
+class Group(msgspec.Struct):
+    """Users who share policies."""
+
+    status: str
+    members: list[str] | None = None
+
+
+class Attachment(msgspec.Struct):
+    """policy: names, separated by commas."""
+
+    policy: str
+
+
+class Archive(NamedTuple):
+    """An export, by names. external_users: those of LDAP or OpenID."""
+
+    users: dict[str, User]
+    accounts: dict[str, ServiceAccount]
+    groups: dict[str, Group]
+    policies: dict[str, MinioPolicy]
+    user_policies: dict[str, Attachment]
+    group_policies: dict[str, Attachment]
+    external_users: dict[str, Attachment]
+
+
+def read_archive(path: Path) -> Archive:
+    """Return an export. Every file must be there: a missing one might have held a Deny. Raises ArchiveInvalid,
+    OSError."""
+    if path.stat().st_size > SIZE_BYTES_MAX or not path.is_file():
+        raise ArchiveInvalid(f"expected a zip file of at most {SIZE_BYTES_MAX >> 20} MiB")
+    try:
+        with zipfile.ZipFile(path) as files:
+            return Archive(
+                _read(files, "users", dict[str, User]),
+                _read(files, "svcaccts", dict[str, ServiceAccount]),
+                _read(files, "groups", dict[str, Group]),
+                _read(files, "policies", dict[str, MinioPolicy]),
+                _read(files, "user_mappings", dict[str, Attachment]),
+                _read(files, "group_mappings", dict[str, Attachment]),
+                _read(files, "stsuser_mappings", dict[str, Attachment]),
+            )
+    except (zipfile.BadZipFile, zlib.error, EOFError, RuntimeError, UnicodeError) as error:
+        raise ArchiveInvalid(f"not a readable zip file: {error}") from None
+
+
+def _read(files: zipfile.ZipFile, stem: str, kind: type[T]) -> T:
+    name = f"iam-assets/{stem}.json"
+    if files.namelist().count(name) != 1:
+        raise ArchiveInvalid(f"expected one {name}, as `mc admin cluster iam export` writes it")
+    # With other methods, zipfile does not bound what a single read decompresses.
+    if files.getinfo(name).compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):
+        raise ArchiveInvalid(f"{name} is not compressed with deflate")
+    with files.open(name) as file:
+        data = file.read(SIZE_BYTES_MAX + 1)
+    if len(data) > SIZE_BYTES_MAX:
+        raise ArchiveInvalid(f"{name} is larger than {SIZE_BYTES_MAX >> 20} MiB")
+    try:
+        return msgspec.json.decode(data, type=kind)
+    except (msgspec.DecodeError, RecursionError, UnicodeError) as error:
+        raise ArchiveInvalid(f"{name}: {error}") from None

@@ -1,0 +1,86 @@
+"""`dynafs key import-minio`."""
+
+from pathlib import Path
+from typing import Annotated
+
+import msgspec
+import typer
+
+from dynafs.api.spec import SPEC_SIZE_BYTES_MAX, Spec
+from dynafs.cli.minio.archive import ArchiveInvalid, read_archive
+from dynafs.cli.minio.keys import KeyImport
+from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption
+from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, fail, message_of, show, talk
+from dynafs.cli.terminal import out
+from dynafs.config.user_files import user_path
+
+
+class Report(msgspec.Struct, frozen=True):
+    """The ids of keys by outcome. skipped: {id: reason}. notes: {key, policy or group: what needs attention}."""
+
+    is_dry_run: bool
+    created: list[str]
+    updated: list[str]
+    unchanged: list[str]
+    skipped: dict[str, str]
+    notes: dict[str, list[str]]
+
+
+def import_minio(
+    path: Annotated[
+        Path, typer.Argument(metavar="ARCHIVE", parser=user_path, help="Written by `mc admin cluster iam export`.")
+    ],
+    root_user: Annotated[
+        str, typer.Option("--root-user", metavar="NAME", help="MinIO's root user, to import its service accounts.")
+    ] = "",
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only validate, and show the report.")] = False,
+    url: UrlOption = DEFAULT_URL,
+    token: TokenOption = "",
+    ca: CaOption = "",
+    as_json: JsonOption = False,
+) -> None:
+    """Import MinIO's users and service accounts, with their secrets and policies.
+
+    Lists what has no equivalent, and exits with 1 if a key was skipped. Run it again to update the keys.
+    """
+    try:
+        archive = read_archive(path)
+    except ArchiveInvalid as error:
+        fail(f"{path}: {error}", EXIT_USAGE)
+    except OSError as error:
+        fail(message_of(error), EXIT_USAGE)
+    existing = {key.id: key.name for key in talk(url, token, ca, lambda client: client.keys(), as_json=as_json)}
+    wanted = KeyImport(archive, existing, root_user)
+    spec = Spec(access_keys=wanted.keys)
+    if len(msgspec.json.encode(spec)) > SPEC_SIZE_BYTES_MAX:
+        fail(f"{path}: the keys and their policies exceed {SPEC_SIZE_BYTES_MAX >> 20} MiB together", EXIT_USAGE)
+    outcome = talk(url, token, ca, lambda client: client.apply_spec(spec, dry_run=dry_run), as_json=as_json)
+    for warning in outcome.warnings:
+        wanted.notes.setdefault(f"key {warning.at[1]}", set()).add(warning.message)
+    changed = {str(one.at[1]) for one in outcome.changes}
+    report = Report(
+        is_dry_run=dry_run,
+        created=sorted(changed - existing.keys()),
+        updated=sorted(changed & existing.keys()),
+        unchanged=sorted(wanted.keys.keys() - changed),
+        skipped=wanted.skipped,
+        notes={subject: sorted(notes) for subject, notes in sorted(wanted.notes.items())},
+    )
+    show(report, _print_report, as_json=as_json)
+    if report.skipped:
+        raise typer.Exit(EXIT_REFUSED)
+
+
+def _print_report(report: Report) -> None:
+    for sign, ids in (("+", report.created), ("~", report.updated)):
+        for key_id in ids:
+            out.say(f"{sign} {key_id}")
+    for subject, notes in report.notes.items():
+        for note in notes:
+            out.warn(f"{subject}: {note}", word="note")
+    for key_id, reason in report.skipped.items():
+        out.warn(f"{key_id}: {reason}", word="skipped", style="red")
+    out.say(
+        f"{len(report.created)} created, {len(report.updated)} updated, {len(report.unchanged)} unchanged, "
+        f"{len(report.skipped)} skipped" + ("; dry run: nothing was changed" if report.is_dry_run else "")
+    )

@@ -1,0 +1,77 @@
+"""Policy statements in a form that can be combined, and their JSON."""
+
+import json
+from collections.abc import Callable, Iterable
+from functools import lru_cache
+from typing import Any, NamedTuple
+
+from dynafs.access.policy import parse_policy
+from dynafs.access.policy.action_names import names_like
+from dynafs.errors import PolicyInvalid
+
+ARN = "arn:aws:s3:::"
+Patterns = frozenset[str]
+#: Adds a line to the report.
+Note = Callable[[str], None]
+
+
+class Condition(NamedTuple):
+    """One test of a statement."""
+
+    operator: str
+    key: str
+    values: Patterns
+
+
+class Statement(NamedTuple):
+    """excludes: `resources` is a NotResource. origin: the name of its policy in MinIO."""
+
+    is_allow: bool = True
+    actions: Patterns = frozenset({"s3:*"})
+    resources: Patterns = frozenset({f"{ARN}*"})
+    excludes: bool = False
+    conditions: frozenset[Condition] = frozenset()
+    origin: str = ""
+
+
+def expanded(actions: Iterable[str]) -> frozenset[str]:
+    """Return the names of the actions that some patterns match."""
+    return frozenset(name for pattern in actions for name in names_like(pattern))
+
+
+def is_supported(statement: Statement) -> bool:
+    """Return whether dynafs understands all of a statement."""
+    try:
+        policy_text(statement)
+    except PolicyInvalid:
+        return False
+    return True
+
+
+@lru_cache(maxsize=4096)  # the members of a group share theirs
+def policy_text(*statements: Statement) -> str:
+    """Return a key's policy, empty for no statements. Raises PolicyInvalid."""
+    # Statements that differ only in their resources are merged, so that a policy for each of many buckets fits.
+    alike: dict[Statement, list[Statement]] = {}
+    for one in statements:
+        shared = one._replace(origin="", resources=one.resources if one.excludes else frozenset())
+        alike.setdefault(shared, []).append(one)
+    if not alike:
+        return ""
+    merged = [_merged(some) for some in alike.values()]
+    text = json.dumps({"Version": "2012-10-17", "Statement": merged}, separators=(",", ":"), ensure_ascii=False)
+    parse_policy(text)
+    return text
+
+
+def _merged(alike: list[Statement]) -> dict[str, Any]:
+    first, origins = alike[0], ", ".join(dict.fromkeys(one.origin for one in alike))
+    found: dict[str, Any] = {
+        "Sid": origins[:60],
+        "Effect": "Allow" if first.is_allow else "Deny",
+        "Action": sorted(first.actions),
+        "NotResource" if first.excludes else "Resource": sorted({name for one in alike for name in one.resources}),
+    }
+    for operator, key, values in sorted(first.conditions):
+        found.setdefault("Condition", {}).setdefault(operator, {})[key] = sorted(values)
+    return found
