@@ -8,7 +8,7 @@ from dynafs.access.key import ROOT_KEY
 from dynafs.access.policy import NO_CONTEXT, Decision, Policy, RequestContext
 from dynafs.access.policy.bucket_rules import NO_RULES, BucketRules, rules_of
 from dynafs.access.policy.evaluation import UNMATCHED, decided_by, evaluate, facts_of
-from dynafs.access.policy.reach import denying_reads, is_listed, named_folders
+from dynafs.access.policy.reach import denying_reads, is_listed, may_list_buckets, named_folders
 from dynafs.access.policy.request import Request
 from dynafs.access.rights import IN_BUCKETS
 from dynafs.catalog.bucket_access import BucketAccess
@@ -157,6 +157,11 @@ class Authorizer:
             for name, one in rows
             if one.metadata.get(MAKER) == key.id or is_listed(key, name, one.metadata, context, now_ms)
         ]
+
+    def check_bucket_list(self, key: AccessKey, listed: Iterable[str], context: RequestContext) -> None:
+        """Raise Forbidden unless S3's ListBuckets may show a key the buckets that are `listed` for it."""
+        if not may_list_buckets(key, listed, context, self._clock.wall_ms()):
+            raise Forbidden(Right.LIST, "", "the key's policy does not allow s3:ListAllMyBuckets")
 
     async def folders(self, key: AccessKey, bucket: str, context: RequestContext = NO_CONTEXT) -> list[str]:
         """Return the topmost prefixes that a key may list; the empty one is the root. Raises ReadQuorumLost."""

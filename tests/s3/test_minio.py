@@ -4,8 +4,11 @@ import asyncio
 
 import aiohttp
 
+from dynafs.access import AccessKey
 from dynafs.http.s3.documents import parse
+from tests.s3.conftest import refusal
 from tests.s3.raw_requests import Raw, signed
+from tests.support.policy_documents import key_document, statement
 from tests.support.ports import free_port
 
 LIVE = ("/healthz", "/minio/health/live", "/minio/health/ready")
@@ -119,7 +122,8 @@ async def test_buckets_may_have_the_names_of_probes(two_buckets):
         probe = await unsigned(server.url, path)
         assert (probe.status, probe.body) == (200, b"")
     admin = signed("v4", "GET", "/minio/admin/v3/info", {"User-Agent": "MinIO (linux; amd64) madmin-go/3.0.70"})
-    assert (await admin.send(server.url)).status == 501
+    refused = await admin.send(server.url)
+    assert (refused.status, b"dynafs key import-minio" in refused.body) == (501, True)
 
     for bucket in ("minio", "readyz"):
         await s3.put_bucket_acl(Bucket=bucket, ACL="public-read")
@@ -130,3 +134,22 @@ async def test_buckets_may_have_the_names_of_probes(two_buckets):
 async def test_a_link_to_a_file_may_have_a_field_named_events(two_buckets):
     server, _ = two_buckets
     assert (await signed("v4", "GET", "/aaa/k?events=2").send(server.url)).body == b"aaa"
+
+
+async def test_a_key_with_only_a_policy_lists_buckets_as_in_minio(two_buckets):
+    server, _ = two_buckets
+    folder = {"StringLike": {"s3:prefix": "mine/*"}}
+    for allowed, names in (
+        (statement(action="s3:ListAllMyBuckets", resource="*"), ["aaa", "bbb"]),
+        (statement(action="s3:ListBucket", resource="aaa"), ["aaa"]),
+        (statement(action="s3:GetBucketLocation", resource="bbb"), ["bbb"]),
+        (statement(action="s3:ListBucket", resource="aaa", Condition=folder), None),
+        (statement(action="s3:PutObject", resource="*"), None),
+    ):
+        key = AccessKey(id="confined").with_policy(key_document(allowed))
+        await server.cluster.nodes["n1"].services.access_keys.store(key, "its-secret")
+        listing = server.connect(key.id, "its-secret").list_buckets()
+        if names is None:
+            assert await refusal(listing) == ("AccessDenied", 403)
+        else:
+            assert [one["Name"] for one in (await listing)["Buckets"]] == names

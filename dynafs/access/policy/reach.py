@@ -1,6 +1,7 @@
 """Where a key's rights reach, for requests that name no file."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import product
 
 from dynafs.access.actions import Action
 from dynafs.access.key import ANONYMOUS_ID, AccessKey
@@ -18,11 +19,23 @@ def is_listed(key: AccessKey, bucket: str, settings: Mapping[str, str], context:
     if key.allows(Right.LIST, bucket) or key.folders_in(bucket):
         return True
     own, listing = key.parsed_policy, facts_of(key, Request(Action.LIST_FILES, bucket, None, context, now_ms))
-    all_buckets = facts_of(key, Request(Action.LIST_BUCKETS, "", None, context, now_ms))
-    if own and (own.allowing(all_buckets) or own.allowing(listing)):
+    if own and (own.allowing(listing) or _reveals(key, own, [bucket], context, now_ms)):
         return True
     policy = rules_of(bucket, settings).policy
     return bool(policy and policy.allowing(listing, skips_public=True))
+
+
+def may_list_buckets(key: AccessKey, listed: Iterable[str], context: RequestContext, now_ms: int) -> bool:
+    """Return whether S3's ListBuckets answers a key. One that has only a policy is refused where Amazon and MinIO both
+    refuse it. listed: the buckets that it would see."""
+    own = key.parsed_policy
+    return own is None or bool(key.grants) or _reveals(key, own, listed, context, now_ms)
+
+
+def _reveals(key: AccessKey, own: Policy, buckets: Iterable[str], context: RequestContext, now_ms: int) -> bool:
+    """Return whether a key's policy lets it list all buckets, or locate one of these or list its root."""
+    asked = [(Action.LIST_BUCKETS, ""), *product((Action.GET_LOCATION, Action.LIST_FILES), buckets)]
+    return any(own.allowing(facts_of(key, Request(action, name, "", context, now_ms))) for action, name in asked)
 
 
 def public_rights(bucket: str, settings: Mapping[str, str]) -> frozenset[Right]:

@@ -12,6 +12,7 @@ from dynafs.errors import BucketNotEmpty, NotFound
 from dynafs.files.tags import BUCKET_TAGS_MAX
 from dynafs.files.tags import SETTING as TAGS
 from dynafs.http.access.callers import made_by
+from dynafs.http.access.conditions import listing_facts
 from dynafs.http.s3.authentication import DEFAULT_REGION
 from dynafs.http.s3.call import OWNER, S3Call, iso_time, xml_response
 from dynafs.http.s3.documents import Content, Element
@@ -65,6 +66,8 @@ class BucketOperations:
                 if not region or region == version.metadata.get(LOCATION, DEFAULT_REGION)
             ]
             after = page.after
+        as_folders = call.access.given(listing_facts("/", None)).context
+        services.authorizer.check_bucket_list(key, (name for name, _ in found), as_folders)
         shown = [{"Name": name, "CreationDate": iso_time(wall_ms)} for name, wall_ms in found[:most]]
         token = shown[-1]["Name"] if shown and len(found) > most else None
         return xml_response(

@@ -20,7 +20,7 @@ _API_PATH = re.compile(r"/minio/((admin|kms|metrics)/v[0-9]+|(v2|prometheus)/met
 #: {query field that selects an operation of MinIO: the error message}
 _BUCKET_OPERATIONS: Mapping[str, str] = {
     "events": "watching for events is not supported; list the bucket from time to time",
-    "replication-metrics": "replication is not supported; copy the bucket with `rclone sync`",
+    "replication-metrics": "replication is not supported; copy the bucket with `dynafs mirror`",
 }
 _FILE_OPERATIONS = {"lambdaArn": "object lambdas are not supported; transform the file in the client"}
 _ELEMENT_NAME = re.compile(r"[A-Za-z0-9._-]+")
@@ -38,7 +38,8 @@ async def check_is_s3(services: Services, request: S3Request) -> None:
     if not request.is_virtual_hosted and _API_PATH.match(request.path) and not await _names_file(services, request):
         raise S3Error(
             "NotImplemented",
-            "MinIO's admin and metrics APIs are not supported; use the `dynafs` command, and /metrics on the HTTP port",
+            "this is dynafs, which lacks MinIO's admin and metrics APIs; import users and policies with "
+            "`dynafs key import-minio`, and use `dynafs key`, `dynafs quota`, `dynafs ring` and /metrics",
         )
 
 
