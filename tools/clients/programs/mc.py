@@ -3,7 +3,10 @@
 import base64
 import hashlib
 import json
+import zipfile
 from collections.abc import Mapping
+from functools import partial
+from itertools import product
 
 from tools.clients.client import Client
 from tools.clients.matrix import SIZES, Commands, endurance_of, test_of
@@ -20,13 +23,26 @@ MC = Commands(
     clear="mc rm --recursive --force dynafs/{bucket}",
     remove="mc rb dynafs/{bucket}",
 )
+EXPORT = "export.zip"
 ALGORITHMS = ("CRC32", "CRC32C", "CRC64NVME", "SHA1", "SHA256")
 #: {command: what mc reports after a 501}
 UNSUPPORTED: Mapping[str, str] = {
     "watch dynafs/photos": "`Watch` is not supported",
     "watch --events put --suffix .jpg dynafs/photos": "`Watch` is not supported",
-    "admin user list dynafs": "NotImplemented",
-    "quota info dynafs/photos": "NotImplemented",
+    "admin info dynafs": "dynafs key import-minio",
+    "admin user list dynafs": "dynafs key import-minio",
+    "admin user add dynafs someone some-secret": "dynafs key import-minio",
+    f"admin cluster iam import dynafs {EXPORT}": "dynafs key import-minio",
+    "quota info dynafs/photos": "dynafs quota",
+    "encrypt set sse-s3 dynafs/photos": "s3.has_encrypted_disks",
+}
+#: {mode of `mc anonymous set`: (its name in `mc anonymous list`, what everyone may then do)}
+ANONYMOUS_MODES: Mapping[str, tuple[str, set[str]]] = {
+    "download": ("readonly", {"get", "list"}),
+    "upload": ("writeonly", {"put", "delete"}),
+    "private": ("", set()),
+    "public": ("readwrite", {"get", "list", "put", "delete"}),
+    "none": ("", set()),
 }
 
 
@@ -39,6 +55,7 @@ def test(mc: Shell) -> None:
     if ".jpg" in (output := mc("mc", "mirror", "--overwrite", "photos", "dynafs/photos/2026")):
         raise ClientFailed(f"a second mirror copied files again: {output}")
     _check_checksums(mc)
+    _check_anonymous(mc)
     _check_refusals(mc)
     test_of(MC)(mc)
 
@@ -69,12 +86,54 @@ def _checksums(mc: Shell, target: str) -> dict[str, str]:
     return dict(json.loads(mc("mc", "stat", "--json", target)).get("checksum", {}))
 
 
+def _check_anonymous(mc: Shell) -> None:
+    """Each mode, on a bucket and on a prefix, must read back and allow exactly what it names."""
+    mc.make_bucket("open")
+    for folder in ("in/", "out/"):
+        mc("mc", "cp", "photos/cat.jpg", f"dynafs/open/{folder}")
+    anonymous = partial(mc, "mc", "anonymous")
+    for prefix, (mode, (listed, allowed)) in product(("", "in/"), ANONYMOUS_MODES.items()):
+        target = f"dynafs/open/{prefix}"
+        anonymous("set", mode, target)
+        _expect(f"get {target}", anonymous("get", target).split()[-1], f"`{mode if allowed else 'private'}`")
+        _expect("list", anonymous("list", "dynafs/open").strip(), listed and f"open/{prefix}* => {listed}")
+        _expect(f"set {mode} {target}", _public_rights(mc), [allowed, set() if prefix else allowed])
+    anonymous("set", "download", "dynafs/open/in/")
+    anonymous("set", "upload", "dynafs/open/out/")
+    (mc.work / "policy.json").write_text(anonymous("get-json", "dynafs/open"))
+    anonymous("set", "private", "dynafs/open/in/")
+    _expect("set private on one of two prefixes", _public_rights(mc), [set(), {"put", "delete"}])
+    anonymous("set-json", "policy.json", "dynafs/open")
+    _expect("set-json", _public_rights(mc), [{"get", "list"}, {"put", "delete"}])
+
+
+def _public_rights(mc: Shell) -> list[set[str]]:
+    """Return what requests without a key may do in the folders `in` and `out`."""
+    url, found = f"{mc.environment['AWS_ENDPOINT_URL']}/open", []
+    status = partial(mc, "curl", "--silent", "--output", "response", "--write-out", "%{http_code}")
+    for folder in ("in", "out"):
+        statuses = {
+            "get": status(f"{url}/{folder}/cat.jpg"),
+            "list": status(f"{url}?prefix={folder}/"),
+            "put": status("--upload-file", "tree/1", f"{url}/{folder}/new"),
+            "delete": status("--request", "DELETE", f"{url}/{folder}/new"),
+        }
+        found.append({name if code < "300" else f"{name} {code}" for name, code in statuses.items() if code != "403"})
+    return found
+
+
+def _expect(command: str, found: object, wanted: object) -> None:
+    if found != wanted:
+        raise ClientFailed(f"mc anonymous {command}: {found}, not {wanted}")
+
+
 def _check_refusals(mc: Shell) -> None:
     """What dynafs lacks must be named as such, not as a wrong signature or a missing bucket."""
+    zipfile.ZipFile(mc.work / EXPORT, "w").close()
     for command, wanted in UNSUPPORTED.items():
         # The exit code says nothing: that of `mc watch` is 0 after an error.
         try:
-            output = mc("mc", "--json", *command.split())
+            output = mc("mc", *command.split())
         except ClientFailed as error:
             output = str(error)
         if wanted not in output:
