@@ -24,6 +24,7 @@ TYPED_TOOLS = (
     "tools/faults/setup",
     "tools/faults/upgrade_history.py",
     "tools/faults/undo.py",
+    "tools/migration",
     "tools/reference/surface.py",
     "tools/reference/surface_listing.py",
 )

@@ -29,10 +29,11 @@ def isolate() -> None:
     if _PROGRAM not in os.environ:
         setup = f'ip link set lo up && ip address add {PEER_ADDRESS}/32 dev lo && exec "$@"'
         command = [*ISOLATED, "sh", "-c", setup, "-", sys.executable, *sys.orig_argv[1:]]
-        sys.exit(subprocess.call(command, env={**os.environ, _PROGRAM: _program()}))
+        sys.exit(subprocess.call(command, env={**os.environ, _PROGRAM: server_program()}))
 
 
-def _program() -> str:
+def server_program() -> str:
+    """Return the path of MinIO, which is installed if it is missing."""
     folder = Path(sys.prefix) / "minio"
     if found := shutil.which("minio") or shutil.which(folder / "bin/minio"):
         return str(found)

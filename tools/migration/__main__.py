@@ -1,0 +1,104 @@
+"""`tools/dev test-minio`: moves a real MinIO by the commands of from-minio.md, then compares data and permissions.
+
+MinIO and mc are installed from conda-forge unless they are on PATH. Both stores listen on loopback.
+"""
+
+import argparse
+import shutil
+import signal
+import sys
+import tempfile
+from collections import Counter
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Any
+
+import boto3
+from botocore import UNSIGNED
+from botocore.config import Config
+
+from tests.support.ports import free_port
+from tools.clients.clients import CLIENTS, environment_of
+from tools.clients.dev_cluster import DevCluster
+from tools.clients.installation import SYSTEM_PATH, Missing, install
+from tools.clients.shell import PAGES, ClientFailed, Shell
+from tools.migration import source
+from tools.migration.contents import contents_of
+from tools.migration.table import ALLOW, Request, explanation, requests
+
+GUIDE = "../from-minio"
+
+
+def _client(url: str, key_id: str, secret: str) -> Any:
+    config = Config(signature_version="s3v4" if secret else UNSIGNED, retries={"total_max_attempts": 1})
+    return boto3.client(
+        "s3", "us-east-1", endpoint_url=url, aws_access_key_id=key_id, aws_secret_access_key=secret, config=config
+    )
+
+
+def compare_contents(minio: Any, dynafs: Any) -> int:
+    """Print the files and settings that differ; return how many."""
+    before, after = contents_of(minio), contents_of(dynafs)
+    different = [name for name in sorted(before | after) if before.get(name) != after.get(name)]
+    for name in different:
+        print(f"FAILED {name}:\n  MinIO  {before.get(name)}\n  dynafs {after.get(name)}")
+    print(f"{len(before)} files and settings compared, {len(different)} differ")
+    return len(different)
+
+
+def compare_permissions(minio: Any, dynafs: Any) -> int:
+    """Send the table to both stores; return the number of differences that the guide does not explain."""
+    counts, guide, table = Counter[str](), (PAGES / f"{GUIDE}.md").read_text(), list(requests())
+    public: list[Request] = []
+    for caller, secret in {"anonymous": "", **source.SECRETS}.items():
+        sides = [(_client(root.meta.endpoint_url, caller, secret), root) for root in (minio, dynafs)]
+        own = Request("put_object", {"Bucket": "home", "Key": f"{caller}/own"})
+        # dynafs throttles an address after many requests with an invalid key.
+        for request in [own] if caller in source.DISABLED else [own, *table]:
+            before, after = (request.outcome(*side) for side in sides)
+            if not secret and before == after == ALLOW:
+                public.append(request)
+            if before == after:
+                counts[f"both {before}"] += 1
+            elif (name := explanation(caller, request, (before, after), public)) and f"| {name} |" in guide:
+                counts[f"explained: {name}"] += 1
+            else:
+                counts["unexplained"] += 1
+                print(f"FAILED {caller} {request.operation} {request.arguments}: MinIO {before}, dynafs {after}")
+    for name, count in sorted(counts.items()):
+        print(f"{count:5} {name}")
+    return counts["unexplained"]
+
+
+def move(work: Path) -> int:
+    """Start both stores, follow the guide, and return the number of differences."""
+    mc = shutil.which("mc")
+    path = f"{Path(mc).parent}:{SYSTEM_PATH}" if mc else install(CLIENTS["mc"], work / "mc")
+    with ExitStack() as stack:
+        cluster, url = DevCluster(work / "cluster", has_tls=False), f"http://127.0.0.1:{free_port()}"
+        stack.callback(cluster.stop)
+        given = {"MINIO_URL": url, "MINIO_ROOT_USER": source.ROOT_USER, "MINIO_ROOT_PASSWORD": source.ROOT_PASSWORD}
+        shell = Shell("migration", work, environment_of(cluster, work, path) | given)
+        stack.enter_context(source.running(shell, url))
+        minio = _client(url, source.ROOT_USER, source.ROOT_PASSWORD)
+        source.configure(shell, url)
+        source.fill(minio)
+        print(shell.run_page(GUIDE))
+        names = ("AWS_ENDPOINT_URL", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
+        dynafs = _client(*(cluster.exports[name] for name in names))
+        return compare_contents(minio, dynafs) + compare_permissions(minio, dynafs)
+
+
+def main() -> int:
+    """Run the move in a temporary directory."""
+    argparse.ArgumentParser(description=__doc__).parse_args()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # stops the servers, too
+    with tempfile.TemporaryDirectory() as work:
+        try:
+            return min(1, move(Path(work)))
+        except (ClientFailed, Missing) as error:
+            sys.exit(f"FAILED {error}")
+
+
+if __name__ == "__main__":
+    sys.exit(main())
