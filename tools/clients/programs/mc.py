@@ -48,6 +48,8 @@ ANONYMOUS_MODES: Mapping[str, tuple[str, set[str]]] = {
 
 def test(mc: Shell) -> None:
     """The page, what only mc asks for, and the matrix."""
+    # Listings have whole seconds, so a file written in the second of its upload looks newer than its copy.
+    mc("touch", "--date", "1 hour ago", "photos/cat.jpg", "photos/dog.jpg")
     mc.run_page("mc")
     for option, pattern in (("--tags", "animal=cat"), ("--metadata", "X-Amz-Meta-Camera=x100")):
         if (found := mc("mc", "find", "dynafs/photos", option, pattern).split()) != ["dynafs/photos/best.jpg"]:
