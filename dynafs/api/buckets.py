@@ -45,6 +45,9 @@ class Bucket(Result, frozen=True):
 
     public: what everyone may do in it without a key; null while that cannot be read. full_lifecycle: present if
     rules have clauses about versions, which `lifecycle` omits for older clients.
+
+    has_public_folders: some folder has a grant for everyone. has_public_policy: its access policy has a public
+    statement in effect. has_deny: that policy has a Deny, which may restrict public access.
     """
 
     bucket: str
@@ -57,6 +60,9 @@ class Bucket(Result, frozen=True):
     versioning: VersioningMode = VersioningMode.OFF
     object_lock: bool = False
     full_lifecycle: Lifecycle | UnsetType = UNSET
+    has_public_folders: bool = False
+    has_public_policy: bool = False
+    has_deny: bool = False
 
 
 class Buckets(Result, frozen=True):

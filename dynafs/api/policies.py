@@ -70,7 +70,10 @@ class AccessAnswer(Result, frozen=True):
 
 class PathAccess(Result, frozen=True):
     """actions: those that the caller may take on a file, in a folder, and on their bucket. folders: the topmost ones
-    that it may list; [""] for the whole bucket."""
+    that it may list; [""] for the whole bucket. writable_folders: the same for uploads. may_watch: whether it may
+    receive the bucket's change events."""
 
     actions: list[str]
     folders: list[str]
+    writable_folders: list[str] = []
+    may_watch: bool = False

@@ -28,6 +28,8 @@ _OF_RIGHTS = {
 }
 #: {name: the usual action of that name}
 _USUAL = {action.permission: action for action in reversed(Action) if action.target != "cluster"}
+# Policies have one name for placing and lifting a hold, but grants tell them apart.
+_USUAL["dynafs:LiftLegalHold"] = Action.LIFT_LEGAL_HOLD
 #: Condition keys that follow from the key and the path.
 _DERIVED = ("aws:username", "aws:userid", "aws:principaltype", "s3:prefix")
 _TIMES = ("aws:currenttime", "aws:epochtime")
@@ -94,7 +96,12 @@ class AccessCheck:
             for one in _USUAL.values()
         ))  # fmt: skip
         allowed = sorted(name for name, one in zip(_USUAL, found, strict=True) if one.is_allowed)
-        return PathAccess(allowed, await self._authorizer.folders(key, bucket, browsing))
+        return PathAccess(
+            allowed,
+            await self._authorizer.folders(key, bucket, browsing),
+            await self._authorizer.folders(key, bucket, context, Action.PUT_FILE),
+            (await self._decide(key, Action.READ_BUCKET, bucket, "", context)).is_allowed,
+        )
 
     async def _decide(
         self, key: AccessKey, action: Action, bucket: str, path: str, context: RequestContext

@@ -163,9 +163,11 @@ class Authorizer:
         if not may_list_buckets(key, listed, context, self._clock.wall_ms()):
             raise Forbidden(Right.LIST, "", "the key's policy does not allow s3:ListAllMyBuckets")
 
-    async def folders(self, key: AccessKey, bucket: str, context: RequestContext = NO_CONTEXT) -> list[str]:
-        """Return the topmost prefixes that a key may list; the empty one is the root. Raises ReadQuorumLost."""
-        if (await self.decide(key, Action.LIST_FILES, bucket, "", context)).is_allowed:
+    async def folders(
+        self, key: AccessKey, bucket: str, context: RequestContext = NO_CONTEXT, action: Action = Action.LIST_FILES
+    ) -> list[str]:
+        """Return the topmost prefixes in which a key may take an action; "" is the root. Raises ReadQuorumLost."""
+        if (await self.decide(key, action, bucket, "", context)).is_allowed:
             return [""]
         candidates = {*key.folders_in(bucket), *(await self._access.everyone() or NO_KEY).folders_in(bucket)}
         for policy in await self.policies(key, bucket):
@@ -173,7 +175,7 @@ class Authorizer:
         found: list[str] = []
         for prefix in sorted(candidates):
             is_covered = prefix.startswith(tuple(found)) or f"{prefix}/" in candidates
-            if not is_covered and (await self.decide(key, Action.LIST_FILES, bucket, prefix, context)).is_allowed:
+            if not is_covered and (await self.decide(key, action, bucket, prefix, context)).is_allowed:
                 found.append(prefix)
         return found
 

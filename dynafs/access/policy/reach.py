@@ -52,9 +52,11 @@ def public_rights(bucket: str, settings: Mapping[str, str]) -> frozenset[Right]:
 
 
 def named_folders(key: AccessKey, bucket: str, policy: Policy) -> Iterator[str]:
-    """Yield the prefixes that a policy names for listings, as candidates of what a key may list."""
+    """Yield the prefixes that a policy names in conditions and resources, as candidates for a key's folders."""
     user = facts_of(key, Request(Action.LIST_FILES, bucket)).user
+    start = f"{bucket}/"
     for statement in policy.statements:
+        yield from (one.head.removeprefix(start) for one in statement.resources(user).all if one.head.startswith(start))
         for condition in statement.conditions:
             if condition.key == "s3:prefix":
                 yield from (pattern.head for pattern in patterns_for(condition.texts, user).all)

@@ -9,6 +9,7 @@ from aiohttp import web
 from msgspec import UNSET
 
 from dynafs.access import Action, BucketRight
+from dynafs.access.policy.bucket_rules import rules_of
 from dynafs.api.buckets import Bucket, Buckets, NewBucket
 from dynafs.api.files import BucketPage, FilePage
 from dynafs.catalog.bucket_settings import setting_etag
@@ -120,17 +121,21 @@ class BucketRoutes:
         rights: Sequence[tuple[BucketRight, ...] | None]
         try:
             rights = await services.public_access.shown(names)
+            everyone = await services.bucket_access.everyone()
         except ReadQuorumLost:
-            rights = [None] * len(names)
+            rights, everyone = [None] * len(names), None
         found = []
         described = zip(names, policies, quotas, usages, rules, rights, strict=True)
         for name, policy, quota, usage, lifecycle, public in described:
             if isinstance(policy, StoredPolicy):
                 files, size_bytes = usage or (None, None)
                 versioning = await self._versioning(name)
+                access_rules = rules_of(name, await services.bucket_settings.shown(name))
                 found.append(Bucket(
                     name, services.buckets.in_effect(policy), quota, files, size_bytes, lifecycle, public,
                     versioning.status, versioning.object_lock,
+                    has_public_folders=bool(everyone and everyone.folders_in(name)),
+                    has_public_policy=access_rules.is_public, has_deny=access_rules.has_deny,
                 ))  # fmt: skip
             elif not isinstance(policy, NotFound):
                 raise policy

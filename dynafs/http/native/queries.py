@@ -200,6 +200,7 @@ class AccessQuery(msgspec.Struct, frozen=True):
 
     bucket: Annotated[BucketName, Meta(description="which need not exist")]
     path: Annotated[str, Meta(description="a file, or a folder with its slash")] = ""
+    anonymous: Annotated[bool, Meta(description="only the actions that the same client has without a key")] = False
 
 
 class SpecQuery(msgspec.Struct, frozen=True):

@@ -4,7 +4,7 @@ import msgspec
 from aiohttp import web
 
 from dynafs.access import ANONYMOUS_ID, AccessKey
-from dynafs.api.policies import AccessQuestion, PolicyDraft, PolicyProblems, PolicyText
+from dynafs.api.policies import AccessQuestion, PathAccess, PolicyDraft, PolicyProblems, PolicyText
 from dynafs.api.policy_problems import problems_of
 from dynafs.catalog.policies import policy_etag
 from dynafs.errors import NotFound, PolicyInvalid
@@ -97,7 +97,9 @@ class CheckRoutes:
     async def of_caller(self, call: Call[None, AccessQuery, None]) -> web.StreamResponse:
         """Show what the caller may do at a path."""
         query = call.query
-        return json_response(await self._check.at(call.caller.key, query.bucket, query.path, call.access.context))
+        key = await self._key(ANONYMOUS_ID) if query.anonymous else call.caller.key
+        found = await self._check.at(key, query.bucket, query.path, call.access.context)
+        return json_response(PathAccess(found.actions, []) if query.anonymous else found)
 
     async def _key(self, key_id: str) -> AccessKey:
         if key_id == ANONYMOUS_ID:
