@@ -219,7 +219,7 @@ async def test_buckets_show_what_they_hold_and_may_hold(open_page: OpenPage, exp
     await page.reload()
     link = page.get_by_role("link", name="limited")
     await expect(link).to_contain_text("1 of 5,000 files · 2.0 KiB of 3.0 GiB")
-    await expect(link).to_contain_text("Public: everyone can read ·")
+    await expect(link.locator(".tag")).to_have_text("Public: everyone can read")
 
 
 async def test_files_can_be_deleted_on_a_phone(open_page: OpenPage, expect: Any, store: Store) -> None:

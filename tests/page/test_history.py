@@ -6,18 +6,9 @@ import zipfile
 
 import pytest
 
+from tests.support.console import api, download, make_versioned, press
+
 pytestmark = pytest.mark.asyncio(loop_scope="session")
-
-
-async def api(page, method, path, body=None):
-    response = await page.request.fetch(f"/v1/{path}", method=method, data=body, headers={"X-Dynafs-Console": "1"})
-    assert response.ok, await response.text()
-    return await (response.json() if "json" in response.headers.get("content-type", "") else response.text())
-
-
-async def make_versioned(page, bucket):
-    await api(page, "PUT", f"buckets/{bucket}", {})
-    await api(page, "PUT", f"buckets/{bucket}/versioning", {"status": "enabled"})
 
 
 async def contents(page, bucket):
@@ -25,20 +16,9 @@ async def contents(page, bucket):
     return {path: await api(page, "GET", f"files/{bucket}/{path}") for path in paths}
 
 
-async def press(page, *names):
-    for name in names:
-        await page.get_by_role("button", name=name, exact=True).last.click()
-
-
 async def confirm(page, word):
     await page.get_by_label("to confirm").fill(word)
     await page.keyboard.press("Enter")
-
-
-async def download(page):
-    async with page.expect_download() as started:
-        await page.get_by_role("link", name="Download").last.click()
-    return await (await started.value).path()
 
 
 async def test_old_version_is_previewed_restored_and_removed(open_page, expect, store):

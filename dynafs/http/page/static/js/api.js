@@ -90,6 +90,19 @@ export async function call(method, path, options) {
   return response.status === 204 ? null : response.json();
 }
 
+/** Read a setting, and the headers that make a change fail with 412 if someone else was first. @param {string} path */
+export async function readForEditing(path) {
+  const response = await send("GET", path);
+  // Proxies that compress a response mark its ETag as weak.
+  const headers = { "If-Match": (response.headers.get("ETag") ?? "*").replace(/^W\//, "") };
+  return { value: await response.json(), headers };
+}
+
+/** @param {unknown} error @param {...number} statuses @returns {boolean} */
+export function hasStatus(error, ...statuses) {
+  return error instanceof ApiError && statuses.includes(error.status);
+}
+
 /** @param {string} path @param {CallOptions["query"]} [query] @returns {string} */
 export function url(path, query = {}) {
   const fields = new URLSearchParams();

@@ -7,6 +7,11 @@ export function field(label, control) {
   return h("label", { class: "field" }, h("span", {}, label), control);
 }
 
+/** An input for a name or path, which browsers must not correct. @param {Record<string, any>} attributes */
+export function textInput(attributes) {
+  return h("input", { autocomplete: "off", autocapitalize: "off", spellcheck: "false", ...attributes });
+}
+
 /** A radio button or checkbox with an explanation. @param {HTMLInputElement} input @param {string} title @param {string} text */
 export function choice(input, title, text) {
   return h("label", { class: "choice" }, input, h("span", {}, h("strong", {}, title), h("span", { class: "soft" }, text)));

@@ -17,6 +17,7 @@ const KEYS = [
   [["h"], "History of a file, in a versioned bucket"],
   [["d"], "Show or hide deleted files"],
   [["t"], "Show the folder at a point in time"],
+  [["a"], "Access to the folder, for operators"],
   [["Esc"], "Select nothing, close"],
   [["?"], "Show these keys"],
 ];

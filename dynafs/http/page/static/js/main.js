@@ -1,5 +1,6 @@
 /** The console: what is shown is decided by the address alone. */
 
+import { homeAddress } from "./access/home.js";
 import { showActivity } from "./activity/overview.js";
 import { showChange } from "./cluster/change.js";
 import { showNode } from "./cluster/node.js";
@@ -53,6 +54,12 @@ function showUnknown({ view }) {
 }
 
 const session = await openSession();
+const start = currentRoute();
+if (start.place === "files" && !start.parts[0]) {
+  // After a failure, the list of buckets says what is wrong.
+  const home = await homeAddress(session).catch(() => "");
+  if (home) history.replaceState(null, "", home);
+}
 const shell = makeShell((place) => mayUse(session, place), render);
 shell.setAccount(...account(session));
 showTray(shell, transfers);

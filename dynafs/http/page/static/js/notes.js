@@ -54,10 +54,12 @@ export function noteFailure(error) {
  * @param {string} options.submit the text of the button
  * @param {boolean} [options.isDanger]
  * @param {boolean} [options.isResult] it shows what was done; there is nothing to cancel
+ * @param {boolean} [options.staysOpen] it can be submitted again and again
+ * @param {() => boolean} [options.hasChanges] whether Escape would discard work
  * @param {() => T | Promise<T>} options.read may throw ApiError: the dialog stays, with the message
  * @returns {Promise<T | null>}
  */
-export function ask({ title, content, submit, isDanger = false, isResult = false, read }) {
+export function ask({ title, content, submit, isDanger = false, isResult = false, staysOpen = false, hasChanges, read }) {
   return new Promise((resolve) => {
     /** @type {T | null} */
     let result = null;
@@ -65,20 +67,28 @@ export function ask({ title, content, submit, isDanger = false, isResult = false
     const button = h("button", { class: isDanger ? "danger" : "primary", type: "submit" }, submit);
     const onsubmit = async (/** @type {Event} */ event) => {
       event.preventDefault();
+      const hadFocus = document.activeElement === button;
       button.disabled = true;
+      fill(problem);
       try {
         result = await read();
-        dialog.close();
+        if (!staysOpen) dialog.close();
       } catch (error) {
         if (!(error instanceof ApiError)) throw error;
         fill(problem, error.message);
       } finally {
         button.disabled = false;
+        if (hadFocus && dialog.open && document.activeElement === document.body) button.focus();
       }
     };
-    const cancel = !isResult && h("button", { type: "button", onclick: () => dialog.close() }, "Cancel");
-    const form = h("form", { onsubmit }, h("h1", {}, title), ...content, problem, h("div", { class: "actions" }, cancel, button));
-    const dialog = h("dialog", { "aria-label": title }, form);
+    const cancel = !isResult && h("button", { type: "button", onclick: () => dialog.close() }, staysOpen ? "Close" : "Cancel");
+    const form = h("form", { onsubmit, oninput: () => fill(problem) }, h("h1", {}, title), ...content, problem, h("div", { class: "actions" }, cancel, button));
+    const oncancel = (/** @type {Event} */ event) => {
+      if (!hasChanges?.()) return;
+      event.preventDefault();
+      fill(problem, "There are unsaved changes. Cancel discards them.");
+    };
+    const dialog = h("dialog", { "aria-label": title, oncancel }, form);
     // What the dialog is about is not on the page that the browser goes back to.
     const close = () => dialog.close();
     addEventListener("popstate", close);
@@ -127,6 +137,6 @@ export function command(text) {
     await navigator.clipboard.writeText(text);
     note("Copied", { lasts_ms: 1500 });
   };
-  const button = h("button", { class: "plain square", onclick: copy, "aria-label": "Copy the command", title: "Copy" }, icon("copy"));
+  const button = h("button", { type: "button", class: "plain square", onclick: copy, "aria-label": "Copy the command", title: "Copy" }, icon("copy"));
   return h("div", { class: "command" }, h("code", {}, text), button);
 }

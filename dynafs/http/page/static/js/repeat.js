@@ -72,6 +72,14 @@ export function follow(action, watched, signal) {
   begin();
 }
 
+/** Run an action now and every few seconds, for a key that may not receive events. @param {() => Promise<void>} action @param {AbortSignal} signal */
+export function pollQuietly(action, signal) {
+  const run = oneAtATime(action, signal);
+  const timer = setInterval(() => document.hidden || run(), POLL_MS);
+  signal.addEventListener("abort", () => clearInterval(timer));
+  run();
+}
+
 /**
  * Return a function that runs an action, and once more if it is called meanwhile.
  *

@@ -33,17 +33,6 @@ export function mayMakeBuckets(session) {
   return Object.values(session.grants).some((rights) => rights.includes("create") || rights.includes("admin"));
 }
 
-/**
- * Return what the key may do in a bucket: by its grants, because it has made the bucket, or because everyone may.
- *
- * @param {Session} session @param {string} bucket @param {AbortSignal} signal @returns {Promise<Set<string>>}
- */
-export async function rightsIn(session, bucket, signal) {
-  if (session.grants["*"]?.includes("admin")) return new Set(["get", "list", "read", "write", "admin", "create"]);
-  const found = await call("GET", "/v1/session", { query: { bucket }, signal });
-  return new Set(found.full_bucket_rights ?? found.bucket_rights);
-}
-
 export async function logOut() {
   // Without a key they would be refused.
   await finishDeletions();

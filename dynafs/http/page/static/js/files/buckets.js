@@ -1,5 +1,7 @@
 /** All buckets, and making one. */
 
+import { accessAt } from "../access/allowed.js";
+import { publicInWords } from "../access/public.js";
 import { ApiError, call } from "../api.js";
 import { fill, h } from "../element.js";
 import { choice } from "../fields.js";
@@ -15,7 +17,8 @@ const NAME_PATTERN = "[A-Za-z0-9][A-Za-z0-9._\\-]{0,62}";
 /** @typedef {{r: number, w: number, chunk_size_bytes: number, consistency: string, conflict: string}} Policy */
 /** @typedef {{files_max: number | null, size_bytes_max: number | null}} Quota */
 /**
- * @typedef {{bucket: string, policy: Policy, quota: Quota, files: number | null, size_bytes: number | null, public: string[] | null, versioning?: string, object_lock?: boolean}} Bucket
+ * @typedef {{bucket: string, policy: Policy, quota: Quota, files: number | null, size_bytes: number | null, public: string[] | null, versioning?: string, object_lock?: boolean,
+ *   has_deny?: boolean, has_public_policy?: boolean, has_public_folders?: boolean}} Bucket
  */
 
 /** @param {import("../main.js").Context} context */
@@ -27,7 +30,7 @@ export async function showBuckets({ view, session, signal }) {
   fill(view, h("header", { class: "view-head" }, h("h1", { class: "grow" }, "Files"), add), body);
   try {
     const buckets = await allBuckets(signal);
-    fill(body, buckets.length ? h("ul", { class: "buckets" }, buckets.map(bucketCard)) : noBuckets(mayMake));
+    fill(body, buckets.length ? h("ul", { class: "buckets" }, buckets.map((one) => bucketCard(one, signal))) : noBuckets(mayMake));
   } catch (error) {
     noteFailure(error);
   }
@@ -46,17 +49,20 @@ async function allBuckets(signal) {
   return buckets;
 }
 
-/** @param {Bucket} one @returns {HTMLElement} */
-function bucketCard(one) {
-  const rules = [publicInWords(one.public ?? []), policyInWords(one.policy), versioningInWords(one)].filter(Boolean).join(" · ");
+/** @param {Bucket} one @param {AbortSignal} signal @returns {HTMLElement} */
+function bucketCard(one, signal) {
+  const rules = [policyInWords(one.policy), versioningInWords(one)].filter(Boolean).join(" · ");
   const facts = [contentsInWords(one), rules].map((text) => h("span", { class: "soft" }, text));
-  const link = h("a", { href: folderAddress(one.bucket), class: "bucket" }, icon("bucket"), h("strong", {}, one.bucket), facts);
+  // Nodes also withhold the size from a key that may not read the whole bucket.
+  if (one.files === null) void accessAt(one.bucket, "", signal).then(({ mayWatch }) => fill(facts[0], mayWatch ? "Size unknown: nodes are down" : "Limited access"));
+  const badges = publicInWords(one).map((text) => h("span", { class: "tag attention public" }, text));
+  const link = h("a", { href: folderAddress(one.bucket), class: "bucket" }, icon("bucket"), h("strong", {}, one.bucket), facts, badges.length > 0 && h("span", { class: "badges" }, badges));
   return h("li", {}, link);
 }
 
 /** @param {Bucket} bucket @returns {string} like "3 files · 1.2 MiB of 5.0 GiB" */
 function contentsInWords({ files, size_bytes: bytes, quota, versioning = "off" }) {
-  if (files === null || bytes === null) return "Size unknown: nodes are down";
+  if (files === null || bytes === null) return "Size unknown";
   const most = { files: quota.files_max, bytes: quota.size_bytes_max };
   const unit = versioning === "off" ? "file" : "version";
   const number = most.files === null ? counted(files, unit) : `${count(files)} of ${counted(most.files, unit)}`;
@@ -67,14 +73,6 @@ function contentsInWords({ files, size_bytes: bytes, quota, versioning = "off" }
 function versioningInWords({ versioning, object_lock }) {
   if (versioning === "enabled") return object_lock ? "Object Lock" : "Versioned";
   return versioning === "suspended" ? "Versioning suspended" : "";
-}
-
-/** @param {string[]} rights of everyone @returns {string} empty for a private bucket */
-function publicInWords(rights) {
-  const has = (/** @type {string} */ right) => rights.includes(right);
-  const read = has("read") ? "read" : has("get") ? "read files by their names" : has("list") ? "list the files" : "";
-  const verbs = [read, has("write") ? "write" : ""].filter(Boolean);
-  return verbs.length ? `Public: everyone can ${verbs.join(" and ")}` : "";
 }
 
 /** @param {Policy} policy @returns {string} */

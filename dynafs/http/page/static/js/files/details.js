@@ -1,6 +1,6 @@
 /** The details of one file: what it is, and where its copies lie. */
 
-import { call, encodePath, fileUrl } from "../api.js";
+import { call, encodePath, fileUrl, hasStatus } from "../api.js";
 import { fill, h } from "../element.js";
 import { actionButton } from "../fields.js";
 import { counted, moment, size } from "../format.js";
@@ -20,8 +20,8 @@ const CHUNKS_SHOWN = 32;
 /** @typedef {import("./history/requests.js").Scope} Scope */
 
 /** @param {Scope} scope @param {Entry} entry @param {boolean} mayInspect */
-export function details({ bucket, rights, onchanged, signal }, entry, mayInspect) {
-  const [mayRead, mayWrite] = [rights.has("read"), rights.has("write")];
+export function details({ bucket, may, onchanged, signal }, entry, mayInspect) {
+  const [mayRead, mayWrite] = [may("s3:GetObject"), may("s3:GetObject", "s3:PutObject")];
   const address = fileUrl(bucket, entry.path);
   const versions = h("div");
   if (mayRead && entry.siblings) versionsSection(bucket, entry, mayWrite, onchanged, signal).then((section) => fill(versions, section), noteFailure);
@@ -38,8 +38,8 @@ export function details({ bucket, rights, onchanged, signal }, entry, mayInspect
 
 /** The details of a file at a point in time. @param {Scope} scope @param {Entry} entry */
 export function pastDetails(scope, entry) {
-  const { bucket, rights, signal } = scope;
-  if (!rights.has("read")) return [facts(entry)];
+  const { bucket, may, signal } = scope;
+  if (!may("s3:GetObjectVersion")) return [facts(entry)];
   const address = versionUrl(bucket, entry);
   return [
     preview(address, entry, signal),
@@ -82,7 +82,9 @@ async function showCopies(section, bucket, entry, mayInspect, signal) {
       steps.map((step) => h("p", { class: "soft" }, step)),
     );
   } catch (error) {
-    noteFailure(error);
+    // The right `get` covers a file's contents, but not its copies.
+    if (hasStatus(error, 403)) section.remove();
+    else noteFailure(error);
   }
 }
 

@@ -1,19 +1,24 @@
 /** One folder: its address, its entries, and what can be done with them. */
 
+import { accessAt } from "../access/allowed.js";
+import { showAccess } from "../access/folder_access.js";
+import { waysDown } from "../access/home.js";
+import { editBucketPolicy } from "../access/policy_editor.js";
+import { publicBadge } from "../access/public.js";
 import { ApiError } from "../api.js";
-import { fill, h } from "../element.js";
+import { fill, h, redraw } from "../element.js";
 import { count, counted, size } from "../format.js";
 import { Grid } from "../grid.js";
 import { icon } from "../icons.js";
 import { noteFailure } from "../notes.js";
-import { follow } from "../repeat.js";
+import { follow, pollQuietly } from "../repeat.js";
 import { folderAddress, folderMode, go } from "../router.js";
-import { mayUse, rightsIn } from "../session.js";
+import { mayUse } from "../session.js";
 import { dropZone, pickFiles } from "../transfers/picking.js";
 import { editCors, editLifecycle } from "./bucket_rules.js";
 import { deleteBucket } from "./buckets.js";
 import { finishDeletions, isBeingDeleted, newFolder, removeEntries } from "./changes.js";
-import { breadcrumb, cells, downloadLink, entryUrl, noSuchBucket, nothingFound, nothingHere, nothingSeen, nothingThen } from "./folder_parts.js";
+import { breadcrumb, cells, downloadLink, entryUrl, noSuchBucket, nothingAllowed, nothingFound, nothingHere, nothingSeen, nothingThen } from "./folder_parts.js";
 import { HistoryControls } from "./history/controls.js";
 import { UNVERSIONED, readVersioning } from "./history/requests.js";
 import { editVersioning } from "./history/settings.js";
@@ -35,33 +40,36 @@ const lastVersioning = new Map();
 
 /** @param {import("../main.js").Context} context */
 export async function showFolder(context) {
-  const { route, view, session, signal } = context;
+  const { route, view, signal } = context;
   const [bucket, ...folders] = route.parts;
   // A folder may have an empty name: that of "a//b.txt" has one.
   const prefix = folders.join("/").replace(/[^/]$/, "$&/");
   document.title = `${folders.filter(Boolean).at(-1) ?? bucket} – dynafs`;
-  // Without an answer nothing can be changed here: the list says what is wrong.
-  const rights = await rightsIn(session, bucket, signal).catch(() => new Set());
-  if (!signal.aborted) new Folder(context, bucket, prefix, rights).start(view);
+  const access = await accessAt(bucket, prefix, signal);
+  if (!signal.aborted) new Folder(context, bucket, prefix, access).start(view);
 }
 
 /** @param {Entry[]} entries @returns {Entry[]} those that are not deleted */
 const present = (entries) => entries.filter((one) => !one.is_delete_marker);
 
 class Folder {
-  /** @param {import("../main.js").Context} context @param {string} bucket @param {string} prefix @param {Set<string>} rights of the key in the bucket */
-  constructor(context, bucket, prefix, rights) {
+  /** @param {import("../main.js").Context} context @param {string} bucket @param {string} prefix @param {import("../access/allowed.js").Access} access */
+  constructor(context, bucket, prefix, access) {
     this.context = context;
     this.bucket = bucket;
     this.prefix = prefix;
-    this.rights = rights;
+    this.access = access;
+    const { may } = access;
     this.mode = folderMode(context.route);
     /** @type {import("./history/requests.js").Scope} */
-    this.scope = { bucket, prefix, rights, versioning: lastVersioning.get(bucket) ?? UNVERSIONED, onchanged: () => void this.load(), signal: context.signal };
+    this.scope = { bucket, prefix, may, versioning: lastVersioning.get(bucket) ?? UNVERSIONED, onchanged: () => void this.load(), signal: context.signal };
     this.history = new HistoryControls(this.scope, this.mode);
-    this.mayWrite = rights.has("write") && !this.mode.at;
-    /** whether the key may store files here, but not see their names */
-    this.isLetterbox = this.mayWrite && !rights.has("list");
+    this.mayList = may(this.mode.at || this.mode.deleted ? "s3:ListBucketVersions" : "s3:ListBucket");
+    this.mayWrite = may("s3:PutObject") && !this.mode.at;
+    this.mayDelete = this.mayList && may("s3:DeleteObject") && !this.mode.at;
+    this.mayMove = this.mayWrite && this.mayDelete && may("s3:GetObject");
+    this.mayGrant = mayUse(context.session, "keys") && !this.mode.at;
+    this.badge = publicBadge(bucket, prefix, context.signal);
     this.listing = new FolderListing(bucket, prefix);
     /** what replaces the listing as soon as it is loaded */
     this.next = this.listing;
@@ -95,27 +103,26 @@ class Folder {
   start(view) {
     const upload = h("button", { class: "primary", "aria-label": "Upload", onclick: () => pickFiles((files) => this.upload(files)) }, icon("upload"), h("span", {}, "Upload"));
     const add = h("button", { "aria-label": "New folder", title: "New folder", onclick: () => newFolder(this.bucket, this.prefix) }, icon("folderAdd"), h("span", { class: "wide" }, "New folder"));
-    const head = h("header", { class: "view-head" }, breadcrumb(this.bucket, this.prefix, this.mode), !this.isLetterbox && this.filter, this.history.buttons, this.mayWrite && [add, upload]);
+    const head = h("header", { class: "view-head" }, breadcrumb(this.bucket, this.prefix, this.mode), this.mayList && this.filter, this.history.buttons, this.mayWrite && [add, upload]);
     const list = h("div", { class: "folder-list" }, this.columns, this.grid.element, this.empty, h("footer", {}, this.status, this.actions));
     const body = h("div", { class: "folder" }, list, this.panel.element);
-    fill(view, head, this.history.bar, body);
-    if (this.mayWrite) {
-      dropZone(body, this.bucket, this.prefix, (files, folder) => this.upload(files, folder), this.context.signal);
-      dragToFolders(view, this.bucket, () => present(this.grid.dragged()), () => this.load(), this.context.signal);
-    }
+    fill(view, head, this.badge.element, this.history.bar, body);
+    if (this.mayWrite) dropZone(body, this.bucket, this.prefix, (files, folder) => this.upload(files, folder), this.context.signal);
+    if (this.mayMove) dragToFolders(view, this.bucket, () => present(this.grid.dragged()), () => this.load(), this.context.signal);
     document.addEventListener("keydown", (event) => this.onKey(event), { signal: this.context.signal });
     this.context.transfers.onstored(({ bucket, path }) => {
       if (bucket === this.bucket && path.startsWith(this.prefix)) this.reloadSoon();
     }, this.context.signal);
     this.drawColumns();
-    if (this.isLetterbox || this.mode.at) void this.load();
+    if (!this.mayList || this.mode.at) void this.load();
+    else if (!this.access.mayWatch) pollQuietly(() => this.load(), this.context.signal);
     else follow(() => this.load(), { watch: "files", bucket: this.bucket }, this.context.signal);
     this.grid.element.focus();
   }
 
   async load() {
     const listing = new FolderListing(this.bucket, this.prefix, this.filter.value, this.mode);
-    listing.isComplete = this.isLetterbox;
+    if (!this.mayList) listing.showOnly(waysDown(this.access, this.prefix));
     this.next = listing;
     try {
       await listing.all(this.context.signal, WHOLE_MAX);
@@ -138,7 +145,7 @@ class Folder {
     if (listing.at && listing.at !== this.mode.at) return go(folderAddress(this.bucket, this.prefix, { at: listing.at }), { replace: true });
     this.listing = listing;
     this.draw();
-    if (!this.isLetterbox && !listing.isMissing && !this.hasAskedVersioning) void this.loadVersioning();
+    if (this.mayList && !listing.isMissing && !this.hasAskedVersioning) void this.loadVersioning();
   }
 
   /** The list does not wait for this: an available bucket lists its files while its settings have no quorum. */
@@ -183,8 +190,8 @@ class Folder {
 
   /** What stands where there are no entries. */
   nothing() {
-    if (this.isLetterbox) return nothingSeen();
-    if (this.listing.isMissing) return noSuchBucket(this.bucket, this.rights.has("create"));
+    if (!this.mayList) return this.mayWrite ? nothingSeen() : nothingAllowed();
+    if (this.listing.isMissing) return noSuchBucket(this.bucket, this.scope.may("s3:CreateBucket"));
     if (this.listing.refusal || (this.mode.at && !this.filter.value)) return nothingThen(this.listing.refusal);
     return this.filter.value ? nothingFound(this.filter.value) : nothingHere(this.bucket, this.prefix, this.mayWrite);
   }
@@ -219,7 +226,7 @@ class Folder {
   /** @param {Entry[]} chosen */
   onSelect(chosen) {
     // A deletion may follow, whose note must not promise a history that has been suspended since.
-    if (chosen.length && !this.hasSelection) void this.loadVersioning();
+    if (this.mayList && chosen.length && !this.hasSelection) void this.loadVersioning();
     this.hasSelection = chosen.length > 0;
     this.drawStatus(chosen);
     this.history.draw(this.listing, chosen);
@@ -232,25 +239,38 @@ class Folder {
     const bytes = chosen.reduce((sum, one) => sum + one.size_bytes, 0);
     const shown = this.grid.items.length;
     const all = isComplete ? counted(shown, "entry", "entries") : `${count(shown)} entries so far`;
-    if (this.listing.isMissing || this.isLetterbox) fill(this.status);
+    if (this.listing.isMissing || !this.mayList) fill(this.status, shown > 0 && "Only the folders of your key are shown");
     else fill(this.status, chosen.length ? `${counted(chosen.length, "selected", "selected")}${bytes ? ` · ${size(bytes)}` : ""}` : all);
-    const remove = this.mayWrite && h("button", { class: "plain", onclick: () => this.remove(chosen) }, icon("remove"), "Delete");
-    const rename = this.mayWrite && chosen.length === 1 && h("button", { class: "plain", onclick: () => this.rename(chosen) }, icon("edit"), "Rename");
+    const remove = this.mayDelete && h("button", { class: "plain", onclick: () => this.remove(chosen) }, icon("remove"), "Delete");
+    const rename = this.mayMove && chosen.length === 1 && h("button", { class: "plain", onclick: () => this.rename(chosen) }, icon("edit"), "Rename");
     const isAll = isComplete && !this.filter.value && chosen.length === entries.length;
-    const download = this.rights.has("read") && downloadLink(this.bucket, this.prefix, present(chosen), isAll, this.mode);
-    fill(this.actions, chosen.length ? present(chosen).length > 0 && [download, rename, remove] : this.bucketActions());
+    const download = this.mayList && this.scope.may(this.mode.at ? "s3:GetObjectVersion" : "s3:GetObject") && downloadLink(this.bucket, this.prefix, present(chosen), isAll, this.mode);
+    const access = this.mayGrant && chosen.length === 1 && chosen[0].isFolder && h("button", { class: "plain wide", onclick: () => this.editAccess() }, icon("keys"), "Access");
+    redraw(this.actions, chosen.length ? present(chosen).length > 0 && [access, download, rename, remove] : this.settings());
   }
 
-  /** What changes or deletes the whole bucket, in its first folder and for keys that may. */
-  bucketActions() {
-    if (this.prefix || this.mode.at || this.listing.isMissing || !this.rights.has("admin")) return null;
+  /** The folder's access and, in a bucket's first folder, the bucket's settings, as far as the key may change them. */
+  settings() {
+    if (this.mode.at || this.listing.isMissing) return null;
+    const { bucket } = this;
+    const may = (/** @type {string[]} */ ...actions) => !this.prefix && this.scope.may(...actions);
     const actions = {
-      Versioning: () => editVersioning(this.bucket, () => this.loadVersioning()),
-      Lifecycle: () => editLifecycle(this.bucket, this.scope.versioning).then(() => this.loadVersioning()),
-      CORS: () => editCors(this.bucket),
-      "Delete bucket…": () => deleteBucket(this.bucket, this.history.isOffered),
+      Access: this.mayGrant && (() => this.editAccess()),
+      // The new policy may change what this key is offered.
+      Policy: may("s3:GetBucketPolicy", "s3:PutBucketPolicy") && (async () => (await editBucketPolicy(bucket)) && go(location.href, { replace: true })),
+      Versioning: may("s3:GetBucketVersioning", "s3:PutBucketVersioning") && (() => editVersioning(bucket, () => this.loadVersioning())),
+      Lifecycle: may("s3:GetLifecycleConfiguration", "s3:PutLifecycleConfiguration") && (() => editLifecycle(bucket, this.scope.versioning).then(() => this.loadVersioning())),
+      CORS: may("s3:GetBucketCORS", "s3:PutBucketCORS") && (() => editCors(bucket)),
+      "Delete bucket…": may("s3:DeleteBucket") && (() => deleteBucket(bucket, this.history.isOffered)),
     };
-    return Object.entries(actions).map(([text, act]) => h("button", { class: "plain soft", onclick: act }, text));
+    return Object.entries(actions).map(([text, act]) => act && h("button", { class: "plain soft", onclick: act }, text));
+  }
+
+  /** Of the selected folder, or else of this one. */
+  async editAccess() {
+    const chosen = this.grid.selection();
+    await showAccess(this.bucket, chosen.length === 1 && chosen[0].isFolder ? chosen[0].path : this.prefix).catch(noteFailure);
+    await this.badge.update();
   }
 
   /** @param {Entry} entry */
@@ -262,7 +282,7 @@ class Folder {
 
   /** @param {import("../transfers/picking.js").PickedFile[]} files @param {string} [folder] */
   async upload(files, folder = this.prefix) {
-    if (this.isLetterbox) {
+    if (!this.mayList) {
       this.context.transfers.add(this.bucket, folder, files, true);
       return;
     }
@@ -299,11 +319,11 @@ class Folder {
     else if (event.key === "h" && this.history.isOffered) this.panel.turnTo(!this.panel.showsHistory);
     else if (event.key === "d" && this.history.isOffered) void this.history.toggleDeleted();
     else if (event.key === "t" && this.history.isOffered) void this.history.pickTime();
-    else if (!this.mayWrite) return;
-    else if (event.key === "u") pickFiles((files) => this.upload(files));
-    else if (event.key === "n") newFolder(this.bucket, this.prefix);
-    else if (event.key === "F2") this.rename(this.grid.selection());
-    else if (event.key === "Delete") this.remove(this.grid.selection());
+    else if (event.key === "a" && this.mayGrant) void this.editAccess();
+    else if (event.key === "u" && this.mayWrite) pickFiles((files) => this.upload(files));
+    else if (event.key === "n" && this.mayWrite) newFolder(this.bucket, this.prefix);
+    else if (event.key === "F2" && this.mayMove) this.rename(this.grid.selection());
+    else if (event.key === "Delete" && this.mayDelete) this.remove(this.grid.selection());
     else return;
     event.preventDefault();
   }

@@ -83,6 +83,10 @@ export function nothingThen(refusal) {
   return h("div", { class: "empty" }, icon("clock"), h("h2", {}, refusal ? "This time cannot be shown" : "No files from that time are here"), h("p", {}, refusal));
 }
 
+export function nothingAllowed() {
+  return h("div", { class: "empty" }, icon("lock"), h("h2", {}, "Your key may not list this folder"), h("a", { class: "button", href: "/ui/files/" }, "Go to files"));
+}
+
 export function nothingSeen() {
   const text = h("p", {}, "Your key may store files here, but not see them. ", h("a", { href: "/ui/transfers" }, "Transfers"), " shows what you send.");
   return h("div", { class: "empty" }, icon("upload"), h("h2", {}, "Drop files or folders here"), text);

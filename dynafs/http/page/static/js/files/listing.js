@@ -78,6 +78,12 @@ export class FolderListing {
     this.isComplete = page.cursor === null;
   }
 
+  /** Stand in for a listing that the key may not request. @param {string[]} folders */
+  showOnly(folders) {
+    this.entries = folders.map((path) => folderEntry(path, this.nameOf(path)));
+    this.isComplete = true;
+  }
+
   /** @param {string} path @returns {string} */
   nameOf(path) {
     return path.slice(this.prefix.length);

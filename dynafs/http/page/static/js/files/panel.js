@@ -1,5 +1,7 @@
 /** The panel beside a folder: the details of the selected file, or its history. */
 
+import { accessAt } from "../access/allowed.js";
+import { publicBadge } from "../access/public.js";
 import { fill, h } from "../element.js";
 import { icon } from "../icons.js";
 import { details, pastDetails } from "./details.js";
@@ -52,19 +54,30 @@ export class FilePanel {
   /** @param {Entry} entry */
   content(entry) {
     const { scope } = this;
-    const { isPast, mayInspect, onclose } = this.options;
+    const { onclose } = this.options;
     const showsHistory = this.showsHistory || Boolean(entry.is_delete_marker);
     const close = h("button", { class: "plain square", onclick: onclose, "aria-label": "Close details" }, icon("close"));
     /** @param {string} label @param {boolean} isHistory */
     const tab = (label, isHistory) => h("button", { class: "plain", "aria-pressed": String(isHistory === showsHistory), onclick: () => this.turnTo(isHistory) }, label);
-    const tabs = scope.versioning.status !== "off" && h("div", { class: "tabs" }, !entry.is_delete_marker && tab("Details", false), tab("History", true));
-    const head = [h("header", {}, h("h2", {}, entry.name), close), tabs];
-    if (showsHistory) return [...head, new FileHistory(isPast ? readOnly(scope) : scope, entry).element];
-    return [...head, ...(isPast ? pastDetails(scope, entry) : details(scope, entry, mayInspect))];
+    const tabs = scope.versioning.status !== "off" && scope.may("s3:ListBucketVersions") && h("div", { class: "tabs" }, !entry.is_delete_marker && tab("Details", false), tab("History", true));
+    const body = h("div", { class: "contents" });
+    void this.fillBody(body, entry, showsHistory);
+    return [h("header", {}, h("h2", {}, entry.name), close), tabs, body];
+  }
+
+  /** A policy can treat a file differently from its folder. @param {HTMLElement} body @param {Entry} entry @param {boolean} showsHistory */
+  async fillBody(body, entry, showsHistory) {
+    const { bucket, signal } = this.scope;
+    const { isPast, mayInspect } = this.options;
+    const scope = { ...this.scope, may: (await accessAt(bucket, entry.path, signal)).may };
+    if (!body.isConnected || signal.aborted) return;
+    if (showsHistory) fill(body, new FileHistory(isPast ? readOnly(scope) : scope, entry).element);
+    else if (isPast) fill(body, pastDetails(scope, entry));
+    else fill(body, publicBadge(bucket, entry.path, signal).element, details(scope, entry, mayInspect));
   }
 }
 
 /** @param {import("./history/requests.js").Scope} scope */
 function readOnly(scope) {
-  return { ...scope, rights: new Set([...scope.rights].filter((right) => right === "read")) };
+  return { ...scope, may: (/** @type {string[]} */ ...actions) => actions.every((one) => one.startsWith("s3:Get")) && scope.may(...actions) };
 }

@@ -4,7 +4,7 @@
  * A control changes its own field of a rule, and only when it is used. So whatever the form cannot show is saved as it came.
  */
 
-import { ApiError, call, send, sentence } from "../api.js";
+import { ApiError, call, readForEditing, sentence } from "../api.js";
 import { fill, h } from "../element.js";
 import { icon } from "../icons.js";
 import { ask, note, noteFailure } from "../notes.js";
@@ -25,12 +25,10 @@ const PROBLEM_ID = "rule-problem";
 /** @param {string} bucket @param {RuleKind} kind */
 export async function editRules(bucket, kind) {
   const path = `/v1/buckets/${encodeURIComponent(bucket)}/${kind.setting}`;
-  const response = await send("GET", path).catch(noteFailure);
-  if (!response) return;
-  // Proxies that compress a response mark its ETag as weak.
-  const headers = { "If-Match": (response.headers.get("ETag") ?? "*").replace(/^W\//, "") };
+  const saved = await readForEditing(path).catch(noteFailure);
+  if (!saved) return;
   /** @type {Rule[]} */
-  const rules = (await response.json()).rules;
+  const rules = saved.value.rules;
   const list = h("div", { class: "stack" });
   const draw = (/** @type {number} */ focused) => {
     fill(list, rules.length ? rules.map((_, i) => ruleCard(kind, rules, i, draw)) : h("p", {}, "This bucket has no rules."));
@@ -41,7 +39,7 @@ export async function editRules(bucket, kind) {
   const read = async () => {
     clearProblem(list);
     try {
-      return await call("PUT", path, { json: { rules }, headers });
+      return await call("PUT", path, { json: { rules }, headers: saved.headers });
     } catch (error) {
       throw error instanceof ApiError ? showProblem(list, error) : error;
     }

@@ -1,12 +1,15 @@
 /** Access keys: who may do what, and until when. */
 
+import { checkAccess } from "../access/check.js";
+import { ANONYMOUS, changeGrant, grantChip, grantsOf, isExpired, keyUrl, rightBoxes, scopeOf } from "../access/grants.js";
+import { editKeyPolicy } from "../access/policy_editor.js";
 import { ApiError, call } from "../api.js";
-import { fill, h } from "../element.js";
+import { fill, h, redraw } from "../element.js";
+import { field, textInput } from "../fields.js";
 import { ago, moment } from "../format.js";
 import { icon } from "../icons.js";
 import { ask, command, confirmByTyping, note, noteFailure } from "../notes.js";
 
-const RIGHTS = ["get", "list", "read", "write", "purge", "admin", "create"];
 const CLUSTER_RIGHTS = [
   ["inspect", "See nodes, jobs and metrics"],
   ["operate", "Change the ring, nodes and keys"],
@@ -20,12 +23,7 @@ const LIFETIMES = [
   ["365", "after a year"],
 ];
 
-/**
- * @typedef {object} Key
- * @property {string} id @property {string} name @property {number} created_unix_ms @property {number} expires_unix_ms
- * @property {Record<string, string[]>} grants @property {string[]} rights @property {boolean} [is_unreadable]
- * @property {Record<string, string[]>} [full_grants] if `grants` omits rights that older clients do not know
- */
+/** @typedef {import("../access/grants.js").Key} Key */
 
 /** @param {import("../main.js").Context} context */
 export async function showKeys({ view, signal }) {
@@ -34,7 +32,7 @@ export async function showKeys({ view, signal }) {
   const draw = async () => {
     try {
       const { keys, uses } = await call("GET", "/v1/keys", { signal });
-      fill(body, keys.length ? h("ul", { class: "keys" }, keys.map((/** @type {Key} */ key) => row(key, uses, draw))) : nothing());
+      redraw(body, keys.length ? h("ul", { class: "keys" }, keys.map((/** @type {Key} */ key) => row(key, keys, uses, draw))) : nothing());
     } catch (error) {
       noteFailure(error);
     }
@@ -66,47 +64,50 @@ function lastUse(key, uses) {
   return h("span", { title: moment(since_unix_ms) }, since_unix_ms === key.created_unix_ms ? "Never used" : `Not used since ${moment(since_unix_ms)}`);
 }
 
-/** @param {Key} key @param {Uses} uses @param {() => Promise<void>} draw */
-function row(key, uses, draw) {
-  const isOver = key.expires_unix_ms > 0 && key.expires_unix_ms <= Date.now();
+/** @param {Key} key @param {Key[]} keys @param {Uses} uses @param {() => Promise<void>} draw */
+function row(key, keys, uses, draw) {
+  const isOver = isExpired(key);
   const end = key.expires_unix_ms ? `${isOver ? "Expired" : "Expires"} ${moment(key.expires_unix_ms)}` : "Never expires";
-  const grants = Object.entries(key.full_grants ?? key.grants).map(([bucket, rights]) => grant(key, bucket, rights, draw));
-  const cluster = key.rights.length > 0 && grant(key, "", key.rights, draw);
+  const grants = Object.entries(grantsOf(key)).map(([bucket, rights]) => grantChip(key, bucket, rights, draw));
+  const cluster = key.rights.length > 0 && grantChip(key, "", key.rights, draw);
+  const onclick = () => editKeyPolicy(key).then(draw);
+  const policy = key.id !== ANONYMOUS && h("button", { class: key.policy ? "" : "plain", onclick }, key.policy ? [icon("code"), "Edit policy"] : [icon("add"), "Policy"]);
+  const add = h("button", { class: "plain", onclick: () => allow(key, draw) }, icon("add"), "Allow");
+  const check = h("button", { class: "plain", onclick: () => checkAccess(keys, key.id) }, icon("search"), "Check");
   const unreadable = key.is_unreadable && h("span", { class: "bad" }, "Rejected: sealed with another cluster secret. Repair it with ", h("code", {}, `dynafs key reissue ${key.id}`));
   return h(
     "li",
-    { class: "key" },
+    { class: "key", "data-key": key.id },
     h("div", { class: "what" }, h("strong", {}, key.name || key.id), h("code", { class: "soft" }, key.id), h("span", { class: "facts soft" }, h("span", { title: moment(key.created_unix_ms) }, `Made ${ago(key.created_unix_ms)}`), h("span", { class: isOver ? "bad" : "" }, end), lastUse(key, uses)), unreadable),
-    h("ul", { class: "grants" }, cluster, grants, h("li", {}, h("button", { class: "plain", onclick: () => allow(key, draw) }, icon("add"), "Allow"))),
+    h("ul", { class: "grants" }, cluster, grants, h("li", { class: "grants", "data-key": "actions" }, add, policy, check)),
     h("button", { class: "plain square", onclick: () => revoke(key, draw), title: "Revoke", "aria-label": `Revoke ${key.name || key.id}` }, icon("remove")),
   );
 }
 
-/** @param {Key} key @param {string} bucket @param {string[]} rights @param {() => Promise<void>} draw */
-function grant(key, bucket, rights, draw) {
-  const place = bucket === "*" ? "all buckets" : bucket || "cluster";
-  const text = `${place}: ${rights.join(", ")}`;
-  const deny = async () => {
-    await call("POST", `/v1/keys/${key.id}/deny`, { json: { bucket, rights } }).catch(noteFailure);
-    await draw();
-  };
-  return h("li", { class: "grant" }, text, h("button", { class: "plain square", onclick: deny, title: "Take back", "aria-label": `Take back ${text}` }, icon("close")));
-}
-
-/** A field for a bucket and boxes for its rights. */
+/** Fields for a bucket and a folder, and boxes for the rights there. */
 function rightsFields() {
-  const bucket = h("input", { placeholder: "photos, team-* or *", pattern: "[A-Za-z0-9][A-Za-z0-9._\\-]{0,62}\\*?|\\*", autocomplete: "off", spellcheck: "false" });
-  const boxes = RIGHTS.map((right) => h("label", { class: "box" }, h("input", { type: "checkbox", value: right, checked: right === "read" }), right));
-  const chosen = () => boxes.map((box) => /** @type {HTMLInputElement} */ (box.firstElementChild)).filter((box) => box.checked).map((box) => box.value);
+  const bucket = textInput({ placeholder: "photos, team-* or *", pattern: "[A-Za-z0-9][A-Za-z0-9._\\-]{0,62}\\*?|\\*" });
+  const rights = rightBoxes();
+  const literal = h("p", { class: "attention", hidden: true }, "A folder's name is literal, and covers its subfolders. Wildcards and variables need a policy.");
+  const oninput = () => {
+    rights.limitTo(folder.value);
+    literal.hidden = !/[*?]|\$\{/.test(folder.value);
+  };
+  const folder = textInput({ placeholder: "e.g. 2026/lake", oninput });
   const cluster = CLUSTER_RIGHTS.map(([right, text]) => h("label", { class: "box" }, h("input", { type: "checkbox", value: right }), text));
   const ofCluster = () => cluster.map((box) => /** @type {HTMLInputElement} */ (box.firstElementChild)).filter((box) => box.checked).map((box) => box.value);
   const content = [
-    h("label", { class: "field" }, h("span", {}, "Bucket"), bucket),
-    h("div", { class: "boxes" }, boxes),
-    h("p", { class: "soft" }, "In a versioned bucket, only purge and admin can remove versions for good."),
+    h("div", { class: "side-by-side" }, field("Bucket", bucket), field("Folder (optional)", folder)),
+    literal,
+    ...rights.content,
     h("fieldset", { class: "boxes" }, h("legend", {}, "Rights in the cluster"), cluster),
   ];
-  return { content, read: () => ({ bucket: bucket.value, rights: chosen(), cluster: ofCluster() }) };
+  const read = () => {
+    if (folder.value && !bucket.value) throw new ApiError("Name the folder's bucket.", 0, "request_invalid");
+    if (bucket.value && !rights.read().length) throw new ApiError("Choose at least one right.", 0, "request_invalid");
+    return { scope: scopeOf(bucket.value, folder.value.replace(/^\/(?=.)/, "")), rights: rights.read(), cluster: ofCluster() };
+  };
+  return { content, read };
 }
 
 /** @param {Key} key @param {() => Promise<void>} draw */
@@ -115,10 +116,10 @@ async function allow(key, draw) {
   const done = await ask({
     title: `Allow ${key.name || key.id}`, content: fields.content, submit: "Allow",
     read: async () => {
-      const { bucket, rights, cluster } = fields.read();
-      if (!bucket && !cluster.length) throw new ApiError("Name a bucket, or choose a right in the cluster.", 0, "request_invalid");
-      if (bucket) await call("POST", `/v1/keys/${key.id}/allow`, { json: { bucket, rights } });
-      if (cluster.length) await call("POST", `/v1/keys/${key.id}/allow`, { json: { rights: cluster } });
+      const { scope, rights, cluster } = fields.read();
+      if (!scope && !cluster.length) throw new ApiError("Name a bucket, or choose a right in the cluster.", 0, "request_invalid");
+      if (scope) await changeGrant(key.id, "allow", scope, rights);
+      await changeGrant(key.id, "allow", "", cluster);
       return true;
     },
   });
@@ -134,9 +135,9 @@ async function makeKey(draw) {
     title: "New key", submit: "Make key",
     content: [h("label", { class: "field" }, h("span", {}, "Name"), name), ...fields.content, h("label", { class: "field" }, h("span", {}, "Expires"), ends)],
     read: () => {
-      const { bucket, rights, cluster } = fields.read();
+      const { scope, rights, cluster } = fields.read();
       const days = Number(ends.value);
-      const json = { name: name.value, grants: bucket && rights.length ? { [bucket]: rights } : {}, rights: cluster, expires_unix_ms: days ? Date.now() + days * DAY_MS : 0 };
+      const json = { name: name.value, grants: scope ? { [scope]: rights } : {}, rights: cluster, expires_unix_ms: days ? Date.now() + days * DAY_MS : 0 };
       return call("POST", "/v1/keys", { json });
     },
   });
@@ -158,7 +159,7 @@ function showSecret({ key, secret }) {
 /** @param {Key} key @param {() => Promise<void>} draw */
 async function revoke(key, draw) {
   const name = key.name || key.id;
-  const act = () => call("DELETE", `/v1/keys/${key.id}`);
+  const act = () => call("DELETE", keyUrl(key.id));
   const text = "Everything that uses this key is refused within 10 seconds, and so are the links it signed.";
   if (!(await confirmByTyping({ title: "Revoke a key", text, name, submit: "Revoke", act }))) return;
   note(`${name} is revoked`);

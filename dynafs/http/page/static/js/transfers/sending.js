@@ -3,7 +3,7 @@
  * survives the restart of a node; fetch() does not report how much of a body was sent, XMLHttpRequest does.
  */
 
-import { ApiError, CONSOLE, call, fileUrl } from "../api.js";
+import { ApiError, CONSOLE, call, fileUrl, hasStatus } from "../api.js";
 import { newRequestKey, withRetries } from "../retries.js";
 import { forget, recall, remember } from "./unfinished.js";
 
@@ -57,8 +57,8 @@ async function beginOrResume({ bucket, path, file, isNew, signal }) {
       const upload = await withRetries(() => call("GET", `/v1/uploads/${known}`, { signal }), signal);
       if (!upload.file) return upload;
     } catch (error) {
-      // It has expired; another one begins.
-      if (!(error instanceof ApiError && error.status === 404)) throw error;
+      // It has expired, or the key may not list its parts; another one begins.
+      if (!hasStatus(error, 403, 404)) throw error;
     }
   }
   const json = { bucket, path, content_type: file.type || undefined };
@@ -71,7 +71,12 @@ async function beginOrResume({ bucket, path, file, isNew, signal }) {
 export async function discard(bucket, path, file) {
   const known = recall(bucket, path, file);
   forget(bucket, path, file);
-  if (known) await call("DELETE", `/v1/uploads/${known}`);
+  try {
+    if (known) await call("DELETE", `/v1/uploads/${known}`);
+  } catch (error) {
+    // Many policies allow uploading but not aborting. The parts then expire.
+    if (!hasStatus(error, 403)) throw error;
+  }
 }
 
 /**

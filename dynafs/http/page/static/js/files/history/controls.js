@@ -35,7 +35,7 @@ export class HistoryControls {
   }
 
   get isOffered() {
-    return this.scope.versioning.status !== "off";
+    return this.scope.versioning.status !== "off" && this.scope.may("s3:ListBucketVersions");
   }
 
   /** @param {FolderListing} listing @param {Entry[]} chosen */

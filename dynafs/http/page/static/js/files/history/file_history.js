@@ -86,9 +86,9 @@ export class FileHistory {
 
   /** @param {Version} version */
   unfolded(version) {
-    const { bucket, prefix, rights, signal } = this.scope;
+    const { bucket, prefix, may, signal } = this.scope;
     const address = versionUrl(bucket, version);
-    const isReadable = !version.is_delete_marker && rights.has("read");
+    const isReadable = !version.is_delete_marker && may("s3:GetObjectVersion");
     const buttons = Object.entries(actionsFor(this.scope, version)).map(([label, act]) =>
       actionButton(label, async () => (await act(this.scope, version)) && this.reload(version)),
     );

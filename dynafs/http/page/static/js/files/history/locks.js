@@ -26,9 +26,9 @@ export function locksInWords(version) {
 }
 
 /** @param {Scope} scope @param {Version} version @returns {boolean} whether it has a retention that this key cannot bypass */
-export function isRetentionBinding({ rights }, version) {
+export function isRetentionBinding({ may }, version) {
   const retention = activeRetention(version);
-  return retention !== null && (retention.mode === "compliance" || !rights.has("admin"));
+  return retention !== null && (retention.mode === "compliance" || !may("s3:BypassGovernanceRetention"));
 }
 
 /** @param {string} text what the bypass allows @param {boolean} [required] */

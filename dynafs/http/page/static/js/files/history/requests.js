@@ -1,17 +1,18 @@
 /** The API's calls for versions, and what they return. */
 
+import { mayInBucket } from "../../access/allowed.js";
 import { call, encodePath, fileUrl, url } from "../../api.js";
 import { newRequestKey, withRetries } from "../../retries.js";
 
 /** @typedef {{mode: string, until_unix_ms: number}} Retention */
 /** @typedef {{mode: string, days: number | null, years: number | null}} DefaultRetention */
-/** @typedef {{status: string, keep_days: number | null, other_rules: string[], object_lock: boolean, default_retention: DefaultRetention | null}} Versioning */
+/** @typedef {{status: string, keep_days: number | null, other_rules: string[], object_lock: boolean, default_retention: DefaultRetention | null, hidesRules?: boolean}} Versioning */
 /** @typedef {import("../listing.js").Entry & {is_latest: boolean, retention: Retention | null, legal_hold: boolean}} Version */
 /**
  * What an action on versions needs to know of the folder in which it is taken.
  *
  * @typedef {object} Scope
- * @property {string} bucket @property {string} prefix @property {Versioning} versioning @property {Set<string>} rights
+ * @property {string} bucket @property {string} prefix @property {Versioning} versioning @property {import("../../access/allowed.js").May} may
  * @property {() => void} onchanged @property {AbortSignal} signal
  */
 
@@ -19,8 +20,12 @@ import { newRequestKey, withRetries } from "../../retries.js";
 export const UNVERSIONED = { status: "off", keep_days: null, other_rules: [], object_lock: false, default_retention: null };
 
 /** @param {string} bucket @param {AbortSignal} [signal] @returns {Promise<Versioning>} */
-export function readVersioning(bucket, signal) {
-  return call("GET", `/v1/buckets/${encodeURIComponent(bucket)}/versioning`, { signal });
+export async function readVersioning(bucket, signal) {
+  const path = `/v1/buckets/${encodeURIComponent(bucket)}`;
+  if (mayInBucket(bucket, "s3:GetBucketVersioning")) return call("GET", `${path}/versioning`, { signal });
+  // Home-folder policies rarely allow that action. The bucket's description has the status too.
+  const { versioning, object_lock } = await call("GET", path, { signal });
+  return { ...UNVERSIONED, status: versioning, object_lock, hidesRules: true };
 }
 
 /** @param {string} bucket @param {import("../listing.js").Entry} version */

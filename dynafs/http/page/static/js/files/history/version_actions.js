@@ -13,19 +13,19 @@ import { fate } from "./wording.js";
 /** @typedef {(scope: Scope, version: Version) => Promise<boolean | null>} Action */
 
 /** @param {Scope} scope @returns {boolean} a restore reads one version and writes another */
-export const mayRestore = ({ rights }) => rights.has("read") && rights.has("write");
+export const mayRestore = ({ may }) => may("s3:GetObjectVersion", "s3:PutObject");
 
 /** @param {Scope} scope @returns {boolean} */
-export const mayPurge = ({ rights }) => rights.has("purge") || rights.has("admin");
+export const mayPurge = ({ may }) => may("s3:DeleteObjectVersion");
 
 /** @param {Scope} scope @param {Version} version @returns {Record<string, Action>} by their labels, as far as the key may take them */
 export function actionsFor(scope, version) {
-  const mayLock = !version.is_delete_marker && scope.versioning.object_lock && scope.rights.has("write");
+  const isLockable = !version.is_delete_marker && scope.versioning.object_lock;
   return {
     ...(!version.is_delete_marker && !version.is_latest && mayRestore(scope) && { Restore: restoreVersion }),
-    ...(mayLock && { "Retention…": editRetention }),
-    ...(mayLock && !version.legal_hold && { "Legal hold…": toggleLegalHold }),
-    ...(version.legal_hold && scope.rights.has("admin") && { "Lift hold…": toggleLegalHold }),
+    ...(isLockable && scope.may("s3:PutObjectRetention") && { "Retention…": editRetention }),
+    ...(isLockable && scope.may("s3:PutObjectLegalHold") && !version.legal_hold && { "Legal hold…": toggleLegalHold }),
+    ...(version.legal_hold && scope.may("dynafs:LiftLegalHold") && { "Lift hold…": toggleLegalHold }),
     ...(mayPurge(scope) && !version.legal_hold && !isRetentionBinding(scope, version) && { "Remove for good…": removeVersion }),
   };
 }

@@ -12,8 +12,8 @@ export const MODE_EFFECTS = {
 };
 
 /** @param {import("./requests.js").Versioning} versioning @returns {string} what becomes of a replaced or deleted file, like "is gone" */
-export function fate({ status, keep_days: days, other_rules: rules }) {
-  if (status === "enabled" && rules.length) return "stays in the history as long as the lifecycle rules allow";
+export function fate({ status, keep_days: days, other_rules: rules, hidesRules }) {
+  if (status === "enabled" && (rules.length || hidesRules)) return "stays in the history as long as the lifecycle rules allow";
   if (status === "enabled") return `stays in the history${days ? ` for ${counted(days, "day")}` : ""}`;
   return status === "suspended" ? "is gone, unless it was written while versioning was on" : "is gone";
 }

@@ -1,0 +1,149 @@
+/** The editor for the policy of a bucket or key. The node validates it during typing, and stores the text as it is. */
+
+import { ApiError, call, readForEditing, sentence } from "../api.js";
+import { fill, h, redraw } from "../element.js";
+import { ask, note, noteFailure } from "../notes.js";
+import { keyUrl } from "./grants.js";
+import { KEY_EXAMPLES, bucketExamples } from "./policy_examples.js";
+
+/** @typedef {{message: string, line: number, column: number}} Problem line and column count from 1 */
+
+/** The pause in typing after which the text is validated. */
+const PAUSE_MS = 400;
+const STATUS_ID = "policy-status";
+
+/** @param {string} bucket */
+export function editBucketPolicy(bucket) {
+  const text = "It applies to every request for this bucket, yours included. A Deny overrides any Allow or grant.";
+  return editPolicy(`/v1/buckets/${encodeURIComponent(bucket)}/policy`, `Policy of the bucket “${bucket}”`, text, bucket).catch(noteFailure);
+}
+
+/** @param {import("./grants.js").Key} key */
+export function editKeyPolicy(key) {
+  const text = "An Allow adds to the key's grants. A Deny overrides any Allow or grant.";
+  return editPolicy(`${keyUrl(key.id)}/policy`, `Policy of the key “${key.name || key.id}”`, text, "").catch(noteFailure);
+}
+
+/** @param {string} path @param {string} title @param {string} text @param {string} bucket "" for a key @returns {Promise<boolean>} whether it has changed */
+async function editPolicy(path, title, text, bucket) {
+  const { value, headers } = await readForEditing(path);
+  const editor = new PolicyEditor(value.policy, bucket);
+  const read = async () => {
+    if (!editor.isChanged) return "";
+    try {
+      if (editor.isEmpty) await call("DELETE", path, { headers });
+      else await call("PUT", path, { json: { policy: editor.area.value }, headers });
+    } catch (error) {
+      throw error instanceof ApiError ? editor.explain(error) : error;
+    }
+    return editor.isEmpty ? "Policy removed" : "Policy saved";
+  };
+  const outcome = await ask({ title, content: [h("p", { class: "soft" }, text), editor.element], submit: "Save policy", hasChanges: () => editor.isChanged, read });
+  if (outcome) note(outcome);
+  return Boolean(outcome);
+}
+
+class PolicyEditor {
+  /** @param {string} text @param {string} bucket */
+  constructor(text, bucket) {
+    this.bucket = bucket;
+    this.timer = 0;
+    this.lines = h("pre", { "aria-hidden": "true" });
+    this.area = h("textarea", {
+      value: text, "aria-label": "Policy", "aria-describedby": STATUS_ID, placeholder: "Paste a policy in Amazon's JSON format",
+      wrap: "off", spellcheck: "false", autocapitalize: "off", autofocus: true,
+      oninput: () => this.onInput(), onscroll: () => this.alignLines(),
+    });
+    this.area.setSelectionRange(0, 0);
+    /** as the text area has it, which normalizes line ends */
+    this.saved = this.area.value;
+    this.status = h("p", { id: STATUS_ID, role: "status" });
+    this.tools = h("div", { class: "tools" });
+    this.element = h("div", { class: "policy-editor" }, h("div", { class: "code" }, this.lines, this.area), h("footer", {}, this.status, this.tools));
+    this.drawLines();
+    void this.validate();
+  }
+
+  get isEmpty() {
+    return !this.area.value.trim();
+  }
+
+  get isChanged() {
+    return this.area.value !== this.saved;
+  }
+
+  onInput() {
+    this.show("soft", "Checking…");
+    clearTimeout(this.timer);
+    this.timer = setTimeout(() => this.validate(), PAUSE_MS);
+  }
+
+  async validate() {
+    const policy = this.area.value;
+    if (this.isEmpty) {
+      const examples = Object.entries(this.bucket ? bucketExamples(this.bucket) : KEY_EXAMPLES).map(([label, text]) => [label, () => this.replace(text)]);
+      this.show("soft", `${this.saved ? "Saving removes the policy" : "There is no policy"}. Examples:`, Object.fromEntries(examples));
+      return;
+    }
+    const found = await call("POST", "/v1/policies/validate", { json: { policy, bucket: this.bucket } }).catch((error) => error);
+    if (policy !== this.area.value) return;
+    if (found instanceof Error) this.show("bad", found.message);
+    else if (found.problems.length) this.showProblem(found.problems[0]);
+    // Formatting an invalid text could hide its error: JSON.parse drops a repeated field.
+    else this.show("good", "The policy is valid.", { Format: () => this.replace(JSON.stringify(JSON.parse(policy), null, 2)), Clear: () => this.replace("") });
+  }
+
+  /** @param {string} kind a class @param {string} text @param {Record<string, () => void>} [tools] by their labels @param {number} [badLine] */
+  show(kind, text, tools = {}, badLine = 0) {
+    this.status.className = kind;
+    fill(this.status, text);
+    redraw(this.tools, Object.entries(tools).map(([label, onclick]) => h("button", { type: "button", onclick }, label)));
+    this.area.setAttribute("aria-invalid", String(badLine > 0));
+    this.drawLines(badLine);
+  }
+
+  /** @param {Problem} problem */
+  showProblem(problem) {
+    this.show("bad", sentence(`Line ${problem.line}, column ${problem.column}: ${problem.message}`), { "Go to error": () => this.goTo(problem) }, problem.line);
+  }
+
+  /** @param {ApiError} error why the text was not saved @returns {ApiError} what the dialog says below */
+  explain(error) {
+    const saying = (/** @type {string} */ text) => new ApiError(`Not saved: ${text}`, error.status, error.code);
+    if (error.status === 412) return saying("someone else has changed this policy. Copy your text, then open the policy again.");
+    const [problem] = error.evidence.problems ?? [];
+    if (!problem) return error;
+    this.showProblem(problem);
+    this.goTo(problem);
+    return saying(`see line ${problem.line}.`);
+  }
+
+  /** @param {Problem} problem */
+  goTo({ line, column }) {
+    const lines = this.area.value.split("\n");
+    // The node counts code points, the text area UTF-16 units.
+    const offset = [...lines.slice(0, line - 1), [...(lines[line - 1] ?? "")].slice(0, column - 1).join("")].join("\n").length;
+    // Browsers scroll to the caret when the focus arrives.
+    this.area.blur();
+    this.area.setSelectionRange(offset, offset);
+    this.area.focus();
+  }
+
+  /** @param {string} text */
+  replace(text) {
+    this.area.value = text;
+    this.goTo({ message: "", line: 1, column: 1 });
+    this.area.dispatchEvent(new Event("input", { bubbles: true }));
+  }
+
+  drawLines(badLine = 0) {
+    const numbers = this.area.value.split("\n").map((_, i) => `${String(i + 1).padStart(4)}\n`);
+    if (badLine) fill(this.lines, numbers.slice(0, badLine - 1).join(""), h("mark", {}, numbers[badLine - 1]), numbers.slice(badLine).join(""));
+    else fill(this.lines, numbers.join(""));
+    this.alignLines();
+  }
+
+  alignLines() {
+    this.lines.style.top = `${-this.area.scrollTop}px`;
+  }
+}

@@ -1,0 +1,27 @@
+"""Steps that tests of the console share."""
+
+
+async def api(page, method, path, body=None):
+    """Return the body of a successful request with the page's key."""
+    response = await page.request.fetch(f"/v1/{path}", method=method, data=body, headers={"X-Dynafs-Console": "1"})
+    assert response.ok, await response.text()
+    return await (response.json() if "json" in response.headers.get("content-type", "") else response.text())
+
+
+async def make_versioned(page, bucket):
+    """Create a bucket with versioning enabled."""
+    await api(page, "PUT", f"buckets/{bucket}", {})
+    await api(page, "PUT", f"buckets/{bucket}/versioning", {"status": "enabled"})
+
+
+async def press(page, *names):
+    """Click buttons one after another; of several with a name, the one in the topmost dialog."""
+    for name in names:
+        await page.get_by_role("button", name=name, exact=True).last.click()
+
+
+async def download(page):
+    """Click the download link and return the path of the saved file."""
+    async with page.expect_download() as started:
+        await page.get_by_role("link", name="Download").last.click()
+    return await (await started.value).path()
