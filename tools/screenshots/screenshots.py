@@ -72,6 +72,7 @@ class Studio:
         async with self.session() as session:
             async for path, content_type, data in sample.files(self.browser):
                 await session.put(f"/v1/files/{path}", data=data, headers={"Content-Type": content_type})
+            await session.put("/v1/buckets/photos/versioning", json={"status": "enabled"})
             reader, editor = {"*": ["read"]}, {"photos": ["read"], "reports": ["read", "write"]}
             for name, grants in (("backup", reader), ("website", editor)):
                 await session.post("/v1/keys", json={"name": name, "grants": grants})
@@ -131,7 +132,6 @@ async def shoot_history(studio: Studio) -> None:
     """One photo was overwritten and two were deleted."""
     folder = "/v1/files/photos/Lake%202026"
     async with studio.session() as session:
-        await session.put("/v1/buckets/photos/versioning", json={"status": "enabled"})
         await session.put(f"{folder}/IMG_4104.jpg", data=b"", headers={"Content-Type": "image/jpeg"})
         for name in ("IMG_4102.jpg", "IMG_4106.jpg"):
             await session.delete(f"{folder}/{name}")
@@ -141,6 +141,29 @@ async def shoot_history(studio: Studio) -> None:
     await page.locator(".file-history summary").nth(1).click()
     await expect(page.locator(".file-history img")).to_have_js_property("complete", value=True)
     await studio.shoot(page, "history")
+
+
+async def shoot_access(studio: Studio) -> None:
+    """A folder that is public, and that one key may write to."""
+    folder = "photos/Lake 2026/"
+    async with studio.session() as session:
+        await session.post("/v1/keys", json={"name": "camera", "grants": {folder: ["read", "write"]}})
+        await session.post("/v1/keys/anonymous/allow", json={"bucket": folder, "rights": ["get"]})
+    page = await studio.open(VIEWS["photos"])
+    await page.get_by_role("button", name="Access").click()
+    await expect(page.get_by_role("dialog")).to_contain_text("camera")
+    await studio.shoot(page, "access")
+
+
+async def shoot_policy(studio: Studio) -> None:
+    """A bucket's policy with a misspelled action."""
+    page = await studio.open("files/reports/", {"width": 1200, "height": 660})
+    for name in ("Policy", "Public folder"):
+        await page.get_by_role("button", name=name).click()
+    editor = page.get_by_role("textbox", name="Policy")
+    await editor.fill((await editor.input_value()).replace("GetObject", "GetObjects"))
+    await expect(page.locator("mark")).to_be_visible()
+    await studio.shoot(page, "policy")
 
 
 async def shoot_change(studio: Studio) -> None:
@@ -170,6 +193,10 @@ async def shoot_cluster(studio: Studio) -> None:
     await studio.shoot(page, "cluster")
 
 
+#: In this order: each one starts from what the earlier ones have changed.
+PICTURES = (shoot_files, shoot_phone, shoot_history, shoot_access, shoot_policy, shoot_change, shoot_cluster)
+
+
 async def review(studio: Studio) -> None:
     """Take a picture of every view as PNG."""
     for scheme in ("light", "dark"):
@@ -197,8 +224,7 @@ async def main() -> int:
             async with open_chromium(program) as browser:
                 studio = Studio(browser, cluster, folder)
                 await studio.fill()
-                pictures = (shoot_files, shoot_phone, shoot_history, shoot_change, shoot_cluster)
-                for take in (review,) if review_folder else pictures:
+                for take in (review,) if review_folder else PICTURES:
                     await take(studio)
         finally:
             await cluster.stop()
