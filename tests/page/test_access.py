@@ -96,23 +96,23 @@ async def test_only_the_actions_of_a_policy_are_offered(open_page, expect, store
 async def test_folder_is_shared_and_badges_follow_grant_and_policy(open_page, expect, store):
     page = await open_page("/healthz", permissions=["clipboard-write"])
     stranger = await open_page("/healthz", is_logged_in=False)
-    for path in ("site/open/a.txt", "site/opened.txt"):
+    for path in ("kiosk/open/a.txt", "kiosk/opened.txt"):
         await store(page, path, "a")
     await api(page, "POST", "keys", {"id": "author"})
-    await page.goto("/ui/files/site/open/")
+    await page.goto("/ui/files/kiosk/open/")
     await press(page, "Access", "Allow a key…")
     await page.get_by_role("combobox").select_option("author")
     await press(page, "Allow", "Change…")
-    assert (await api(page, "GET", "keys/author"))["grants"] == {"site/open/": ["read"]}
+    assert (await api(page, "GET", "keys/author"))["grants"] == {"kiosk/open/": ["read"]}
     await page.get_by_label("knows a file's address").check()
     await press(page, "Save", "Copy the command", "Done")
     await expect(page.locator("main > .public")).to_have_text("Public: everyone can download")
-    for path, status in {"site/open/a.txt": 200, "site/opened.txt": 401, "site?prefix=open/": 401}.items():
+    for path, status in {"kiosk/open/a.txt": 200, "kiosk/opened.txt": 401, "kiosk?prefix=open/": 401}.items():
         assert (await stranger.request.get(f"/v1/files/{path}")).status == status
-    text = policy(statement("GetObject", "site/open/*", Principal="*", Sid="Website"))
-    await api(page, "PUT", "buckets/site/policy", {"policy": text})
+    text = policy(statement("GetObject", "kiosk/open/*", Principal="*", Sid="Website"))
+    await api(page, "PUT", "buckets/kiosk/policy", {"policy": text})
     await page.get_by_role("link", name="Files").first.click()
-    await expect(page.locator(".bucket", has_text="site").locator(".tag")).to_have_text(
+    await expect(page.locator(".bucket", has_text="kiosk").locator(".tag")).to_have_text(
         ["Public folders", "Public by policy"]
     )
     await page.go_back()
