@@ -62,7 +62,7 @@ class AccessKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """One key. sealed_secret: see `SecretSealer`; empty for the anonymous key.
 
     grants: {bucket, prefix* or bucket/folder/: rights there}. expires_unix_ms: 0 for never. policy: its text, empty
-    for none. username: its name in policies, if that is not its id.
+    for none. username: its name in policies, if that is not its id. expects_deny: its next version may have a Deny.
     """
 
     id: str
@@ -74,6 +74,7 @@ class AccessKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     rights: tuple[ClusterRight, ...] = ()
     policy: str = ""
     username: str = ""
+    expects_deny: bool = False
 
     @property
     def parsed_policy(self) -> Policy | None:

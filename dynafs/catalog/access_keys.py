@@ -139,7 +139,7 @@ class AccessKeys:
             # A partitioned node accepts any copy of a key, as in available buckets. Without a copy, the error is the
             # lost quorum, not a missing key. So it is for a key with a policy, which may have changed.
             record = await self._records.read(record_key, ANY_COPY)
-            if record.newest is None or (record.newest.inline and decode_key(record.newest.inline).policy):
+            if record.newest is None or (record.newest.inline and _needs_quorum(decode_key(record.newest.inline))):
                 raise
         newest = record.newest
         known = self._opened(newest.inline) if newest is not None and newest.inline is not None else None
@@ -232,7 +232,8 @@ class AccessKeys:
         """Create or replace a key. secret: sealed into it; empty keeps the sealed one. Raises WriteQuorumLost."""
         if secret:
             key = self.with_secret(key, secret)
-        await self._commit(key.id, self._draft(key), quorum=await self._prepare(None, key))
+        await self._enable_policies_for(key)
+        await self._commit(key.id, self._draft(key))
 
     async def change(self, key_id: str, change: Callable[[AccessKey | None], AccessKey | None]) -> AccessKey | None:
         """Replace a key by what `change` returns for it, and return that.
@@ -240,17 +241,23 @@ class AccessKeys:
         change: gets None if there is no such key, and may return None to leave it as it is. Raises what `change`
         raises, NotSafe, Overloaded, QuorumError.
         """
+        announced = None
         for _ in range(ATTEMPTS_MAX):
             newest = (await self._records.read(FileName.of_access_key(key_id).key, self._policy)).newest
             found = None if newest is None or newest.inline is None else decode_key(newest.inline)
             changed = change(found)
             if changed is None or changed == found:
                 return found
-            condition, quorum = IF_ABSENT, await self._prepare(found, changed)
+            await self._enable_policies_for(changed)
+            condition, changed = IF_ABSENT, msgspec.structs.replace(changed, expects_deny=False)
             if found is not None and newest is not None:
                 condition = WriteCondition(if_match='""', upload_id=newest.upload_id)
+                if _has_deny(changed) and not _has_deny(found) and newest.upload_id != announced:
+                    with suppress(PreconditionFailed, OutcomeUnknown):
+                        announced = await self._announce_deny(found, condition)
+                    continue
             try:
-                await self._commit(key_id, self._draft(changed), condition, quorum)
+                await self._commit(key_id, self._draft(changed), condition)
             except (PreconditionFailed, OutcomeUnknown):
                 continue
             except NotSupported:
@@ -259,15 +266,19 @@ class AccessKeys:
             return changed
         raise Overloaded(f"too many clients change the key {key_id}")
 
-    async def _prepare(self, old: AccessKey | None, new: AccessKey) -> QuorumPolicy:
-        """Make sure that no node overlooks a key's policy, and return the quorum for the write. Raises NotSafe."""
-        if new.policy or new.username:
+    async def _enable_policies_for(self, key: AccessKey) -> None:
+        if key.policy or key.username:
             await self._support.enable()
-        if old is None or _has_deny(old) or not _has_deny(new):
-            return self._policy
-        # A partitioned node trusts any copy that has no policy.
-        self._support.check_first_deny(f"key {new.id}")
-        return self._policy.asking(w=ALL_OWNERS)
+
+    async def _announce_deny(self, key: AccessKey, condition: WriteCondition) -> bytes:
+        """Make all owners distrust their own copy of a key, and return the id of the version that does so.
+
+        This is a separate write, so that a retry which finds the Deny knows that no owner was left out.
+        """
+        self._support.check_first_deny(f"key {key.id}")
+        draft = self._draft(msgspec.structs.replace(key, expects_deny=True))
+        await self._commit(key.id, draft, condition, self._policy.asking(w=ALL_OWNERS))
+        return draft.upload_id
 
     def _draft(self, key: AccessKey) -> Version:
         upload_id = self._clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
@@ -308,6 +319,10 @@ class AccessKeys:
         """Return the key with its secret sealed by the current cluster secret, None if that cannot be done."""
         secret = None if key is None else self._sealer.open(key.id, key.sealed_secret)
         return None if key is None or secret is None else self.with_secret(key, secret)
+
+
+def _needs_quorum(key: AccessKey) -> bool:
+    return bool(key.policy) or key.expects_deny
 
 
 def _has_deny(key: AccessKey) -> bool:
