@@ -80,14 +80,14 @@ class BucketPolicies:
 
     def may_deny(self, bucket: str) -> bool:
         """Return whether a bucket's policy has to be read before a grant counts."""
-        return self.support.is_enabled and not self._buckets.is_unguarded(bucket)
+        return not self._buckets.is_unguarded(bucket) and self.support.may_be_enabled
 
     async def find(self, bucket: str) -> KnownRules:
         """Return a bucket's rules, up to `LIFETIME_S` old; none for a missing one. Raises ReadQuorumLost."""
         cached = self._cached.get(bucket)
         if cached is not None and cached.drops == self._buckets.drops and self._clock.monotonic_s() < cached.until_s:
             return cached.known
-        return await self._reads.run(bucket, self._fetch) if self.support.is_enabled else KnownRules()
+        return await self._reads.run(bucket, self._fetch) if self.support.may_be_enabled else KnownRules()
 
     def last_known(self, bucket: str) -> BucketRules:
         """Return the rules that `find` last read, however old."""

@@ -1,6 +1,9 @@
 """Keeps nodes that would ignore policies out of a cluster that has some."""
 
+from contextlib import suppress
+
 from dynafs.catalog.all_members import check_all_up, check_all_upgraded, drain_all_members, older_members
+from dynafs.errors import NotSafe
 from dynafs.membership import RingConsensus
 from dynafs.membership.cluster import Cluster
 from dynafs.ring.transition import RingState
@@ -16,8 +19,13 @@ class PolicySupport:
 
     @property
     def is_enabled(self) -> bool:
-        """Whether a bucket or key may have a policy."""
+        """Whether this node has learned the flag."""
         return self._cluster.view.state.has_policies
+
+    @property
+    def may_be_enabled(self) -> bool:
+        """Whether a bucket or key may have a policy."""
+        return self.is_enabled or not self._cluster.knows_announcements
 
     @property
     def has_older_members(self) -> bool:
@@ -40,6 +48,11 @@ class PolicySupport:
             self.check()
             return state.with_policies()
 
-        if not self.is_enabled:
-            await self._consensus.amend(with_policies)
+        if self.is_enabled:
+            return
+        self.check()
+        # A member counts as up for some seconds after it fails, and the flag cannot be taken back.
+        await drain_all_members(self._cluster, _DOING, "")
+        await self._consensus.amend(with_policies)
+        with suppress(NotSafe):  # a member that misses it allows less until it catches up; a Deny asks all again
             await drain_all_members(self._cluster, _DOING, "")

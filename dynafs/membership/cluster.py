@@ -52,6 +52,12 @@ class Cluster:
         return self.me in self.view.nodes
 
     @property
+    def knows_announcements(self) -> bool:
+        """Whether this node has every ring state that all members have confirmed. One outside the ring is not told, and
+        one with a new or restored disk may have lost it."""
+        return self.is_member and self._register.is_reliable
+
+    @property
     def may_commit(self) -> bool:
         """Whether this node may finish the commits that it began as an owner. Outside the ring it is not told when a
         bucket becomes versioned, and could overwrite a file's history."""

@@ -1,16 +1,18 @@
 """Policies on nodes that cache them, and that lose their peers."""
 
 import asyncio
+import shutil
 
 import pytest
 
 from dynafs.access import AccessKey, Action
 from dynafs.access.key import ROOT_KEY
 from dynafs.catalog import access_keys, policies
-from dynafs.errors import NotSafe, PreconditionFailed, ReadQuorumLost
+from dynafs.errors import DynafsError, Forbidden, NotSafe, PreconditionFailed, ReadQuorumLost
 from dynafs.files import BucketPolicy
 from dynafs.files.write_condition import WriteCondition
 from tests.catalog.test_versioning_switch import formats, services_of
+from tests.membership.test_introduction import newcomer
 from tests.support.lost_nodes import request
 from tests.support.policy_documents import document, key_document, statement
 
@@ -80,3 +82,44 @@ async def test_only_the_first_deny_needs_all_nodes(cluster):
         with pytest.raises(NotSafe, match=r"first Deny.*n3"):
             await change
     assert await status(cluster, "n2", "demo") == 200
+
+
+async def test_deny_holds_at_a_node_outside_the_ring(cluster):
+    n1 = services_of(cluster)[0]
+    await newcomer(cluster, "n4", seed="n2").start()
+    await request(cluster, "n1", "/v1/files/demo/f", "PUT", data=b"x")
+    async with asyncio.timeout(20):
+        while await status(cluster, "n4", "demo") != 200:
+            await asyncio.sleep(0.01)
+    await n1.bucket_policies.replace("demo", DENY)
+    assert await status(cluster, "n4", "demo") == 403
+
+
+async def test_deny_holds_at_a_node_with_an_empty_disk(cluster):
+    await request(cluster, "n1", "/v1/files/demo/f", "PUT", data=b"x")
+    await services_of(cluster)[0].bucket_policies.replace("demo", DENY)
+    await cluster.stop("n3")
+    shutil.rmtree(cluster.path / "n3")
+    await cluster.launch("n3")
+    with pytest.raises((Forbidden, ReadQuorumLost)):
+        await cluster.nodes["n3"].services.authorize(ROOT_KEY, Action.GET_FILE, "demo", "f")
+
+
+async def test_retry_of_a_first_deny_does_not_skip_an_owner_of_the_key(cluster, monkeypatch):
+    n1 = services_of(cluster)[0]
+    await n1.access_keys.store(APP.with_username("alice"), "s" * 16)
+    commit_if = n1.committer.commit_if
+
+    async def lose_an_owner(key, draft, condition, _quorum):
+        monkeypatch.setattr(n1.committer, "commit_if", commit_if)
+        await stop(cluster, "n3")
+        await commit_if(key, draft, condition, n1.own_quorum)
+        raise DynafsError("stored at two of three owners")
+
+    monkeypatch.setattr(n1.committer, "commit_if", lose_an_owner)
+    for reason in ("two of three", "first Deny.*n3"):
+        with pytest.raises(DynafsError, match=reason):
+            await n1.access_keys.change("app", lambda key: key.with_policy(key_document(statement("Deny"))))
+    await cluster.start("n3")
+    await n1.access_keys.change("app", lambda key: key.with_policy(key_document(statement("Deny"))))
+    assert (await n1.access_keys.show("app")).parsed_policy.has_deny

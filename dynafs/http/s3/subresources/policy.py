@@ -15,7 +15,7 @@ from dynafs.access.policy import parse_policy
 from dynafs.access.policy.bucket_rules import policy_text
 from dynafs.access.rights import given_by
 from dynafs.catalog.policies import policy_etag
-from dynafs.errors import NotSafe
+from dynafs.errors import NotSafe, RingUndecided
 from dynafs.files.acl_controls import LEGACY_POLICY
 from dynafs.http.access.audit import DETAILS
 from dynafs.http.plain.ready import ReadyResponse
@@ -65,15 +65,13 @@ class PolicyOperations:
         policy = parse_policy(await call.body(services)[0].whole(services.seats), bucket)
         call.request[DETAILS] = {"policy": policy_etag(policy.text), "is_public": policy.is_public}
         try:
-            services.bucket_policies.support.check()
-        except NotSafe as not_yet:
+            await services.bucket_policies.replace(bucket, policy.text)
+        except (NotSafe, RingUndecided) as not_yet:
             try:
                 right = public_right(policy.text.encode(), bucket)
             except S3Error:
                 raise not_yet from None
             await services.bucket_acls.replace_as_policy(bucket, right, policy.text)
-        else:
-            await services.bucket_policies.replace(bucket, policy.text)
         return ReadyResponse(204, {})
 
     async def remove(self, call: S3Call) -> web.StreamResponse:
