@@ -13,6 +13,8 @@ from dynafs.errors import RequestInvalid
 RequestContext = Callable[[str], Sequence[str] | None]
 Kind = Literal["String", "Numeric", "Date", "Bool", "Ip"]
 
+#: Amazon's `aws:userid` of a request without a key.
+ANONYMOUS_USER_ID = "anonymous"
 EXISTING_TAG, REQUEST_TAG = "s3:existingobjecttag/", "s3:requestobjecttag/"
 #: Followed by a name that the client chooses. Their values may be of any type.
 _FAMILIES = (EXISTING_TAG, REQUEST_TAG, "s3:x-amz-meta-")

@@ -6,7 +6,15 @@ from ipaddress import IPv4Network, IPv6Network, ip_network
 from operator import eq, ge, gt, le, lt
 from typing import NamedTuple, Self
 
-from dynafs.access.policy.condition_keys import Kind, has_kind, parse_address, parse_bool, parse_date, parse_number
+from dynafs.access.policy.condition_keys import (
+    ANONYMOUS_USER_ID,
+    Kind,
+    has_kind,
+    parse_address,
+    parse_bool,
+    parse_date,
+    parse_number,
+)
 from dynafs.access.policy.patterns import patterns_for, per_user, resolvable, substituted
 
 #: Tests one value of a request. Raises ValueError for one of another type.
@@ -119,5 +127,5 @@ class Condition:
             return False
         if (base, self.key) == ("IpAddress", "aws:sourceip"):
             return all(one.prefixlen >= _NARROW_PREFIX[one.version] for one in map(_network, self.texts))
-        is_fixed = set("*?$").isdisjoint("".join(self.texts))
+        is_fixed = set("*?$").isdisjoint("".join(self.texts)) and not self.holds((ANONYMOUS_USER_ID,), "")
         return base.startswith("String") and self.key == "aws:userid" and is_fixed

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from dynafs.access.actions import Action
-from dynafs.access.policy.condition_keys import EXISTING_TAG, NO_CONTEXT, RequestContext, parse_date
+from dynafs.access.policy.condition_keys import ANONYMOUS_USER_ID, EXISTING_TAG, NO_CONTEXT, RequestContext, parse_date
 
 DAY_S = 86_400
 
@@ -46,7 +46,9 @@ class Facts(dict[str, Sequence[str] | None]):
         return found
 
     def _of_aws(self, key: str) -> Sequence[str] | None:
-        if key in ("aws:username", "aws:userid"):
+        if key == "aws:userid":
+            return (self.user or ANONYMOUS_USER_ID,)
+        if key == "aws:username":
             return (self.user,) if self.user else ()
         if key == "aws:principaltype":
             return ("User" if self.user else "Anonymous",)

@@ -118,3 +118,10 @@ def test_conditions(operator, key, wanted, passing, failing):
     for value in passing + failing:
         request = Request(Action.GET_FILE, "demo", "a", context_of({key: value}))
         assert evaluate(APP, request, policy).is_allowed is (value in passing), value
+
+
+def test_user_id_of_a_visitor_is_anonymous():
+    visitors = {"StringEquals": {"aws:userid": "anonymous"}}
+    closed = statement(), statement("Deny", Condition=visitors)
+    assert [allows(key, Action.GET_FILE, "a", *closed) for key in (APP, VISITOR)] == [True, False]
+    assert rules(statement(Condition=visitors)).is_public
