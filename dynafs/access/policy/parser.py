@@ -89,6 +89,7 @@ class _Parser:
             conditions=tuple(self._conditions(fields["Condition"])) if "Condition" in fields else (),
             starts=tuple(map(fixed_start, resources)) if "Resource" in fields else ("",),
             needle=longest_literal(resources[0]) if "Resource" in fields and len(resources) == 1 else "",
+            is_by_start="Resource" in fields and all(one == f"{fixed_start(one)}*" for one in resources),
         )
         if self._bucket is not None and "Action" in fields and "Resource" in fields:
             _check_targets(named, {target for one in resources for target in _targets(one, self._bucket)})

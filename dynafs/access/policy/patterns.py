@@ -32,8 +32,9 @@ def fixed_start(text: str) -> str:
 
 
 def longest_literal(text: str) -> str:
-    """Return a text that all matches of a pattern contain, for any user."""
-    return max(_NOT_LITERAL.split(text), key=len)
+    """Return a text that all matches of a pattern contain, for any user. Its start is left out, since the patterns
+    for one bucket share it."""
+    return max(_NOT_LITERAL.split(text)[1:], key=len, default="")
 
 
 def substituted(text: str, user: str) -> str:
@@ -54,6 +55,7 @@ class Pattern:
         end = next((at for at, symbol in enumerate(symbols) if symbol in ("*", "?")), len(symbols))
         self.head = "".join(_literal(symbol, user) for symbol in symbols[:end])
         self.is_exact, self.is_prefix = end == len(symbols), set(symbols[end:]) == {"*"}
+        self.is_open_ended = symbols[-1:] == ["*"]
         self._needle = longest_literal(text)
         #: a regular expression for each character of each piece
         self._pieces: list[list[str]] = [[]]
@@ -112,7 +114,7 @@ class Patterns:
 
     def matches_below(self, start: str) -> bool | None:
         """Return whether longer texts with this start match, None if that depends on their rest."""
-        if start.startswith(self._prefixes):
+        if start.startswith(self._prefixes) or any(one.is_open_ended and one.matches(start) for one in self._others):
             return True
         return None if any(one.may_extend(start) for one in self.all) else False
 

@@ -17,7 +17,7 @@ class Statement:
     """index: in its policy, from 0. resources: by user. principals: key ids, user names or `*`.
 
     starts, needle: each resource that it applies to has one of the starts and contains the needle, so that most
-    statements are skipped without a call.
+    statements are skipped without a call. is_by_start: having one of the starts is also sufficient.
     """
 
     index: int
@@ -31,6 +31,7 @@ class Statement:
     conditions: Sequence[Condition] = ()
     starts: tuple[str, ...] = ("",)
     needle: str = ""
+    is_by_start: bool = False
 
     @property
     def is_public(self) -> bool:
@@ -46,8 +47,12 @@ class Statement:
         """Return whether it applies to a request for one of its actions, None if that is not known yet."""
         if self.principals.isdisjoint(facts.names) != self.excludes_principals:
             return False
-        patterns, resource = self.resources(facts.user), facts.resource
-        found = patterns.matches_below(f"{facts.request.bucket}/") if resource is None else patterns.matches(resource)
+        if facts.resource is None:
+            found = self.resources(facts.user).matches_below(f"{facts.request.bucket}/")
+        elif self.is_by_start:
+            found = facts.resource.startswith(self.starts)
+        else:
+            found = self.resources(facts.user).matches(facts.resource)
         if found is self.excludes_resources:
             return False
         for condition in self.conditions:
