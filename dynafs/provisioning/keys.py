@@ -15,6 +15,7 @@ from msgspec import UNSET
 
 from dynafs.access import ANONYMOUS_ID, AccessKey, check_key_id
 from dynafs.access.key import SECRET_PATTERN, check_existing_secret, new_anonymous_key
+from dynafs.access.rights import given_by
 from dynafs.api.spec import KeySpec, SpecChange
 from dynafs.errors import NotFound, RequestInvalid
 from dynafs.gateway.authorization import ROOT_KEY
@@ -76,7 +77,18 @@ def _plan_key(plan: Plan, key_id: str, spec: KeySpec) -> None:
         return keys.with_secret(found, secret) if secret else found
 
     if changes:
-        plan.steps.append(Step(changes, partial(keys.change, key_id, updated)))
+        widens = key is blank or _may_widen(key, _with_fields(key, changed, elsewhere))
+        plan.steps.append(Step(changes, partial(keys.change, key_id, updated), widens=widens))
+
+
+def _may_widen(old: AccessKey, new: AccessKey) -> bool:
+    """Return whether a change may let a key do more in some bucket."""
+    before, after = old.parsed_policy, new.parsed_policy
+    if old.policy != new.policy and ((before and before.has_deny) or (after and after.allows)):
+        return True
+    has_more = any(given_by(held) - given_by(old.grants.get(scope, ())) for scope, held in new.grants.items())
+    is_extended = old.expires_unix_ms != 0 and not new.is_expired(old.expires_unix_ms)
+    return has_more or is_extended or old.username != new.username
 
 
 def _check_cluster(plan: Plan, key: AccessKey, changed: Mapping[str, Any]) -> None:

@@ -14,12 +14,15 @@ from dynafs.provisioning.catalog import Catalog, State
 
 
 class Step(NamedTuple):
-    """One write. action, bucket: what has to be authorized."""
+    """One write. action, bucket: what has to be authorized. widens: it may let a key do more. denies: it stores a
+    bucket's policy that has a Deny."""
 
     changes: list[SpecChange]
     run: Callable[[], Awaitable[object]]
     action: Action = Action.OPERATE
     bucket: str = ""
+    widens: bool = False
+    denies: bool = False
 
 
 class Plan:
@@ -33,6 +36,11 @@ class Plan:
         self.problems: list[SpecRemark] = []
         #: the key with all public access, after the steps so far
         self.anonymous = state.keys[ANONYMOUS_ID]
+
+    def put_denials_first(self) -> None:
+        """Move steps that widen a key's access behind the last Deny, which may be meant to limit it."""
+        end = max((at + 1 for at, step in enumerate(self.steps) if step.denies), default=0)
+        self.steps[:end] = sorted(self.steps[:end], key=lambda step: step.widens)
 
     def refuse(self, at: Place, message: str) -> None:
         """Add a problem."""

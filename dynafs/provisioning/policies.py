@@ -52,7 +52,8 @@ def plan_bucket_policy(plan: Plan, name: str, spec: BucketSpec, settings: Mappin
             await catalog.settings.change(name, SWITCHES, json.dumps(sorted(switches)))
         await (catalog.policies.replace(name, wanted) if wanted else catalog.policies.remove(name))
 
-    plan.steps.append(Step(changes, store, Action.PUT_POLICY if wanted else Action.DELETE_POLICY, name))
+    action = Action.PUT_POLICY if wanted else Action.DELETE_POLICY
+    plan.steps.append(Step(changes, store, action, name, denies=policy is not None and policy.has_deny))
 
 
 def _interim_switches(plan: Plan, name: str, spec: BucketSpec, settings: Mapping[str, str]) -> frozenset[str]:

@@ -54,6 +54,7 @@ class Provisioner:
             raise RequestInvalid(
                 ".".join(map(str, first.at)), first.message, problems=msgspec.to_builtins(plan.problems)
             )
+        plan.put_denials_first()
         # The caller's own key changes last, because a further request may still need it as it is.
         plan.steps.sort(key=lambda step: step.changes[0].at[:2] == ("keys", caller.id))
         return plan
