@@ -3,6 +3,7 @@
 import shlex
 import sys
 import time
+from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Annotated
 
@@ -22,7 +23,7 @@ from dynafs.cli.output import EXIT_USAGE, confirm, fail, message_of, show, split
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
 from dynafs.config.user_files import decode_text
-from dynafs.errors import NotFound, ServerRefused
+from dynafs.errors import DynafsError, NotFound, ServerRefused
 
 key_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shared_options)
 
@@ -189,10 +190,28 @@ def deny(
 ) -> None:
     """Take rights from a key."""
     grant = _grant(bucket, rights)
-    found = talk(url, token, ca, lambda client: client.deny_key(key_id, grant), as_json=as_json)
+
+    async def take(client: DynafsClient) -> tuple[Key, set[str]]:
+        return await client.deny_key(key_id, grant), await _allowed_by_policies(client, key_id, grant)
+
+    found, allowed = talk(url, token, ca, take, as_json=as_json)
     show(found, _print_key, as_json=as_json)
     if grant.bucket:
         _warn_of_remaining(found, normal_scope(grant.bucket), parse_bucket_rights(rights))
+    for reason in sorted(allowed):
+        err.warn(f"{key_id} still has {reason}")
+
+
+async def _allowed_by_policies(client: DynafsClient, key_id: str, grant: KeyGrant) -> set[str]:
+    """Return the actions of a grant that a policy allows too, each with its statement."""
+    found: set[str] = set()
+    if grant.bucket:
+        bucket, _, folder = normal_scope(grant.bucket).partition("/")
+        with suppress(DynafsError):  # older nodes have no check, and prefix* names no bucket
+            for right in grant.rights:
+                decisions = (await client.check_key(key_id, right, bucket, folder)).decisions
+                found |= {f"{one.action}: {one.reason}" for one in decisions if one.is_allowed and one.statement}
+    return found
 
 
 def _warn_of_pattern(scope: str) -> None:
