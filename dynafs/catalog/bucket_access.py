@@ -21,6 +21,10 @@ class BucketAccess:
         """Return the id of the key that made a bucket, empty if it was none. Raises NotFound, ReadQuorumLost."""
         return await self._buckets.maker(bucket)
 
+    async def is_versioned(self, bucket: str) -> bool:
+        """Return whether versioning was ever enabled in a bucket. Raises NotFound, ReadQuorumLost."""
+        return (await self._buckets.versioning(bucket)).is_versioned
+
     async def everyone(self) -> AccessKey | None:
         """Return the anonymous key, unless it is missing or has expired. Raises ReadQuorumLost."""
         known = await self._keys.find(ANONYMOUS_ID)

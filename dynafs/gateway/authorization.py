@@ -16,6 +16,7 @@ from dynafs.catalog.buckets import MAKER
 from dynafs.catalog.policies import BucketPolicies
 from dynafs.errors import Forbidden, NotFound, RequestInvalid, Unauthorized, VersionIsMarker
 from dynafs.files import FileName, Version
+from dynafs.files.history.ids import NULL_ID
 from dynafs.files.tags import decoded_tags
 from dynafs.files.version import TAGS_FIELD
 from dynafs.gateway.files import FileGateway
@@ -26,6 +27,12 @@ __all__ = ["NO_KEY", "ROOT_KEY", "Authorizer"]
 #: The key of a client without a credential while there is no anonymous key. It does not learn which buckets exist.
 NO_KEY = AccessKey(id=ANONYMOUS_ID)
 PAGE_BUCKETS = 1000
+#: {action on a version: the same on the file itself}
+_ON_FILE = {
+    Action.GET_VERSION: Action.GET_FILE,
+    Action.GET_VERSION_METADATA: Action.GET_FILE_METADATA,
+    Action.DELETE_VERSION: Action.DELETE_FILE,
+}
 
 
 class Authorizer:
@@ -33,6 +40,13 @@ class Authorizer:
 
     def __init__(self, access: BucketAccess, policies: BucketPolicies, files: FileGateway, clock: Clock) -> None:
         self._access, self._policies, self._files, self._clock = access, policies, files, clock
+
+    def is_granted(self, key: AccessKey, action: Action, bucket: str, path: str | None) -> bool:
+        """Return whether the key's own grant allows an action on a file, and no policy can have a say. This is the
+        common case, and needs no context and no further checks. False leaves the answer to `decide`."""
+        if key.policy or action.target != "file" or action.needs_key or self._policies.may_deny(bucket):
+            return False
+        return key is ROOT_KEY or key.granting(action.right, bucket, path) is not None
 
     async def authorize(
         self,
@@ -49,6 +63,8 @@ class Authorizer:
         Raises NotFound instead for a missing bucket, if the caller may create it or is a visitor of a cluster with
         public grants, who should see which links are broken.
         """
+        if self.is_granted(key, action, bucket, path):
+            return
         decision = await self.decide(key, action, bucket, path, context, file=file)
         if decision.is_allowed:
             return
@@ -92,9 +108,13 @@ class Authorizer:
         # Each step reads more, so a grant does not depend on records that could only add to it.
         rules = (await self._policies.find(bucket)).rules if self._policies.may_deny(bucket) else NO_RULES
         if key.policy or rules.policy:
+            if action in _ON_FILE and await self._names_file_itself(request):
+                on_file = await self.decide(key, _ON_FILE[action], bucket, path, context, file=file)
+                if on_file.is_denied:
+                    return on_file
             await self._read_tags(key, request, rules)
         decision = evaluate(key, request, rules)
-        if decision.is_allowed or decision.source in ("key_policy", "bucket_policy"):
+        if decision.is_allowed or decision.is_denied:
             return decision
         everyone, maker = None, ""
         if not key.is_anonymous:
@@ -108,6 +128,13 @@ class Authorizer:
             raise doubt.with_traceback(None)
         await self._read_tags(key, request, rules)
         return evaluate(key, request, rules, everyone, maker)
+
+    async def _names_file_itself(self, request: Request) -> bool:
+        """Return whether a request is for the null version in a bucket that never had versions."""
+        with suppress(NotFound):
+            if NULL_ID in (request.context("s3:versionid") or ()):
+                return not await self._access.is_versioned(request.bucket)
+        return False
 
     async def _read_tags(self, key: AccessKey, request: Request, rules: BucketRules) -> None:
         """Add the file's tags to a request whose decision depends on them."""
@@ -124,7 +151,7 @@ class Authorizer:
 
     async def _denying_chunks(self, key: AccessKey, request: Request) -> Decision | None:
         """Return a Deny on reading any file, since a chunk does not tell which files it belongs to."""
-        if not self._policies.support.is_enabled:
+        if not self._policies.support.may_be_enabled:
             return None
         own = key.parsed_policy
         async for bucket, version in self._all_buckets():

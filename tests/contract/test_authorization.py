@@ -106,3 +106,16 @@ async def test_listing_prefixes(one) -> None:
         async with denied(one, action, one.bucket, "dir/"):
             await refused(s3(listing(Bucket=one.bucket, Prefix="dir/")))
             await listing(Bucket=one.bucket, Prefix="other/")
+
+
+async def test_null_version_in_an_unversioned_bucket_is_the_file_itself(one) -> None:
+    http, null = one.user.http, {"version_id": "null"}
+    source = {"from_bucket": one.bucket, "from_path": one.path, "from_version_id": "null"}
+    async with denied(one, Action.GET_FILE, one.bucket, one.path):
+        await refused(s3(one.user.s3.get_object(**one.named, VersionId="null")))
+        for url in (one.url, f"/v1/metadata/{one.bucket}/{one.path}"):
+            await refused(native(http.get(url, params=null)))
+        await refused(native(http.post("/v1/copies", json={**source, "to_bucket": one.bucket, "to_path": "b"})))
+    async with denied(one, Action.DELETE_FILE, one.bucket, one.path):
+        await refused(native(http.delete(one.url, params=null)))
+        await native(http.get(one.url, params=null))

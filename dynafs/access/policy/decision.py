@@ -16,6 +16,11 @@ class Decision(NamedTuple):
     scope: str = ""
 
     @property
+    def is_denied(self) -> bool:
+        """Whether a Deny has decided, which nothing can overrule."""
+        return not self.is_allowed and self.source in ("key_policy", "bucket_policy")
+
+    @property
     def reason(self) -> str:
         """What decided, for people."""
         statement = f"Statement[{self.statement}]" + (f" ({self.sid[:100]!r})" if self.sid else "")

@@ -15,7 +15,6 @@ from dynafs.files.ranges import ByteRange
 from dynafs.gateway import BodyInfo, QuorumOverride, Write, Written
 from dynafs.http.access.audit import subject_of
 from dynafs.http.access.callers import share_of
-from dynafs.http.access.permissions import Access
 from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
 from dynafs.http.download import Sender
@@ -61,11 +60,11 @@ class FileRoutes:
         return ReadyResponse(201, *self._stored(name, written, session))
 
     async def put_plain(
-        self, access: Access, name: FileName, headers: Headers, body: bytes, client: Client
+        self, name: FileName, headers: Headers, body: bytes, client: Client, *, creates_bucket: bool = True
     ) -> tuple[dict[str, str], bytes]:
         """Store a small body that is here already, and whose headers say at most what type it has and what it may
         replace; return the fields and the body of the response."""
-        write = Write(name, write_condition_of(headers), creates_bucket=await access.may_create_bucket(name))
+        write = Write(name, write_condition_of(headers), creates_bucket=creates_bucket)
         info = BodyInfo(len(body), content_type_of(headers, name.path), client=client)
         return self._stored(name, await self._services.gateway.put(write, info, body), SessionToken())
 
@@ -99,11 +98,10 @@ class FileRoutes:
         ranges = None if conditions is None else select_ranges(conditions, current, version.size_bytes, now_s)
         return await self._send_some(request, name, version, ranges, fields)
 
-    async def get_plain(self, access: Access, name: FileName) -> tuple[dict[str, str], Version] | None:
+    async def get_plain(self, name: FileName) -> tuple[dict[str, str], Version] | None:
         """Return a file's newest version, and the fields of a response with all of it; None if it has siblings."""
         record = await self._services.gateway.stat(name)
         versions = record.files
-        await access.confirm(Action.GET_FILE, name, *versions)
         return None if len(versions) > 1 else (self._fields(name, record, versions[0], time.time()), versions[0])
 
     def _fields(self, name: FileName, record: Record, version: Version, now_s: float) -> dict[str, str]:

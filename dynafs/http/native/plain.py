@@ -7,8 +7,10 @@ from functools import partial
 
 from dynafs.access import Action
 from dynafs.errors import DynafsError, Forbidden, NameInvalid, NotFound, Unauthorized
+from dynafs.files import FileName, Version
 from dynafs.http.access.audit import Sent
 from dynafs.http.access.callers import Caller
+from dynafs.http.access.permissions import Access
 from dynafs.http.common_fields import completed
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.pace import Pace
@@ -62,14 +64,22 @@ class NativeReads:
             name = file_name(read.path[len(_FILES) :])
         except NameInvalid:
             return None  # the router reports a missing right first
-        access = access_of(self._services, caller, peer, read.headers)
+        if self._services.authorizer.is_granted(caller.key, Action.GET_FILE, name.bucket, name.path):
+            found = await self._routes.get_plain(name)
+        else:
+            found = await self._get_checked(access_of(self._services, caller, peer, read.headers), name)
+        return None if found is None else FoundFile(name, found[1], found[0], caller)
+
+    async def _get_checked(self, access: Access, name: FileName) -> tuple[dict[str, str], Version] | None:
         await access.require(Action.GET_FILE, name.bucket, name.path)
         try:
-            found = await self._routes.get_plain(access, name)
+            found = await self._routes.get_plain(name)
         except NotFound as error:
             await access.check_absence(error, Action.GET_FILE, name.bucket, name.path)
             raise
-        return None if found is None else FoundFile(name, found[1], found[0], caller)
+        if found is not None:
+            await access.confirm(Action.GET_FILE, name, found[1])
+        return found
 
     def refusal(self, error: DynafsError, read: PlainRead, request_id: str) -> tuple[int, dict[str, str], bytes]:  # noqa: ARG002  of `PlainApi`
         """Return status, fields and body of the response for an error."""
@@ -126,7 +136,10 @@ class NativeWrites:
     ) -> tuple[dict[str, str], bytes]:
         """Store the file; return the fields and the body of the response. Raises DynafsError."""
         name = file_name(write.path[len(_FILES) :])
-        access = access_of(self._services, caller, connection.address, write.headers)
-        await access.require(Action.PUT_FILE, name.bucket, name.path)
+        creates_bucket = True
+        if not self._services.authorizer.is_granted(caller.key, Action.PUT_FILE, name.bucket, name.path):
+            access = access_of(self._services, caller, connection.address, write.headers)
+            await access.require(Action.PUT_FILE, name.bucket, name.path)
+            creates_bucket = await access.may_create_bucket(name)
         client = Pace(caller.share(connection.address), self._settings)
-        return await self._routes.put_plain(access, name, write.headers, write.body, client)
+        return await self._routes.put_plain(name, write.headers, write.body, client, creates_bucket=creates_bucket)
