@@ -9,6 +9,8 @@ import pytest
 import pytest_asyncio
 from aiohttp import ClientSession
 
+from dynafs.client import DynafsClient
+from dynafs.errors import RequestInvalid
 from dynafs.filesystem import DynafsFileSystem
 from tests.contract.deployment import deploy
 from tests.contract.policies import bucket_policy, document, on_path, refused, statement
@@ -81,6 +83,26 @@ async def test_command(one, tmp_path) -> None:
         await command(one.deployment, *arguments, user=one.user)
     assert contents(tmp_path / "back") == contents(local)
     assert await command(one.deployment, "ls", f"{home}/") == []
+
+
+async def test_command_finishes_an_interrupted_multipart_upload(one, tmp_path, monkeypatch, request) -> None:
+    async def interrupted(*_, **__):
+        raise RequestInvalid("upload", "interrupted")
+
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+    for module in ("client.part_upload", "cli.files.transfer"):
+        monkeypatch.setattr(f"dynafs.{module}.PART_SIZE_BYTES", 64 << 10)
+    (tmp_path / "file").write_bytes(data := os.urandom(200_000))
+    put = "put", tmp_path / "file", f"{one.bucket}/{one.path}"
+    with monkeypatch.context() as broken:
+        broken.setattr(DynafsClient, "complete_upload", interrupted)
+        with pytest.raises(AssertionError, match="interrupted"):
+            await command(one.deployment, *put, user=one.user)
+    # The policy lacks s3:ListMultipartUploadParts, so that key has to send its parts again.
+    if request.node.callspec.id == "grant":
+        monkeypatch.setattr(DynafsClient, "put_part", interrupted)
+    await command(one.deployment, *put, user=one.user)
+    assert (await one.user.s3.get_object(**one.named))["Body"] == data
 
 
 async def test_fsspec(one, tmp_path) -> None:
