@@ -11,6 +11,7 @@ import msgspec
 
 from dynafs.access import ANONYMOUS_ID, AccessKey, BucketRight, Right
 from dynafs.access.key import covers, new_anonymous_key
+from dynafs.access.policy.bucket_rules import rules_of
 from dynafs.access.policy.reach import public_rights
 from dynafs.access.rights import given_by, names_of
 from dynafs.catalog.access_keys import AccessKeys
@@ -52,7 +53,10 @@ class PublicAccess:
         old. Raises ReadQuorumLost."""
         known, now_ms = await self._keys.find(ANONYMOUS_ID), self._clock.wall_ms()
         key = new_anonymous_key(now_ms) if known is None or known.key.is_expired(now_ms) else known.key
-        return [names_of(key.rights_in(one) | public_rights(one, await self._settings.shown(one))) for one in buckets]
+        return [
+            names_of(key.rights_in(one) | public_rights(one, rules_of(one, await self._settings.shown(one))))
+            for one in buckets
+        ]
 
     async def replace(self, bucket: str, rights: Sequence[BucketRight], *, is_operator: bool = False) -> None:
         """Grant everyone these rights and no others; without any, the bucket is private. Other nodes apply it after at

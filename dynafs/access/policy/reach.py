@@ -5,7 +5,7 @@ from itertools import product
 
 from dynafs.access.actions import Action
 from dynafs.access.key import ANONYMOUS_ID, AccessKey
-from dynafs.access.policy.bucket_rules import rules_of
+from dynafs.access.policy.bucket_rules import BucketRules, rules_of
 from dynafs.access.policy.condition_keys import RequestContext
 from dynafs.access.policy.evaluation import facts_of
 from dynafs.access.policy.patterns import patterns_for
@@ -38,9 +38,9 @@ def _reveals(key: AccessKey, own: Policy, buckets: Iterable[str], context: Reque
     return any(own.allowing(facts_of(key, Request(action, name, "", context, now_ms))) for action, name in asked)
 
 
-def public_rights(bucket: str, settings: Mapping[str, str]) -> frozenset[Right]:
+def public_rights(bucket: str, rules: BucketRules) -> frozenset[Right]:
     """Return the rights that a bucket's policy allows everyone in the whole bucket without a condition."""
-    policy, is_restricted = rules_of(bucket, settings)
+    policy, is_restricted = rules
     if policy is None or is_restricted:
         return frozenset()
     found = set()

@@ -4,8 +4,9 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from typing import NamedTuple
 
-from dynafs.access import AccessKey, Action
+from dynafs.access import AccessKey, Action, Right
 from dynafs.access.policy import Decision, RequestContext
+from dynafs.access.policy.reach import public_rights
 from dynafs.errors import DynafsError, Forbidden, NameInvalid, NotFound, Unauthorized
 from dynafs.files import FileName, Version
 from dynafs.files.history.ids import NULL_ID
@@ -57,7 +58,7 @@ class Access(NamedTuple):
 
     async def refuse_denied(self, action: Action, name: FileName, file: Version | None = None) -> None:
         """Raise like `require` if a statement denies an action that needs no Allow here."""
-        if _is_denied(await self._decide(action, name.bucket, name.path, file)):
+        if (await self._decide(action, name.bucket, name.path, file)).is_denied:
             await self.require(action, name.bucket, name.path, file=file)
 
     async def includes(
@@ -70,7 +71,7 @@ class Access(NamedTuple):
         if not await self.has_policies(bucket):
             return True
         decision = await self._decide(extra, bucket, None if extra.target == "bucket" else path, file)
-        if decision.is_allowed or _is_denied(decision):
+        if decision.is_allowed or decision.is_denied:
             return decision.is_allowed
         decision = await self._decide(done, bucket, path, file)
         return decision.is_allowed and decision.source not in _BY_POLICY
@@ -113,14 +114,20 @@ class Access(NamedTuple):
         if action not in _READS:
             return
         if isinstance(error, NotFound) and error.evidence["what"] == "file":
-            if not await self.includes(action, Action.LIST_FILES, bucket, path):
+            if not self._is_all_public(bucket) and not await self.includes(action, Action.LIST_FILES, bucket, path):
                 await self.require(Action.LIST_FILES, bucket, path)
         elif isinstance(error, Forbidden | Unauthorized) and await self.has_policies(bucket):
             listing = await self._decide(Action.LIST_FILES, bucket, path)
             is_listed = listing.is_allowed and listing.source in _BY_POLICY
-            if is_listed and not _is_denied(await self._decide(action, bucket, path)):
+            if is_listed and not (await self._decide(action, bucket, path)).is_denied:
                 with suppress(NameInvalid):
                     await self.services.gateway.stat(FileName.parse(bucket, path))
+
+    def _is_all_public(self, bucket: str) -> bool:
+        """Return whether a policy lets everyone get every file. A refusal would hide nothing then, and programs for
+        releases that stored such a policy as a grant expect a 404."""
+        rules = self.services.bucket_policies.last_known(bucket)
+        return not rules.has_deny and Right.GET in public_rights(bucket, rules)
 
     @asynccontextmanager
     async def reading(self, action: Action, name: FileName) -> AsyncIterator[None]:
@@ -139,7 +146,3 @@ class Access(NamedTuple):
         if file is None or "ObjectVersion" not in action.permission:
             return self.context
         return self.on_version(file.version_id or NULL_ID).context
-
-
-def _is_denied(decision: Decision) -> bool:
-    return not decision.is_allowed and decision.source in _BY_POLICY
