@@ -19,6 +19,7 @@ from dynafs.mirror.settings import BucketSettings
 VERSIONS_IN_FLIGHT = 50_000
 #: After this many files in a row have used up their retries, an endpoint counts as down.
 OUTAGE_FILES = 32
+_DENIED_HINT = "; check the key's rights, and whether a copied policy denies this (see --skip-setting policy)"
 
 
 def mirror_bucket(context: Context) -> None:
@@ -103,7 +104,8 @@ class _Files:
             future.result()
             self._outages = 0
         except MirrorFailed as error:
-            report.error(self._context.source.name(key), str(error))
+            is_denied = isinstance(error, RequestFailed) and error.status == 403
+            report.error(self._context.source.name(key), f"{error}{_DENIED_HINT if is_denied else ''}")
             self._outages += isinstance(error, RequestFailed) and error.is_transient
         if self._outages >= OUTAGE_FILES:
             raise MirrorFailed(f"gave up for this pass after {OUTAGE_FILES} files failed in a row")

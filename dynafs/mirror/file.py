@@ -5,7 +5,7 @@ from functools import partial
 from dynafs.mirror.context import Context
 from dynafs.mirror.fingerprints import fingerprints
 from dynafs.mirror.ledger import Origin, identity_of
-from dynafs.mirror.pairing import Pairs, has_gaps, pair_up
+from dynafs.mirror.pairing import Pairs, has_gaps, pair_up, without_idle_markers
 from dynafs.mirror.report import MirrorFailed
 from dynafs.mirror.s3.attributes import Attributes, read_attributes
 from dynafs.mirror.s3.download import hash_contents
@@ -14,6 +14,8 @@ from dynafs.mirror.s3.folder import NULL_ID, Entry, digest_of
 from dynafs.mirror.settings import BucketSettings
 from dynafs.mirror.transfer import Transfer
 from dynafs.mirror.updates import updates
+
+_IDLE_MARKERS = "not carried: delete markers that hide nothing, which the target does not store"
 
 
 def mirror_file(
@@ -69,8 +71,8 @@ class _Attempt:
         self._origins = context.ledger.origins(context.target.bucket, copies)
 
     def run(self) -> None:
-        originals, copies = self._originals, self._copies
         pairs = self._pair()
+        originals, copies = self._originals, self._copies
         paired = set(pairs.values())
         extras = [copy for j, copy in enumerate(copies) if j not in paired]
         if originals and not self._context.has_history:
@@ -94,6 +96,11 @@ class _Attempt:
     def _pair(self) -> Pairs:
         fingerprint = partial(fingerprints, self._context, self._origins)
         pairs = pair_up(self._originals, self._copies, self._origins, fingerprint)
+        if len(pairs) < len(self._originals) > len(fewer := without_idle_markers(self._originals)):
+            others = pair_up(fewer, self._copies, self._origins, fingerprint)
+            if (len(others), has_gaps(pairs)) > (len(pairs), has_gaps(others)):
+                self._context.note(self._key, _IDLE_MARKERS)
+                self._originals, pairs = fewer, others
         if self._may_delete and has_gaps(pairs) and not self._settings.expires_versions:
             return pair_up(self._originals, self._copies, {}, fingerprint, allows_gaps=False)
         return pairs
@@ -112,7 +119,11 @@ class _Attempt:
         else:
             self._settings.before_write()
             if original.is_marker:
-                self._top = self._delete_current()
+                marker = self._delete_current()
+                if marker.version_id == (self._top.version_id if self._top else NULL_ID):
+                    self._context.note(self._key, _IDLE_MARKERS)
+                    return
+                self._top = marker
             else:
                 self._top, attributes = Transfer(self._context, original, self._top).run()
                 seen = self._seen(original, attributes)

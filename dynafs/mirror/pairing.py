@@ -51,6 +51,11 @@ def has_gaps(pairs: Pairs) -> bool:
     return len(pairs) <= max(pairs, default=-1)
 
 
+def without_idle_markers(history: list[Entry]) -> list[Entry]:
+    """Return a history without the delete markers that hide nothing, which MinIO does not store."""
+    return [one for i, one in enumerate(history) if not one.is_marker or (i and not history[i - 1].is_marker)]
+
+
 def _anchors(originals: list[Entry], copies: list[Entry], origins: Mapping[Entry, Origin]) -> Pairs:
     places = {origins[copy].identity: j for j, copy in enumerate(copies) if copy in origins}
     anchors, last = Pairs(), -1

@@ -19,12 +19,13 @@ from dynafs.mirror.report import MirrorFailed
 from dynafs.mirror.s3.attributes import Attributes, Headers, headers_of, left_behind, md5_in, read_attributes
 from dynafs.mirror.s3.checksums import COMPUTABLE, PREFIX, Checksum, checksum_in, compute
 from dynafs.mirror.s3.download import WITH_CHECKSUM, Download
-from dynafs.mirror.s3.endpoint import SMALL_BYTES, RequestFailed, Response
+from dynafs.mirror.s3.endpoint import RequestFailed, Response
+from dynafs.mirror.s3.fast_path import SMALL_BYTES
 from dynafs.mirror.s3.folder import NULL_ID, Entry
 from dynafs.mirror.s3.uploads import abort_upload, abort_uploads
 
 PART_BYTES, PARTS_MAX, PUT_BYTES_MAX = 16 << 20, 10_000, 5 << 30
-_CONDITIONS = "conditions"
+_CONDITIONS, _PART_ETAGS = "conditions", "part ETags"
 _Written = tuple[Response, Attributes]
 
 
@@ -42,6 +43,8 @@ class Transfer:
         """Return the copy, and the attributes of the original. After RequestFailed the copy may exist or not."""
         entry, pieces = self._entry, self._pieces()
         response, attributes = self._with_fallback(partial(self._multipart, pieces) if pieces else self._single)
+        if (self._target.prefix + entry.key).startswith("/") and not self._target.history(entry.key):
+            raise MirrorFailed("the target has stored the file without its leading slash")  # as MinIO does
         copy = entry._replace(version_id=response.get("VersionId") or NULL_ID, etag=response["ETag"].strip('"'))
         if copy.etag != entry.etag:
             self._lost.append("an ETag that the target computes differently")
@@ -138,7 +141,7 @@ class Transfer:
         ledger.begin_upload(target.bucket, key)
         upload_id = self._send("create_multipart_upload", Headers=headers)["UploadId"]
         try:
-            parts = {"Parts": self._parts(upload_id, pieces)}
+            parts = {"Parts": self._checked_parts(upload_id, pieces)}
             response = self._send(
                 "complete_multipart_upload", UploadId=upload_id, MultipartUpload=parts, **self._condition()
             )
@@ -150,9 +153,24 @@ class Transfer:
         ledger.end_upload(target.bucket, key)
         return response, attributes
 
-    def _parts(self, upload_id: str, pieces: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    @property
+    def _must_spool(self) -> bool:
+        """The checksum of a part goes into a header, before the body. With Object Lock, Amazon demands one."""
+        return self._target.has_lock or self._checksum is not None
+
+    def _checked_parts(self, upload_id: str, pieces: list[dict[str, Any]]) -> list[dict[str, Any]]:
+        """Copy all parts. If their ETags add up to the source's, they are intact, and hashing them here is saved."""
+        if "PartNumber" in pieces[0] and not self._must_spool and _PART_ETAGS not in self._target.unsupported:
+            parts = self._parts(upload_id, pieces, is_hashed=False)
+            digests = b"".join(bytes.fromhex(md5_in({"etag": part["ETag"]})) for part in parts)
+            if self._entry.etag == f"{md5(digests, usedforsecurity=False).hexdigest()}-{len(parts)}":
+                return parts
+            self._target.unsupported.add(_PART_ETAGS)
+        return self._parts(upload_id, pieces, is_hashed=True)
+
+    def _parts(self, upload_id: str, pieces: list[dict[str, Any]], *, is_hashed: bool) -> list[dict[str, Any]]:
         def copy(number: int, piece: dict[str, Any]) -> tuple[int, dict[str, Any]]:
-            return self._target.endpoint.retrying(partial(self._part, upload_id, number, piece))
+            return self._target.endpoint.retrying(partial(self._part, upload_id, number, piece, is_hashed=is_hashed))
 
         futures = [self._context.part_threads.submit(copy, number, piece) for number, piece in enumerate(pieces, 1)]
         try:
@@ -163,18 +181,22 @@ class Transfer:
             raise MirrorFailed("source: the parts do not add up to the size of the file")
         return [part for _, part in parts]
 
-    def _part(self, upload_id: str, number: int, piece: dict[str, Any]) -> tuple[int, dict[str, Any]]:
+    def _part(
+        self, upload_id: str, number: int, piece: dict[str, Any], *, is_hashed: bool
+    ) -> tuple[int, dict[str, Any]]:
         part: dict[str, Any] = {"PartNumber": number}
-        # Checksums go into headers, before the body. With Object Lock, Amazon demands one.
-        must_spool = self._target.has_lock or self._checksum is not None
         with (
             closing(Download(self._source, self._entry, **piece)) as download,
-            _body(download, "", must_spool=must_spool) as body,
+            _body(download, "", must_spool=self._must_spool) as body,
         ):
+            if is_hashed and not self._must_spool:
+                download.digest = md5(usedforsecurity=False)
             if self._checksum:
-                part[f"Checksum{self._checksum.algorithm.upper()}"] = compute(self._checksum.algorithm, body["Body"])
-            response = self._send("upload_part", UploadId=upload_id, **part, **body)
-        if md5_in(headers_of(response)) not in ("", download.digest.hexdigest()):
+                algorithm = self._checksum.algorithm
+                part[f"Checksum{algorithm.upper()}"] = value = compute(algorithm, body["Body"])
+                body["Headers"] = {PREFIX + algorithm: value}
+            response = self._send("upload_part", UploadId=upload_id, PartNumber=number, **body)
+        if download.digest and md5_in(headers_of(response)) not in ("", download.digest.hexdigest()):
             raise RequestFailed(f"target: part {number} arrived damaged")
         self._context.report.add("copied_bytes", download.size_bytes)
         return download.size_bytes, part | {"ETag": response["ETag"]}
@@ -182,12 +204,11 @@ class Transfer:
 
 @contextmanager
 def _body(download: Download, known_md5: str, *, must_spool: bool) -> Iterator[dict[str, Any]]:
-    """Yield the body arguments of a PUT. Without `known_md5`, the download computes it; spooling gets it in advance."""
-    if not known_md5:
-        download.digest = md5(usedforsecurity=False)
+    """Yield the body arguments of a PUT. Spooling computes the MD5 in advance."""
     arguments: dict[str, Any] = {"Body": download, "ContentLength": download.size_bytes}
     with SpooledTemporaryFile(SMALL_BYTES) as spool:
         if must_spool:
+            download.digest = md5(usedforsecurity=False)
             copyfileobj(download, spool)
             spool.seek(0)
             arguments["Body"], known_md5 = spool, download.digest.hexdigest()

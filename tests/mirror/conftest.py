@@ -2,10 +2,8 @@
 
 import os
 import shutil
-from functools import cache
 from itertools import count
 
-import botocore.session
 import pytest
 import pytest_asyncio
 
@@ -13,7 +11,6 @@ from tests.mirror.sites import site
 from tests.s3.conftest import SECRET
 
 _numbers = count()
-_shared_loader = cache(botocore.session.create_loader)
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
@@ -45,7 +42,6 @@ def bucket(here, there, tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     for module in ("file", "s3.endpoint"):
         monkeypatch.setattr(f"dynafs.mirror.{module}.RETRY_DELAYS_S", (0, 0, 0))
-    monkeypatch.setattr("botocore.session.create_loader", _shared_loader)  # parsing its models takes longest
     return f"bucket-{next(_numbers)}"
 
 

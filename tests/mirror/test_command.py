@@ -174,6 +174,13 @@ async def test_missing_older_versions_are_reported_and_rebuilt_unless_the_target
     assert await there.history(bucket) == "abc"
 
 
+async def test_target_may_lack_delete_markers_that_hide_nothing_as_minio_does(here, there, bucket):
+    for store, steps in ((here, "-a--bc"), (there, "a-b")):
+        await store.create(bucket, versioned=True)
+        await store.write(bucket, steps)
+    assert changes(await mirror(f"here:{bucket}", "there:", "--delete")) == {"copied": 1}
+
+
 async def test_missing_empty_or_wrong_source_deletes_nothing(here, there, bucket):
     await there.create(bucket, versioned=True)
     await there.write(bucket, "ab")
@@ -197,6 +204,17 @@ async def test_folders_and_other_bucket_names(here, there, bucket):
     assert list(await there.contents(bucket)) == ["1", "b/", "b/1"]
     await mirror(f"here:{bucket}", f"there:{bucket}-copy")
     assert f":::{bucket}-copy/*" in (await there.s3.get_bucket_policy(Bucket=f"{bucket}-copy"))["Policy"]
+
+
+async def test_copied_deny_comes_after_the_files_and_is_never_lifted(here, there, bucket):
+    await here.create(bucket)
+    await here.write(bucket, "a")
+    await here.s3.put_bucket_policy(Bucket=bucket, Policy=policy(bucket, "Deny", "s3:PutObject"))
+    await mirror(f"here:{bucket}", "there:")
+    await here.s3.delete_bucket_policy(Bucket=bucket)
+    await here.write(bucket, "b")
+    assert "--skip-setting policy" in str(await mirror(f"here:{bucket}", "there:", code=1))
+    assert await there.history(bucket) == "a"
 
 
 async def test_overlap_is_refused_under_another_address_too(here, bucket):

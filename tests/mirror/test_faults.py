@@ -9,7 +9,8 @@ from itertools import count
 import pytest
 from aiohttp import ClientSession, web
 
-from tests.mirror.sites import MIB, changes, link, mirror
+from tests.mirror.sites import MIB, Site, changes, link, mirror
+from tests.s3.conftest import SECRET
 from tests.support.ports import free_port
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
@@ -144,11 +145,13 @@ async def test_listings_in_any_order_and_without_metadata(here, there, bucket):
 async def test_damage_on_the_way_is_not_stored_and_verify_finds_later_damage(here, there, bucket):
     await here.create(bucket)
     await here.write(bucket, "a")
-    await here.multipart(bucket, "parts", b"a")
+    # Without a stored checksum, only the ETags of the parts can show the damage.
+    plain = Site(here.server, here.server.connect("tester", SECRET, request_checksum_calculation="when_required"))
+    await plain.multipart(bucket, "parts", bytes(5 * MIB), b"a")
 
     async def damage(request, forward):
         response = await (forward(b"x") if await request.read() == b"a" else forward())
-        response.body = b"x" if response.body == b"a" else response.body
+        response.body = re.sub(rb"a\Z", b"x", response.body)
         return response
 
     async with link(there, damage) as url:
@@ -158,6 +161,25 @@ async def test_damage_on_the_way_is_not_stored_and_verify_finds_later_damage(her
         await mirror(f"here:{bucket}", "there:")
         report = await mirror(f"here:{bucket}", url, "--verify", "--dry-run", code=1)
     assert str(report["errors"]).count("differs in: contents") == 2
+
+
+async def test_truncated_download_is_not_stored(here, there, bucket):
+    await here.create(bucket)
+    await here.write(bucket, ["abc"])
+
+    async def truncate(request, forward):
+        response = await forward()
+        if response.body != b"abc":
+            return response
+        cut = web.StreamResponse(headers={**response.headers, "Content-Length": "3"})
+        await cut.prepare(request)
+        await cut.write(b"ab")
+        request.transport.close()
+        return cut
+
+    async with link(here, truncate) as url:
+        assert "source: the response ended early" in str(await mirror(f"{url}/{bucket}", "there:", code=1))
+    assert await there.contents(bucket) == {}
 
 
 @pytest.mark.slow

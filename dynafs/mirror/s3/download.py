@@ -19,7 +19,8 @@ class Download:
         self._endpoint = folder.endpoint
         response = self._endpoint.call_once("get_object", **folder.selecting(entry), **piece, Headers=WITH_CHECKSUM)
         self._body = response["Body"]
-        self.size_bytes: int = response.get("ContentLength", entry.size_bytes)
+        self.size_bytes = int(headers_of(response).get("content-length", entry.size_bytes))
+        self._left_bytes = self.size_bytes
         #: If set, it is updated with all that is read.
         self.digest: Any = None
         try:
@@ -32,6 +33,9 @@ class Download:
         """Return the next block, of a size that suits us. Raises RequestFailed if the response ends early."""
         with self._endpoint.translating("get_object"):
             block: bytes = self._body.read(BLOCK_BYTES)
+        self._left_bytes -= len(block)
+        if not block and self._left_bytes:
+            raise RequestFailed(f"{self._endpoint.role}: the response ended early")
         if self.digest is not None:
             self.digest.update(block)
         return block
@@ -39,6 +43,7 @@ class Download:
     def close(self) -> None:
         """Release the connection."""
         self._body.close()
+        self._body.release_conn()
 
 
 def hash_contents(folder: Folder, entry: Entry, algorithm: str) -> str:

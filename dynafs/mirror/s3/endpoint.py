@@ -1,5 +1,6 @@
 """A botocore client for one explicit endpoint. Its own retries are off: they would duplicate versions."""
 
+import os
 from base64 import b64encode
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -10,6 +11,7 @@ from xml.etree.ElementTree import ParseError
 
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
+from botocore.loaders import create_loader
 from botocore.parsers import ResponseParserError
 from botocore.session import Session
 from urllib3.exceptions import HTTPError
@@ -17,13 +19,14 @@ from urllib3.exceptions import HTTPError
 from dynafs.errors import RequestInvalid
 from dynafs.mirror.locations import Location, endpoint_url
 from dynafs.mirror.report import MirrorFailed
+from dynafs.mirror.s3.fast_path import METHODS, FastPath
 
 T = TypeVar("T")
 Response = dict[str, Any]
 
 RETRY_DELAYS_S = (0.5, 2.0, 8.0)
-#: Up to this size, sending a body in vain costs less than the round trip of `Expect: 100-continue`.
-SMALL_BYTES = 1 << 20
+#: Shared by both endpoints: parsing the service model is much of the start-up time.
+_MODELS = create_loader()
 
 
 class Stopped(BaseException):
@@ -64,7 +67,7 @@ class Endpoint:
     def __init__(self, location: Location, connections: int, stop: Event) -> None:
         self.role, self._stop = location.role.lower(), stop
         try:
-            self._client = _client(location, connections)
+            self._client, self._fast_path = _connect(location, connections)
         except (BotoCoreError, ClientError, ValueError) as error:
             raise RequestInvalid(location.role, str(error)) from None
         self.url: str = self._client.meta.endpoint_url
@@ -77,6 +80,8 @@ class Endpoint:
     def call_once(self, operation: str, **arguments: Any) -> Response:
         """Send one request. Beside botocore's arguments it takes raw `Headers` and `Query`. Raises RequestFailed."""
         with self.translating(operation):
+            if operation in METHODS:
+                return self._fast_path.call(operation, arguments)
             response: Response = getattr(self._client, operation)(**arguments)
         return response
 
@@ -110,6 +115,8 @@ class Endpoint:
         except ClientError as error:
             code, message = (error.response.get("Error", {}).get(name) or "" for name in ("Code", "Message"))
             status = error.response["ResponseMetadata"]["HTTPStatusCode"]
+            if code.isdecimal() and operation in ("list_buckets", "get_bucket_versioning"):
+                message += "; is this the S3 port?"  # a first request, and no S3 error document
             raise RequestFailed(f"{self.role}: {error.operation_name}: {message} ({code})", status, code) from None
         except (BotoCoreError, HTTPError, ResponseParserError, ParseError) as error:
             if isinstance(error.__context__, RequestFailed):  # reading the body from the other endpoint failed
@@ -139,10 +146,12 @@ class Endpoint:
     def close(self) -> None:
         """Close the connections."""
         self._client.close()
+        self._fast_path.close()
 
 
-def _client(location: Location, connections: int) -> Any:
+def _connect(location: Location, connections: int) -> tuple[Any, FastPath]:
     session = Session(profile=location.profile or None)
+    session.register_component("data_loader", _MODELS)
     profile = session.get_scoped_config()
     # Never AWS_ENDPOINT_URL or Amazon's default: either would send one side's files and key to the wrong store.
     services = session.full_config.get("services", {}).get(profile.get("services"), {})
@@ -162,9 +171,10 @@ def _client(location: Location, connections: int) -> Any:
         s3={"payload_signing_enabled": False},
     )  # fmt: skip
     region = profile.get("region") or session.get_config_variable("region") or "us-east-1"
-    return session.create_client(
-        "s3", region, endpoint_url=endpoint_url(location.role, url), verify=profile.get("ca_bundle"), config=config
-    )
+    ca_bundle = profile.get("ca_bundle") or session.get_config_variable("ca_bundle") or os.getenv("REQUESTS_CA_BUNDLE")
+    url = endpoint_url(location.role, url)
+    client = session.create_client("s3", region, endpoint_url=url, verify=ca_bundle, config=config)
+    return client, FastPath(client, session.get_credentials(), ca_bundle)
 
 
 def _take_extras(params: dict[str, Any], context: dict[str, Any], **_: Any) -> None:
@@ -177,9 +187,7 @@ def _apply_extras(params: dict[str, Any], context: dict[str, Any], **_: Any) -> 
     headers.update(more)
     if query:
         params["url"] += f"&{query}"
-    if int(headers.get("Content-Length", 0)) <= SMALL_BYTES:
-        headers.pop("Expect", None)
-    if body and isinstance(body, bytes):  # a configuration: older stores accept no other checksum for it
+    if body:  # older stores accept no other checksum for a configuration
         headers["Content-MD5"] = b64encode(md5(body, usedforsecurity=False).digest()).decode()
 
 
