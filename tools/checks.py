@@ -11,6 +11,7 @@ BIN = Path(sys.executable).parent
 #: The tools that have complete type annotations. New ones belong here.
 TYPED_TOOLS = (
     "tools/bench/minio_cluster.py",
+    "tools/bench/mirror.py",
     "tools/bench/sizing.py",
     "tools/bench/policies.py",
     "tools/bench/versions.py",
