@@ -173,7 +173,7 @@ INSTEAD: Mapping[str, str] = {
     "logging": "use the audit log of the nodes",
     "metrics": "use the metrics of the nodes at /metrics",
     "notification": "list the bucket from time to time",
-    "replication": "copy the bucket with `rclone sync`",
+    "replication": "copy the bucket with `dynafs mirror`",
     "requestPayment": "there is nothing to pay",
     "restore": "all files are on the disks of the nodes",
     "select": "read the file, or use DuckDB, which reads parts of Parquet files",
