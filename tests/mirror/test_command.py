@@ -102,7 +102,7 @@ async def test_suspended_bucket_keeps_its_history(here, there, bucket):
     await here.create(bucket, versioned=True)
     await here.write(bucket, "ab")
     await here.versioning(bucket, "Suspended")
-    for body, expected in (("c", "abc"), ("d", "abcd")):
+    for body, expected in (("c", "abc"), ("d", "abcd"), ("e", "abcde")):
         await here.write(bucket, body)
         await mirror(f"here:{bucket}", "there:")
         assert await there.history(bucket) == expected
