@@ -52,6 +52,8 @@ def compare_permissions(minio: Any, dynafs: Any) -> int:
     public: list[Request] = []
     for caller, secret in {"anonymous": "", **source.SECRETS}.items():
         sides = [(_client(root.meta.endpoint_url, caller, secret), root) for root in (minio, dynafs)]
+        # After a denied GET, MinIO may drop the connection without notice, which would hit the next request.
+        sides[0][0].meta.events.register("before-send", lambda request, **_: request.headers.update(Connection="close"))
         own = Request("put_object", {"Bucket": "home", "Key": f"{caller}/own"})
         # dynafs throttles an address after many requests with an invalid key.
         for request in [own] if caller in source.DISABLED else [own, *table]:
@@ -83,6 +85,7 @@ def move(work: Path) -> int:
         minio = _client(url, source.ROOT_USER, source.ROOT_PASSWORD)
         source.configure(shell, url)
         source.fill(minio)
+        print(f"MinIO: {url}, dynafs: {cluster.exports['AWS_ENDPOINT_URL']}")
         print(shell.run_page(GUIDE))
         names = ("AWS_ENDPOINT_URL", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
         dynafs = _client(*(cluster.exports[name] for name in names))
