@@ -19,7 +19,7 @@ from contextlib import closing
 from functools import partial
 from pathlib import Path
 
-import boto3  # type: ignore[import-untyped]
+import boto3
 
 from dynafs.api.buckets import NewBucket
 from dynafs.api.files import ListedFile

@@ -12,9 +12,9 @@ from hashlib import md5
 from pathlib import Path
 from typing import Any
 
-import boto3  # type: ignore[import-untyped]
-from botocore.config import Config  # type: ignore[import-untyped]
-from botocore.exceptions import BotoCoreError, ClientError  # type: ignore[import-untyped]
+import boto3
+from botocore.config import Config
+from botocore.exceptions import BotoCoreError, ClientError
 
 from dynafs.sim.checks.linearizability import Operation, first_violation, is_linearizable
 from tools.faults.progress import check
