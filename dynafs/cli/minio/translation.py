@@ -5,7 +5,7 @@ import re
 from collections.abc import Iterator, Mapping
 
 from dynafs.access import Action
-from dynafs.cli.minio.archive import MinioPolicy, MinioStatement, Value
+from dynafs.cli.minio.archive import MinioPolicy, MinioStatement, Names, Value
 from dynafs.cli.minio.statements import ARN, Condition, Note, Patterns, Statement, expanded, is_supported
 
 _ACTIONS = frozenset(one.permission for one in Action if one.permission.startswith("s3:"))
@@ -43,21 +43,32 @@ def _texts(given: Value | list[Value] | list[str] | None) -> list[str]:
     return sorted(one.replace("${aws:userid}", "${aws:username}") for one in texts)
 
 
+def _action_patterns(given: Names) -> list[str]:
+    """In MinIO, exactly this name also matches s3:GetObject, in a Deny and a NotAction too."""
+    named = _texts(given)
+    return [*named, "s3:GetObject"] if "s3:GetObjectVersion" in named else named
+
+
 def _actions(given: MinioStatement, note: Note) -> Patterns:
-    named = _texts(given.action) or (["s3:*"] if given.not_action else [])
+    named = _action_patterns(given.action) or (["s3:*"] if given.not_action else [])
     kept = {one for one in named if expanded([one])}
     if dropped := [one for one in named if one not in kept]:
         note(f"left out, as dynafs has no such actions: {', '.join(dropped)}")
     names = expanded(kept)
     kept |= {one for one, other in _CHECKED_AS.items() if other in names} - names
     if given.not_action:
-        excepted = expanded(_texts(given.not_action))
+        excepted = expanded(_action_patterns(given.not_action))
         is_excepted = any if given.effect == "Allow" else all
         return frozenset(
             one
             for one in _ACTIONS & names
             if not is_excepted(name in excepted for name in (one, _CHECKED_AS.get(one, one)))
         )
+    # MinIO ignores an Allow of these by themselves. Only the listing of versions is also checked by its own name.
+    inert = names & {one for one, other in _CHECKED_AS.items() if other not in names} - {"s3:ListBucketVersions"}
+    if inert and given.effect == "Allow":
+        note(f"left out, as MinIO checks other actions in their place: {', '.join(sorted(inert))}")
+        return expanded(kept) - inert
     return frozenset(kept)
 
 
