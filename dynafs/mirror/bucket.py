@@ -48,8 +48,8 @@ def mirror_bucket(context: Context) -> None:
         report.add("files", totals.keys)
         errors_before = report.counts["errors"]
         _Files(context, settings).run(inventory)
-    is_complete = report.counts["errors"] == errors_before
-    settings.after_files(is_complete=is_complete, has_surplus=totals.surplus > 0 and not options.delete)
+    settings.has_surplus |= totals.surplus > 0 and not options.delete  # also counts files that failed
+    settings.after_files(is_complete=report.counts["errors"] == errors_before)
 
 
 def _exists(folder: Folder) -> bool:

@@ -7,7 +7,7 @@ from dynafs.mirror.fingerprints import fingerprints
 from dynafs.mirror.ledger import Origin, identity_of
 from dynafs.mirror.pairing import Pairs, has_gaps, pair_up, without_idle_markers
 from dynafs.mirror.report import MirrorFailed
-from dynafs.mirror.s3.attributes import Attributes, read_attributes
+from dynafs.mirror.s3.attributes import Attributes, read_attributes, read_tags
 from dynafs.mirror.s3.download import hash_contents
 from dynafs.mirror.s3.endpoint import RETRY_DELAYS_S, RequestFailed
 from dynafs.mirror.s3.folder import NULL_ID, Entry, digest_of
@@ -88,7 +88,7 @@ class _Attempt:
         for original in missing:
             self._append(original)
         self._delete(doomed)
-        if has_gaps(pairs) and self._settings.expires_versions:
+        if has_gaps(pairs) and self._settings.expires_versions(self._key):
             self._context.note(self._key, "not carried: older versions, which the target's lifecycle rules remove")
         elif has_gaps(pairs):
             raise MirrorFailed("the target lacks older versions, which S3 cannot insert; --delete rebuilds the history")
@@ -101,7 +101,7 @@ class _Attempt:
             if (len(others), has_gaps(pairs)) > (len(pairs), has_gaps(others)):
                 self._context.note(self._key, _IDLE_MARKERS)
                 self._originals, pairs = fewer, others
-        if self._may_delete and has_gaps(pairs) and not self._settings.expires_versions:
+        if self._may_delete and has_gaps(pairs) and not self._settings.expires_versions(self._key):
             return pair_up(self._originals, self._copies, {}, fingerprint, allows_gaps=False)
         return pairs
 
@@ -156,6 +156,8 @@ class _Attempt:
         if known == origin(seen) and not verify:
             return
         found = read_attributes(self._target, copy)
+        if found.tags and not wanted.tags:  # headers omit the tags if the access key may not read them
+            wanted = wanted._replace(tags=read_tags(self._source, original))
         # A rewrite with other metadata can leave a null version's id, ETag and time as they were.
         is_rewritten = wanted.metadata != found.metadata and original.version_id == NULL_ID and original.is_latest
         if is_rewritten and copy == self._top and (known != origin(seen) or self._options.overwrite):
@@ -193,6 +195,7 @@ class _Attempt:
             return []
         if not self._may_delete or not self._is_source_confirmed():
             self._context.note(self._key, "kept: files or versions that only the target has")
+            self._settings.has_surplus = True
             return []
         doomed = [copy for copy in extras if not self._is_locked(copy)]
         if len(doomed) < len(extras):

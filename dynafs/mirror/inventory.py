@@ -14,7 +14,7 @@ from dynafs.mirror.s3.folder import Entry, oldest_first
 
 
 class Totals(NamedTuple):
-    """originals, copies: versions of source and target. surplus: how many more the target has, summed over keys."""
+    """originals, copies: versions of source and target. surplus: a lower bound of those only on the target."""
 
     keys: int
     originals: int
@@ -49,14 +49,15 @@ class Inventory:
         return Entry(*row[1:]) if row else None
 
     def totals(self, *, has_history: bool) -> Totals:
-        """Count all versions, or only current files."""
+        """Count all versions, or only current files. In a history, a version of another size is another version."""
         query = """
-            SELECT count(*), total(originals), total(copies), total(max(0, copies - originals)) FROM (
-                SELECT sum(counts AND NOT is_target) AS originals, sum(counts AND is_target) AS copies
-                FROM (SELECT key, is_target, ? OR (is_latest AND NOT is_marker) AS counts FROM entries) GROUP BY key
+            SELECT count(DISTINCT key), total(originals), total(copies), total(max(0, copies - originals)) FROM (
+                SELECT key, sum(counts AND NOT is_target) AS originals, sum(counts AND is_target) AS copies
+                FROM (SELECT *, :history OR (is_latest AND NOT is_marker) AS counts FROM entries)
+                GROUP BY key, :history * size_bytes
             )
         """
-        return Totals(*map(int, self._db.execute(query, (has_history,)).fetchone()))
+        return Totals(*map(int, self._db.execute(query, {"history": has_history}).fetchone()))
 
     def histories(self) -> Iterator[tuple[str, list[Entry], list[Entry]]]:
         """Yield each key with its versions on source and target, oldest first."""

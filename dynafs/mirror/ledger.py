@@ -1,5 +1,6 @@
 """The local memory of one mirror: which version is a copy of which. It may be lost, or lag behind, at any time."""
 
+import json
 import sqlite3
 from collections.abc import Callable
 from contextlib import ExitStack, closing
@@ -18,6 +19,7 @@ _SCHEMA = """
         bucket, key, version_id, etag, origin, origin_etag, seen, PRIMARY KEY (bucket, key, version_id)
     ) WITHOUT ROWID;
     CREATE TABLE IF NOT EXISTS uploads (bucket, key, PRIMARY KEY (bucket, key));
+    CREATE TABLE IF NOT EXISTS settings (bucket, name, value, PRIMARY KEY (bucket, name));
     CREATE TABLE IF NOT EXISTS last_pass (id PRIMARY KEY, started_s);
 """
 
@@ -100,6 +102,15 @@ class Ledger:
     def open_uploads(self, bucket: str) -> list[str]:
         """Return the keys for which an upload may be left."""
         return [key for (key,) in self._run("SELECT key FROM uploads WHERE bucket = ?", bucket)]
+
+    def record_setting(self, bucket: str, name: str, value: Any) -> None:
+        """Remember the value of a setting that the target has from the source."""
+        self._run("REPLACE INTO settings VALUES (?, ?, ?)", bucket, name, json.dumps(value))
+
+    def setting(self, bucket: str, name: str) -> Any:
+        """Return the recorded value of a setting, or None."""
+        rows = self._run("SELECT value FROM settings WHERE bucket = ? AND name = ?", bucket, name)
+        return json.loads(rows[0][0]) if rows else None
 
     def complete_pass(self, started_s: float) -> None:
         """Remember the start of a pass that had no errors."""

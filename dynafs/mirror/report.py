@@ -11,6 +11,7 @@ ERRORS_MAX, EXAMPLES_MAX = 1000, 5
 NEVER_CARRIED = (
     "version ids and modification times: the target assigns its own, and the order of versions is kept",
     "owners and ACLs of files",
+    "incomplete multipart uploads, and all but the newest sibling in a keep-both bucket",
     "access keys, quotas and other settings outside the S3 API: see `dynafs export`",
 )
 

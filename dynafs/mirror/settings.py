@@ -11,11 +11,16 @@ from typing import Any
 from dynafs.mirror.context import Context
 from dynafs.mirror.options import SettingName
 from dynafs.mirror.report import MirrorFailed
-from dynafs.mirror.s3.configuration import SETTINGS, UNPORTABLE, is_same, renamed
+from dynafs.mirror.s3.configuration import SETTINGS, UNPORTABLE, has_deny, is_same, renamed
 from dynafs.mirror.s3.endpoint import RequestFailed
 
 _BARE_LOCK = {"ObjectLockEnabled": "Enabled"}
 _INTERFERING = (SettingName.DEFAULT_RETENTION, SettingName.LIFECYCLE, SettingName.POLICY)
+#: {setting that grants access: those without which it would grant more than on the source}
+_LIMITED_BY = {
+    SettingName.ACL: (SettingName.PUBLIC_ACCESS_BLOCK, SettingName.POLICY),
+    SettingName.POLICY: (SettingName.PUBLIC_ACCESS_BLOCK,),
+}
 
 
 class BucketSettings:
@@ -27,17 +32,26 @@ class BucketSettings:
         self._is_whole = not (self._source.prefix or self._target.prefix)
         self._was_suspended = self._target.versioning == "Suspended"
         self._carries_versioning = SettingName.VERSIONING not in self._options.skipped
+        self._settled: dict[SettingName, bool] = {}
+        self._is_complete = False
+        #: Whether the target keeps versions that the source lacks.
+        self.has_surplus = False
 
     @property
     def will_have_history(self) -> bool:
         """Whether both sides are versioned once the target is prepared."""
         return bool(self._source.versioning) and (self._carries_versioning or self._target.versioning == "Enabled")
 
+    def expires_versions(self, key: str) -> bool:
+        """Return whether the target may remove noncurrent versions of a key by itself."""
+        return (self._target.prefix + key).startswith(self._expiring_prefixes)
+
     @cached_property
-    def expires_versions(self) -> bool:
-        """Whether the target removes noncurrent versions by itself."""
+    def _expiring_prefixes(self) -> tuple[str, ...]:
         rules = self._target.setting("get_bucket_lifecycle_configuration").get("Rules", ())
-        return any(rule.get("Status") == "Enabled" and "NoncurrentVersionExpiration" in rule for rule in rules)
+        active = [rule for rule in rules if rule.get("Status") == "Enabled" and "NoncurrentVersionExpiration" in rule]
+        filters = [rule.get("Filter") or rule for rule in active]
+        return tuple(one.get("And", one).get("Prefix", "") for one in filters)
 
     def before_files(self) -> None:
         """Create the bucket, with what the files need. Raises MirrorFailed."""
@@ -68,8 +82,9 @@ class BucketSettings:
             with self._lock:
                 self._set_versioning("Enabled")
 
-    def after_files(self, *, is_complete: bool, has_surplus: bool) -> None:
-        """Carry the other settings. has_surplus: the target keeps versions that the source lacks."""
+    def after_files(self, *, is_complete: bool) -> None:
+        """Carry the other settings. is_complete: no file has failed."""
+        self._is_complete = is_complete
         may_suspend = self._carries_versioning and (self._is_whole or self._was_suspended) and not self._target.has_lock
         if self._source.versioning == "Suspended" and may_suspend:
             self._set_versioning("Suspended")
@@ -79,8 +94,7 @@ class BucketSettings:
         if self._options.skipped:
             self._context.note("", f"not carried, as asked: {', '.join(sorted(self._options.skipped))}")
         for name in SETTINGS:
-            if name is not SettingName.ENCRYPTION:
-                self._carry(name, is_complete=is_complete, has_surplus=has_surplus)
+            self._carry(name)
         for what, operation in UNPORTABLE.items():
             try:
                 if any(self._source.setting(operation).values()):
@@ -88,26 +102,52 @@ class BucketSettings:
             except RequestFailed:
                 self._context.note("", f"not carried: the bucket's {what}, if any; the source does not show it")
 
-    def _carry(self, name: SettingName, *, is_complete: bool = True, has_surplus: bool = False) -> None:
-        note = self._context.note
+    def _carry(self, name: SettingName) -> bool:
+        """Carry a setting, once in a pass. Return False if that failed or has to wait."""
         if name in self._options.skipped:
-            return
+            return True
         if name is SettingName.DEFAULT_RETENTION and not (self._source.has_lock and self._target.has_lock):
-            return
-        try:
-            ours, theirs = self._values(name)
-            if is_same(name, ours, theirs) or (ours is None and not SETTINGS[name].delete):
-                return
-            if ours in (None, _BARE_LOCK) and not self._options.delete:
-                note("", f"kept: the setting {name}, which only the target has")
-            elif name in _INTERFERING and theirs in (None, _BARE_LOCK) and not is_complete:
-                note("", f"not carried until all files are: the setting {name}")
-            elif name is SettingName.LIFECYCLE and has_surplus:
-                note("", "not carried: lifecycle rules, which could delete what only the target has")
-            else:
-                self._write(name, ours, f"{'set' if ours else 'remove'} {name}")
-        except MirrorFailed as error:
-            self._context.report.error(self._target.name(), f"{error}; to leave this out: --skip-setting {name}")
+            return True
+        if name not in self._settled:
+            try:
+                self._settled[name] = self._settle(name)
+            except MirrorFailed as error:
+                self._settled[name] = False
+                self._context.report.error(self._target.name(), f"{error}; to leave this out: --skip-setting {name}")
+        return self._settled[name]
+
+    def _settle(self, name: SettingName) -> bool:
+        note, (ours, theirs) = self._context.note, self._values(name)
+        if ours is None and not SETTINGS[name].delete:
+            return True
+        if is_same(name, ours, theirs):
+            self._context.ledger.record_setting(self._target.bucket, name, ours)
+        elif ours in (None, _BARE_LOCK) and not (self._options.delete or self._is_harmful_copy(name, theirs)):
+            note("", f"kept: the setting {name}, which only the target has")
+        elif ours and (reason := self._reason_to_wait(name, ours, theirs)):
+            note("", reason)
+            if self._is_harmful_copy(name, theirs):
+                self._write(name, None, f"remove the outdated {name}")
+            return False
+        else:
+            self._write(name, ours, f"{'set' if ours else 'remove'} {name}")
+        return True
+
+    def _reason_to_wait(self, name: SettingName, ours: Any, theirs: Any) -> str:
+        if name in _INTERFERING and theirs in (None, _BARE_LOCK) and not self._is_complete:
+            return f"not carried until all files are: the setting {name}"
+        if name is SettingName.LIFECYCLE and self.has_surplus:
+            return "not carried: lifecycle rules, which could delete what only the target has"
+        for limit in _LIMITED_BY.get(name, ()):
+            if ours != "private" and not self._carry(limit):
+                return f"not carried until the {limit} is: the setting {name}"
+        return ""
+
+    def _is_harmful_copy(self, name: SettingName, theirs: Any) -> bool:
+        """Return whether the target's outdated value came from the source, and can only delete or expose files."""
+        if not theirs or not is_same(name, self._context.ledger.setting(self._target.bucket, name), theirs):
+            return False
+        return name is SettingName.LIFECYCLE or (name is SettingName.POLICY and not has_deny(theirs))
 
     def _values(self, name: SettingName) -> tuple[Any, Any]:
         ours = SETTINGS[name].read(self._source)
@@ -119,6 +159,7 @@ class BucketSettings:
     def _write(self, name: SettingName, value: Any, action: str) -> None:
         if not self._options.dry_run:
             SETTINGS[name].write(self._target, value)
+            self._context.ledger.record_setting(self._target.bucket, name, value)
         self._changed(action)
 
     def _set_versioning(self, status: str) -> None:

@@ -74,10 +74,14 @@ def read_attributes(folder: Folder, entry: Entry, headers: Headers | None = None
     """Return the attributes of a version. headers: its own, if they are at hand."""
     headers = headers or head(folder, entry)
     has_tags = headers.get("x-amz-tagging-count", "0") != "0"
-    tags = folder.call("get_object_tagging", entry)["TagSet"] if has_tags else []
+    tags = read_tags(folder, entry) if has_tags else []
     retention = Retention(headers[_MODE], headers[_UNTIL]) if headers.get(_MODE) and headers.get(_UNTIL) else None
-    pairs = sorted((tag["Key"], tag["Value"]) for tag in tags)
-    return Attributes(metadata_in(headers), pairs, retention, headers.get(_HOLD, ""))
+    return Attributes(metadata_in(headers), tags, retention, headers.get(_HOLD, ""))
+
+
+def read_tags(folder: Folder, entry: Entry) -> list[tuple[str, str]]:
+    """Return the tags of a version, sorted."""
+    return sorted((tag["Key"], tag["Value"]) for tag in folder.call("get_object_tagging", entry)["TagSet"])
 
 
 def check_readable(folder: Folder, entry: Entry) -> None:

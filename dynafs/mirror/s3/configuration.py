@@ -59,7 +59,7 @@ def _canned_acl(response: Response) -> str:
     return canned
 
 
-#: In the order of writing. The policy is last, because it may deny us the others.
+#: In the order of writing. The policy is last, because it may deny us the others; only a public ACL waits for it.
 SETTINGS = {
     SettingName.ENCRYPTION: Setting("bucket_encryption", "ServerSideEncryptionConfiguration"),
     SettingName.DEFAULT_RETENTION: Setting("object_lock_configuration", "ObjectLockConfiguration"),
@@ -78,6 +78,11 @@ SETTINGS = {
 def renamed(policy: str, old: str, new: str) -> str:
     """Return a policy whose resources name another bucket."""
     return re.sub(rf'(?<="arn:aws:s3:::){re.escape(old)}(?=["/*\\])', new, policy)
+
+
+def has_deny(policy: str) -> bool:
+    """Return whether a stored policy may have a Deny statement."""
+    return '"deny"' in json.dumps(json.loads(policy)).lower()
 
 
 def normalized(value: Any) -> Any:
