@@ -33,6 +33,8 @@ def parse_location(role: str, text: str, profile: str = "") -> Location:
     url = endpoint_url(role, found["url"]) if found["url"] else ""
     bucket, _, folder = found["path"].partition("/")
     if found["path"] and not _BUCKET.fullmatch(bucket):
+        if "@" in text:
+            raise RequestInvalid(role, "the bucket name is not valid; credentials belong in a profile")
         raise RequestInvalid(role, f"{bucket!r} is not a bucket name")
     return Location(role, found["profile"] or profile, url, bucket, folder and folder.removesuffix("/") + "/")
 

@@ -34,6 +34,8 @@ def bucket(here, there, tmp_path, monkeypatch):
     (tmp_path / "config").write_text(
         f"[default]\n{key}[profile keyless]\nendpoint_url = {here.url}\n"
         f"[profile here]\n{key}endpoint_url = {here.url}\n[profile there]\n{key}endpoint_url = {there.url}\n"
+        f"[profile indented]\n{key}endpoint_url = {here.url}\naws_session_token = a\n  {SECRET}\n"
+        f"[profile flat]\n{key}services = flat\n[services flat]\ns3 = {here.url}\n"
     )
     monkeypatch.setenv("AWS_CONFIG_FILE", str(tmp_path / "config"))
     monkeypatch.setenv("AWS_SHARED_CREDENTIALS_FILE", str(tmp_path / "credentials"))

@@ -11,6 +11,7 @@ import pytest
 from dynafs.client import DynafsClient
 from tests.cli.in_process import dynafs
 from tests.mirror.sites import MIB, changes, mirror, site
+from tests.s3.conftest import SECRET
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -235,6 +236,9 @@ async def test_overlap_is_refused_under_another_address_too(here, bucket):
         ("default: there:", "no endpoint_url"),
         ("typo: there:", "(typo) could not be found"),
         ("keyless: there:", "no credentials"),
+        ("indented: there:", "line break"),
+        ("flat: there:", "no endpoint_url"),
+        (f"tester:{SECRET}@localhost/photos there:", "credentials belong in a profile"),
         ("here: there:photos", "whole endpoint"),
         ("here:photos here:photos/copy", "overlap"),
         ("here: there: --force", "goes with --delete"),
@@ -243,7 +247,7 @@ async def test_overlap_is_refused_under_another_address_too(here, bucket):
 )
 async def test_wrong_usage(bucket, arguments, message):
     code, _, err = await dynafs("mirror", *arguments.split())
-    assert (code, message in err) == (2, True), err
+    assert (code, message in err, SECRET in err) == (2, True, False), err
 
 
 async def test_missing_extra_is_named(bucket, monkeypatch):

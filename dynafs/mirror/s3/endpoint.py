@@ -155,13 +155,17 @@ def _connect(location: Location, connections: int) -> tuple[Any, FastPath]:
     profile = session.get_scoped_config()
     # Never AWS_ENDPOINT_URL or Amazon's default: either would send one side's files and key to the wrong store.
     services = session.full_config.get("services", {}).get(profile.get("services"), {})
-    url = location.url or services.get("s3", {}).get("endpoint_url") or profile.get("endpoint_url")
+    service = services["s3"] if isinstance(services.get("s3"), dict) else {}
+    url = location.url or service.get("endpoint_url") or profile.get("endpoint_url")
     if not url:
         hint = f"aws configure set --profile {location.profile} endpoint_url URL"
         raise RequestInvalid(location.role, f"the profile has no endpoint_url; set one with: {hint}")
     session.get_component("credential_provider").remove("iam-role")  # it would probe for instance metadata
-    if session.get_credentials() is None:
+    if (credentials := session.get_credentials()) is None:
         raise RequestInvalid(location.role, "no credentials; use a profile with an access key")
+    # The HTTP client would quote the invalid header in its error.
+    if not all(part.isprintable() for part in credentials.get_frozen_credentials() if part):
+        raise RequestInvalid(location.role, "the credentials have a line break; is a line of the profile indented?")
     session.get_component("response_parser_factory").set_parser_defaults(timestamp_parser=str)
     config = Config(
         retries={"total_max_attempts": 1, "mode": "standard"}, defaults_mode="legacy", parameter_validation=False,
@@ -174,7 +178,7 @@ def _connect(location: Location, connections: int) -> tuple[Any, FastPath]:
     ca_bundle = profile.get("ca_bundle") or session.get_config_variable("ca_bundle") or os.getenv("REQUESTS_CA_BUNDLE")
     url = endpoint_url(location.role, url)
     client = session.create_client("s3", region, endpoint_url=url, verify=ca_bundle, config=config)
-    return client, FastPath(client, session.get_credentials(), ca_bundle)
+    return client, FastPath(client, credentials, ca_bundle)
 
 
 def _take_extras(params: dict[str, Any], context: dict[str, Any], **_: Any) -> None:
