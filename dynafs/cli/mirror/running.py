@@ -12,6 +12,7 @@ from dynafs.api.times import iso_time
 from dynafs.cli.mirror.metrics import MirrorMetrics
 from dynafs.cli.output import EXIT_REFUSED, complain, human_size
 from dynafs.cli.terminal import err, out, print_json
+from dynafs.errors import RequestInvalid
 from dynafs.mirror.locations import Location
 from dynafs.mirror.options import Options
 from dynafs.mirror.passes import Mirror
@@ -44,7 +45,10 @@ def run_mirror(
             with _progress(report):
                 mirror.run_pass(report)
             complete_s = mirror.ledger.last_complete_s()
-            metrics.publish(complete_s, report.counts["errors"])
+            try:
+                metrics.publish(complete_s, report.counts["errors"])
+            except RequestInvalid as error:  # broken monitoring must not stop the backup
+                report.error("metrics", error.message)
             show = _print_json if as_json else _print_text
             show(report, options, iso_time(int(1000 * complete_s)) if complete_s else None)
             sys.stdout.flush()
