@@ -184,7 +184,8 @@ async def test_truncated_download_is_not_stored(here, there, bucket):
 
 @pytest.mark.slow
 async def test_watch_outlives_errors_and_exposes_the_last_complete_pass(here, there, bucket, tmp_path):
-    address, file = f"127.0.0.1:{free_port()}", tmp_path / "mirror.prom"
+    address, file = f"127.0.0.1:{free_port()}", tmp_path / "metrics/mirror.prom"
+    file.parent.mkdir()
     flags = ("--watch", "--interval", "1s", "--metrics-listen", address, "--metrics-file", file)
     async with killed_at_the_end(f"here:{bucket}", "there:", *flags) as process, ClientSession() as session:
         await process.stdout.readuntil(b"last complete pass: none")
@@ -193,3 +194,6 @@ async def test_watch_outlives_errors_and_exposes_the_last_complete_pass(here, th
         async with session.get(f"http://{address}/metrics") as response:
             for text in (await response.text(), file.read_text()):
                 assert float(re.search(r"last_complete_timestamp_seconds\{.*\} (\S+)", text)[1]) > 0
+        file.parent.rename(tmp_path / "unmounted")
+        for _ in range(2):
+            await process.stdout.readuntil(b"last complete pass: 2")
