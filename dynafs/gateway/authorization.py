@@ -14,7 +14,7 @@ from dynafs.access.rights import IN_BUCKETS
 from dynafs.catalog.bucket_access import BucketAccess
 from dynafs.catalog.buckets import MAKER
 from dynafs.catalog.policies import BucketPolicies
-from dynafs.errors import Forbidden, NotFound, RequestInvalid, Unauthorized, VersionIsMarker
+from dynafs.errors import Forbidden, NotFound, ReadQuorumLost, RequestInvalid, Unauthorized, VersionIsMarker
 from dynafs.files import FileName, Version
 from dynafs.files.history.ids import NULL_ID
 from dynafs.files.tags import decoded_tags
@@ -65,7 +65,13 @@ class Authorizer:
         """
         if self.is_granted(key, action, bucket, path):
             return
-        decision = await self.decide(key, action, bucket, path, context, file=file)
+        try:
+            decision = await self.decide(key, action, bucket, path, context, file=file)
+        except ReadQuorumLost:
+            if key is not NO_KEY or self._policies.support.is_enabled:
+                raise
+            # A new node without its peers knows of nothing public, so it asks for a key.
+            decision = UNMATCHED
         if decision.is_allowed:
             return
         right = action.right

@@ -92,7 +92,9 @@ async def test_every_route_needs_its_right(guarded, session: ClientSession) -> N
         for name, rights in GRANTED.items():
             found = await status(route.method, path, bearer(keys[name]))
             assert found != 401
-            assert (found == 403) == (not is_open and route.action.right not in rights), (route.method, path, name)
+            # No policy may lock the operator out of removing it.
+            is_exempt = is_open or (route.path == "/v1/buckets/{bucket}/policy" and Right.OPERATE in rights)
+            assert (found == 403) == (not is_exempt and route.action.right not in rights), (route.method, path, name)
 
 
 async def test_schemes_of_the_token(guarded, session: ClientSession) -> None:
