@@ -144,11 +144,12 @@ class Authorizer:
 
     async def _read_tags(self, key: AccessKey, request: Request, rules: BucketRules) -> None:
         """Add the file's tags to a request whose decision depends on them."""
-        asking = [one for one in (key.parsed_policy, rules.policy) if one and one.reads_file_tags]
-        if not asking or request.tags is not None or request.path is None or request.action.target != "file":
+        own, shared = key.parsed_policy, rules.policy
+        asks = (own and own.reads_file_tags) or (shared and shared.reads_file_tags)
+        if not asks or request.tags is not None or request.path is None or request.action.target != "file":
             return
         version_ids, facts = request.context("s3:versionid"), facts_of(key, request)
-        if version_ids is not None and any(one.needs_tags(facts) for one in asking):
+        if version_ids is not None and any(one.needs_tags(facts) for one in (own, shared) if one):
             try:
                 name = FileName.parse(request.bucket, request.path)
                 request.tags = _tags_of(await self._files.newest(name, *version_ids[:1]))

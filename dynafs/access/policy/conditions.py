@@ -1,7 +1,7 @@
 """Conditions: an operator that compares the values of one key with those in the policy."""
 
 from collections.abc import Callable, Sequence
-from functools import lru_cache, partial
+from functools import partial
 from ipaddress import IPv4Network, IPv6Network, ip_network
 from operator import eq, ge, gt, le, lt
 from typing import NamedTuple, Self
@@ -53,7 +53,7 @@ def _network(text: str) -> IPv4Network | IPv6Network:
 
 def _within(texts: Sequence[str], _user: str) -> _Test:
     networks = [_network(text) for text in texts]
-    return lru_cache(16)(lambda value: any(parse_address(value) in network for network in networks))
+    return lambda value: any(parse_address(value) in network for network in networks)
 
 
 _ORDERS = {"Equals": eq, "LessThan": lt, "LessThanEquals": le, "GreaterThan": gt, "GreaterThanEquals": ge}

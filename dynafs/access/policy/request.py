@@ -4,6 +4,7 @@ import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from functools import lru_cache
 
 from dynafs.access.actions import Action
 from dynafs.access.policy.condition_keys import ANONYMOUS_USER_ID, EXISTING_TAG, NO_CONTEXT, RequestContext, parse_date
@@ -55,7 +56,7 @@ class Facts(dict[str, Sequence[str] | None]):
         # `dynafs key check` can ask about another time.
         given, now_s = self.request.context(key), self.request.now_ms // 1000
         if key == "aws:currenttime":
-            return given or (f"{datetime.fromtimestamp(now_s, UTC):%Y-%m-%dT%H:%M:%SZ}",)
+            return given or (_iso_time(now_s),)
         return (given or (str(now_s),)) if key == "aws:epochtime" else given
 
     def _of_s3(self, key: str) -> Sequence[str] | None:
@@ -79,3 +80,8 @@ class Facts(dict[str, Sequence[str] | None]):
             return dates and [str(math.ceil((parse_date(date) - now_s) / DAY_S)) for date in dates]
         except (ValueError, OverflowError):
             return ()
+
+
+@lru_cache(maxsize=1)
+def _iso_time(unix_s: int) -> str:
+    return f"{datetime.fromtimestamp(unix_s, UTC):%Y-%m-%dT%H:%M:%SZ}"

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import lru_cache
 
 from dynafs.access.actions import Action
 from dynafs.access.policy.condition_keys import EXISTING_TAG
@@ -10,6 +11,8 @@ from dynafs.access.policy.patterns import Patterns
 from dynafs.access.policy.request import Facts
 
 EVERYONE = frozenset({"*"})
+#: A client repeats its address and headers, and the time changes once a second.
+_holds = lru_cache(maxsize=1024)(Condition.holds)
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +62,7 @@ class Statement:
             values = facts[condition.key]
             if values is None:
                 found = None
-            elif not condition.holds(values, facts.user):
+            elif not _holds(condition, tuple(values), facts.user):
                 return False
         return None if found is None else True
 
