@@ -14,7 +14,7 @@ class NewJoinToken(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """replaces: a member that lost its disk, and whose place the new node takes; null for an additional node."""
 
     lasts_s: Annotated[int, msgspec.Meta(ge=1, le=LIFETIME_S_MAX)] = LIFETIME_S
-    replaces: NodeName | None = None
+    replaces: Annotated[NodeName, msgspec.Meta(min_length=1)] | None = None
 
 
 class IssuedJoinToken(Result, frozen=True):
