@@ -162,6 +162,9 @@ class RollbackWatch:
         this node has missed the writes in between."""
         if self._task is None:
             return
+        with suppress(StoreError):
+            # Else a node that stops right after its start would leave its index marked as damaged.
+            await self._disk.keep_loss()
         tasks = [self._task, *self._reports.values()]
         for task in tasks:
             task.cancel()

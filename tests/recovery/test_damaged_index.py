@@ -1,6 +1,5 @@
 """The procedure for a damaged index."""
 
-import asyncio
 import os
 import shutil
 
@@ -10,7 +9,7 @@ from dynafs.cli.nodes.dev_settings import prepare_newcomer
 from tests.cli.in_process import dynafs
 from tests.support.file_requests import get
 from tests.support.processes import NodeEnded, ProcessCluster
-from tests.support.stored_files import WAIT_S_MAX, command, flip, read_back, ring_check, running, store
+from tests.support.stored_files import command, flip, read_back, ring_check, running, store
 
 FILES = {name: os.urandom(20_000) for name in "abcde"} | {"large": os.urandom(200_000)}
 
@@ -120,12 +119,7 @@ async def test_records_behind_the_damage_survive_a_repair_and_a_start(tmp_path, 
         code, _, err = await rebuild(cluster)
         assert (code, "storage export" in err) == (2, True)
         await assert_exported(tmp_path / "before", data)
-        evidence = (data / "position").read_bytes()
         await cluster.start()
-        # The node keeps the evidence until it has recorded the loss.
-        async with asyncio.timeout(WAIT_S_MAX):
-            while (data / "position").read_bytes() == evidence:
-                await asyncio.sleep(0.05)
         await cluster.stop()
         await assert_exported(tmp_path / "after", data, *data.glob("aside-*"))
         assert (await rebuild(cluster))[0] == 0
