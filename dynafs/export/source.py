@@ -144,7 +144,7 @@ class Source:
         return self._look_up(self._all_entries if self._index.damage else self._tail_entries, chunk_id)
 
     def _look_up(self, entries: sqlite3.Connection, chunk_id: bytes) -> bytes | None:
-        row = entries.execute("SELECT segment, start, size FROM entries WHERE id = ?", (chunk_id,)).fetchone()
+        row = entries.execute("SELECT segment, start, size, plain FROM entries WHERE id = ?", (chunk_id,)).fetchone()
         return None if row is None else self._read(chunk_id, ChunkPlace(*row))
 
     def _read(self, chunk_id: bytes, place: ChunkPlace) -> bytes | None:
@@ -167,12 +167,12 @@ class Source:
     def _scan(self, starts: dict[int, int]) -> sqlite3.Connection:
         """Return the entries from {segment: offset} on, in a temporary database: they may not fit into memory."""
         entries = self._stack.enter_context(closing(sqlite3.connect("")))
-        entries.execute("CREATE TABLE entries (id PRIMARY KEY, segment, start, size) WITHOUT ROWID")
+        entries.execute("CREATE TABLE entries (id PRIMARY KEY, segment, start, size, plain) WITHOUT ROWID")
         for number, start in starts.items():
             with suppress(OSError):
                 found = scan_segment(self._segments.open(number), number, start)
                 rows = ((one.header.chunk_id, *one.place) for one in found)
-                entries.executemany("INSERT OR IGNORE INTO entries VALUES (?, ?, ?, ?)", rows)
+                entries.executemany("INSERT OR IGNORE INTO entries VALUES (?, ?, ?, ?, ?)", rows)
         return entries
 
 

@@ -77,8 +77,8 @@ class Compactor:
         sizes, live = self._store.segment_sizes(), Counter[int]()
         dead = Counter(sizes)
         async for chunk in self._chunks(job):
-            live[chunk.segment] += chunk.size_bytes
-            dead[chunk.segment] -= chunk.size_bytes + OVERHEAD_BYTES_MAX
+            live[chunk.segment] += chunk.stored_bytes
+            dead[chunk.segment] -= chunk.stored_bytes + OVERHEAD_BYTES_MAX
         self.dead_bytes = sum(max(size_bytes, 0) for size_bytes in dead.values())
         metrics.dead_bytes.set(self.dead_bytes)
         pinned = self._store.pinned_segments()
@@ -105,7 +105,7 @@ class Compactor:
             for chunk in sorted(chunks, key=lambda one: one.offset, reverse=True):
                 await job.step(job.pace_s(chunk.size_bytes, RATE_BYTES_PER_S_MAX))
                 if self._store.reached_mark() and segment not in self._store.pinned_segments():
-                    await self._store.truncate_segment(segment, chunk.offset + chunk.size_bytes)
+                    await self._store.truncate_segment(segment, chunk.offset + chunk.stored_bytes)
                 await self._store.move_chunk(chunk.chunk_id, segment)
                 job.status.items += 1
             if segment in self._store.pinned_segments():

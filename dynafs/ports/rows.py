@@ -67,9 +67,10 @@ class Hint(NamedTuple):
 
 
 class StoredChunk(NamedTuple):
-    """A chunk on this disk with its size, its segment and its offset there."""
+    """A chunk on this disk with its plain size, its segment, and the offset and size of what is stored there."""
 
     chunk_id: bytes
     size_bytes: int
     segment: int
     offset: int = 0
+    stored_bytes: int = 0

@@ -204,7 +204,7 @@ class ChunkBatch:
         if write.chunk_id in self.entries or self._index.chunk(write.chunk_id) != write.place:
             return
         self.writes.delete("chunks", write.chunk_id)
-        entry = {"place": write.place, "found_unix_ms": self._wall_ms()}
+        entry = {"place": write.place.row, "found_unix_ms": self._wall_ms()}
         self.writes.put("quarantine", write.chunk_id, msgspec.msgpack.encode(entry))
         self._gone.add(write.chunk_id)
         self.must_sync = True

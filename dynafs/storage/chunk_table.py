@@ -159,12 +159,13 @@ class ChunkTable:
         batch.writes.put("node", indexed_key(number), b"%d" % offset)
 
     def read_chunk_now(self, chunk_id: bytes) -> bytearray | None:
-        """Return the verified chunk if it is in the page cache, otherwise None. Raises ChunkMissing, ChunkCorrupt."""
+        """Return the verified chunk if it is plain and in the page cache, otherwise None. Raises ChunkMissing,
+        ChunkCorrupt."""
         place = self._index.chunk(chunk_id)
         if place is None:
             self._quarantined_place(chunk_id)
             return None
-        body = self._segments.read(place, cached_only=True)
+        body = self._read_cached(place)
         if body is None or self._checksums.has(chunk_id, body):
             return body
         self._checksums.add(chunk_id, self._verified(chunk_id, place, body))
@@ -173,26 +174,29 @@ class ChunkTable:
     async def read_chunk(self, chunk_id: bytes) -> bytearray:
         """Return the verified chunk. Raises ChunkMissing, ChunkCorrupt, StoreFailed."""
         while (place := self._index.chunk(chunk_id)) is not None:
-            body = self._segments.read(place, cached_only=True)
+            body = self._read_cached(place)
             if body is None:
-                body = await self._disk.read(self._segments.read, place)
-                assert body is not None
-            if len(body) == place.size_bytes or self._index.chunk(chunk_id) == place:
+                body = await self._disk.read(self._segments.read_plain, place)
+            if len(body) == place.chunk_size_bytes or self._index.chunk(chunk_id) == place:
                 return self._verified(chunk_id, place, body)
             # Compaction has moved the chunk and removed its old segment in the meantime.
         return await self._read_quarantined(chunk_id)
+
+    def _read_cached(self, place: ChunkPlace) -> bytearray | None:
+        # Decompression takes too long for the event loop.
+        return None if place.is_compressed else self._segments.read(place, cached_only=True)
 
     async def _read_quarantined(self, chunk_id: bytes) -> bytearray:
         """Try a quarantined copy again: the error may have been transient, and this may be the only copy."""
         place, began_s, body = self._quarantined_place(chunk_id), self._loop.time(), None
         try:
-            body = await self._disk.read(self._segments.read, place)
+            body = await self._disk.read(self._segments.read_plain, place)
         finally:
             # Without a body, the read was cancelled because a peer was faster, or has failed.
             if body is None or self._loop.time() - began_s > REREAD_SLOW_S:
                 self._slow.add(chunk_id)
                 self._loop.call_later(REREAD_PAUSE_S, self._slow.discard, chunk_id)
-        if body is None or chunk_id_of(body) != chunk_id:
+        if chunk_id_of(body) != chunk_id:
             raise _missing(chunk_id)
         with suppress(StoreError):  # A full disk still serves the chunk.
             self._marks.check_reserve()
@@ -208,7 +212,7 @@ class ChunkTable:
         return place
 
     def _verified(self, chunk_id: bytes, place: ChunkPlace, body: bytearray) -> bytearray:
-        if len(body) == place.size_bytes and chunk_id_of(body) == chunk_id:
+        if len(body) == place.chunk_size_bytes and chunk_id_of(body) == chunk_id:
             return body
         metrics.chunks_quarantined.inc()
         log.warning("chunk.quarantined", chunk=chunk_id.hex(), segment=place.segment, offset_bytes=place.offset)
@@ -226,9 +230,9 @@ class ChunkTable:
         return "missing" if self._index.get("quarantine", chunk_id) is None else "quarantined"
 
     def chunk_size_bytes(self, chunk_id: bytes) -> int:
-        """Return a chunk's size according to the index, 0 if it is not stored here."""
+        """Return a chunk's plain size according to the index, 0 if it is not stored here."""
         place = self._index.chunk(chunk_id)
-        return 0 if place is None else place.size_bytes
+        return 0 if place is None else place.chunk_size_bytes
 
     async def scan_chunks(self, after: bytes, limit: int) -> list[StoredChunk]:
         """Return up to `limit` chunks after an id, in id order."""
@@ -279,8 +283,7 @@ class ChunkTable:
         place = self._index.chunk(chunk_id)
         if place is None or place.segment != segment:
             return
-        body = await self._disk.read(self._segments.read, place)
-        assert body is not None
+        body = await self._disk.read(self._segments.read_plain, place)
         self._verified(chunk_id, place, body)
         await self._submit(MoveChunk(chunk_id, self._loop.create_future(), place, body))
         with suppress(ChunkMissing):  # The last reference may have been dropped in the meantime.

@@ -16,7 +16,6 @@ from dynafs.ports.progress import Doubt, Position
 from dynafs.storage.index.stored import decode_stored
 
 T = TypeVar("T")
-_places = msgspec.msgpack.Decoder(tuple[int, int, int])
 
 #: Contents of each family:
 #: records: bucket NUL path -> record. live: same keys -> listing row, only for records with files; `marker_rows`.
@@ -27,25 +26,41 @@ FAMILIES = ("records", "live", "by_partition", "chunks", "trees", "references", 
 
 
 class ChunkPlace(NamedTuple):
-    """Location of a chunk's body: segment number, offset in bytes, size in bytes."""
+    """Location of a chunk's body: segment number, offset and stored size in bytes. plain_size_bytes: the size of the
+    chunk if the body is compressed, else None."""
 
     segment: int
     offset: int
     size_bytes: int
+    plain_size_bytes: int | None = None
+
+    @property
+    def is_compressed(self) -> bool:
+        """Whether the stored bytes are a zstd frame, of which no part can be read alone."""
+        return self.plain_size_bytes is not None
+
+    @property
+    def chunk_size_bytes(self) -> int:
+        """The size of the chunk as readers get it."""
+        return self.plain_size_bytes or self.size_bytes
+
+    @property
+    def row(self) -> tuple[int | None, ...]:
+        """The fields to store: three for a plain chunk, which is all that 0.1.0 reads."""
+        return self if self.is_compressed else self[:3]
+
+
+_places = msgspec.msgpack.Decoder(ChunkPlace)
 
 
 def decode_place(packed: bytes) -> ChunkPlace:
     """Return the place in a stored row. Raises StoreCorrupt."""
-    return decode_stored("place of a chunk", _unpacked, packed)
+    return decode_stored("place of a chunk", _places.decode, packed)
 
 
 def decode_quarantined(packed: bytes) -> ChunkPlace:
     """Return the place in a row of the quarantine. Raises StoreCorrupt."""
     return decode_stored("quarantine", lambda row: ChunkPlace(*msgspec.msgpack.decode(row)["place"]), packed)
-
-
-def _unpacked(packed: bytes) -> ChunkPlace:
-    return ChunkPlace(*_places.decode(packed))
 
 
 class SegmentFile(Protocol):
@@ -127,7 +142,7 @@ class Batch(ABC):
 
     def put_chunk(self, chunk_id: bytes, place: ChunkPlace) -> None:
         """Set the location of a chunk."""
-        self.put("chunks", chunk_id, msgspec.msgpack.encode(place))
+        self.put("chunks", chunk_id, msgspec.msgpack.encode(place.row))
 
 
 class ScanTooLong(Exception):

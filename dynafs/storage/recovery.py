@@ -1,6 +1,6 @@
 """Recovery: indexes segment entries that a crash kept out of the index, or rebuilds the whole chunk index.
 
-An entry is valid if its header's checksum and its body's hash match. After an invalid one, the scan continues at the
+An entry is valid if its header's checksum and its chunk's hash match. After an invalid one, the scan continues at the
 next valid header, so damage only affects the entries that it covers.
 """
 
@@ -15,6 +15,7 @@ from dynafs.storage.index.merkle import TreeWrites
 from dynafs.storage.index.row_codecs import encode_reference
 from dynafs.storage.index.stored import decode_stored
 from dynafs.storage.os_errors import DAMAGE_ERRNOS, translate
+from dynafs.wire.compression import FRAME_HEADER_SIZE_BYTES_MAX, decompress, stated_size_bytes
 from dynafs.wire.frames import BODY_SIZE_BYTES_MAX
 from dynafs.wire.segments import (
     ENTRY_HEADER_SIZE_BYTES,
@@ -163,22 +164,32 @@ def scan_segment(file: SegmentFile, number: int, start: int) -> Iterator[FoundEn
 
 
 def _entry_at(file: SegmentFile, number: int, offset: int) -> FoundEntry | None:
+    entry = unverified_entry_at(file, number, offset)
+    return None if entry is None or read_chunk_at(file, entry.header.chunk_id, entry.place) is None else entry
+
+
+def unverified_entry_at(file: SegmentFile, number: int, offset: int) -> FoundEntry | None:
+    """Return the entry at an offset if its header is intact, whatever its body is. Raises OSError."""
     try:
         header = decode_entry_header(_read(file, ENTRY_HEADER_SIZE_BYTES, offset))
     except RemoteProtocolError:
         return None
-    key = _read(file, header.key_size_bytes, offset + ENTRY_HEADER_SIZE_BYTES)
+    rest = _read(file, header.key_size_bytes + FRAME_HEADER_SIZE_BYTES_MAX, offset + ENTRY_HEADER_SIZE_BYTES)
+    key, frame_header = rest[: header.key_size_bytes], rest[header.key_size_bytes :]
     if not is_intact(header, key) or header.body_size_bytes > BODY_SIZE_BYTES_MAX:
         return None
-    place = ChunkPlace(number, offset + header.body_offset, header.body_size_bytes)
-    if read_chunk_at(file, header.chunk_id, place) is None:
+    plain_size_bytes = stated_size_bytes(frame_header) if header.is_compressed else None
+    if header.is_compressed and plain_size_bytes is None:
         return None
+    place = ChunkPlace(number, offset + header.body_offset, header.body_size_bytes, plain_size_bytes)
     return FoundEntry(header, key, place)
 
 
 def read_chunk_at(file: SegmentFile, chunk_id: bytes, place: ChunkPlace) -> bytes | None:
-    """Return the chunk at a place of a segment, None if it is damaged. Raises OSError."""
+    """Return the plain chunk at a place of a segment, None if it is damaged. Raises OSError."""
     body = _read(file, place.size_bytes, place.offset)
+    if place.is_compressed:
+        body = bytes(decompress(body, place.chunk_size_bytes))
     return body if chunk_id_of(body) == chunk_id else None
 
 

@@ -3,8 +3,9 @@
     0       4        6          8            12          44        60
     | magic | format | key size | body bytes | chunk id  | upload  | crc32c | key … | body …
 
-The crc covers the preceding 60 bytes and the key. The chunk id, a BLAKE3 hash, covers the body. Key and upload id are
-those of the first reference to the chunk.
+In format 1 the body is the chunk itself, in format 2 its zstd frame (`compression`). The crc covers the preceding 60
+bytes and the key. The chunk id is the BLAKE3 hash of the plain chunk. Key and upload id are those of the first
+reference to the chunk.
 """
 
 import struct
@@ -17,7 +18,9 @@ from dynafs.errors import RemoteProtocolError
 from dynafs.wire.hashing import feed
 
 MAGIC = b"DFSc"
-SEGMENT_FORMAT = 1
+PLAIN_FORMAT, COMPRESSED_FORMAT = 1, 2
+#: The highest format that this version reads.
+SEGMENT_FORMAT = COMPRESSED_FORMAT
 _HEADER = struct.Struct(">4sHHI32s16s")
 _CRC = struct.Struct(">I")
 ENTRY_HEADER_SIZE_BYTES = _HEADER.size + _CRC.size
@@ -33,6 +36,7 @@ class EntryHeader(NamedTuple):
     body_size_bytes: int
     crc: int
     fixed: bytes
+    is_compressed: bool
 
     @property
     def body_offset(self) -> int:
@@ -45,9 +49,12 @@ class EntryHeader(NamedTuple):
         return self.body_offset + self.body_size_bytes
 
 
-def encode_entry_header(chunk_id: bytes, upload_id: bytes, key: bytes, body_size_bytes: int) -> bytes:
+def encode_entry_header(
+    chunk_id: bytes, upload_id: bytes, key: bytes, body_size_bytes: int, *, is_compressed: bool = False
+) -> bytes:
     """Return the header with the key, without the body."""
-    fixed = _HEADER.pack(MAGIC, SEGMENT_FORMAT, len(key), body_size_bytes, chunk_id, upload_id)
+    version = COMPRESSED_FORMAT if is_compressed else PLAIN_FORMAT
+    fixed = _HEADER.pack(MAGIC, version, len(key), body_size_bytes, chunk_id, upload_id)
     return fixed + _CRC.pack(crc32c(key, crc32c(fixed))) + key
 
 
@@ -56,10 +63,11 @@ def decode_entry_header(data: bytes) -> EntryHeader:
     if len(data) < ENTRY_HEADER_SIZE_BYTES:
         raise RemoteProtocolError("a segment ends inside an entry header")
     magic, version, key_size, body_size, chunk_id, upload_id = _HEADER.unpack_from(data)
-    if magic != MAGIC or version != SEGMENT_FORMAT or key_size > KEY_SIZE_BYTES_MAX:
+    if magic != MAGIC or not PLAIN_FORMAT <= version <= SEGMENT_FORMAT or key_size > KEY_SIZE_BYTES_MAX:
         raise RemoteProtocolError("not a segment entry")
     (crc,) = _CRC.unpack_from(data, _HEADER.size)
-    return EntryHeader(chunk_id, upload_id, key_size, body_size, crc, bytes(data[: _HEADER.size]))
+    fixed = bytes(data[: _HEADER.size])
+    return EntryHeader(chunk_id, upload_id, key_size, body_size, crc, fixed, version == COMPRESSED_FORMAT)
 
 
 def is_intact(header: EntryHeader, key: bytes) -> bool:

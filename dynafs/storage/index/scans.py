@@ -6,7 +6,7 @@ from itertools import islice, takewhile
 
 from dynafs.files.name import common_prefix
 from dynafs.ports import Hint, ListedRecord, RecordPage, RecordScan, Reference, StoredChunk
-from dynafs.storage.disk import Index, decode_place
+from dynafs.storage.disk import ChunkPlace, Index, decode_place
 from dynafs.storage.index.marker_rows import MARKED
 from dynafs.storage.index.row_codecs import decode_hint, decode_reference, hint_row, hints_start
 from dynafs.storage.index.stored import decode_stored, stored_record
@@ -126,7 +126,12 @@ def scan_chunks(index: Index, after: bytes, limit: int) -> list[StoredChunk]:
     """Return up to `limit` chunks after an id."""
     rows = islice(index.scan("chunks", after + b"\0" if after else b""), limit)
     places = ((chunk_id, decode_place(packed)) for chunk_id, packed in rows)
-    return [StoredChunk(chunk_id, place.size_bytes, place.segment, place.offset) for chunk_id, place in places]
+    return [stored_chunk(chunk_id, place) for chunk_id, place in places]
+
+
+def stored_chunk(chunk_id: bytes, place: ChunkPlace) -> StoredChunk:
+    """Return a row of the chunk index as users of the store see it."""
+    return StoredChunk(chunk_id, place.chunk_size_bytes, place.segment, place.offset, place.size_bytes)
 
 
 def scan_references(index: Index, after: bytes, limit: int) -> list[Reference]:

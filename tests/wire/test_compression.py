@@ -1,0 +1,47 @@
+"""The compressed form of chunks, whatever a disk returns instead of it."""
+
+import random
+
+import pytest
+
+from dynafs.wire.compression import compress, decompress, stated_size_bytes
+from dynafs.wire.frames import BODY_SIZE_BYTES_MAX
+
+TEXT = b"".join(b"line %d\n" % number for number in range(60))
+
+
+@pytest.mark.parametrize("size_bytes", [100, 256 << 10, (256 << 10) + 1, 16 << 20])
+def test_chunk_comes_back(size_bytes: int) -> None:
+    body = (b"abc" * size_bytes)[:size_bytes]
+    frame = compress(body)
+    assert stated_size_bytes(frame[:18]) == size_bytes
+    assert decompress(frame, size_bytes) == body
+
+
+def test_stored_frame_stays_readable() -> None:
+    frame = bytes.fromhex("28b52ffd6018007500003864796e6166732001000e528b11")
+    assert decompress(frame, stated_size_bytes(frame)) == b"dynafs " * 40
+
+
+@pytest.mark.parametrize("body", [b"", b"a", random.Random(1).randbytes(9000) + bytes(1000)], ids=len)
+def test_small_saving_is_not_worth_a_frame(body: bytes) -> None:
+    assert compress(body) is None
+
+
+def test_frame_with_other_contents_yields_nothing() -> None:
+    frame = compress(TEXT)
+    assert not any(decompress(frame[:end], len(TEXT)) for end in range(len(frame)))
+    assert not decompress(frame + b"x", len(TEXT))
+    assert not decompress(frame, len(TEXT) - 1)
+    assert not decompress(frame, len(TEXT) + 1)
+    assert not decompress(frame, 1 << 60)
+    assert stated_size_bytes(compress(bytes(BODY_SIZE_BYTES_MAX + 1))) is None
+
+
+def test_no_flipped_bit_raises_or_changes_the_size() -> None:
+    frame = compress(TEXT)
+    for bit in range(8 * len(frame)):
+        damaged = bytearray(frame)
+        damaged[bit // 8] ^= 1 << bit % 8
+        assert len(decompress(damaged, len(TEXT))) in (0, len(TEXT))
+        stated_size_bytes(bytes(damaged))
