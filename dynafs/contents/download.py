@@ -7,7 +7,6 @@ from collections.abc import AsyncIterator, Sequence
 from typing import NamedTuple, Protocol
 
 from dynafs.admission.reservation import Client, Reservation
-from dynafs.coordinator.chunks import ChunkBytes
 from dynafs.files import FileName, Version
 from dynafs.files.layout import Span
 from dynafs.files.manifest import PAGE_CHUNKS
@@ -28,8 +27,8 @@ class ChunkSource(Protocol):
         """Return the ids of the chunks from number `first` to `stop` (exclusive)."""
         ...
 
-    async def read_chunk(self, name: FileName, version: Version, chunk_id: bytes) -> ChunkBytes:
-        """Return one verified chunk."""
+    async def read_span(self, name: FileName, version: Version, chunk_id: bytes, span: Span) -> memoryview:
+        """Return verified bytes of one chunk."""
         ...
 
     async def take(self, size_bytes: int, client: Client | None = None, *, has_begun: bool = False) -> Reservation:
@@ -51,7 +50,9 @@ class Piece(NamedTuple):
 class _Fetch(NamedTuple):
     #: (range number, span) of all parts of one chunk to send
     spans: list[tuple[int, Span]]
-    body: "asyncio.Future[ChunkBytes]"
+    #: the bytes of the chunk that cover all spans, and where they begin in it
+    body: "asyncio.Future[memoryview]"
+    start: int
     reservation: Reservation
 
     def drop(self) -> None:
@@ -66,7 +67,7 @@ class Download:
     """Streams byte ranges: fetches chunks ahead while the budget has room, and yields verified pieces in order.
 
     A chunk that several consecutive ranges touch is read once. Invariant: at most 1 + chunks_ahead fetches are open,
-    and each has its bytes reserved.
+    and each has the bytes of its whole chunk reserved, which it may have to read to verify a part.
     """
 
     def __init__(
@@ -112,7 +113,7 @@ class Download:
                 body = await asyncio.shield(fetch.body)
                 self._waited_before_s = self._client.waited_s() if self._client is not None else 0.0
                 for index, span in fetch.spans:
-                    yield Piece(index, memoryview(body)[span.start : span.stop])
+                    yield Piece(index, body[span.start - fetch.start : span.stop - fetch.start])
                 self._is_slow = self._waits_long()
                 self._fetches.popleft()
                 del body
@@ -165,8 +166,9 @@ class Download:
             reservation.release()
             raise
         self._next_spans = next(self._ahead, None)
-        task = asyncio.ensure_future(self._source.read_chunk(self._name, self._version, chunk_id))
-        self._fetches.append(_Fetch(spans, task, reservation))
+        cover = _cover(spans)
+        task = asyncio.ensure_future(self._source.read_span(self._name, self._version, chunk_id, cover))
+        self._fetches.append(_Fetch(spans, task, cover.start, reservation))
 
     async def _id_of(self, index: int) -> bytes:
         if not self._ids_first <= index < self._ids_first + len(self._ids):
@@ -180,6 +182,14 @@ class Download:
         for fetch in self._fetches:
             fetch.drop()
         self._fetches.clear()
+
+
+def _cover(spans: list[tuple[int, Span]]) -> Span:
+    """Return the smallest span that contains these spans of one chunk."""
+    first = spans[0][1]
+    if len(spans) == 1:
+        return first
+    return first._replace(start=min(one.start for _, one in spans), stop=max(one.stop for _, one in spans))
 
 
 def _size_bytes(spans: list[tuple[int, Span]]) -> int:

@@ -1,6 +1,7 @@
 """Files as clients see them: reads, deletes and downloads."""
 
 from collections.abc import Sequence
+from itertools import islice
 
 from dynafs.admission.budget import ByteBudget
 from dynafs.admission.reservation import GROWTH_TIMEOUT_FACTOR, Client, Reservation
@@ -15,12 +16,16 @@ from dynafs.errors import NotFound
 from dynafs.files import FileName, Record, Version, VersionKind
 from dynafs.files.history.ids import check_version_id
 from dynafs.files.history.rule import check_is_file, no_file
+from dynafs.files.layout import Span
 from dynafs.files.manifest import CHUNK_ID_SIZE_BYTES, PAGE_CHUNKS, split_ids
+from dynafs.files.ranges import ByteRange
 from dynafs.files.write_condition import WriteCondition
 from dynafs.quorum import QuorumPolicy
 
 #: Size limit of the context in a delete: half the size limit of a message head.
 SEEN_SIZE_BYTES_MAX = 32 << 10
+#: Chunks that are read for a response in one piece: even a short range may cross the end of one.
+WHOLE_CHUNKS_MAX = 2
 
 
 class FileReader:
@@ -94,15 +99,12 @@ class FileReader:
         manifest = version.manifest
         if manifest is None:
             return ()
-        listed = manifest.listed()
         if not manifest.paged:
-            return listed[first:stop]
-        stop = min(stop, len(listed) * PAGE_CHUNKS)
-        ids: list[bytes] = []
-        for page_number in range(first // PAGE_CHUNKS, -(-stop // PAGE_CHUNKS)):
-            page = split_ids(bytes(await self.read_chunk(name, version, listed[page_number])))
-            base = page_number * PAGE_CHUNKS
-            ids += page[max(first - base, 0) : stop - base]
+            return _ids_in(manifest.ids, first, stop)
+        first_page, ids = first // PAGE_CHUNKS, list[bytes]()
+        for number, page_id in enumerate(_ids_in(manifest.ids, first_page, -(-stop // PAGE_CHUNKS)), first_page):
+            page, base = await self.read_chunk(name, version, page_id), number * PAGE_CHUNKS
+            ids += _ids_in(page, max(first - base, 0), stop - base)
         return tuple(ids)
 
     async def read_chunk(self, name: FileName, version: Version, chunk_id: bytes) -> ChunkBytes:
@@ -110,19 +112,29 @@ class FileReader:
         body = self._chunks.read_now(chunk_id)
         return body if body is not None else await self._chunks.read(chunk_id, version.upload_id, name.key)
 
+    async def read_span(self, name: FileName, version: Version, chunk_id: bytes, span: Span) -> memoryview:
+        """Return verified bytes of one chunk of a version."""
+        if span.is_whole:
+            return memoryview(await self.read_chunk(name, version, chunk_id))
+        return await self._chunks.read_range(chunk_id, version.upload_id, name.key, span.start, span.stop)
+
     async def read_whole(
-        self, name: FileName, version: Version, client: Client
-    ) -> tuple[ChunkBytes, Reservation] | None:
-        """Return the contents of a version that has one chunk, and the memory reserved for them; None when it has more,
-        or when the memory is not free. Raises ChunkUnavailable."""
-        manifest = version.manifest
-        if manifest is None or manifest.paged or len(manifest.ids) != CHUNK_ID_SIZE_BYTES:
+        self, name: FileName, version: Version, client: Client, wanted: ByteRange | None = None
+    ) -> tuple[list[memoryview], Reservation] | None:
+        """Return the contents of a version, or a range of them, and the memory reserved for them; None when they are
+        longer than a chunk, or when the memory is not free. Raises ChunkUnavailable."""
+        manifest, (start, stop) = version.manifest, wanted or (0, version.size_bytes)
+        if manifest is None or not 0 < stop - start <= manifest.chunk_size_bytes:
             return None
-        reservation = self.try_take(version.size_bytes, client)
+        spans = list(islice(manifest.layout(version.size_bytes).spans(start, stop), WHOLE_CHUNKS_MAX + 1))
+        if len(spans) > WHOLE_CHUNKS_MAX:
+            return None
+        reservation = self.try_take(sum(span.size_bytes for span in spans), client)
         if reservation is None:
             return None
         try:
-            return await self.read_chunk(name, version, manifest.ids), reservation
+            ids = await self.chunk_ids(name, version, spans[0].number, spans[-1].number + 1)
+            return [await self.read_span(name, version, *one) for one in zip(ids, spans, strict=True)], reservation
         except BaseException:
             reservation.release()
             raise
@@ -141,3 +153,8 @@ class FileReader:
     def chunks_ahead(self) -> int:
         """Chunks a download may fetch ahead of its client."""
         return self._chunks_ahead
+
+
+def _ids_in(ids: ChunkBytes, first: int, stop: int) -> tuple[bytes, ...]:
+    """Return those of some concatenated ids from number `first` to `stop` (exclusive)."""
+    return split_ids(bytes(ids[first * CHUNK_ID_SIZE_BYTES : stop * CHUNK_ID_SIZE_BYTES]))

@@ -12,12 +12,12 @@ from dynafs.jobs.tasks import BoundedTasks, note_failure
 from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
-from dynafs.ports import Store
+from dynafs.ports import Answer, Store
 from dynafs.quorum import QuorumPolicy, Verdict, WriteFold
 from dynafs.replica.chunks import ChunkService
 from dynafs.ring.view import RingView
 from dynafs.timing.latency import HedgeDelay
-from dynafs.wire.messages import ReadChunk, StoreChunk
+from dynafs.wire.messages import ChunkReply, ReadChunk, StoreChunk
 from dynafs.wire.segments import chunk_id_of
 
 log = get_logger()
@@ -131,6 +131,23 @@ class ReplicatedChunks:
             self._repair_later(node, StoreChunk(chunk_id, upload_id, key), body)
         return body
 
+    async def read_range(self, chunk_id: bytes, upload_id: bytes, key: bytes, start: int, stop: int) -> memoryview:
+        """Return a chunk's verified bytes from start to stop (exclusive); otherwise like `read`.
+
+        The whole chunk is read if this node's copy cannot be verified in part, or if an owner needs repair.
+        """
+        if (part := self._store.read_range_now(chunk_id, start, stop)) is not None:
+            return part
+        whole: ChunkBytes | None = self.read_now(chunk_id)
+        if whole is None and self._cluster.me not in self._cluster.owners(chunk_id):
+            read = HedgedRangeRead(self._cluster, self._store, ReadChunk(chunk_id, start, stop), self._latency.hedge_s)
+            body = await read.run()
+            if not read.lacking:
+                return memoryview(body)
+        if whole is None:
+            whole = await self.read(chunk_id, upload_id, key)
+        return memoryview(whole)[start:stop]
+
     async def read_without_repair(self, chunk_id: bytes) -> ChunkBytes:
         """Return the verified chunk, for callers without a file to refer to. Raises ChunkUnavailable."""
         return await HedgedChunkRead(self._cluster, self._store, chunk_id, self._latency.hedge_s).run()
@@ -214,12 +231,36 @@ class HedgedChunkRead:
     async def _read_at(self, node: str) -> ChunkBytes:
         if node == self._cluster.me:
             return await self._store.read_chunk(self._chunk_id)
+        return self._verified((await self._call(node, ReadChunk(self._chunk_id))).body)
+
+    async def _call(self, node: str, request: ReadChunk) -> Answer[ChunkReply]:
         sent_s = self._cluster.loop.time()
         try:
-            answer = await self._cluster.call(node, ReadChunk(self._chunk_id), is_bulk=True)
+            return await self._cluster.call(node, request, is_bulk=True)
         finally:
             # This also counts a read that was cancelled because another owner was faster.
             self._cluster.latencies.add(node, self._cluster.loop.time() - sent_s)
-        if (actual := chunk_id_of(answer.body)) != self._chunk_id:
+
+    def _verified(self, body: ChunkBytes) -> ChunkBytes:
+        if (actual := chunk_id_of(body)) != self._chunk_id:
             raise ChunkMismatch(self._chunk_id.hex(), actual.hex())
-        return answer.body
+        return body
+
+
+class HedgedRangeRead(HedgedChunkRead):
+    """Reads a range of a chunk. The owner verifies its copy, and a checksum covers the way from there."""
+
+    def __init__(self, cluster: Cluster, store: Store, request: ReadChunk, hedge_s: float) -> None:
+        super().__init__(cluster, store, request.chunk_id, hedge_s)
+        self._request = request
+
+    async def _read_at(self, node: str) -> ChunkBytes:
+        request = self._request
+        if node != self._cluster.me:
+            answer = await self._call(node, request)
+            if answer.message.checksum is None:
+                return self._verified(answer.body)[request.start : request.stop]
+            if answer.message.checksum == request.checksum_of(answer.body):
+                return answer.body
+        # The hash of the whole chunk decides whether a copy is damaged.
+        return (await super()._read_at(node))[request.start : request.stop]

@@ -19,6 +19,10 @@ class ByteRange(NamedTuple):
     start: int
     stop: int
 
+    def content_range(self, size_bytes: int) -> str:
+        """Return the value of Content-Range. size_bytes: of the file."""
+        return f"bytes {self.start}-{self.stop - 1}/{size_bytes}"
+
 
 def parse_ranges(header: str | None, size_bytes: int) -> list[ByteRange] | None:
     """Return the satisfiable ranges of a Range header, or None for the whole file.

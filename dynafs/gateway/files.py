@@ -13,13 +13,13 @@ from dynafs.contents.download import Download
 from dynafs.contents.moves import Attributes, CopyAttributes, copy_file
 from dynafs.contents.own_writes import OwnWriteReader, wanted_write
 from dynafs.contents.upload import Uploader
-from dynafs.coordinator.chunks import ChunkBytes
 from dynafs.errors import OutcomeUnknown, PreconditionFailed, RequestInvalid
 from dynafs.files import FileName, Record, Version
 from dynafs.files.history.changes import Change, Purge, SetTags
 from dynafs.files.history.ids import check_version_id
 from dynafs.files.history.locks import NO_LOCK, Lock
 from dynafs.files.history.rule import check_lockable
+from dynafs.files.ranges import ByteRange
 from dynafs.gateway.planner import Planner
 from dynafs.gateway.requests import NO_OVERRIDE, CopySource, QuorumOverride, Replaces, Write, Written
 
@@ -76,10 +76,10 @@ class FileGateway:
         return self._files.open(name, version, ranges, client)
 
     def read_whole(
-        self, name: FileName, version: Version, client: Client
-    ) -> Awaitable[tuple[ChunkBytes, Reservation] | None]:
-        """Read a version of one chunk, for the fast path; see `FileReader.read_whole`."""
-        return self._files.read_whole(name, version, client)
+        self, name: FileName, version: Version, client: Client, wanted: ByteRange | None = None
+    ) -> Awaitable[tuple[Sequence[memoryview], Reservation] | None]:
+        """Read at most a chunk's length of a version, for the fast path; see `FileReader.read_whole`."""
+        return self._files.read_whole(name, version, client, wanted)
 
     async def list(
         self, bucket: str, prefix: str, delimiter: str, after: bytes, limit: int, override: QuorumOverride = NO_OVERRIDE

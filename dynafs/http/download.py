@@ -72,8 +72,7 @@ async def whole(body: Data) -> AsyncIterator[Data]:
 def _frame(version: Version, ranges: Sequence[ByteRange], described: str) -> _Multipart:
     boundary = token_hex(16)
     heads = [
-        f"\r\n--{boundary}\r\n{described}"
-        f"Content-Range: bytes {one.start}-{one.stop - 1}/{version.size_bytes}\r\n\r\n".encode()
+        f"\r\n--{boundary}\r\n{described}Content-Range: {one.content_range(version.size_bytes)}\r\n\r\n".encode()
         for one in ranges
     ]
     return _Multipart(f"multipart/byteranges; boundary={boundary}", heads, f"\r\n--{boundary}--\r\n".encode())

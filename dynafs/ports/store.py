@@ -127,6 +127,11 @@ class Chunks(Protocol):
         """Return the verified chunk if it is in the page cache, otherwise None. Raises ChunkMissing, ChunkCorrupt."""
         ...
 
+    def read_range_now(self, chunk_id: bytes, start: int, stop: int) -> memoryview | None:
+        """Return a chunk's verified bytes from start to stop (exclusive) without reading all of it. None if that is not
+        possible, or if they are damaged: then read the whole chunk."""
+        ...
+
     async def read_chunk(self, chunk_id: bytes) -> bytearray:
         """Return the verified chunk. Raises ChunkMissing, ChunkCorrupt, StoreFailed."""
         ...

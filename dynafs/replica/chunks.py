@@ -31,12 +31,14 @@ class ChunkService:
         request: ReadChunk,
         body: bytes | bytearray,  # noqa: ARG002  a handler's signature
     ) -> Answer[ChunkReply] | Awaitable[Answer[ChunkReply]]:
-        """Return a verified chunk. Raises ChunkMissing, ChunkCorrupt, StoreFailed."""
+        """Return a verified chunk, or a range of it. Raises ChunkMissing, ChunkCorrupt, StoreFailed."""
+        if request.stop and (part := self._store.read_range_now(request.chunk_id, request.start, request.stop)):
+            return _range_answer(request, part)
         found = self._store.read_chunk_now(request.chunk_id)
-        return self._read_slowly(request) if found is None else Answer(ChunkReply(), found)
+        return self._read_slowly(request) if found is None else _answer(request, found)
 
     async def _read_slowly(self, request: ReadChunk) -> Answer[ChunkReply]:
-        return Answer(ChunkReply(), await self._store.read_chunk(request.chunk_id))
+        return _answer(request, await self._store.read_chunk(request.chunk_id))
 
     def store(self, _: str, request: StoreChunk, body: bytes | bytearray) -> Storing:
         """Store a chunk for a peer. Raises like `put`."""
@@ -87,3 +89,15 @@ class ChunkService:
         return Answer(
             ChunkStates(states, sum(self._store.reference(one, request.upload_id) is None for one in present))
         )
+
+
+def _answer(request: ReadChunk, chunk: bytearray) -> Answer[ChunkReply]:
+    """Return the range that a request asks for, the whole chunk if it has no such range."""
+    if request.start < request.stop <= len(chunk):
+        return _range_answer(request, memoryview(chunk)[request.start : request.stop])
+    return Answer(ChunkReply(), chunk)
+
+
+def _range_answer(request: ReadChunk, part: memoryview) -> Answer[ChunkReply]:
+    # A copy, so that a reply that waits to be sent keeps no more memory than it counts for.
+    return Answer(ChunkReply(request.checksum_of(part)), bytes(part))

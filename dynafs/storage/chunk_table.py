@@ -171,6 +171,17 @@ class ChunkTable:
         self._checksums.add(chunk_id, self._verified(chunk_id, place, body))
         return body
 
+    def read_range_now(self, chunk_id: bytes, start: int, stop: int) -> memoryview | None:
+        """Return verified bytes of a chunk without reading all of it; None if that is not possible."""
+        place = self._index.chunk(chunk_id)
+        if place is None:
+            return None
+
+        def read(begin: int, end: int) -> bytearray | None:
+            return self._segments.read(ChunkPlace(place.segment, place.offset + begin, end - begin), cached_only=True)
+
+        return self._checksums.read_range(chunk_id, start, stop, read)
+
     async def read_chunk(self, chunk_id: bytes) -> bytearray:
         """Return the verified chunk. Raises ChunkMissing, ChunkCorrupt, StoreFailed."""
         while (place := self._index.chunk(chunk_id)) is not None:

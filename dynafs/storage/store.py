@@ -79,6 +79,7 @@ class LocalStore:
         """Bind the table's methods for the ports Chunks, References and Segments."""
         self.put_chunk = chunks.put_chunk
         self.read_chunk_now = chunks.read_chunk_now
+        self.read_range_now = chunks.read_range_now
         self.read_chunk = chunks.read_chunk
         self.chunk_state = chunks.chunk_state
         self.chunk_size_bytes = chunks.chunk_size_bytes

@@ -12,6 +12,7 @@ from dynafs.admission.reservation import Client, Reservation
 from dynafs.causality import Stamp
 from dynafs.contents.download import SLOW_S, Download
 from dynafs.files import FileName, Manifest, Version, VersionKind
+from dynafs.files.layout import Span
 from dynafs.files.ranges import ByteRange, merge_ranges
 from dynafs.sim.environment.loop import run_virtually
 
@@ -34,10 +35,10 @@ class Chunks:
     async def chunk_ids(self, name: FileName, version: Version, first: int, stop: int) -> tuple[bytes, ...]:
         return version.manifest.listed()[first:stop]
 
-    async def read_chunk(self, name: FileName, version: Version, chunk_id: bytes) -> bytes:
+    async def read_span(self, name: FileName, version: Version, chunk_id: bytes, span: Span) -> memoryview:
         number = int.from_bytes(chunk_id, "big")
         self.reads.append(number)
-        return self.contents[number * CHUNK : (number + 1) * CHUNK]
+        return memoryview(self.contents)[number * CHUNK : (number + 1) * CHUNK][span.start : span.stop]
 
     async def take(self, size_bytes: int, client: Client | None = None, *, has_begun: bool = False) -> Reservation:
         return await self.budget.take(size_bytes, client)
@@ -142,9 +143,9 @@ def test_every_chunk_of_a_file_in_parts_is_reserved_in_full() -> None:
     """Also after a small one, when the budget has no room to fetch ahead."""
 
     class Parts(Chunks):
-        async def read_chunk(self, name: FileName, version: Version, chunk_id: bytes) -> bytes:
+        async def read_span(self, name: FileName, version: Version, chunk_id: bytes, span: Span) -> memoryview:
             number = int.from_bytes(chunk_id, "big")
-            return bytes(1 if number == 0 else CHUNK)
+            return memoryview(bytes(1 if number == 0 else CHUNK))
 
     async def main() -> None:
         source = Parts(bytes(4 * CHUNK), budget_bytes=CHUNK)

@@ -159,6 +159,20 @@ async def test_pieces_do_not_change_the_response(make_cluster, rng: random.Rando
         assert await responses(port, data) == await responses(port, data[:cut], data[cut:]), data
 
 
+async def test_ranges_are_sent_as_in_the_general_way(cluster, rng: random.Random) -> None:
+    """Of contents in a record, within a chunk, across the end of one, and beyond the end of the file."""
+    port = cluster.http_ports["n1"]
+    for name, size in ((b"small", 100), (b"chunks", 2 * MIB + 100)):
+        body = rng.randbytes(size // 2).hex().encode()
+        await put(port, name.decode(), body)
+        for first, last in ((0, 0), (3, 50), (90, 200), (MIB - 5, MIB + 5), (5, MIB + 4), (2 * MIB, 3 * MIB)):
+            data = STARTS[0] % name + HOST + b"Range: bytes=%d-%d\r\n\r\n" % (first, last)
+            assert plain_read(data) is not None
+            lines = await responses(port, data)
+            assert lines == await responses(port, data[:20], data[20:])
+            assert body[first : last + 1] in lines
+
+
 async def test_plain_reads_need_a_key(make_cluster) -> None:
     """Small files are as closed as large ones."""
     cluster = make_cluster(count=1, n=1, r=1, w=1)

@@ -70,6 +70,12 @@ async def test_whole_files_are_sent_as_in_the_general_way(start_s3, taken: list[
         (presigned(client, "small"), True), (presigned(client, "none"), True),
         (signed("GET", f"{url}/small?partNumber=1"), False), (signed("GET", f"{url}2/small"), False),
         (signed("GET", url), False),
+        *((signed(method, f"{url}/{name}", Range=f"bytes={wanted}"), is_taken) for method, name, wanted, is_taken in (
+            ("GET", "small", "1-2", True), ("GET", "small", "0-99", True), ("GET", "chunk", "0-", True),
+            ("GET", "chunk", "-5", True), ("GET", "chunks", f"{MIB - 9}-{MIB + 9}", True),
+            ("GET", "chunks", f"1-{MIB}", True), ("GET", "chunks", f"0-{MIB}", False), ("GET", "small", "10-", False),
+            ("GET", "small", "1-2,5-6", False), ("GET", "small", "x", False), ("HEAD", "small", "1-2", False),
+        )),
         (signed("GET", f"{url}/small", "wrong"), False), (b"GET /own/small HTTP/1.1\r\nHost: a\r\n\r\n", False),
     ):  # fmt: skip
         taken.clear()
@@ -78,7 +84,7 @@ async def test_whole_files_are_sent_as_in_the_general_way(start_s3, taken: list[
         assert [_without_ids(line) for line in whole] == [
             _without_ids(line) for line in await responses(port, data[:50], data[50:])
         ]
-    assert plain_s3_read(signed("GET", f"{url}/small", Range="bytes=1-2"), 4096) is None
+    assert plain_s3_read(signed("GET", f"{url}/small", **{"If-Range": '"a"'}), 4096) is None
 
 
 def _without_ids(line: bytes) -> bytes:

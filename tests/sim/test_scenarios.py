@@ -22,6 +22,7 @@ FOUND_BY = {
     "collected-without-grace": "upload-that-takes-very-long",
     "client-context-trusted": "client-claims-what-it-never-read",
     "hash-not-verified": "bit-rot-on-one-copy",
+    "range-not-verified": "bit-rot-under-ranges",
     "one-node-counted-twice": "write-quorum-lost-mid-write",
     "empty-disk-answers": "lost-disk",
     "positions-not-durable": "snapshot-is-restored",

@@ -125,7 +125,7 @@ class FileRoutes:
             everything = [ByteRange(0, version.size_bytes)]
             return await self._sender.send(request, name, version, everything, web.StreamResponse(headers=fields))
         if len(ranges) == 1:
-            fields["Content-Range"] = f"bytes {ranges[0].start}-{ranges[0].stop - 1}/{version.size_bytes}"
+            fields["Content-Range"] = ranges[0].content_range(version.size_bytes)
         return await self._sender.send(request, name, version, ranges, web.StreamResponse(status=206, headers=fields))
 
     async def delete(self, call: Call[FileName, DeleteQuery, None]) -> web.StreamResponse:

@@ -13,8 +13,8 @@ from typing import Any
 from aiohttp import web
 from aiohttp.http import StreamWriter
 
-from dynafs.coordinator.chunks import ChunkBytes
 from dynafs.http.connections.connection import ClientConnection
+from dynafs.http.connections.outflow import Data
 from dynafs.http.plain.whole_files import Respond, WholeResponse
 
 #: After a plain request that had to go the general way, such as one for a file of more pieces, this many are left to
@@ -108,8 +108,8 @@ class DirectConnection(ClientConnection):
         chunk = response.chunk
         if chunk is not None:
             with chunk.reservation:
-                return self._write(response.data, chunk.body) and (
-                    not self.writing_paused or await chunk.client.drain(len(chunk.body))
+                return self._write(response.data, *chunk.parts) and (
+                    not self.writing_paused or await chunk.client.drain(chunk.size_bytes)
                 )
         if not self._write(response.data):
             return False
@@ -120,7 +120,7 @@ class DirectConnection(ClientConnection):
                 return False
         return True
 
-    def _write(self, *parts: ChunkBytes) -> bool:
+    def _write(self, *parts: Data) -> bool:
         """Write to the client; return whether it is still there."""
         if self.transport is None or self.transport.is_closing():
             return False

@@ -1,4 +1,4 @@
-"""Plain reads: requests for whole files that ask for nothing else, and that come in one piece of data.
+"""Plain reads: requests for a file, or a range of it, that ask for nothing else, and that come in one piece of data.
 
 Problem: a parser for everything that HTTP allows, in pieces of any size, costs more than reading a small file does.
 
@@ -31,7 +31,8 @@ PLAIN_FIELDS = frozenset({
     "accept", "accept-encoding", "accept-language", "authorization", "cache-control", "connection", "host", "pragma",
     "user-agent",
 })  # fmt: skip
-_S3_FIELDS = PLAIN_FIELDS | {
+_READ_FIELDS = PLAIN_FIELDS | {"range"}
+_S3_FIELDS = _READ_FIELDS | {
     "amz-sdk-invocation-id", "amz-sdk-request", "x-amz-checksum-mode", "x-amz-content-sha256", "x-amz-date",
 }  # fmt: skip
 
@@ -64,7 +65,7 @@ def plain_s3_read(data: bytes, size_bytes_max: int) -> PlainRead | None:
 
 @lru_cache(maxsize=SECTIONS_MAX)
 def _plain_fields(lines: bytes) -> CIMultiDictProxy[str] | None:
-    return fields_in(lines, PLAIN_FIELDS)
+    return fields_in(lines, _READ_FIELDS)
 
 
 def fields_in(lines: bytes, allowed: frozenset[str]) -> CIMultiDictProxy[str] | None:

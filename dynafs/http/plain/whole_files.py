@@ -2,14 +2,14 @@
 aiohttp's objects."""
 
 import time
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from typing import NamedTuple, Protocol
 
 from dynafs.admission.reservation import Reservation
-from dynafs.coordinator.chunks import ChunkBytes
-from dynafs.errors import DynafsError
+from dynafs.errors import DynafsError, RangeNotSatisfiable
 from dynafs.files import FileName, Version
+from dynafs.files.ranges import ByteRange, parse_ranges
 from dynafs.http.access.audit import REFUSED_STATUSES
 from dynafs.http.access.callers import Caller
 from dynafs.http.connections.connection import ClientConnection
@@ -21,11 +21,16 @@ from dynafs.services import Services
 
 
 class Chunk(NamedTuple):
-    """The only chunk of a file, in memory that is reserved until `client` has read it."""
+    """At most a chunk's length of a file, in memory that is reserved until `client` has read it."""
 
-    body: ChunkBytes
+    parts: Sequence[memoryview]
     reservation: Reservation
     client: Outflow
+
+    @property
+    def size_bytes(self) -> int:
+        """Size of all parts."""
+        return sum(map(len, self.parts))
 
 
 class WholeResponse(NamedTuple):
@@ -40,12 +45,14 @@ Respond = Callable[[ClientConnection], Awaitable[WholeResponse | None]]
 
 
 class FoundFile(NamedTuple):
-    """The file of a plain read. fields: of the response, without its length."""
+    """The file of a plain read. fields: of the response, without its length. whole_fields: further ones, unless the
+    response has only a part of the file."""
 
     name: FileName
     version: Version
     fields: dict[str, str]
     caller: Caller
+    whole_fields: Mapping[str, str] = {}
 
 
 class PlainApi(Protocol):
@@ -69,7 +76,7 @@ class PlainApi(Protocol):
 
 
 class WholeFiles:
-    """Responds to plain reads of files that are in their records, or that have one chunk."""
+    """Responds to plain reads of files that are in their records, and of files and ranges no longer than a chunk."""
 
     def __init__(self, services: Services, api: PlainApi, requests: RequestLog) -> None:
         self._files, self._settings = services.gateway, services.settings.http
@@ -81,15 +88,15 @@ class WholeFiles:
         return None if read is None else partial(self.respond, read)
 
     async def respond(self, read: PlainRead, connection: ClientConnection) -> WholeResponse | None:
-        """Return the response; None when the request's headers matter for it, when it is refused, and when the file has
-        more than one piece."""
+        """Return the response; None when the request's headers matter for it, when it is refused, and when its body is
+        longer than a chunk."""
         requests, (method, path, _) = self._requests, read
         began_s, request_id, is_head = time.monotonic(), requests.next_id(), method == "HEAD"
         try:
             found = await self._find(read, connection)
             if found is None:
                 return None
-            status, (fields, body) = 200, found
+            status, fields, body = found
         except DynafsError as error:
             status, fields, body = self._api.refusal(error, read, request_id)
             if status in REFUSED_STATUSES:
@@ -100,24 +107,42 @@ class WholeFiles:
         chunk, inline = (body, b"") if isinstance(body, Chunk) else (None, body)
         data = rendered(status, self._api.completed(fields, request_id), inline, is_head=is_head)
         if data is not None:
-            sent_bytes = 0 if is_head else len(inline if chunk is None else chunk.body)
+            sent_bytes = 0 if is_head else len(inline) if chunk is None else chunk.size_bytes
             requests.add_response(method, path, request_id, status, began_s, sent_bytes=sent_bytes)
             return WholeResponse(data, chunk)
         if chunk is not None:
             chunk.reservation.release()
         return None
 
-    async def _find(self, read: PlainRead, connection: ClientConnection) -> tuple[dict[str, str], bytes | Chunk] | None:
-        """Return the fields and the body of the response, None as `respond` does."""
+    async def _find(
+        self, read: PlainRead, connection: ClientConnection
+    ) -> tuple[int, dict[str, str], bytes | Chunk] | None:
+        """Return the status, the fields and the body of the response, None as `respond` does."""
         found = await self._api.find(read, connection.address)
         if found is None:
             return None
-        name, version, fields, caller = found
-        fields["Content-Length"] = str(version.size_bytes)
+        name, version, fields, caller, whole_fields = found
+        status, wanted = 200, ByteRange(0, version.size_bytes)
+        if "Range" in read.headers:
+            if (only := _only_range(read, version.size_bytes)) is None:
+                return None
+            status, wanted, fields["Content-Range"] = 206, only, only.content_range(version.size_bytes)
+        if whole_fields and wanted == (0, version.size_bytes):
+            fields = {**whole_fields, **fields}
+        fields["Content-Length"] = str(wanted.stop - wanted.start)
         if read.method == "HEAD":
-            return fields, b""
+            return status, fields, b""
         if version.inline is not None:
-            return fields, version.inline
+            return status, fields, version.inline[wanted.start : wanted.stop]
         client = Outflow(connection, caller.share(connection.address), self._settings, name)
-        loaded = await self._files.read_whole(name, version, client)
-        return None if loaded is None else (fields, Chunk(*loaded, client))
+        loaded = await self._files.read_whole(name, version, client, wanted)
+        return None if loaded is None else (status, fields, Chunk(*loaded, client))
+
+
+def _only_range(read: PlainRead, size_bytes: int) -> ByteRange | None:
+    """Return the range of a GET that asks for one range in the file; None otherwise, where the APIs differ."""
+    try:
+        ranges = parse_ranges(read.headers["Range"], size_bytes)
+    except RangeNotSatisfiable:
+        return None
+    return ranges[0] if read.method == "GET" and ranges is not None and len(ranges) == 1 else None

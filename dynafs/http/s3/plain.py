@@ -60,9 +60,8 @@ class S3Reads:
         except NotFound as error:
             await access.check_absence(error, Action.GET_FILE, name.bucket, name.path)
             raise
-        if wants_checksum(parsed.headers):
-            fields = checksums_of(version) | fields
-        return FoundFile(name, version, fields, sender.caller)
+        checksums = checksums_of(version) if wants_checksum(parsed.headers) else {}
+        return FoundFile(name, version, fields, sender.caller, checksums)
 
     def refusal(self, error: DynafsError, read: PlainRead, request_id: str) -> tuple[int, dict[str, str], bytes]:
         """Return status, fields and body of the response for an error."""

@@ -1,6 +1,8 @@
 """Messages to store, read and check chunks."""
 
-from dynafs.wire.messages.message import ChunkId, Message, Question, Stored, UploadId
+from crc32c import crc32c
+
+from dynafs.wire.messages.message import ChunkId, Count, Message, Question, Stored, UploadId
 
 
 class StoreChunk(Question[Stored], frozen=True):
@@ -19,13 +21,25 @@ class StoreChunk(Question[Stored], frozen=True):
 
 
 class ChunkReply(Message, frozen=True):
-    """Body: the chunk, verified by the sender when it read it."""
+    """Body: the chunk, verified by the sender when it read it. With a checksum, only the range that was asked for; see
+    `ReadChunk.checksum_of`."""
+
+    checksum: int | None = None
 
 
 class ReadChunk(Question[ChunkReply], frozen=True):
-    """Return the chunk."""
+    """Return the chunk, or only its bytes from start to stop (exclusive) if there are any.
+
+    The reply may have the whole chunk anyway: nodes before wire version 5 ignore the range.
+    """
 
     chunk_id: ChunkId
+    start: Count = 0
+    stop: Count = 0
+
+    def checksum_of(self, body: bytes | bytearray | memoryview) -> int:
+        """Return the checksum of a range, which protects it on its way: the receiver cannot compare it with the id."""
+        return int(crc32c(body, crc32c(b"%b %d %d" % (self.chunk_id, self.start, self.stop))))
 
 
 class ChunkStates(Message, frozen=True):

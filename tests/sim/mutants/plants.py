@@ -45,6 +45,7 @@ from tests.sim.mutants.blind_plants import BLIND_PLANTS
 from tests.sim.mutants.bucket_plants import BUCKET_PLANTS
 from tests.sim.mutants.condition_plants import CONDITION_PLANTS
 from tests.sim.mutants.copies_plants import COPIES_PLANTS
+from tests.sim.mutants.range_plants import RANGE_PLANTS
 from tests.sim.mutants.ring_plants import RING_PLANTS
 from tests.sim.mutants.rollback_plants import ROLLBACK_PLANTS
 from tests.sim.mutants.upkeep_plants import UPKEEP_PLANTS
@@ -287,6 +288,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     **BLIND_PLANTS,
     **CONDITION_PLANTS,
     **COPIES_PLANTS,
+    **RANGE_PLANTS,
     **RING_PLANTS,
     **ROLLBACK_PLANTS,
     **VERSION_PLANTS,

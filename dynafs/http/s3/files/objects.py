@@ -101,7 +101,7 @@ class ObjectOperations:
             status, chosen = 200, ByteRange(0, version.size_bytes)
         else:
             status, chosen = 206, ranges[0]
-            fields["Content-Range"] = f"bytes {chosen.start}-{chosen.stop - 1}/{version.size_bytes}"
+            fields["Content-Range"] = chosen.content_range(version.size_bytes)
         if not chosen.start and chosen.stop == version.size_bytes and wants_checksum(call.headers):
             fields = checksums_of(version) | fields
         if request.method == "HEAD":

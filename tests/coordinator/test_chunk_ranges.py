@@ -1,0 +1,113 @@
+"""Ranges of chunks on real nodes: what is read and sent for them, and what happens to damaged bytes."""
+
+import asyncio
+import os
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from dynafs.replica.chunks import ChunkService
+from dynafs.wire.segments import chunk_id_of
+from tests.support.file_requests import put
+
+MIB = 1 << 20
+START, STOP = 300_000, 316_384
+
+
+class OneChunk:
+    """A file of one chunk on four nodes. stranger: the node without a copy."""
+
+    def __init__(self, cluster, session, root: Path) -> None:
+        self.cluster, self._session, self._root = cluster, session, root
+        self.contents = os.urandom(MIB)
+        self.id = chunk_id_of(self.contents)
+
+    async def store(self) -> None:
+        await self.cluster.start()
+        assert await put(self._session, self.cluster.file_url("demo/a?w=3"), self.contents) == 201
+        self.owners = [
+            name for name, node in self.cluster.nodes.items() if node.store.chunk_state(self.id) == "present"
+        ]
+        (self.stranger,) = set(self.cluster.names) - set(self.owners)
+        for node in self.owners * 2:  # from the disk, then from the page cache
+            await self.check_range(node)
+
+    async def check_range(self, node: str, start: int = START, stop: int = STOP) -> None:
+        headers = {"Range": f"bytes={start}-{stop - 1}"}
+        async with self._session.get(self.cluster.file_url("demo/a", node), headers=headers) as response:
+            assert (response.status, await response.read()) == (206, self.contents[start:stop])
+
+    def _segment(self, node: str) -> Path:
+        (segment,) = (self._root / node / "segments").iterdir()
+        return segment
+
+    def flip(self, node: str, position: int) -> None:
+        with self._segment(node).open("r+b") as file:
+            file.seek(file.read().index(self.contents) + position)
+            file.write(bytes([self.contents[position] ^ 1]))
+
+    async def read_until_repaired(self, owner: str, through: str, position: int) -> None:
+        """A hedged read may end before the owner with the damaged copy has replied."""
+        async with asyncio.timeout(10):
+            while self.contents not in self._segment(owner).read_bytes():
+                await self.check_range(through, position, position + 1)
+
+
+@pytest.fixture
+def file(make_cluster, session, tmp_path: Path) -> OneChunk:
+    return OneChunk(make_cluster(count=4), session, tmp_path / "cluster0")
+
+
+def watch_replies(monkeypatch, change_request=lambda request: request, change_body=lambda body: body) -> list[int]:
+    """Return a live list of the sizes of the bodies that owners send. The functions change what passes."""
+    sizes, read = list[int](), ChunkService.read
+
+    async def watched(self, peer, request, body):
+        answer = read(self, peer, change_request(request), body)
+        answer = await answer if asyncio.iscoroutine(answer) else answer
+        sizes.append(len(answer.body))
+        return type(answer)(answer.message, change_body(answer.body))
+
+    monkeypatch.setattr(ChunkService, "read", watched)
+    return sizes
+
+
+@pytest.mark.parametrize("position", [STOP - 1, MIB - 1])
+async def test_flipped_bit_is_never_served_and_a_range_with_it_repairs_the_copy(file: OneChunk, position: int) -> None:
+    """Inside the range that was read before, and outside it."""
+    await file.store()
+    owner = file.owners[0]
+    file.flip(owner, position)
+    await file.check_range(owner)
+    await file.read_until_repaired(owner, owner, position)
+
+
+async def test_range_through_another_node_repairs_the_owner_that_was_asked(file: OneChunk) -> None:
+    await file.store()
+    file.cluster.nodes[file.stranger].services.cluster.by_read_preference = sorted
+    file.flip(min(file.owners), START)
+    await file.read_until_repaired(min(file.owners), file.stranger, START)
+
+
+async def test_owner_sends_only_the_range(file: OneChunk, monkeypatch) -> None:
+    sizes = watch_replies(monkeypatch)
+    await file.store()
+    sizes.clear()
+    await file.check_range(file.stranger)
+    assert set(sizes) == {STOP - START}
+
+
+async def test_owner_of_an_earlier_release_sends_the_whole_chunk(file: OneChunk, monkeypatch) -> None:
+    sizes = watch_replies(monkeypatch, change_request=lambda one: msgspec.structs.replace(one, start=0, stop=0))
+    await file.store()
+    await file.check_range(file.stranger)
+    assert set(sizes) == {MIB}
+
+
+async def test_range_that_is_damaged_on_its_way_is_not_served(file: OneChunk, monkeypatch) -> None:
+    sizes = watch_replies(monkeypatch, change_body=lambda body: body if len(body) == MIB else bytes(len(body)))
+    await file.store()
+    sizes.clear()
+    await file.check_range(file.stranger)
+    assert set(sizes) == {STOP - START, MIB}
