@@ -10,8 +10,10 @@ ROOT = Path(__file__).resolve().parents[1]
 BIN = Path(sys.executable).parent
 #: The tools that have complete type annotations. New ones belong here.
 TYPED_TOOLS = (
+    "tools/bench/garage_cluster.py",
     "tools/bench/minio_cluster.py",
     "tools/bench/mirror.py",
+    "tools/bench/peers",
     "tools/bench/sizing.py",
     "tools/bench/policies.py",
     "tools/bench/versions.py",

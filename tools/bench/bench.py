@@ -2,6 +2,7 @@
 """Benchmarks: small and large PUT and GET against a local cluster, in turns with other systems or an earlier commit.
 
     tools/dev bench                              dynafs alone
+    tools/dev bench --peers                      beside MinIO and Garage: requests, disk use, repair; has its own --help
     tools/dev bench --peer seaweedfs             in turns with SeaweedFS: default, with fsync, its volumes alone
     tools/dev bench --s3 [--peer seaweedfs]      also through the S3 gateways: with signed bodies, and presigned
     tools/dev bench --against HEAD~3             in turns with an earlier commit; exits with 1 if a request costs over
@@ -27,6 +28,7 @@ from pathlib import Path
 
 from tools.bench.cases import CASES, unit
 from tools.bench.machine import SLOW_PYTHON, description, heading, is_optimised_build, peak_resident_bytes, touch_memory
+from tools.bench.peers.command import compare_with_peers
 from tools.bench.report import Rounds, medians, ratio, table
 from tools.bench.runs import preload, run_case
 from tools.bench.s3_targets import S3Gateway, s3_of_dynafs, s3_of_seaweedfs
@@ -41,6 +43,8 @@ CPU_RATIO_MAX = 1.10
 
 def main() -> None:
     """Run."""
+    if "--peers" in sys.argv:
+        sys.exit(compare_with_peers())
     arguments = _arguments()
     if not is_optimised_build():
         print(SLOW_PYTHON, file=sys.stderr)

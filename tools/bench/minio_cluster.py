@@ -9,8 +9,7 @@ from pathlib import Path
 from tools.bench.cases import Case
 from tools.bench.s3_requests import Signer
 from tools.bench.s3_targets import BUCKET, SECRET
-from tools.bench.targets import wait_for
-from tools.clients.installation import Missing, install_from_conda
+from tools.bench.targets import conda_program, wait_for
 from tools.faults.setup.hosts import ISOLATED, SUBNET
 
 #: In a container MinIO rejects 127.0.0.0/8 for its peers, so the namespace's loopback device gets a second address.
@@ -34,14 +33,7 @@ def isolate() -> None:
 
 def server_program() -> str:
     """Return the path of MinIO, which is installed if it is missing."""
-    folder = Path(sys.prefix) / "minio"
-    if found := shutil.which("minio") or shutil.which(folder / "bin/minio"):
-        return str(found)
-    print("installing minio-server from conda-forge", file=sys.stderr)
-    try:
-        return str(install_from_conda(folder, "minio-server") / "minio")
-    except Missing as error:
-        sys.exit(str(error))
+    return conda_program("minio", "minio-server")
 
 
 class MinIO:
@@ -57,18 +49,37 @@ class MinIO:
 
     def start(self) -> None:
         self._work.mkdir(parents=True)
-        drives = [f"http://{PEER_ADDRESS}:{port}{self._work.absolute()}/{port}" for port in PORTS]
+        for port in PORTS:
+            self._launch(port)
+        for url in self.urls:
+            wait_for(f"{url}/minio/health/cluster")
+
+    def _launch(self, port: int) -> None:
+        drives = [f"http://{PEER_ADDRESS}:{one}{self._work.absolute()}/{one}" for one in PORTS]
         environment = {
             "HOME": str(self._work), "MINIO_ROOT_USER": SIGNER.key_id, "MINIO_ROOT_PASSWORD": SIGNER.secret,
             "MINIO_UPDATE": "off", "MINIO_BROWSER": "off",
             "MINIO_CI_CD": "1",  # allows drives on the root file system
         }  # fmt: skip
-        for port in PORTS:
-            command = [os.environ[_PROGRAM], "server", "--address", f":{port}", *drives]
-            with (self._work / f"{port}.log").open("wb") as log:
-                self._running[str(port)] = subprocess.Popen(command, env=environment, stdout=log, stderr=log)
-        for url in self.urls:
-            wait_for(f"{url}/minio/health/cluster")
+        command = [os.environ[_PROGRAM], "server", "--address", f":{port}", *drives]
+        with (self._work / f"{port}.log").open("ab") as log:
+            self._running[str(port)] = subprocess.Popen(command, env=environment, stdout=log, stderr=log)
+
+    @property
+    def last_contents(self) -> Path:
+        """The folder with the last node's shards."""
+        return self._work / str(PORTS[-1]) / BUCKET
+
+    def wipe_last(self) -> None:
+        """Kill the last node and empty its drive."""
+        process = self._running.pop(str(PORTS[-1]))
+        process.kill()
+        process.wait()
+        shutil.rmtree(self.last_contents.parent)
+
+    def repair_last(self) -> None:
+        """Start the wiped node, which heals its drive unasked."""
+        self._launch(PORTS[-1])
 
     def prefix(self, case: Case) -> str:
         return f"/{BUCKET}/{case.kind}/"

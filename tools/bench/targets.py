@@ -37,6 +37,18 @@ def wait_for(url: str) -> None:
             time.sleep(0.2)
 
 
+def conda_program(command: str, package: str, folder_name: str = "") -> str:
+    """Return the path of a command; if it is missing, install its package into a folder of this environment."""
+    folder = Path(sys.prefix) / (folder_name or command)
+    if found := shutil.which(command) or shutil.which(folder / "bin" / command):
+        return str(found)
+    print(f"installing {package} from conda-forge", file=sys.stderr)
+    try:
+        return str(install_from_conda(folder, package) / command)
+    except Missing as error:
+        sys.exit(str(error))
+
+
 class Target(Protocol):
     """A running system. prefix: of the names of a case's files. is_numbered: whether these names are numbers. signer:
     of requests, None if they need no signature."""
@@ -112,16 +124,7 @@ class SeaweedFS:
 
     def weed(self) -> Path:
         """Return the path of the weed command; install it if it is missing."""
-        if found := shutil.which("weed"):
-            return Path(found)
-        folder = Path(sys.prefix) / "seaweedfs"
-        if not (folder / "bin/weed").exists():
-            print("installing seaweedfs from conda-forge", file=sys.stderr)
-            try:
-                install_from_conda(folder, "seaweedfs")
-            except Missing as error:
-                sys.exit(str(error))
-        return folder / "bin/weed"
+        return Path(conda_program("weed", "seaweedfs", "seaweedfs"))
 
     def _run(self, name: str, *arguments: str) -> None:
         folder = self._work / name

@@ -1,0 +1,103 @@
+"""Three Garage nodes to compare with. They store three copies, compressed with zstd."""
+
+import secrets
+import shutil
+import subprocess
+import time
+from itertools import combinations
+from pathlib import Path
+
+from tests.support.ports import free_port
+from tools.bench.s3_requests import REGION, Signer
+from tools.bench.targets import READY_TIMEOUT_S, conda_program
+
+NODES = range(3)
+#: Garage accepts only keys of this form.
+SIGNER = Signer("GK" + "be" * 12, "be" * 32)
+#: Repair at full speed. By default one worker repairs, and rests for two thirds of the time.
+FAST_REPAIR = {"resync-tranquility": "0", "resync-worker-count": "8"}
+
+
+def server_program() -> str:
+    """Return the path of Garage, which is installed if it is missing."""
+    return conda_program("garage", "garage")
+
+
+class Garage:
+    """A cluster with a key that may create buckets."""
+
+    def __init__(self, work: Path, *, is_synced: bool) -> None:
+        """is_synced: whether writes are synced before they are acknowledged, which is not Garage's default."""
+        self._work, self._is_synced, self._program = work.absolute(), is_synced, server_program()
+        self._port = free_port(2 * len(NODES))
+        self._running: dict[int, subprocess.Popen[bytes]] = {}
+        self.urls = [f"http://127.0.0.1:{self._port + node}" for node in NODES]
+
+    def start(self) -> None:
+        self._work.mkdir(parents=True)
+        secret = secrets.token_hex(32)
+        for node in NODES:
+            self._config(node).write_text(self._settings(node, secret))
+            self._launch(node)
+        addresses = [self._order(node, "node", "id", "--quiet") for node in NODES]
+        for node, other in combinations(NODES, 2):
+            self._order(node, "node", "connect", addresses[other])
+        for node, address in enumerate(addresses):
+            self._order(0, "layout", "assign", "--zone", f"z{node}", "--capacity", "100G", address.partition("@")[0])
+        self._order(0, "layout", "apply", "--version", "1")
+        self._order(0, "key", "import", "--yes", SIGNER.key_id, SIGNER.secret)
+        self._order(0, "key", "allow", "--create-bucket", SIGNER.key_id)
+
+    def _config(self, node: int) -> Path:
+        return self._work / f"{node}.toml"
+
+    def _settings(self, node: int, secret: str) -> str:
+        rpc, is_synced = f"127.0.0.1:{self._port + len(NODES) + node}", str(self._is_synced).lower()
+        return (
+            f'metadata_dir = "{self._work}/metadata{node}"\ndata_dir = "{self._work}/data{node}"\n'
+            f"replication_factor = 3\nmetadata_fsync = {is_synced}\ndata_fsync = {is_synced}\n"
+            f'rpc_bind_addr = "{rpc}"\nrpc_public_addr = "{rpc}"\nrpc_secret = "{secret}"\n'
+            f'[s3_api]\ns3_region = "{REGION}"\napi_bind_addr = "127.0.0.1:{self._port + node}"\n'
+        )
+
+    def _launch(self, node: int) -> None:
+        command = [self._program, "--config", str(self._config(node)), "server"]
+        with (self._work / f"{node}.log").open("ab") as log:
+            self._running[node] = subprocess.Popen(command, env={"RUST_LOG": "warn"}, stdout=log, stderr=log)
+
+    def _order(self, node: int, *words: str) -> str:
+        """Run a command at a node, again until the node is ready for it; return its output."""
+        command, deadline_s = [self._program, "--config", str(self._config(node))], time.monotonic() + READY_TIMEOUT_S
+        while (done := subprocess.run([*command, *words], capture_output=True, text=True, check=False)).returncode:
+            if time.monotonic() > deadline_s:
+                raise TimeoutError(f"garage {' '.join(words[:2])}: {done.stderr[-500:]}")
+            time.sleep(0.1)
+        return done.stdout.strip()
+
+    @property
+    def last_contents(self) -> Path:
+        """The folder with the last node's blocks."""
+        return self._work / f"data{NODES[-1]}"
+
+    def wipe_last(self) -> None:
+        """Kill the last node and remove its blocks. It keeps its metadata, so it has less to repair than the others."""
+        process = self._running.pop(NODES[-1])
+        process.kill()
+        process.wait()
+        for folder in filter(Path.is_dir, list(self.last_contents.iterdir())):
+            shutil.rmtree(folder)
+
+    def repair_last(self) -> None:
+        """Start the wiped node and order it to fetch its blocks."""
+        self._launch(NODES[-1])
+        for variable, value in FAST_REPAIR.items():
+            self._order(NODES[-1], "worker", "set", variable, value)
+        self._order(NODES[-1], "repair", "--yes", "blocks")
+
+    def processes(self) -> dict[str, int]:
+        return {str(node): process.pid for node, process in self._running.items()}
+
+    def stop(self) -> None:
+        for process in self._running.values():
+            process.kill()
+            process.wait()

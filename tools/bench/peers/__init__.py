@@ -1,0 +1,6 @@
+"""`tools/dev bench --peers`: dynafs beside MinIO and Garage.
+
+A case is one measurement: `request_cases`, `disk_cases`, `repair_cases`. It runs on the clusters of `stores`, and adds
+its figures to the `results`. A row compares one of those figures with the best peer or with an aim (`rows`); `tables`
+and `chart` show the rows, and need nothing but saved results.
+"""

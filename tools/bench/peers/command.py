@@ -1,0 +1,156 @@
+"""dynafs beside MinIO and Garage, three nodes each: requests through S3, disk use and repair.
+
+    tools/dev bench --peers --json peers.json                every row; about 15 minutes and 20 GiB of disk
+    tools/dev bench --peers --cases put_1m,delete            some cases, or groups of them: requests, disk, repair
+    tools/dev bench --peers --cases repair --only dynafs --against HEAD~3        before and after, without peers
+    tools/dev bench --peers --load peers.json --write tables.md --chart chart.svg      from saved results
+
+Needs wrk, and for MinIO ip, unshare and permission to create user namespaces. MinIO and Garage are taken from PATH, or
+installed from conda-forge with micromamba. Exits with 1 if a case ended in an error or a request to dynafs failed; the
+other cases still run. A missed aim is no error. dynafs/docs/reference/benchmarks.md describes the method.
+"""
+
+import argparse
+import os
+import shlex
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import fields
+from pathlib import Path
+
+import msgspec
+import uvloop
+
+from tools.bench import garage_cluster, minio_cluster
+from tools.bench.machine import SLOW_PYTHON, heading, is_optimised_build, touch_memory
+from tools.bench.peers.chart import chart
+from tools.bench.peers.disk_cases import DISK_CASES, measure_disk
+from tools.bench.peers.options import Options
+from tools.bench.peers.repair_cases import REPAIR_CASES, measure_repair
+from tools.bench.peers.request_cases import REQUEST_CASES, measure_requests
+from tools.bench.peers.results import DYNAFS, PEERS, Results
+from tools.bench.peers.rows import CASES
+from tools.bench.peers.stores import Systems
+from tools.bench.peers.tables import document
+from tools.checkout import ROOT, checked_out, git
+
+#: {group: its cases, and what measures them}
+GROUPS = {
+    "requests": (REQUEST_CASES, measure_requests),
+    "disk": (tuple(DISK_CASES), measure_disk),
+    "repair": (REPAIR_CASES, measure_repair),
+}
+CASES_WITH_PEERS = (*REQUEST_CASES, *DISK_CASES, "heal_1m")
+PROGRAMS = {"minio": minio_cluster.server_program, "garage": garage_cluster.server_program}
+
+
+def compare_with_peers() -> int:
+    """Run the command; return its exit code."""
+    arguments = _arguments()
+    if arguments.load:
+        try:
+            results = msgspec.json.decode(arguments.load.read_bytes(), type=Results)
+        except (OSError, msgspec.DecodeError) as error:
+            sys.exit(f"--load: {arguments.load} is no result of --peers --json: {error}")
+    else:
+        results = _measure(arguments)
+    print(tables := document(results), end="")
+    if arguments.write:
+        arguments.write.write_text(tables)
+    if arguments.chart:
+        arguments.chart.write_text(chart(results) or sys.exit("--chart: no row has a ratio to a peer"))
+    return int(results.has_failed)
+
+
+def _measure(arguments: argparse.Namespace) -> Results:
+    has_peers = not set(arguments.cases).isdisjoint(CASES_WITH_PEERS)
+    peers = [peer for peer in PEERS if has_peers and peer in arguments.only]
+    programs = [find() for name, find in PROGRAMS.items() if any(peer.startswith(name) for peer in peers)]
+    if "minio" in peers:
+        minio_cluster.isolate()
+    if not is_optimised_build():
+        print(SLOW_PYTHON, file=sys.stderr)
+    options = Options(**{option.name: getattr(arguments, option.name) for option in fields(Options)})
+    command = f"`tools/dev bench {shlex.join(sys.argv[1:])}` at commit {git('describe', '--always', '--dirty')}"
+    results, began_s = Results([command, heading(), *map(_version, programs)]), time.monotonic()
+    arguments.data.mkdir(parents=True, exist_ok=True)
+    try:
+        with tempfile.TemporaryDirectory(dir=arguments.data.resolve()) as work:
+            sources = {DYNAFS: ROOT}
+            if arguments.against:
+                sources[arguments.against] = checked_out(arguments.against, Path(work) / "source")
+            touch_memory(arguments.touch_mib << 20)
+            systems = Systems(Path(work), sources, peers)
+            for cases, measure in GROUPS.values():
+                if chosen := [case for case in cases if case in arguments.cases]:
+                    uvloop.run(measure(chosen, systems, options, results))
+                    _save(results, arguments.json)
+        results.setup.append(f"the run took {(time.monotonic() - began_s) / 60:.1f} minutes")
+    except KeyboardInterrupt:
+        results.errors["run"] = {DYNAFS: "interrupted"}
+    finally:
+        _save(results, arguments.json)
+    return results
+
+
+def _save(results: Results, path: Path | None) -> None:
+    if path:
+        path.write_bytes(msgspec.json.format(msgspec.json.encode(results)) + b"\n")
+
+
+def _version(program: str) -> str:
+    output = subprocess.run([program, "--version"], capture_output=True, text=True, check=False).stdout
+    return output.partition("\n")[0].partition(" (")[0].partition(" [")[0]
+
+
+def _arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(
+        "tools/dev bench", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    add, systems, names = parser.add_argument, (DYNAFS, *PEERS), (*GROUPS, *CASES)
+    add("--peers", action="store_true", help="this comparison")
+    add("--cases", type=_some_of(names), default=CASES, help=f"of {', '.join(names)}")
+    add("--only", type=_some_of(systems), default=systems, help=f"of {', '.join(systems)}; dynafs always runs")
+    add("--against", metavar="REV", help="also measure this commit")
+    for option in fields(Options):
+        meaning = f"{option.metadata['help']} (default: {option.default})"
+        add(f"--{option.name.replace('_', '-')}", type=_positive, default=option.default, metavar="N", help=meaning)
+    add("--touch-mib", type=int, default=2048, metavar="N", help="memory to touch before measuring")
+    add("--data", type=Path, default=ROOT / ".dynafs", help="folder for data; default: a temporary one in the checkout")
+    add("--json", type=Path, help="write the figures of every turn here")
+    add("--load", type=Path, metavar="JSON", help="measure nothing; show these results")
+    add("--write", type=Path, help="write the tables here, as Markdown")
+    add("--chart", type=Path, help="write the ratios to the best peer here, as SVG")
+    arguments = parser.parse_args()
+    arguments.cases = [case for name in arguments.cases for case in (GROUPS[name][0] if name in GROUPS else [name])]
+    if arguments.page_files > 1000:
+        parser.error("--page-files: S3 allows at most 1000")
+    if arguments.against and not git("rev-parse", "--verify", f"{arguments.against}^{{commit}}"):
+        parser.error(f"--against: this repository has no commit {arguments.against}")
+    if arguments.against in systems:
+        parser.error(f"--against: {arguments.against} is also the name of a system; use the commit's hash")
+    for path in filter(None, (arguments.json, arguments.write, arguments.chart)):
+        if path.is_dir() or not os.access(path.parent, os.W_OK):
+            parser.error(f"{path} cannot be written")
+    if not arguments.load and shutil.which("wrk") is None:
+        parser.error("wrk is missing; on Debian: apt-get install wrk")
+    return arguments
+
+
+def _some_of(names: Sequence[str]) -> Callable[[str], list[str]]:
+    def parse(text: str) -> list[str]:
+        if unknown := set(text.split(",")) - set(names):
+            raise argparse.ArgumentTypeError(f"{', '.join(sorted(unknown))} unknown; choose from {', '.join(names)}")
+        return text.split(",")
+
+    return parse
+
+
+def _positive(text: str) -> int:
+    if not text.isdecimal() or int(text) < 1:
+        raise argparse.ArgumentTypeError("use a whole number from 1")
+    return int(text)

@@ -1,0 +1,93 @@
+"""Clients: wrk with `unique.lua`, one process for each node, and single requests."""
+
+import asyncio
+import json
+import random
+import tempfile
+import time
+import urllib.error
+import urllib.request
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from tools.bench.peers.results import CaseFailed
+
+SCRIPT = Path(__file__).with_name("unique.lua")
+REQUEST_TIMEOUT_S = 120
+
+
+class Load(NamedTuple):
+    """Requests of one kind. size_bytes: of a file, from 64 bytes to 1 MiB or a number of MiB. connections: to each
+    node. range_bytes: that a GET reads at a random offset, 0 for the whole file."""
+
+    method: str
+    size_bytes: int
+    connections: int
+    range_bytes: int = 0
+
+
+class Served(NamedTuple):
+    """rate: successful requests a second. p99_ms: at the slowest node."""
+
+    requests: int
+    rate: float
+    p99_ms: float
+    failed: int
+
+
+async def run_for(seconds: int, load: Load, urls: Sequence[Sequence[str]]) -> Served:
+    """Request URLs again and again. urls: a list for each node."""
+    runs = await asyncio.gather(*(_wrk(load, own, seconds, is_once=False) for own in urls))
+    requests, failed = sum(run["requests"] for run in runs), sum(run["failed"] for run in runs)
+    expected_bytes = (requests - failed) * (load.range_bytes or load.size_bytes)
+    if load.method == "GET" and sum(run["bytes"] for run in runs) < expected_bytes:
+        raise CaseFailed("responses were shorter than the files")
+    rate = sum(max(run["requests"] - run["failed"], 0) / run["duration_us"] * 1e6 for run in runs)
+    return Served(requests, rate, max(run["p99_us"] for run in runs) / 1000, failed)
+
+
+async def write_once(load: Load, urls: Sequence[Sequence[str]], limit_s: int) -> float:
+    """PUT each URL once; return the seconds that it took. urls: a list for each node. Raises CaseFailed."""
+    began_s = time.monotonic()
+    runs = await asyncio.gather(*(_wrk(load, own, limit_s, is_once=True) for own in urls if own))
+    took_s, wanted = time.monotonic() - began_s, sum(map(len, urls))
+    if (written := sum(run["requests"] - run["failed"] for run in runs)) != wanted:
+        raise CaseFailed(f"only {written} of {wanted} files were written in {took_s:.0f} s")
+    return took_s
+
+
+async def _wrk(load: Load, urls: Sequence[str], seconds: int, *, is_once: bool) -> dict[str, int]:
+    origin = "/".join(urls[0].split("/")[:3])
+    with tempfile.NamedTemporaryFile("w") as targets:
+        targets.writelines(url.removeprefix(origin) + "\n" for url in urls)
+        targets.flush()
+        arguments = (load.method, targets.name, load.size_bytes, load.range_bytes, random.getrandbits(48), +is_once)
+        process = await asyncio.create_subprocess_exec(
+            "wrk", "-t1", f"-c{load.connections}", f"-d{seconds}s", "--timeout", "30s", "-s", SCRIPT, origin,
+            "--", *map(str, arguments), stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT,
+        )  # fmt: skip
+        try:
+            output = (await process.communicate())[0].decode()
+        finally:
+            if process.returncode is None:
+                process.kill()
+    if "RESULT " not in output:
+        raise CaseFailed(f"wrk printed no result: {output}")
+    return dict(json.loads(output.partition("RESULT ")[2].partition("\n")[0]))
+
+
+async def send(method: str, url: str, body: bytes | None = None, headers: Mapping[str, str] | None = None) -> bytes:
+    """Return the body of the response. Raises CaseFailed for an error status, and OSError."""
+
+    def exchange() -> bytes:
+        fields = {"Content-Type": "application/octet-stream"} if body else {}
+        request = urllib.request.Request(url, body, fields | dict(headers or {}), method=method)
+        try:
+            with urllib.request.urlopen(request, timeout=REQUEST_TIMEOUT_S) as response:
+                return bytes(response.read())
+        except urllib.error.HTTPError as error:
+            with error:
+                raise CaseFailed(f"{method} {url.partition('?')[0]}: {error.code} {error.read(300)!r}") from None
+
+    return await asyncio.to_thread(exchange)

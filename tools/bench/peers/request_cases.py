@@ -1,0 +1,141 @@
+"""Requests through S3. All clusters run at once and take turns; each round reverses their order."""
+
+import base64
+import hashlib
+import os
+import secrets
+import time
+from collections.abc import Sequence
+from contextlib import AsyncExitStack
+
+from tools.bench.cases import KIB, MIB
+from tools.bench.machine import cpu_s, peak_resident_bytes
+from tools.bench.peers.load import Load, run_for, send
+from tools.bench.peers.options import Options
+from tools.bench.peers.results import CaseFailed, Results, Sample
+from tools.bench.peers.stores import Store, Systems, running
+
+LOADS = {
+    "put_4k": Load("PUT", 4 * KIB, 6),
+    "get_4k": Load("GET", 4 * KIB, 6),
+    "put_128k": Load("PUT", 128 * KIB, 6),
+    "get_128k": Load("GET", 128 * KIB, 6),
+    "put_1m": Load("PUT", MIB, 2),
+    "get_1m": Load("GET", MIB, 2),
+    "put_16m": Load("PUT", 16 * MIB, 1),
+    "get_16m": Load("GET", 16 * MIB, 1),
+    "range_16k": Load("GET", 16 * MIB, 6, 16 * KIB),
+}
+#: {case: the end of its query}
+LISTINGS = {"list": "", "folders": "&delimiter=/"}
+REQUEST_CASES = (*LOADS, *LISTINGS, "delete")
+#: {size: files that GETs choose from}
+GET_FILES = {4 * KIB: 500, 128 * KIB: 300, MIB: 100, 16 * MIB: 16}
+#: New names for a second of PUTs through one node: more than any system takes. A faster one would overwrite files.
+PUTS_PER_S, PUT_BYTES_PER_S = 1500, 256 * MIB
+TINY_FILES = Load("PUT", 64, 6)
+#: A DeleteObjects that takes longer than this is not repeated: such a peer is far from the best.
+SLOW_DELETE_S = 10
+SETTLE_S_MAX = 1
+
+
+async def measure_requests(cases: Sequence[str], systems: Systems, options: Options, results: Results) -> None:
+    """Add the figures of these cases, and the nodes' peak memory."""
+    async with AsyncExitStack() as stack:
+        clients = []
+        for name in (*systems.sources, *systems.peers):
+            if own := [case for case in cases if _takes_part(name, case)]:
+                with results.attempt(name, *own):
+                    clients.append(_Client(await stack.enter_async_context(running(systems.any(name))), options))
+        for case in cases:
+            for number in range(options.rounds):
+                for client in clients[:: -1 if number % 2 else 1]:
+                    name = client.store.name
+                    is_slow = name in systems.peers and _deletes_slowly(name, case, results)
+                    if _takes_part(name, case) and not is_slow and name not in results.errors.get(case, {}):
+                        with results.attempt(name, case):
+                            results.add(case, name, await client.turn(case))
+        for client in clients:
+            with results.attempt(client.store.name, "memory"):
+                results.peak_mib[client.store.name] = max(map(peak_resident_bytes, client.store.pids())) // MIB
+
+
+def _takes_part(system: str, case: str) -> bool:
+    """Garage reads alike with and without fsync, and filling it with fsync would take minutes."""
+    return system != "garage-fsync" or case.startswith("put_")
+
+
+def _deletes_slowly(system: str, case: str, results: Results) -> bool:
+    return case == "delete" and results.summary(case).get(system, {}).get("p99_ms", 0) > 1000 * SLOW_DELETE_S
+
+
+class _Client:
+    """Takes the turns of one store."""
+
+    def __init__(self, store: Store, options: Options) -> None:
+        self.store, self._options = store, options
+        self._written: set[str] = set()
+
+    async def turn(self, case: str) -> Sample:
+        if case in LOADS:
+            sample = await self._load(LOADS[case])
+        else:
+            sample = await (self._list(LISTINGS[case]) if case in LISTINGS else self._delete())
+        await self.store.settle(SETTLE_S_MAX)
+        return sample
+
+    async def _provide(self, load: Load, keys: list[str]) -> None:
+        """Write files unless an earlier turn did."""
+        if keys[0] not in self._written:
+            await self.store.fill(load, keys, self._options.limit_seconds)
+            await self.store.settle(SETTLE_S_MAX)
+            self._written.add(keys[0])
+
+    async def _load(self, load: Load) -> Sample:
+        store, seconds, size_bytes = self.store, self._options.seconds, load.size_bytes
+        if load.method == "GET":
+            count = max(1, min(GET_FILES[size_bytes], self._options.get_mib * MIB // size_bytes))
+            keys = [[f"get-{size_bytes}/{number}" for number in range(count)]] * len(store.urls)
+            await self._provide(Load("PUT", size_bytes, 2), keys[0])
+        else:
+            # Few large PUTs end within a turn, and those that are cut off do not count.
+            seconds *= 2 if size_bytes > MIB else 1
+            count = seconds * min(PUTS_PER_S, PUT_BYTES_PER_S // size_bytes)
+            folders = [f"put-{secrets.token_hex(4)}" for _ in store.urls]
+            keys = [[f"{folder}/{number}" for number in range(count)] for folder in folders]
+        urls = [[store.url(load.method, f"/{key}", node) for key in own] for node, own in enumerate(keys)]
+        before_s = cpu_s(store.pids())
+        served = await run_for(seconds, load, urls)
+        cpu_ms = 1000 * (cpu_s(store.pids()) - before_s) / max(served.requests, 1)
+        return {"rate": served.rate, "p99_ms": served.p99_ms, "cpu_ms": cpu_ms, "failed": served.failed}
+
+    async def _list(self, query: str) -> Sample:
+        """Request the same full page, one request at a time, for half a turn."""
+        store, count = self.store, self._options.page_files
+        await self._provide(TINY_FILES, [f"list/{folder}/{file}" for folder in range(count) for file in range(2)])
+        url = store.url("GET", f"?list-type=2&prefix=list/&max-keys={count}{query}")
+        took_s, failed, before_s = list[float](), 0, cpu_s(store.pids())
+        while sum(took_s) < self._options.seconds / 2:
+            began_s = time.monotonic()
+            page = await send("GET", url)
+            took_s.append(time.monotonic() - began_s)
+            failed += page.count(b"<CommonPrefixes>" if query else b"<Contents>") != count
+        cpu_ms = 1000 * (cpu_s(store.pids()) - before_s) / len(took_s)
+        rate, p99_ms = len(took_s) / sum(took_s), 1000 * sorted(took_s)[int(0.99 * len(took_s))]
+        return {"rate": rate, "p99_ms": p99_ms, "cpu_ms": cpu_ms, "failed": failed, "files": count}
+
+    async def _delete(self) -> Sample:
+        """Delete new files with one request. The rate is in files."""
+        store, count, folder = self.store, self._options.page_files, f"delete-{secrets.token_hex(4)}/"
+        keys = [folder + os.urandom(6).hex() for _ in range(count)]
+        await self._provide(TINY_FILES, keys)
+        objects = "".join(f"<Object><Key>{key}</Key></Object>" for key in keys)
+        body = f"<Delete><Quiet>true</Quiet>{objects}</Delete>".encode()
+        headers = {"Content-MD5": base64.b64encode(hashlib.md5(body).digest()).decode()}
+        before_s, began_s = cpu_s(store.pids()), time.monotonic()
+        reply = await send("POST", store.url("POST", "?delete"), body, headers)
+        took_s, cpu_ms = time.monotonic() - began_s, 1000 * (cpu_s(store.pids()) - before_s)
+        failed = reply.count(b"<Error>")
+        if (await send("GET", store.url("GET", f"?list-type=2&prefix={folder}"))).count(b"<Contents>") > failed:
+            raise CaseFailed("deleted files are still listed")
+        return {"rate": count / took_s, "p99_ms": 1000 * took_s, "cpu_ms": cpu_ms, "failed": failed, "files": count}

@@ -1,0 +1,167 @@
+"""The systems under test behind one interface: three nodes with an S3 API and a bucket."""
+
+import asyncio
+import os
+import shutil
+import time
+from abc import ABC, abstractmethod
+from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import asynccontextmanager, suppress
+from pathlib import Path
+from typing import TypeVar
+
+from dynafs.cli.nodes.dev_s3 import KEY_ID, s3_lines
+from dynafs.cli.nodes.dev_settings import read_plan
+from tests.support.processes import ROOT, ProcessCluster
+from tools.bench import garage_cluster, minio_cluster
+from tools.bench.machine import cpu_s
+from tools.bench.peers.load import Load, send, write_once
+from tools.bench.peers.results import CaseFailed
+from tools.bench.s3_requests import Signer
+from tools.bench.s3_targets import BUCKET
+from tools.bench.targets import READY_TIMEOUT_S
+
+#: Nodes are idle when they use less than this share of a core for this long.
+IDLE_SHARE, IDLE_S = 0.15, 0.2
+
+
+class Store(ABC):
+    """A cluster with all its files below `folder`. urls: of the nodes' S3 API."""
+
+    def __init__(self, name: str, folder: Path, urls: list[str], signer: Signer) -> None:
+        self.name, self.folder, self.urls = name, folder, urls
+        self._signer = signer._replace(is_presigned=True)
+
+    @abstractmethod
+    async def start(self) -> None: ...
+
+    @abstractmethod
+    async def stop(self) -> None: ...
+
+    @abstractmethod
+    def pids(self) -> list[int]: ...
+
+    def url(self, method: str, target: str, node: int = 0) -> str:
+        """Return a presigned URL. target: what follows the bucket."""
+        return self._signer.sign(method, f"{self.urls[node]}/{BUCKET}{target}")[0]
+
+    async def fill(self, load: Load, keys: Sequence[str], limit_s: int) -> float:
+        """Write files through all nodes; return the seconds that it took."""
+        nodes = len(self.urls)
+        urls = [[self.url("PUT", f"/{key}", node) for key in keys[node::nodes]] for node in range(nodes)]
+        return await write_once(load, urls, limit_s)
+
+    async def settle(self, limit_s: float) -> None:
+        """Let the nodes and the disk finish what earlier requests left, which would else slow the next measurement."""
+        deadline_s = time.monotonic() + limit_s
+        while time.monotonic() < deadline_s:
+            before_s = cpu_s(self.pids())
+            await asyncio.sleep(IDLE_S)
+            if cpu_s(self.pids()) - before_s < IDLE_SHARE * IDLE_S:
+                break
+        await asyncio.to_thread(os.sync)
+
+
+class DynafsStore(Store):
+    """dynafs with default settings, and the code of one checkout."""
+
+    def __init__(self, name: str, folder: Path, source: Path = ROOT) -> None:
+        self.cluster, self.source = ProcessCluster(folder, has_s3=True), source
+        urls = [self.cluster.s3_url(node) for node in self.cluster.names]
+        super().__init__(name, folder, urls, Signer(KEY_ID, read_plan(folder).s3_secret))
+
+    async def start(self) -> None:
+        await self.cluster.start(source=self.source)
+        await s3_lines(self.folder, None)  # creates the access key
+
+    async def stop(self) -> None:
+        await self.cluster.stop()
+
+    def pids(self) -> list[int]:
+        return [process.pid for process in self.cluster.processes.values()]
+
+
+class PeerStore(Store):
+    """One of `results.PEERS`."""
+
+    def __init__(self, name: str, folder: Path) -> None:
+        self.cluster: minio_cluster.MinIO | garage_cluster.Garage
+        if name == "minio":
+            self.cluster, signer = minio_cluster.MinIO(folder), minio_cluster.SIGNER
+        else:
+            self.cluster = garage_cluster.Garage(folder, is_synced=name == "garage-fsync")
+            signer = garage_cluster.SIGNER
+        super().__init__(name, folder, self.cluster.urls, signer)
+
+    async def start(self) -> None:
+        self.cluster.start()
+
+    async def stop(self) -> None:
+        self.cluster.stop()
+
+    def pids(self) -> list[int]:
+        return list(self.cluster.processes().values())
+
+
+class Systems:
+    """The systems of a run. Every group of cases gets new clusters of them."""
+
+    def __init__(self, work: Path, sources: dict[str, Path], peers: Sequence[str]) -> None:
+        """sources: {name: checkout of dynafs}."""
+        self._work, self.sources, self.peers = work, sources, peers
+        #: The peers in their default configuration.
+        self.plain_peers = [peer for peer in peers if peer != "garage-fsync"]
+        self._made = 0
+
+    def dynafs(self, name: str) -> DynafsStore:
+        return DynafsStore(name, self._new_folder(), self.sources[name])
+
+    def peer(self, name: str) -> PeerStore:
+        return PeerStore(name, self._new_folder())
+
+    def any(self, name: str) -> Store:
+        return self.dynafs(name) if name in self.sources else self.peer(name)
+
+    def _new_folder(self) -> Path:
+        self._made += 1
+        return self._work / f"cluster{self._made}"
+
+
+AnyStore = TypeVar("AnyStore", bound=Store)
+
+
+@asynccontextmanager
+async def running(store: AnyStore) -> AsyncIterator[AnyStore]:
+    """Start a store, and wait until every node takes writes; at the end stop it and remove its files."""
+    try:
+        await store.start()
+        await _until_accepted(store.url("PUT", ""), None)
+        for node in range(len(store.urls)):
+            await _until_accepted(store.url("PUT", "/first", node), b"first")
+        yield store
+    finally:
+        await store.stop()
+        shutil.rmtree(store.folder, ignore_errors=True)
+
+
+async def _until_accepted(url: str, body: bytes | None) -> None:
+    deadline_s = time.monotonic() + READY_TIMEOUT_S
+    while True:
+        try:
+            await send("PUT", url, body)
+        except (CaseFailed, OSError) as error:
+            if "BucketAlreadyOwnedByYou" in str(error):
+                return
+            if time.monotonic() > deadline_s:
+                raise
+            await asyncio.sleep(0.2)
+        else:
+            return
+
+
+def stats_below(folder: Path) -> Iterator[os.stat_result]:
+    """Yield the status of all files and folders below one that a running node changes."""
+    for parent, folders, files in os.walk(folder):
+        for name in (*folders, *files):
+            with suppress(FileNotFoundError):
+                yield os.lstat(os.path.join(parent, name))
