@@ -50,6 +50,7 @@ from dynafs.gateway import Authorizer, FileGateway, MultipartGateway
 from dynafs.gateway.history import HistoryGateway
 from dynafs.gateway.planner import Planner
 from dynafs.healing.anti_entropy import AntiEntropy
+from dynafs.healing.bulk_refill import BulkRefill
 from dynafs.healing.compaction import Compactor
 from dynafs.healing.garbage_collection import GarbageCollector
 from dynafs.healing.handoff import Handoff
@@ -58,10 +59,13 @@ from dynafs.healing.record_walk import RecordWalk
 from dynafs.healing.refill import Refill
 from dynafs.healing.scrub import Scrubber
 from dynafs.healing.tombstones import TombstoneReaper
-from dynafs.healing.transfer import ChunkRestorer
+from dynafs.healing.transfer import Transfers
+from dynafs.healing.tree_comparison import TreeReader
 from dynafs.healing.zombies import ZombieSweep
+from dynafs.jobs.cluster_throttle import ClusterThrottle
 from dynafs.jobs.job import JobRegistry
 from dynafs.jobs.throttle import Throttle
+from dynafs.jobs.window import Window
 from dynafs.membership import Calls, DiskHistory, Gossip, Liveness, RingConsensus, RingRegister, SelfStatus
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.founding import Founding
@@ -149,7 +153,7 @@ class Services:
             self.register, self.record_service, self.chunk_service, self._rows, self._trees, self._hints,
             self._reference_service, self.committer, self.refill, self.reaper, self.rebalancer, self.surveyor,
             self.maintenance, self.activity, self.node_jobs, self.bucket_writes, self.audit, self.key_usage,
-            self.restart_checks, self._manifests, self.rollbacks.positions,
+            self.restart_checks, self._manifests, self.rollbacks.positions, self._cluster_throttle,
         ):  # fmt: skip
             service.register(self.dispatcher)
         self.register.observe(self.bucket_writes.on_ring_learned)
@@ -170,6 +174,8 @@ class Services:
         self.cluster = Cluster(calls, self.register, self.consensus, ground.membership)
         self.throttle = Throttle(clock.monotonic_s)
         self.jobs = JobRegistry(clock, self.throttle)
+        self._cluster_throttle = ClusterThrottle(self.cluster, self.throttle)
+        self.window = Window(self._cluster_throttle.share, settings.timeouts.request_s, settings.limits.peer_calls_max)
         self.fence = Fence(name, self.register, self.disk)
         hybrid = HybridClock(f"{name}-{self.disk.generation}", store.clock_ceiling())
         self.stamps = StampSource(hybrid, clock, store, settings.cluster.max_clock_skew_ms)
@@ -284,7 +290,6 @@ class Services:
             self._promised.free_later, healing.tombstone_grace_s,
         )  # fmt: skip
         self._rows = RowService(store, fence, self.settings.limits.listing_rows_max)
-        self._trees = TreeService(store, fence, self._promises)
         self._manifests = ManifestService(store, fence, self._hints)
         self._reference_service = ReferenceService(
             store, clock, fence, healing.reference_age_s,
@@ -295,25 +300,31 @@ class Services:
         founding = Founding(self.cluster, self.register, self.settings)
         zombies = ZombieSweep(self.cluster, store, self.disk, clock, healing.tombstone_grace_s)
         merge = partial(self._merge, origin=Origin.REFILL)
+        self._transfers = Transfers(self.cluster, store, self.chunks, self.window)
+        bulk = self._bulk_refill = BulkRefill(self.cluster, store, self.disk, self._transfers, merge, self.jobs)
+        self._trees = TreeService(store, fence, self._promises, bulk.is_fetching)
+        trees = TreeReader(None, self.cluster, store, self.window)
         self.refill = Refill(
-            self.cluster, store, self.disk, self.consensus, self.rollbacks.note_loss, zombies, merge, founding
+            self.cluster, trees, self.disk, self.consensus, self.rollbacks.note_loss, zombies, bulk, founding
         )
 
     def _compose_healing(self) -> None:
         """Create the background repair and cleaning jobs."""
         healing, clock, store, jobs = self.settings.healing, self.clock, self._store, self.jobs
-        self.handoff = Handoff(self.cluster, store, self._hints, clock, jobs, healing)
+        self.handoff = Handoff(self.cluster, store, self._hints, self.window, clock, jobs, healing)
         self.expiry = LeftoverKeeper(self.cluster, self.lister, self.files, self.committer, jobs, self.own_quorum)
         self.lifecycle = LifecycleKeeper(
             self.cluster, store, self.lister, self.buckets, self.bucket_settings, self.files, self.uploads,
             self.committer, jobs, self.own_quorum, self.versions,
         )  # fmt: skip
         self.reaper = TombstoneReaper(self.cluster, store, self.disk, self._promises, clock, healing.tombstone_grace_s)
-        restorer = ChunkRestorer(self.cluster, self.files, self.chunks)
-        self.anti_entropy = AntiEntropy(self.cluster, store, self.disk, self._merge, restorer, clock, jobs, healing)
+        transfers, is_refilling = self._transfers, self._bulk_refill.is_fetching
+        self.anti_entropy = AntiEntropy(
+            self.cluster, store, self.disk, self._merge, transfers, is_refilling, clock, jobs, healing
+        )
         self.histories = HistoryRepair(self.buckets, self.lister, self.records, self.committer, store, jobs)
         self.walker = RecordWalk(
-            self.cluster, store, self.handoff, self.reaper, self.files, restorer, clock, jobs, healing.walk_interval_s,
+            self.cluster, store, self.handoff, self.reaper, self.files, transfers, clock, jobs, healing.walk_interval_s,
             self.histories,
         )  # fmt: skip
         self.scrubber = Scrubber(store, self.chunks, jobs, healing.scrub_period_s)
@@ -327,7 +338,7 @@ class Services:
         self.explainer = Explainer(self.cluster, self.buckets, self.files, self.inspector)
         self.census = Census(self.cluster, self.files, clock, jobs)
         policies = self.policies = PolicySurvey(self.lister, self.buckets)
-        puller = PartitionPull(jobs, self.cluster, store, self._merge, self.chunks, self.files)
+        puller = PartitionPull(jobs, self.cluster, store, self._merge, self._transfers)
         promises = PromiseSettlement(self.cluster, store, self._promises, self._decider, self.buckets.quorum_of)
         self.rebalancer = Rebalancer(
             self.cluster, self.register, self.consensus, policies, puller, promises, jobs, self._ground.keys,

@@ -5,9 +5,10 @@ them. Finding out that nothing is missing must be cheap, however much is stored.
 
 Rule: at every interval, and soon after a peer comes up, a node compares the roots of the partitions that it shares with
 each other owner, then the branches and leaves under roots that differ, then the entries of those leaves, many leaves
-per request. Records are merged in both directions. A chunk that another owner lacks is sent by the first owner that
-has it, if a version still uses it. If a leaf differs but its entries are equal, the tree is wrong and its branch is
-recomputed. From time to time all branches are recomputed, and every record is compared with its tree.
+per request and several requests at a time. Records are merged in both directions. A chunk that another owner lacks is
+sent by the first owner that has it, if a version still uses it. A node that refills its disk is left alone meanwhile.
+If a leaf differs but its entries are equal, the tree is wrong and its branch is recomputed. From time to time all
+branches are recomputed, and every record is compared with its tree.
 
 Alternatives: exchanging every key (Swift's replicator; `record_walk` does it for references) is simpler, but its cost
 grows with the amount of stored data. Trees over key ranges need a pass over all data to be built; sums that every write
@@ -16,25 +17,29 @@ updates need none.
 Tested in the simulator: all owners must agree within a bounded time after every fault, before any read.
 """
 
+from collections.abc import Callable
+from functools import partial
+
 from dynafs.causality.stamp import hybrid_time
 from dynafs.config import HealingSettings
-from dynafs.errors import DynafsError
 from dynafs.healing.leaf_exchange import LeafExchange
-from dynafs.healing.transfer import RATE_BYTES_PER_S_MAX, ChunkRestorer, Merge
+from dynafs.healing.transfer import Merge, Transfers
 from dynafs.healing.tree_comparison import TreeReader
-from dynafs.jobs.job import Job, JobRegistry
+from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
 from dynafs.membership import DiskHistory
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
 from dynafs.ports import Clock, Store
 from dynafs.ring import BRANCH_LEAVES, LEAF_COUNT
-from dynafs.wire.messages import LEAVES_MAX, TREE_KINDS
+from dynafs.wire.messages import TREE_KINDS
 from dynafs.wire.records import record_digest
 
 log = get_logger()
 
 #: Records per page when trees are rebuilt.
 PAGE_RECORDS = 256
+#: While a node refills, runs follow each other within this many times `anti_entropy_after_return_s`.
+REFILL_DELAYS = 5
 
 
 class AntiEntropy:
@@ -46,19 +51,21 @@ class AntiEntropy:
         store: Store,
         disk: DiskHistory,
         merge: Merge,
-        restorer: ChunkRestorer,
+        transfers: Transfers,
+        is_refilling: Callable[[str], bool],
         clock: Clock,
         jobs: JobRegistry,
         settings: HealingSettings,
     ) -> None:
-        """merge: merges a peer's record into the local one."""
+        """merge: merges a peer's record into the local one. is_refilling: see `TreeService`."""
+        self._is_refilling = is_refilling
         self._cluster, self._store, self._disk, self._clock = cluster, store, disk, clock
         self._after_return_s = settings.anti_entropy_after_return_s
         self._rebuild_interval_s = settings.tree_rebuild_interval_s
         self._rebuild_due_s = clock.monotonic_s() + self._rebuild_interval_s
-        self.job = jobs.add("anti-entropy", self._run, settings.anti_entropy_interval_s, RATE_BYTES_PER_S_MAX)
-        self._trees = TreeReader(self.job, cluster, store)
-        self._exchange = LeafExchange(self.job, cluster, store, self._trees, merge, restorer)
+        self.job = jobs.add("anti-entropy", self._run, settings.anti_entropy_interval_s, UNLIMITED)
+        self._trees = TreeReader(self.job, cluster, store, transfers.window)
+        self._exchange = LeafExchange(self.job, cluster, store, self._trees, merge, transfers)
 
     def on_peer_up(self) -> None:
         """Run soon: the peer may have missed writes."""
@@ -73,28 +80,20 @@ class AntiEntropy:
             # After a lost disk this node refuses writes for a while. A delete that it misses keeps its chunks stored.
             job.run_soon(self._after_return_s)
         self._exchange.begin()
+        postpone = partial(job.run_soon, REFILL_DELAYS * self._after_return_s)
         for kind in TREE_KINDS:
-            differing: dict[int, list[str]] = {}
-            for node in self._cluster.others:
-                if self._cluster.is_up(node):
-                    for leaf in await self._differing(kind, node):
-                        differing.setdefault(leaf, []).append(node)
-            leaves = sorted(differing)
-            for start in range(0, len(leaves), LEAVES_MAX):
-                await job.step()
-                await self._exchange.repair(
-                    kind, {leaf: differing[leaf] for leaf in leaves[start : start + LEAVES_MAX]}
-                )
+            if self._is_refilling(kind):
+                postpone()
+                continue
+            differing = await self._trees.differing_at(kind, self._shared(), lambda _, error: job.note(error), postpone)
+            await self._trees.in_batches(kind, differing, self._exchange.repair)
 
-    async def _differing(self, kind: str, node: str) -> list[int]:
-        """Return the leaves that differ at a peer, in the partitions that both own."""
+    def _shared(self) -> dict[str, list[int]]:
+        """Return {peer that is up: partitions that both own}."""
         view, me = self._cluster.view, self._cluster.me
-        shared = [p for p in range(view.partition_count) if node in view.owners_of(p) and me in view.owners_of(p)]
-        try:
-            return await self._trees.differing(kind, node, shared)
-        except DynafsError as error:
-            self.job.note(error)
-            return []
+        owned = [one for one in range(view.partition_count) if me in view.owners_of(one)]
+        peers = [node for node in self._cluster.others if self._cluster.is_up(node)]
+        return {node: [one for one in owned if node in view.owners_of(one)] for node in peers}
 
     async def _rebuild(self, job: Job) -> None:
         """Recompute all branches; rewrite every record whose digest in the tree is wrong."""

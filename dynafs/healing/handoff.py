@@ -5,7 +5,7 @@ meantime there should be as many copies as the write asked for.
 
 Rule: for each owner that fails, the coordinator of a write also sends it to a fallback. The fallback stores the record
 or chunk and, in the same commit, a hint that names the owner. When the owner is up again, the fallback sends it
-everything in order, at a bounded pace. It removes a hint only after the owner's ack, which means fsynced and verified,
+everything, many at a time. It removes a hint only after the owner's ack, which means fsynced and verified,
 and its own copy when no hint for it is left. The index finds hints by their target, so they survive a restart. If a
 hint gets too old, or a fallback stores too much, the walk repairs the owner instead.
 
@@ -14,12 +14,16 @@ Records and chunks of other nodes that have no hint (left by a crash) get hints 
 Tested in the simulator: after every run no hint is left, and no copy is on a node that does not own it.
 """
 
+import asyncio
 from collections.abc import Iterable
+from functools import partial
 
 from dynafs.config import HealingSettings
 from dynafs.coordinator.copies import repair_chunk, send_copy
-from dynafs.errors import ChunkMissing, DynafsError, PeerRefused, PeerTimeout, PeerUnreachable, RingOutdated
-from dynafs.jobs.job import Job, JobRegistry
+from dynafs.errors import ChunkMissing, PeerRefused, PeerTimeout, PeerUnreachable, RingOutdated
+from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
+from dynafs.jobs.tasks import gather_bounded
+from dynafs.jobs.window import BATCHES_MAX, Move, Window
 from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
@@ -30,9 +34,6 @@ from dynafs.wire.messages import ConfirmReferences, StoreChunk, StoreRecord
 
 log = get_logger()
 
-#: Fastest sending to one owner.
-RATE_BYTES_PER_S_MAX = 64 << 20
-
 
 class Handoff:
     """Delivers one node's hints to their targets."""
@@ -42,57 +43,74 @@ class Handoff:
         cluster: Cluster,
         store: Store,
         hints: HintBook,
+        window: Window,
         clock: Clock,
         jobs: JobRegistry,
         settings: HealingSettings,
     ) -> None:
         self._cluster, self._store, self._hints, self._clock = cluster, store, hints, clock
-        self._age_ms = 1000 * settings.hint_age_s
-        self.job = jobs.add("handoff", self._hand_over, settings.handoff_interval_s, RATE_BYTES_PER_S_MAX)
+        self._window, self._age_ms = window, 1000 * settings.hint_age_s
+        self.job = jobs.add("handoff", self._hand_over, settings.handoff_interval_s, UNLIMITED)
 
     def on_peer_up(self) -> None:
         """Run now: the peer may have hints waiting."""
         self.job.run_soon()
 
     async def _hand_over(self, job: Job) -> None:
-        count = size_bytes = 0
-        for target in await self._store.hint_targets():
-            async for hint in self._hints.hints_for(target):
-                if not await self._process(job, hint):
-                    count, size_bytes = count + 1, size_bytes + hint.size_bytes
-        self._hints.recount(count, size_bytes)
+        targets, total_bytes = await self._store.hint_targets(), 0
+        for target in filter(self._cluster.is_up, targets):
+            async for page in self._hints.pages_for(target):
+                await job.step()
+                total_bytes += sum(hint.size_bytes for hint in page)
+        job.progress.begin("hints", total_bytes)
+        left = await gather_bounded((self._empty(job, one) for one in targets), min(len(targets), BATCHES_MAX))
+        self._hints.recount(sum(count for count, _ in left), sum(size_bytes for _, size_bytes in left))
 
-    async def _process(self, job: Job, hint: Hint) -> bool:
-        """Deliver a hint if its target is up, or drop it if it is too old; return whether it was removed."""
-        if hint.target not in self._cluster.owners(hint.chunk_id or file_hash(hint.key)):
-            return await self._readdress(hint)
-        is_up = self._cluster.is_up(hint.target)
-        await job.step(job.pace_s(hint.size_bytes, RATE_BYTES_PER_S_MAX) if is_up else 0.0)
-        is_old = not hint.is_counted and not 0 <= self._clock.wall_ms() - hint.since_ms <= self._age_ms
-        try:
-            if is_up and await self._send(hint):
-                job.status.mended += 1
-            elif not is_old:
-                return False
+    async def _empty(self, job: Job, target: str) -> tuple[int, int]:
+        """Process the hints for one node; return the number and size of those that are left."""
+        count = size_bytes = 0
+        async for page in self._hints.pages_for(target):
+            await job.admit(0)
+            left, is_up = dict.fromkeys(page), self._cluster.is_up(target)
+            due = [one for one in page if is_up or self._is_old(one) or not self._is_for_owner(one)]
+            sizes = [one.size_bytes if is_up else 0 for one in due]
+            moves = (
+                Move(partial(self._process, one, left), size, one.size_bytes, size)
+                for one, size in zip(due, sizes, strict=True)
+            )
+            await self._window.run(job, moves)
+            count, size_bytes = count + len(left), size_bytes + sum(one.size_bytes for one in left)
+        return count, size_bytes
+
+    def _is_old(self, hint: Hint) -> bool:
+        return not hint.is_counted and not 0 <= self._clock.wall_ms() - hint.since_ms <= self._age_ms
+
+    def _is_for_owner(self, hint: Hint) -> bool:
+        return hint.target in self._cluster.owners(hint.chunk_id or file_hash(hint.key))
+
+    async def _process(self, hint: Hint, left: dict[Hint, None]) -> int:
+        """Deliver a hint if its target is up, or drop it if it is too old, and remove it from `left`; return the bytes
+        delivered. Raises DynafsError."""
+        is_sent = False
+        if not self._is_for_owner(hint):
+            await self._readdress(hint)
+        else:
+            is_sent = self._cluster.is_up(hint.target) and await self._send(hint)
+            if not is_sent and not self._is_old(hint):
+                return 0
+            # At once, or it could be the hint of a newer write of the same record.
             await self._store.remove_hint(hint)
             await self._drop_copy(hint)
-        except DynafsError as error:
-            job.note(error)
-            return False
-        job.status.items += 1
-        return True
+            self.job.status.mended += is_sent
+            self.job.status.items += 1
+        del left[hint]
+        self._hints.note_removed()
+        return hint.size_bytes if is_sent else 0
 
-    async def _readdress(self, hint: Hint) -> bool:
-        """Replace a hint whose target is no longer an owner by hints for the new owners; return whether that was
-        done."""
-        owners = self._cluster.owners(hint.chunk_id or file_hash(hint.key))
-        try:
-            await self._add_hints(hint, owners)
-            await self._store.remove_hint(hint)
-        except DynafsError as error:
-            self.job.note(error)
-            return False
-        return True
+    async def _readdress(self, hint: Hint) -> None:
+        """Replace a hint whose target is no longer an owner by hints for the new owners."""
+        await self._add_hints(hint, self._cluster.owners(hint.chunk_id or file_hash(hint.key)))
+        await self._store.remove_hint(hint)
 
     async def _send(self, hint: Hint) -> bool:
         """Send a hint's record or chunk; return whether the hint is done: the target has it, or the local copy is
@@ -151,7 +169,11 @@ class Handoff:
     async def _add_hints(self, template: Hint, owners: Iterable[str]) -> None:
         if self._cluster.me in owners or self._hints.has_hint(template, owners):
             return
-        for node in owners:
-            hint = self._hints.admit(template._replace(target=node), is_stored=True)
-            await self._hints.track(hint, self._store.put_hint(hint))
+        writes = []
+        try:
+            for node in owners:
+                hint = self._hints.admit(template._replace(target=node), is_stored=True)
+                writes.append(self._hints.track(hint, self._store.put_hint(hint)))
+        finally:
+            await asyncio.gather(*writes)
         self.job.run_soon()

@@ -5,9 +5,9 @@ tombstone may be removed, or whether a record is stored on a node that does not 
 
 Rule: a node walks its records in key order, a page at a time. It creates hints for records that other nodes own and
 proposes old tombstones for removal. For files of which it is the first owner that is up, it confirms the references at
-the owners of their chunks, and sends a verified copy to owners that lack one. It works sequentially and holds at most
-one chunk in memory, so it is slow and does not disturb clients. Its position and the end of the last walk are durable,
-so restarts neither repeat a walk nor postpone the next one. It also finishes the notes of versioned files.
+the owners of their chunks, and sends a verified copy to owners that lack one. It works on many files of a page at once,
+so that they share round trips and syncs. Its position and the end of the last walk are durable, so restarts neither
+repeat a walk nor postpone the next one. It also finishes the notes of versioned files.
 
 Alternatives: references could have a hash tree of their own. But what matters is that a reference was confirmed
 recently, and a tree would not show that.
@@ -16,6 +16,7 @@ Tested in the simulator: all owners must agree within a bounded time after every
 """
 
 from collections.abc import Awaitable, Sequence
+from functools import partial
 
 import msgspec
 
@@ -27,8 +28,10 @@ from dynafs.files.name import file_key
 from dynafs.healing.handoff import Handoff
 from dynafs.healing.histories import HistoryRepair
 from dynafs.healing.tombstones import TombstoneReaper
-from dynafs.healing.transfer import RATE_BYTES_PER_S_MAX, ChunkRestorer, MissingCopy
-from dynafs.jobs.job import Job, JobRegistry
+from dynafs.healing.transfer import MissingCopy, Transfers
+from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
+from dynafs.jobs.tasks import gather_bounded
+from dynafs.jobs.window import Move
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Clock, Store
 from dynafs.ring import file_hash
@@ -38,6 +41,8 @@ from dynafs.wire.messages.replies import states_of
 
 #: Records per page.
 PAGE_RECORDS = 128
+#: Files repaired at the same time. Each may hold a page of its manifest.
+FILES_AT_ONCE = 64
 PROGRESS_FACT = "walk_progress"
 
 
@@ -60,7 +65,7 @@ class RecordWalk:
         handoff: Handoff,
         reaper: TombstoneReaper,
         files: FileReader,
-        restorer: ChunkRestorer,
+        transfers: Transfers,
         clock: Clock,
         jobs: JobRegistry,
         interval_s: float,
@@ -68,9 +73,9 @@ class RecordWalk:
     ) -> None:
         self._cluster, self._store = cluster, store
         self._handoff, self._reaper, self._histories = handoff, reaper, histories
-        self._files, self._restorer = files, restorer
+        self._files, self._transfers, self._window = files, transfers, transfers.window
         self._clock, self._interval_s = clock, interval_s
-        self.job = jobs.add("walk", self._walk, interval_s, RATE_BYTES_PER_S_MAX)
+        self.job = jobs.add("walk", self._walk, interval_s, UNLIMITED)
 
     def resume(self, delay_s: float) -> None:
         """Schedule the first walk after a restart. delay_s: time for peers to connect, if a walk is due already."""
@@ -95,12 +100,10 @@ class RecordWalk:
             for key, _ in page.rows:
                 (keys if self._cluster.me in self._cluster.owners(file_hash(key)) else strays).append(key)
             await job.step()
-            for key in strays:
-                await self._try(self._handoff.hint_record(key))
+            hints = (self._try(self._handoff.hint_record(key)) for key in strays)
+            await gather_bounded(hints, min(len(strays), FILES_AT_ONCE))
             await self._try(self._reaper.reap(keys))
-            for key in keys:
-                await job.step()
-                await self._repair_file(key)
+            await gather_bounded(map(self._repair_file, keys), min(len(keys), FILES_AT_ONCE))
             job.status.items += len(keys)
             after = page.after
             progress = _Progress(finished_ms=self._clock.wall_ms()) if after is None else _Progress(after, ring_version)
@@ -126,11 +129,19 @@ class RecordWalk:
 
     async def _repair_copies(self, key: bytes, version: Version, ids: Sequence[bytes]) -> None:
         """Confirm the version's references at the owners of its chunks, and send copies to owners that lack one."""
-        for node, some in by_owner(self._cluster, ids):
-            if self._cluster.is_up(node):
-                answer = await self._cluster.call(node, ConfirmReferences(b"".join(some), version.upload_id, key))
-                for chunk_id, state in zip(some, states_of(answer.message, len(some)), strict=True):
-                    if state != "present":
-                        lack = MissingCopy(node, chunk_id, version.upload_id, key)
-                        size_bytes = version.manifest.chunk_size_bytes if version.manifest else 0
-                        await self._restorer.restore(self.job, lack, size_bytes)
+        lacks: list[MissingCopy] = []
+
+        async def confirm(node: str, some: Sequence[bytes]) -> int:
+            answer = await self._cluster.call(node, ConfirmReferences(b"".join(some), version.upload_id, key))
+            states = zip(some, states_of(answer.message, len(some)), strict=True)
+            lacks.extend(MissingCopy(node, one, version.upload_id, key) for one, state in states if state != "present")
+            return 0
+
+        owners = [(node, some) for node, some in by_owner(self._cluster, ids) if self._cluster.is_up(node)]
+        await self._window.run(self.job, (Move(partial(confirm, *one)) for one in owners))
+        size_bytes = version.manifest.chunk_size_bytes if version.manifest else 0
+        sends = (
+            Move(partial(self._transfers.send_chunk, self.job, one), min(size_bytes, version.size_bytes))
+            for one in lacks
+        )
+        await self._window.run(self.job, sends)

@@ -10,6 +10,9 @@ for this node, the disk was lost, and the node first waits until every operation
 earlier generation is over. If no peer has one, the cluster is new, and `membership.founding` decides whether the node
 waits for members that have not started yet.
 
+After a loss, `bulk_refill` fetches most records during that wait, so the node then pulls only the leaves in which the
+tree of a peer differs from its own.
+
 A disk that has gone back in time is refilled like a lost one. It keeps its records, which may be the last copies,
 except for those of files that were deleted since (`zombies`).
 
@@ -23,10 +26,10 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 
-import msgspec
-
 from dynafs.errors import DynafsError, ReplicaIncomplete, failure_code
-from dynafs.healing.transfer import Merge, merge_pulled
+from dynafs.healing.bulk_refill import BulkRefill
+from dynafs.healing.record_stream import leaf_bits
+from dynafs.healing.tree_comparison import TreeReader
 from dynafs.healing.zombies import ZombieSweep
 from dynafs.membership import DiskHistory, RingConsensus
 from dynafs.membership.cluster import Cluster
@@ -35,18 +38,13 @@ from dynafs.membership.founding import Founding
 from dynafs.observe.events import get_logger
 from dynafs.observe.supervision import supervised
 from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer, Store
-from dynafs.ring import file_hash
 from dynafs.wire.messages import PulledRecords, PullRecords
-from dynafs.wire.messages.bulk import reply_rows
 
 log = get_logger()
 
 #: Pause between checks for peers that came up, and the longest pause after a failed pull.
 LOOK_S = 0.05
 RETRY_S_MAX = 2.0
-#: Records per request.
-PAGE_RECORDS = 256
 
 
 class Refill:
@@ -55,16 +53,16 @@ class Refill:
     def __init__(
         self,
         cluster: Cluster,
-        store: Store,
+        trees: TreeReader,
         disk: DiskHistory,
         consensus: RingConsensus,
         note_loss: Callable[[str], None],
         zombies: ZombieSweep,
-        merge: Merge,
+        bulk: BulkRefill,
         founding: Founding,
     ) -> None:
-        """note_loss: called with the evidence of a lost disk. merge: merges a peer's record into the local one."""
-        self._cluster, self._store, self._disk, self._consensus, self._merge = cluster, store, disk, consensus, merge
+        """note_loss: called with the evidence of a lost disk."""
+        self._cluster, self._trees, self._disk, self._consensus, self._bulk = cluster, trees, disk, consensus, bulk
         self._note_loss, self._zombies, self._founding = note_loss, zombies, founding
         disk.observe(self._restart)
         self._founds_alone = disk.is_blank and not cluster.others and not founding.has_unknown_peers
@@ -76,7 +74,7 @@ class Refill:
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that refill their disks."""
-        dispatcher.register(PullRecords, lambda peer, request, _body: self.serve(peer, request))
+        dispatcher.register(PullRecords, lambda peer, request, _body: self._bulk.records.serve(peer, request))
 
     def start(self) -> None:
         """Refill in the background if needed. From then on, exchange generations with peers that do not have ours
@@ -123,6 +121,8 @@ class Refill:
         if self._disk.is_lost:
             # Every operation that may have counted a reply from before the loss ends in this time.
             await asyncio.sleep(DECIDED_DEADLINES * self._cluster.timeout_s)
+            while self._bulk.is_fetching("records"):  # noqa: ASYNC110  also ends when the job is paused
+                await asyncio.sleep(LOOK_S)
         while not await self._try(self._prepare()):  # noqa: ASYNC110  retries
             await asyncio.sleep(RETRY_S_MAX / 2)
         pause_s = LOOK_S
@@ -169,22 +169,15 @@ class Refill:
         await self._disk.complete()
 
     async def _pull(self, node: str) -> None:
-        after: bytes | None = b""
-        while after is not None:
-            request = PullRecords(after, PAGE_RECORDS, self._disk.generation)
-            answer = await self._cluster.call(node, request, is_bulk=True)
-            reply = answer.message
-            await self._note_generations(node, reply)
-            self._answered[node] = None
-            rows = reply_rows(answer.body, "key and record")
-            await asyncio.gather(*(merge_pulled(self._merge, node, key, data) for key, data in rows))
-            after = reply.after
+        leaves = b""
+        if self._disk.is_lost:
+            # All partitions: the peer decides which ones this node owns, and may hold records for other owners.
+            everything = range(self._cluster.view.partition_count)
+            leaves = leaf_bits(await self._trees.differing("records", node, everything))
+        await self._bulk.records.copy(node, leaves, on_reply=self._on_reply)
+        # This commit also makes the records durable that the trees have shown before their sync.
         await self._disk.note_pulled(node)
 
-    async def serve(self, peer: str, request: PullRecords) -> Answer[PulledRecords]:
-        """Return the next records of the partitions that the peer owns."""
-        knows_other = await self._disk.note_generation(peer, request.generation)
-        page = await self._store.scan_records(request.after, min(request.limit, PAGE_RECORDS))
-        rows = [(key, data) for key, data in page.rows if peer in self._cluster.owners(file_hash(key))]
-        reply = PulledRecords(page.after, knows_other, self._disk.generation)
-        return Answer(reply, msgspec.msgpack.encode(rows))
+    async def _on_reply(self, node: str, reply: PulledRecords) -> None:
+        await self._note_generations(node, reply)
+        self._answered[node] = None

@@ -1,26 +1,27 @@
 """Transfers between owners: verified copies of chunks, their references, and records."""
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterable
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from contextlib import suppress
 from typing import NamedTuple
 
-from dynafs.contents.files import FileReader
-from dynafs.coordinator.chunks import ReplicatedChunks
+from dynafs.coordinator.chunks import ChunkBytes, ReplicatedChunks
 from dynafs.coordinator.copies import repair_chunk
-from dynafs.errors import RemoteProtocolError, RequestInvalid
+from dynafs.errors import DynafsError, RemoteProtocolError, RequestInvalid, StoreError
 from dynafs.files.manifest import CHUNK_ID_SIZE_BYTES
+from dynafs.files.policy import CHUNK_SIZE_BYTES_MAX
 from dynafs.jobs.job import Job
+from dynafs.jobs.window import Window
 from dynafs.membership.cluster import Cluster
+from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.ports import Reference, Store
+from dynafs.replica.references import REFERENCES_MAX
 from dynafs.ring.names import excerpt
-from dynafs.wire.messages import FindReferences, ReadRecord, StoreChunk
+from dynafs.wire.messages import FindReferences, ReadChunk, ReadRecord, StoreChunk
 from dynafs.wire.messages.bulk import reply_rows
 
 log = get_logger()
-
-#: Fastest sending.
-RATE_BYTES_PER_S_MAX = 64 << 20
 
 #: Merges a record that another owner stores into the local one; the future resolves when the result is durable.
 Merge = Callable[[bytes, bytes], "asyncio.Future[None]"]
@@ -35,38 +36,89 @@ class MissingCopy(NamedTuple):
     key: bytes
 
 
-class ChunkRestorer:
-    """Sends chunks to other nodes, one at a time, within the memory budget of downloads and the pace of a job."""
+class OfferedChunk(NamedTuple):
+    """A chunk at another node. references: the first page of them. size_bytes: 0 if the node does not tell."""
 
-    def __init__(self, cluster: Cluster, files: FileReader, chunks: ReplicatedChunks) -> None:
-        self._cluster, self._files, self._chunks = cluster, files, chunks
+    references: list[Reference]
+    has_more: bool
+    size_bytes: int
 
-    async def restore(self, job: Job, lack: MissingCopy, size_bytes: int) -> None:
-        """Send one chunk of about this size, verified. Raises DynafsError if no good copy is found or the node rejects
+    @property
+    def memory_bytes(self) -> int:
+        """What fetching it may need."""
+        return self.size_bytes or CHUNK_SIZE_BYTES_MAX
+
+
+class Transfers:
+    """Copies single chunks between this node and others. window: in which all transfers of the node run."""
+
+    def __init__(self, cluster: Cluster, store: Store, chunks: ReplicatedChunks, window: Window) -> None:
+        self._cluster, self._store, self._chunks, self.window = cluster, store, chunks, window
+
+    async def send_chunk(self, job: Job, lack: MissingCopy) -> int:
+        """Send a verified chunk; return its size. Raises DynafsError if no good copy is found or the node rejects
         it."""
-        # Before the budget is taken: a paused job waits here, and must not hold memory that clients need.
-        await job.step(job.pace_s(size_bytes, RATE_BYTES_PER_S_MAX))
-        with await self._files.take(size_bytes):
-            body = await self._chunks.read_without_repair(lack.chunk_id)
-            request = StoreChunk(lack.chunk_id, lack.upload_id, lack.key)
-            await repair_chunk(self._cluster, lack.node, request, body)
+        body = await self._good_copy(lack.chunk_id)
+        await repair_chunk(self._cluster, lack.node, StoreChunk(lack.chunk_id, lack.upload_id, lack.key), body)
         job.status.mended += 1
+        return len(body)
+
+    async def _good_copy(self, chunk_id: bytes) -> ChunkBytes:
+        with suppress(StoreError):
+            return await self._store.read_chunk(chunk_id)
+        return await self._chunks.read_without_repair(chunk_id)
+
+    async def fetch_chunk(self, job: Job, node: str, offered: OfferedChunk) -> int:
+        """Copy a chunk and all its references from a node; when they are durable, return the bytes fetched. Raises
+        DynafsError."""
+        first, size_bytes = offered.references[0], 0
+        if self._store.chunk_state(first.chunk_id) != "present":
+            size_bytes = await self._fetch_body(node, first)
+            job.status.mended += 1
+            metrics.chunks_repaired.inc()
+        await add_references(self._store, offered.references)
+        if offered.has_more:
+            async for page in _later_references(self._cluster, node, offered.references[-1]):
+                await add_references(self._store, page)
+        return size_bytes
+
+    async def _fetch_body(self, node: str, first: Reference) -> int:
+        # A full disk would refuse every chunk only after it has crossed the network.
+        self._store.check_room()
+        try:
+            body = (await self._cluster.call(node, ReadChunk(first.chunk_id), is_bulk=True)).body
+        except DynafsError:
+            # The source's copy is corrupt or gone; take a good one from any other owner.
+            body = await self._chunks.read_without_repair(first.chunk_id)
+        await self._store.put_chunk(first.chunk_id, first.upload_id, first.key, body)
+        return len(body)
 
 
-async def read_references(cluster: Cluster, node: str, chunk_id: bytes) -> AsyncIterator[list[Reference]]:
-    """Yield a node's references to a chunk, page by page. Their times tell only whether they are released. Raises
-    DynafsError."""
-    after, has_more = b"", True
-    while has_more:
-        answer = await cluster.call(node, FindReferences(chunk_id, after))
-        page = [
-            Reference(chunk_id, row[CHUNK_ID_SIZE_BYTES:], key, 0 if number in answer.message.released else 1)
-            for number, (row, key) in enumerate(reply_rows(answer.body, "reference and key"))
-        ]
-        if not page:
+async def offered_chunks(
+    cluster: Cluster, node: str, chunk_ids: Sequence[bytes], after: bytes = b""
+) -> dict[bytes, OfferedChunk]:
+    """Return those of a page of chunks to which a node has references, after an upload id. The times of the references
+    tell only whether they are released. Raises DynafsError."""
+    answer = await cluster.call(node, FindReferences(b"".join(chunk_ids), after))
+    reply, released = answer.message, set(answer.message.released)
+    pages: dict[bytes, list[Reference]] = {}
+    for number, (row, key) in enumerate(reply_rows(answer.body, "reference and key")):
+        chunk_id, upload_id = row[:CHUNK_ID_SIZE_BYTES], row[CHUNK_ID_SIZE_BYTES:]
+        pages.setdefault(chunk_id, []).append(Reference(chunk_id, upload_id, key, 0 if number in released else 1))
+    sizes = dict(zip(chunk_ids, reply.sizes_bytes, strict=False))
+    return {
+        one: OfferedChunk(pages[one], reply.has_more and len(pages[one]) >= REFERENCES_MAX, sizes.get(one, 0))
+        for one in chunk_ids
+        if one in pages
+    }
+
+
+async def _later_references(cluster: Cluster, node: str, last: Reference) -> AsyncIterator[list[Reference]]:
+    while offered := (await offered_chunks(cluster, node, [last.chunk_id], last.upload_id)).get(last.chunk_id):
+        yield offered.references
+        if not offered.has_more:
             return
-        yield page
-        after, has_more = page[-1].upload_id, answer.message.has_more
+        last = offered.references[-1]
 
 
 async def add_references(store: Store, references: Iterable[Reference]) -> None:
@@ -80,19 +132,21 @@ async def add_references(store: Store, references: Iterable[Reference]) -> None:
     await asyncio.gather(*writes)
 
 
-async def pull_record(cluster: Cluster, merge: Merge, node: str, key: bytes) -> None:
-    """Read a record from another node and merge it into the local one. Raises DynafsError."""
-    answer = await cluster.call(node, ReadRecord(key, whole=True))
-    if answer.body:
-        await merge_pulled(merge, node, key, bytes(answer.body))
+async def pull_record(cluster: Cluster, merge: Merge, node: str, key: bytes) -> bytes:
+    """Read a record from another node, merge it into the local one, and return it. Raises DynafsError."""
+    data = bytes((await cluster.call(node, ReadRecord(key, whole=True), is_bulk=True)).body)
+    if data and (stored := merge_pulled(merge, node, key, data)) is not None:
+        await stored
+    return data
 
 
-async def merge_pulled(merge: Merge, node: str, key: bytes, data: bytes) -> None:
-    """Merge a record that another node returned. Raises DynafsError.
+def merge_pulled(merge: Merge, node: str, key: bytes, data: bytes) -> "asyncio.Future[None] | None":
+    """Merge a record that another node returned; the future resolves when it is durable. Raises DynafsError.
 
     One that is damaged, or that no node may store, is logged and left out: it would stop all that come after it.
     """
     try:
-        await merge(key, data)
+        return merge(key, data)
     except (RequestInvalid, RemoteProtocolError) as error:
         log.warning("record.refused", peer=node, key=excerpt(key.decode(errors="replace")), reason=error.message)
+        return None

@@ -1,21 +1,40 @@
 """Tree comparison: finds the leaves that differ at another node, and reads the entries of leaves."""
 
-from collections.abc import Mapping, Sequence
+import asyncio
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from itertools import chain
 
 import msgspec
 
+from dynafs.errors import DynafsError
 from dynafs.jobs.job import Job
+from dynafs.jobs.tasks import gather_bounded
+from dynafs.jobs.window import BATCHES_MAX, Window
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Store
 from dynafs.ring import BRANCH_LEAVES, file_hash, leaf_of, leaves_per_partition
-from dynafs.wire.messages import CompareTrees, ReadLeaves
+from dynafs.wire.messages import LEAVES_MAX, CompareTrees, ReadLeaves
 from dynafs.wire.messages.bulk import ROWS_MAX, reply_rows
 
 #: Ranges of leaves per comparison.
 PAGE_RANGES = ROWS_MAX
+#: Room in the window for a page of sums or entries.
+LISTING_BYTES = 512 << 10
 
 #: {item: digest}
 Rows = dict[bytes, bytes]
+#: Called with a peer that has not answered, and the reason.
+OnError = Callable[[str, DynafsError], None]
+
+
+@dataclass(slots=True)
+class Leaf:
+    """The entries of a leaf, here and at each peer that differs and has answered."""
+
+    own: Rows
+    theirs: dict[str, Rows] = field(default_factory=dict)
 
 
 def place_of(kind: str, item: bytes) -> bytes:
@@ -26,51 +45,124 @@ def place_of(kind: str, item: bytes) -> bytes:
 class TreeReader:
     """Compares this node's trees with those of its peers, for a job."""
 
-    def __init__(self, job: Job, cluster: Cluster, store: Store) -> None:
-        self._job, self._cluster, self._store = job, cluster, store
+    def __init__(self, job: Job | None, cluster: Cluster, store: Store, window: Window, ring_version: int = 0) -> None:
+        """job: None if no operator may pause the work. ring_version: the oldest that peers must have, 0 for any."""
+        self._job, self._cluster, self._store, self._window = job, cluster, store, window
+        self._ring_version = ring_version
 
-    async def differing(self, kind: str, node: str, partitions: Sequence[int], *, ring_version: int = 0) -> list[int]:
+    async def differing_at(
+        self,
+        kind: str,
+        peers: Mapping[str, Sequence[int]],
+        on_error: OnError,
+        on_refilling: Callable[[], None] | None = None,
+    ) -> dict[int, list[str]]:
+        """Compare {peer: partitions}; return {leaf: peers where it differs}."""
+
+        async def compare(node: str) -> list[int]:
+            try:
+                return await self.differing(kind, node, peers[node], on_refilling)
+            except DynafsError as error:
+                on_error(node, error)
+                return []
+
+        differing: dict[int, list[str]] = {}
+        for node, leaves in zip(peers, await gather_bounded(map(compare, peers), BATCHES_MAX), strict=True):
+            for leaf in leaves:
+                differing.setdefault(leaf, []).append(node)
+        return differing
+
+    async def differing(
+        self, kind: str, node: str, partitions: Sequence[int], on_refilling: Callable[[], None] | None = None
+    ) -> list[int]:
         """Return the leaves of these partitions that differ at a peer, ascending. Raises DynafsError.
 
-        ring_version: the oldest version of the ring that the peer must have, 0 for any.
+        on_refilling: if given, a peer that refills this kind of tree has no leaves that differ, and this is called.
         """
         span = leaves_per_partition(self._cluster.view.partition_count)
-        firsts = [partition * span for partition in partitions]
-        firsts = await self._differing(kind, node, firsts, span, ring_version)
+        firsts = await self._differing(kind, node, [one * span for one in partitions], span, on_refilling)
         for finer in (BRANCH_LEAVES, 1):
-            if finer < span:
+            if finer < span and firsts:
                 inner = [leaf for first in firsts for leaf in range(first, first + span, finer)]
-                firsts, span = await self._differing(kind, node, inner, finer, ring_version), finer
+                firsts, span = await self._differing(kind, node, inner, finer, on_refilling), finer
         return firsts
 
-    async def _differing(self, kind: str, node: str, firsts: Sequence[int], span: int, ring_version: int) -> list[int]:
-        found: list[int] = []
-        for start in range(0, len(firsts), PAGE_RANGES):
-            some = firsts[start : start + PAGE_RANGES]
-            await self._job.step()
+    async def _differing(
+        self, kind: str, node: str, firsts: Sequence[int], span: int, on_refilling: Callable[[], None] | None
+    ) -> list[int]:
+        async def compare(some: Sequence[int]) -> list[int]:
             sums = await self._store.tree_sums(kind, some, span)
             rows = [(first.to_bytes(2, "big"), total) for first, total in zip(some, sums, strict=True)]
-            request = CompareTrees(kind, span, ring_version)
-            answer = await self._cluster.call(node, request, msgspec.msgpack.encode(rows), is_bulk=True)
-            found += [some[row] for row in answer.message.rows if 0 <= row < len(some)]
-            self._job.status.items += len(some)
-        return found
+            request = CompareTrees(kind, span, self._ring_version)
+            reply = (await self._cluster.call(node, request, msgspec.msgpack.encode(rows), is_bulk=True)).message
+            if self._job is not None:
+                self._job.status.items += len(some)
+            if reply.is_refilling and on_refilling is not None:
+                on_refilling()
+                return []
+            return [some[row] for row in reply.rows if 0 <= row < len(some)]
 
-    async def read(self, kind: str, node: str, leaves: Sequence[int], *, ring_version: int = 0) -> dict[int, Rows]:
+        pages = [firsts[start : start + PAGE_RANGES] for start in range(0, len(firsts), PAGE_RANGES)]
+        calls = (self._window.call(self._job, partial(compare, some), LISTING_BYTES) for some in pages)
+        return list(chain.from_iterable(await gather_bounded(calls, min(len(pages), BATCHES_MAX))))
+
+    async def in_batches(
+        self,
+        kind: str,
+        differing: Mapping[int, Sequence[str]],
+        work: Callable[[str, Mapping[int, Sequence[str]]], Awaitable[None]],
+    ) -> None:
+        """Work on differing leaves, LEAVES_MAX in each batch. The work advances the job's progress by one per leaf."""
+        leaves = sorted(differing)
+        if self._job is not None:
+            self._job.progress.begin(kind, len(leaves))
+        starts = range(0, len(leaves), LEAVES_MAX)
+        batches = ({leaf: differing[leaf] for leaf in leaves[start : start + LEAVES_MAX]} for start in starts)
+        await gather_bounded((work(kind, batch) for batch in batches), min(len(starts), BATCHES_MAX))
+
+    async def read_all(self, kind: str, differing: Mapping[int, Sequence[str]], on_error: OnError) -> dict[int, Leaf]:
+        """Return the entries of {leaf: peers}, at most LEAVES_MAX leaves. Raises StoreError."""
+        own = await self.read(kind, self._cluster.me, sorted(differing))
+        leaves = {number: Leaf(rows) for number, rows in own.items()}
+        numbers_of: dict[str, list[int]] = {}
+        for number in leaves:
+            for node in differing[number]:
+                numbers_of.setdefault(node, []).append(number)
+
+        async def read_peer(node: str) -> dict[int, Rows]:
+            try:
+                return await self.read(kind, node, numbers_of[node])
+            except DynafsError as error:
+                on_error(node, error)
+                return {}
+
+        for node, found in zip(numbers_of, await asyncio.gather(*map(read_peer, numbers_of)), strict=True):
+            for number, rows in found.items():
+                leaves[number].theirs[node] = rows
+        return leaves
+
+    async def read(self, kind: str, node: str, leaves: Sequence[int]) -> dict[int, Rows]:
         """Return {leaf: its entries} for ascending leaves, at a peer or here. Raises DynafsError."""
         found: dict[int, Rows] = {leaf: {} for leaf in leaves}
         after, is_end = b"", False
         while not is_end:
-            if node == self._cluster.me:
-                page = await self._store.scan_leaves(kind, leaves, after, ROWS_MAX)
-                is_end = len(page) < ROWS_MAX
-            else:
-                request = ReadLeaves(kind, tuple(leaves), after, ring_version)
-                answer = await self._cluster.call(node, request, is_bulk=True)
-                page = reply_rows(answer.body, "item and digest")
-                is_end = answer.message.is_end or not page
+            read = partial(self._read_page, kind, node, leaves, after)
+            page, is_end = await self._window.call(self._job, read, LISTING_BYTES)
             leaves, after = _sort_into(found, kind, page)
         return found
+
+    async def _read_page(
+        self, kind: str, node: str, leaves: Sequence[int], after: bytes
+    ) -> tuple[list[tuple[bytes, bytes]], bool]:
+        """Return entries of leaves, and whether they are the last."""
+        if node == self._cluster.me:
+            page = await self._store.scan_leaves(kind, leaves, after, ROWS_MAX)
+            return page, len(page) < ROWS_MAX
+        answer = await self._cluster.call(
+            node, ReadLeaves(kind, tuple(leaves), after, self._ring_version), is_bulk=True
+        )
+        page = reply_rows(answer.body, "item and digest")
+        return page, answer.message.is_end or not page
 
 
 def _sort_into(found: Mapping[int, Rows], kind: str, page: Sequence[tuple[bytes, bytes]]) -> tuple[list[int], bytes]:

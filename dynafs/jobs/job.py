@@ -8,10 +8,12 @@ from functools import partial
 
 from dynafs.api.operating.jobs import JobStatus
 from dynafs.errors import DynafsError
+from dynafs.jobs.progress import Progress
 from dynafs.jobs.throttle import Throttle
 from dynafs.observe import metrics
 from dynafs.observe.supervision import described, log_bug, outcome_of, supervised
 from dynafs.ports import Clock
+from dynafs.ring.names import BYTES_PER_S_MAX
 
 #: Jittered pause after a run that ended in a bug. It doubles with each such run in a row, up to the maximum.
 FAILED_PAUSE_S_MIN, FAILED_PAUSE_S_MAX = 1.0, 300.0
@@ -21,6 +23,10 @@ RATE_WINDOW_S = 2.0
 STEP_PAUSE_S_MAX = 2.0
 #: Smallest share of its normal pace for a run that was requested explicitly.
 REQUESTED_SHARE_MIN = 0.5
+#: The own limit of a job that only clients and operators slow down.
+UNLIMITED = BYTES_PER_S_MAX
+#: Time by which transfers may catch up with their limit, because timers are coarser than one small move.
+BURST_S = 0.05
 
 
 class Job:
@@ -62,6 +68,9 @@ class Job:
         self._bugs, self._bug, self._rest_state = 0, "", "idle"
         #: whether the current run has recorded an error
         self._has_error = False
+        #: time at which the bytes admitted so far are within the limit
+        self._admitted_s = -math.inf
+        self.progress = Progress(status, clock.monotonic_s)
 
     def start(self) -> None:
         """Start the job's schedule."""
@@ -109,6 +118,32 @@ class Job:
         self._measure_rate(size_bytes)
         return size_bytes / self.status.bytes_per_s_max
 
+    async def admit(self, size_bytes: int) -> None:
+        """Wait until this many bytes more are within the limit, and for as long as the job is paused. Unlike `step`,
+        it serves several tasks at once."""
+        await self._pause(self._charge(size_bytes))
+
+    def count_moved(self, size_bytes: int, admitted_bytes: int = 0) -> None:
+        """Count bytes that were moved. Those that were not admitted before delay the next ones."""
+        self._charge(max(size_bytes - admitted_bytes, 0))
+        self._measure_rate(size_bytes)
+        # The window has paused for clients already.
+        self._stepped_s = self._clock.monotonic_s()
+
+    def _charge(self, size_bytes: int) -> float:
+        """Return how long it takes until these bytes are within the limit."""
+        if self._limit_bytes_per_s is None:
+            return 0.0
+        now_s = self._clock.monotonic_s()
+        self._admitted_s = max(self._admitted_s, now_s - BURST_S) + size_bytes / self._limit_bytes_per_s
+        return self._admitted_s - now_s
+
+    def use_share(self, share: float) -> float:
+        """Return the share of its pace that this run gets of what a throttle allows, and show it."""
+        share = max(share, REQUESTED_SHARE_MIN if self.is_requested else 0.0)
+        self.status.share = round(share, 3)
+        return share
+
     def _measure_rate(self, size_bytes: int) -> None:
         now_s = self._clock.monotonic_s()
         self._moved_bytes += size_bytes
@@ -122,6 +157,7 @@ class Job:
             self._own_bytes_per_s = self.status.bytes_per_s_max
         self._limit_bytes_per_s = bytes_per_s
         self.status.bytes_per_s_max = bytes_per_s or self._own_bytes_per_s
+        self._admitted_s = -math.inf
         self._relimited.set()
 
     def note(self, error: DynafsError) -> None:
@@ -132,10 +168,12 @@ class Job:
         """End a step: wait for `pause_s`, longer while client requests are slow, and for as long as the job is
         paused."""
         if self._throttle is not None:
-            share = max(self._throttle.share(), REQUESTED_SHARE_MIN if self.is_requested else 0.0)
+            share = self.use_share(self._throttle.share())
             worked_s = max(self._clock.monotonic_s() - self._stepped_s, 0.0)
             pause_s = min((pause_s + worked_s) / share - worked_s, max(pause_s, STEP_PAUSE_S_MAX))
-            self.status.share = round(share, 3)
+        await self._pause(pause_s)
+
+    async def _pause(self, pause_s: float) -> None:
         if pause_s > 0:
             self._relimited.clear()
             with suppress(TimeoutError):
@@ -171,6 +209,7 @@ class Job:
         self._stepped_s = self._moved_since_s = self._clock.monotonic_s()
         self._moved_bytes, self._has_error = 0, False
         error = await outcome_of(partial(self._work, self))
+        self.progress.end()
         if error is not None:
             self.status.failures += 1
             code = error.code if isinstance(error, DynafsError) else "internal_error"

@@ -78,6 +78,14 @@ class Throttle:
         known.recent.append((now_s, latency_s))
         self._adjust(now_s)
 
+    @property
+    def has_clients(self) -> bool:
+        """Whether there were enough recent requests to judge their latency."""
+        since_s = self._monotonic_s() - RECENT_S
+        return any(
+            len(one.recent) >= SAMPLES_MIN and one.recent[-SAMPLES_MIN][0] >= since_s for one in self._kinds.values()
+        )
+
     def share(self) -> float:
         """Return the share of its normal pace, above 0 up to 1, that a job may use for its next step."""
         self._worked_s = self._monotonic_s()

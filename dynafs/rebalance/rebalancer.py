@@ -11,8 +11,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
 from dynafs.errors import DynafsError, RingChanged
-from dynafs.healing.transfer import RATE_BYTES_PER_S_MAX
-from dynafs.jobs.job import Job, JobRegistry
+from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
 from dynafs.membership import RingConsensus, RingRegister
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.peer_keys import PeerKeys
@@ -47,7 +46,7 @@ class Rebalancer:
     ) -> None:
         self._cluster, self._register, self._consensus, self._puller = cluster, register, consensus, puller
         self._policies, self._promises, self._keys, self._request_recount = policies, promises, keys, request_recount
-        self.job = jobs.add("ring", self._work, INTERVAL_S, RATE_BYTES_PER_S_MAX)
+        self.job = jobs.add("ring", self._work, INTERVAL_S, UNLIMITED)
         #: whether a peer has sent its ring state since this node started
         self.has_asked = not cluster.others
 

@@ -1,6 +1,7 @@
 """The hints of one node: notes about data that it stores on behalf of owners that were unavailable."""
 
 import asyncio
+from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterable
 
 from dynafs.api.operating.jobs import JobStatus
@@ -27,8 +28,8 @@ class HintBook:
         self._size_bytes_max, self._status = size_bytes_max, status
         #: bytes stored for other nodes: the last count plus later hints
         self._stored_bytes = 0
-        #: hints that are not durable yet
-        self._pending: dict[Hint, None] = {}
+        #: {record or chunk: its hints that are not durable yet}
+        self._pending: Counter[tuple[object, ...]] = Counter()
         #: differs after each start and each handoff of a record; see `healing.manifest_scan`
         self.handoff_token = clock.random_bytes(TOKEN_SIZE_BYTES)
 
@@ -57,9 +58,19 @@ class HintBook:
 
     def track(self, hint: Hint, stored: "asyncio.Future[None]") -> "asyncio.Future[None]":
         """Track a hint until the write it belongs to is durable; return that write's future."""
-        self._pending[hint] = None
-        stored.add_done_callback(lambda _: self._pending.pop(hint, None))
+        item = hint[1:4]
+        self._pending[item] += 1
+        stored.add_done_callback(lambda _: self._untrack(item))
         return stored
+
+    def _untrack(self, item: tuple[object, ...]) -> None:
+        self._pending[item] -= 1
+        if not self._pending[item]:
+            del self._pending[item]
+
+    def note_removed(self) -> None:
+        """Count one hint less."""
+        self._status.queued = max(self._status.queued - 1, 0)
 
     def recount(self, count: int, size_bytes: int) -> None:
         """Set the totals found by a scan of all hints. size_bytes: of the data stored for them."""
@@ -67,10 +78,7 @@ class HintBook:
 
     def has_hint(self, hint: Hint, owners: Iterable[str]) -> bool:
         """Return whether a hint about the same record or chunk is stored for one of the owners, or is being written."""
-        item = hint[1:4]
-        return any(pending[1:4] == item for pending in self._pending) or any(
-            self._store.has_hint(hint._replace(target=node)) for node in owners
-        )
+        return hint[1:4] in self._pending or any(self._store.has_hint(hint._replace(target=node)) for node in owners)
 
     async def has_hints_for(self, is_target: Callable[[str], bool]) -> bool:
         """Return whether there is a hint for any node that satisfies the predicate."""
@@ -95,8 +103,13 @@ class HintBook:
 
     async def hints_for(self, target: str) -> AsyncIterator[Hint]:
         """Yield all hints for a node, in key order."""
-        after: Hint | None = None
-        while page := await self._store.scan_hints(target, after, PAGE_HINTS):
+        async for page in self.pages_for(target):
             for hint in page:
                 yield hint
+
+    async def pages_for(self, target: str) -> AsyncIterator[list[Hint]]:
+        """Yield the same, a page at a time."""
+        after: Hint | None = None
+        while page := await self._store.scan_hints(target, after, PAGE_HINTS):
+            yield page
             after = page[-1]

@@ -108,4 +108,5 @@ class ReferenceService:
         here = await self._store.references_to(ids, REFERENCES_MAX, request.after)
         rows = [(one.chunk_id + one.upload_id, one.key) for one in here]
         released = tuple(number for number, one in enumerate(here) if one.is_released)
-        return Answer(FoundReferences(released, len(here) >= REFERENCES_MAX), msgspec.msgpack.encode(rows))
+        sizes = tuple(map(self._store.chunk_size_bytes, ids))
+        return Answer(FoundReferences(released, len(here) >= REFERENCES_MAX, sizes), msgspec.msgpack.encode(rows))

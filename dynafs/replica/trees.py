@@ -1,5 +1,6 @@
 """Checksum trees on one node: handlers for peers that compare their data with this node's."""
 
+from collections.abc import Callable
 from itertools import pairwise
 
 import msgspec
@@ -19,8 +20,9 @@ _FIRST_SIZE_BYTES = 2
 class TreeService:
     """Serves comparisons of checksum trees."""
 
-    def __init__(self, store: Store, fence: Fence, promises: PromiseBook) -> None:
-        self._store, self._fence, self._promises = store, fence, promises
+    def __init__(self, store: Store, fence: Fence, promises: PromiseBook, is_refilling: Callable[[str], bool]) -> None:
+        """is_refilling: returns whether this node fetches what a kind of tree lacks by itself."""
+        self._store, self._fence, self._promises, self._is_refilling = store, fence, promises, is_refilling
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Register the handlers for tree requests."""
@@ -38,9 +40,8 @@ class TreeService:
         if any(later <= earlier for earlier, later in pairwise(firsts)):
             raise RequestInvalid("body", "ranges must be in ascending order")
         sums = await self._store.tree_sums(request.kind, firsts, request.span)
-        return Answer(
-            Differing([i for i, (own, (_, theirs)) in enumerate(zip(sums, rows, strict=True)) if own != theirs])
-        )
+        differing = [i for i, (own, (_, theirs)) in enumerate(zip(sums, rows, strict=True)) if own != theirs]
+        return Answer(Differing(differing, self._is_refilling(request.kind)))
 
     async def read(self, request: ReadLeaves) -> Answer[LeafRows]:
         """Return the entries of these leaves."""

@@ -1,17 +1,10 @@
-"""Requests and jobs release their reservations however they end, and jobs reserve nothing while they are paused."""
+"""Requests release their reservations however they end."""
 
 import asyncio
 import os
 import random
 
 from aiohttp import ClientError, ClientSession
-
-from dynafs.admission.budget import ByteBudget
-from dynafs.admission.reservation import Reservation
-from dynafs.healing.transfer import ChunkRestorer, MissingCopy
-from dynafs.jobs.job import Job, JobStatus
-from dynafs.sim.environment.clock import SimClock
-from dynafs.sim.environment.loop import run_virtually
 
 MIB = 1 << 20
 REQUESTS = 60
@@ -61,48 +54,3 @@ async def test_aborted_requests_release_their_bytes(cluster, session: ClientSess
     for first in range(0, REQUESTS, 20):
         await asyncio.gather(*(cut(number) for number in range(first, first + 20)))
     await none_held(cluster)
-
-
-class FakeServices:
-    """The methods that a ChunkRestorer calls, with a small budget."""
-
-    def __init__(self) -> None:
-        self.budget, self.sent_count = ByteBudget("test", 10, 1.0), 0
-
-    async def take(self, size_bytes: int) -> Reservation:
-        return await self.budget.take(size_bytes)
-
-    async def read_without_repair(self, chunk_id: bytes) -> bytes:
-        return bytes(10)
-
-    async def call(self, node: str, request: object, body: bytes, *, is_bulk: bool) -> None:
-        self.sent_count += 1
-
-
-def test_job_reserves_nothing_while_it_waits_or_is_paused() -> None:
-    """Bytes reserved by a paused job would be unavailable to downloads for hours."""
-
-    async def main() -> None:
-        services = FakeServices()
-        restorer = ChunkRestorer(services, services, services)  # type: ignore[arg-type]
-
-        async def work(job: Job) -> None:
-            for _ in range(3):
-                await restorer.restore(job, MissingCopy("n2", bytes(32), bytes(16), b"b\0f"), 10)
-
-        job = Job(JobStatus("work"), work, SimClock(asyncio.get_running_loop().time, random.Random(1)), None)
-        job.limit(1)
-        job.start()
-        job.run_now()
-        for _ in range(8):
-            await asyncio.sleep(2)
-            assert services.budget.held_bytes == 0
-        job.pause()
-        await asyncio.sleep(100)
-        assert (job.status.state, services.budget.held_bytes) == ("paused", 0)
-        job.resume()
-        await asyncio.sleep(100)
-        assert (services.sent_count, job.status.runs) == (3, 1)
-        await job.close()
-
-    run_virtually(main())

@@ -72,7 +72,7 @@ async def test_invalid_tree_requests_are_rejected(cluster, request_, rows, probl
     assert (await peers.call("n2", ReadLeaves("records", (1,)))).message.is_end
 
 
-async def test_anti_entropy_restores_missed_and_lost_copies_without_reads(make_cluster, session: ClientSession) -> None:
+async def test_missed_and_lost_copies_are_restored_without_reads(make_cluster, session: ClientSession) -> None:
     """Records and chunks written while a node was down, and everything on its lost disk, are restored soon."""
     cluster = make_cluster(
         timeouts={"request_s": 0.5, "reconnect_max_s": 0.1},
@@ -95,4 +95,4 @@ async def test_anti_entropy_restores_missed_and_lost_copies_without_reads(make_c
             await asyncio.sleep(0.05)
     for path in ("before", "while"):
         assert stored_time(cluster, "n3", path) == stored_time(cluster, "n1", path) == stored_time(cluster, "n2", path)
-    assert sum(cluster.nodes[name].services.jobs["anti-entropy"].status.mended for name in cluster.names) > 0
+    assert cluster.nodes["n3"].services.jobs["refill"].status.mended > 0

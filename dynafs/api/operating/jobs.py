@@ -13,6 +13,8 @@ class JobStatus(Result, frozen=False):  # type: ignore[misc]
     last_error: of the current run, else of the last one; empty if that run had none.
     bytes_per_s: current rate. bytes_per_s_max: its limit, null for a job that moves no file contents.
     share: current share of its normal pace, above 0 up to 1; below 1 while clients have priority.
+    phase: what it transfers now: "records", "chunks" or "hints"; else empty. progress: of that phase, 0 to 1.
+    left_s: time that the phase still needs at its recent rate, null until that is known.
     """
 
     name: str
@@ -28,6 +30,9 @@ class JobStatus(Result, frozen=False):  # type: ignore[misc]
     bytes_per_s_max: Count | None = None
     share: Number = 1.0
     last_error: str = ""
+    phase: str = ""
+    progress: Number | None = None
+    left_s: Count | None = None
 
 
 class Jobs(Result, frozen=True):

@@ -11,11 +11,13 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
 #: Manifest pages are a stored format, so the packages that read and write them are not among these.
-PACKAGES = tuple(f"dynafs.{name}." for name in ("catalog", "expiry", "healing", "operations", "rebalance", "replica"))
+PACKAGES = tuple(
+    f"dynafs.{name}." for name in ("catalog", "expiry", "healing", "jobs", "operations", "rebalance", "replica")
+)
 CAPS = (
     "DEAD_MAX", "LEAVES_MAX", "PAGE_BUCKETS", "PAGE_CHUNKS", "PAGE_FILES", "PAGE_HINTS", "PAGE_KEYS", "PAGE_RECORDS",
-    "PAGE_REFERENCES", "PAGE_ROWS", "RECORDS_AT_ONCE", "REFERENCES_MAX", "ROWS_MAX", "UNSETTLED_MAX", "UPLOADS_MAX",
-    "VICTIMS_MAX",
+    "PAGE_REFERENCES", "PAGE_ROWS", "REFERENCES_MAX", "ROWS_MAX", "UNSETTLED_MAX", "UPLOADS_MAX",
+    "VICTIMS_MAX", "BATCHES_MAX", "FILES_AT_ONCE", "MOVES_MAX", "SOURCES_MAX",
 )  # fmt: skip
 
 

@@ -54,7 +54,7 @@ async def shared_chunk_comes_back_by_read_repair(stage: Stage) -> None:
         world.kill(name)
         world.nodes[name].replace_disk()
         world.start(name)
-        stop_jobs(stage, "walk", "anti-entropy")
+        stop_jobs(stage, "walk", "anti-entropy", "refill")
         await world.wait_connected()
         expect(await stage.get(name, paths[0]), "a read fails")
         await wait_for(Converged(), CONVERGE_MAX_S, world, stage.history)

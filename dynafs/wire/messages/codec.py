@@ -50,11 +50,11 @@ from dynafs.wire.messages.ring import (
     RingRequest,
     RingVote,
 )
-from dynafs.wire.messages.trees import CompareRecords, CompareTrees, Differing, LeafRows, ReadLeaves
+from dynafs.wire.messages.trees import AskLoad, CompareRecords, CompareTrees, Differing, LeafRows, Load, ReadLeaves
 
 #: Requests by which replicas converge and unused data is found.
 ComparingRequest = CompareRecords | CompareTrees | ReadLeaves | PullRecords | ScanRecords
-HealingRequest = ComparingRequest | ReferenceRequest | ReapRecords | CountHints
+HealingRequest = ComparingRequest | ReferenceRequest | ReapRecords | CountHints | AskLoad
 Request = (
     ReadRecord
     | StoreRecord
@@ -95,6 +95,7 @@ Reply = (
     | PulledRecords
     | Differing
     | LeafRows
+    | Load
     | RingVote
     | RingReply
     | Pulled

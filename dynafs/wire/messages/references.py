@@ -35,11 +35,12 @@ class FoundReferences(Message, frozen=True):
     """Body: [(chunk id and upload id, key)], at most 16 per chunk.
 
     released: indexes of the rows that are due for a check. has_more: whether another page may follow; nodes before wire
-    version 5 send only the first.
+    version 5 send only the first. sizes_bytes: of the requested chunks, since wire version 5.
     """
 
     released: tuple[int, ...] = ()
     has_more: bool = False
+    sizes_bytes: tuple[Count, ...] = ()
 
 
 class FindReferences(Question[FoundReferences], frozen=True):

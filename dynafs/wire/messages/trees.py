@@ -1,12 +1,18 @@
-"""Messages to compare records and chunks by digests and checksum trees."""
+"""Messages to compare records and chunks by digests and checksum trees, and to pace their repair."""
+
+from typing import Annotated, ClassVar
+
+import msgspec
 
 from dynafs.wire.messages.message import Message, Question
 
 
 class Differing(Message, frozen=True):
-    """rows: indexes of the rows, from 0, that differ here."""
+    """rows: indexes of the rows, from 0, that differ here. is_refilling: the node fetches what this kind of tree lacks
+    by itself, so nothing needs to be sent to it."""
 
     rows: list[int]
+    is_refilling: bool = False
 
 
 class CompareRecords(Question[Differing], frozen=True):
@@ -47,3 +53,16 @@ class ReadLeaves(Question[LeafRows], frozen=True):
     leaves: tuple[int, ...]
     after: bytes = b""
     ring_version: int = 0
+
+
+class Load(Message, frozen=True):
+    """share: of their pace that the node's clients leave to jobs. has_clients: whether it serves any."""
+
+    share: Annotated[float, msgspec.Meta(gt=0, le=1)]
+    has_clients: bool
+
+
+class AskLoad(Question[Load], frozen=True):
+    """Return the node's load. The sender runs transfers, which may slow down the node's clients."""
+
+    since: ClassVar[int] = 5

@@ -3,12 +3,12 @@
 from dataclasses import astuple, replace
 
 from dynafs.catalog.buckets import Buckets
+from dynafs.healing.tree_pull import TreePull
 from dynafs.membership import RingRegister
 from dynafs.quorum import QuorumPolicy
-from dynafs.rebalance.partition_pull import PartitionPull
 from dynafs.rebalance.rebalancer import Rebalancer
 
-_quorum, _quorums, _take_record = Buckets.quorum, Rebalancer._quorums, PartitionPull._take_record
+_quorum, _quorums, _take_record = Buckets.quorum, Rebalancer._quorums, TreePull._take_record
 
 
 def _keep_numbers(self, n):
@@ -35,9 +35,9 @@ async def _last_step_by_new_r(self, state):
     return (await self._policies.in_use()).least_r(state.newest.n), (await _quorums(self, state))[1]
 
 
-async def _pull_files_only(self, node, key):
+async def _pull_files_only(self, node, entry, outcome):
     """Give no new copies to the records that the cluster keeps for itself."""
-    return key.startswith(b".") or await _take_record(self, node, key)
+    return 0 if entry.item.startswith(b".") else await _take_record(self, node, entry, outcome)
 
 
 def _ignore_later_ring(self, me, by, version):
@@ -50,5 +50,5 @@ COPIES_PLANTS = {
     "numbers-fixed-at-start": [(Buckets, "quorum", _fix_at_start)],
     "sources-by-new-ring": [(Rebalancer, "_quorums", _sources_by_new_ring)],
     "last-step-by-new-r": [(Rebalancer, "_quorums", _last_step_by_new_r)],
-    "own-records-not-pulled": [(PartitionPull, "_take_record", _pull_files_only)],
+    "own-records-not-pulled": [(TreePull, "_take_record", _pull_files_only)],
 }

@@ -48,6 +48,7 @@ from tests.sim.mutants.copies_plants import COPIES_PLANTS
 from tests.sim.mutants.range_plants import RANGE_PLANTS
 from tests.sim.mutants.ring_plants import RING_PLANTS
 from tests.sim.mutants.rollback_plants import ROLLBACK_PLANTS
+from tests.sim.mutants.transfer_plants import TRANSFER_PLANTS
 from tests.sim.mutants.upkeep_plants import UPKEEP_PLANTS
 from tests.sim.mutants.version_plants import VERSION_PLANTS
 
@@ -291,6 +292,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     **RANGE_PLANTS,
     **RING_PLANTS,
     **ROLLBACK_PLANTS,
+    **TRANSFER_PLANTS,
     **VERSION_PLANTS,
 }
 

@@ -6,9 +6,9 @@ from typing import Any
 
 from dynafs.causality import Stamp
 from dynafs.coordinator.decision import Decider, Goal
+from dynafs.healing.tree_pull import TreePull
 from dynafs.membership import RingConsensus, RingRegister
 from dynafs.membership.founding import Founding
-from dynafs.rebalance.partition_pull import PartitionPull
 from dynafs.rebalance.promise_settlement import PromiseSettlement
 from dynafs.rebalance.rebalancer import Rebalancer
 from dynafs.replica.fence import Fence
@@ -37,9 +37,9 @@ def _accept_any_version(self: Fence, ring_version: int) -> None:
     """Accept requests with an older ring."""
 
 
-async def _pull_no_chunks(self: PartitionPull, node: str, chunk_ids: Sequence[bytes]) -> list[bytes]:
+async def _pull_no_chunks(self: TreePull, node: str, entries: Sequence[Any], part: float) -> dict[Any, bool]:
     """Pull records without their chunks."""
-    return []
+    return {}
 
 
 def _vote_always(self: RingRegister) -> None:
@@ -106,7 +106,7 @@ RING_PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     "abstainers-make-a-majority": [(Proposal, "_is_quorum", _count_abstainers)],
     "founded-at-once": [(Founding, "is_allowed", _found_at_once)],
     "recovered-from-owners-only": [(RingState, "sources", _old_owners), (Rebalancer, "_quorums", _one_source)],
-    "chunks-not-pulled": [(PartitionPull, "_take_chunks", _pull_no_chunks)],
+    "chunks-not-pulled": [(TreePull, "_take_chunks", _pull_no_chunks)],
     "empty-disk-votes": [
         (RingRegister, "check_reliable", _vote_always),
         (RingConsensus, "recover", _skip_recovery),

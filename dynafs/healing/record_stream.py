@@ -1,0 +1,115 @@
+"""Record streams: a node with a new disk copies a peer's records in key order, which is how both indexes store them."""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Iterable
+from functools import partial
+
+import msgspec
+
+from dynafs.errors import DynafsError, RequestInvalid
+from dynafs.healing.transfer import Merge, merge_pulled
+from dynafs.jobs.job import Job
+from dynafs.jobs.tasks import note_failure
+from dynafs.jobs.window import Window
+from dynafs.membership import DiskHistory
+from dynafs.membership.cluster import Cluster
+from dynafs.ports import Answer, Store
+from dynafs.ring import LEAF_COUNT, file_hash, leaf_of
+from dynafs.storage.index.scans import PAGE_SIZE_BYTES_MAX
+from dynafs.wire.messages import PulledRecords, PullRecords
+from dynafs.wire.messages.bulk import reply_rows
+
+#: Records that a peer looks at for one request. Fewer while clients are slow: a page is merged without a break.
+PAGE_RECORDS = 2048
+
+_Writes = list["asyncio.Future[None]"]
+
+
+def leaf_bits(leaves: Iterable[int]) -> bytes:
+    """Return leaves as the bit map of PullRecords."""
+    bits = bytearray(LEAF_COUNT // 8)
+    for leaf in leaves:
+        bits[leaf >> 3] |= 1 << (leaf & 7)
+    return bytes(bits)
+
+
+class RecordStream:
+    """Copies the records of peers to this node, and answers peers that do the same."""
+
+    def __init__(self, cluster: Cluster, store: Store, disk: DiskHistory, window: Window, merge: Merge) -> None:
+        """merge: merges a peer's record into the local one."""
+        self._cluster, self._store, self._disk, self._window, self._merge = cluster, store, disk, window, merge
+
+    async def copy(
+        self,
+        node: str,
+        leaves: bytes = b"",
+        job: Job | None = None,
+        on_reply: Callable[[str, PulledRecords], Awaitable[None]] | None = None,
+    ) -> None:
+        """Return when the records that a peer has for this node are durable here. Raises DynafsError.
+
+        leaves: from `leaf_bits`, empty for all. on_reply: called with each reply, before its records are merged.
+        """
+        after: bytes | None = b""
+        # A page is fetched while the one before it is written.
+        writes: _Writes = []
+        try:
+            while after is not None:
+                earlier = len(writes)
+                fetch = partial(self._fetch, node, after, leaves, writes, job, on_reply)
+                after = await self._window.call(job, fetch, PAGE_SIZE_BYTES_MAX)
+                for write in writes[:earlier] if after is not None else writes:
+                    await write
+                del writes[:earlier]
+        except BaseException:
+            for write in writes:
+                write.add_done_callback(note_failure)
+            raise
+
+    async def _fetch(
+        self,
+        node: str,
+        after: bytes,
+        leaves: bytes,
+        writes: _Writes,
+        job: Job | None,
+        on_reply: Callable[[str, PulledRecords], Awaitable[None]] | None,
+    ) -> bytes | None:
+        """Merge a page and add its writes; return where the next one begins."""
+        limit = max(int(PAGE_RECORDS * self._window.share), 1)
+        answer = await self._cluster.call(node, PullRecords(after, limit, self._disk.generation, leaves), is_bulk=True)
+        if on_reply is not None:
+            await on_reply(node, answer.message)
+        rows, refusal = reply_rows(answer.body, "key and record"), None
+        for key, data in rows:
+            try:
+                if (write := merge_pulled(self._merge, node, key, data)) is not None:
+                    writes.append(write)
+            except DynafsError as error:
+                # The others are still tried: each one that a promise blocks starts its decision.
+                refusal = error
+        if refusal is not None:
+            raise refusal
+        if job is not None:
+            job.count_moved(len(answer.body))
+            job.progress.advance(len(rows))
+            job.status.mended += len(rows)
+        return answer.message.after
+
+    async def serve(self, peer: str, request: PullRecords) -> Answer[PulledRecords]:
+        """Return the next records of the partitions that the peer owns. Raises RequestInvalid, StoreError."""
+        leaves = request.leaves
+        if len(leaves) not in (0, LEAF_COUNT // 8):
+            raise RequestInvalid("leaves", f"must be empty, or have a bit for each of {LEAF_COUNT} leaves")
+        knows_other = await self._disk.note_generation(peer, request.generation)
+        if leaves and leaves.count(0) == len(leaves):
+            return Answer(PulledRecords(None, knows_other, self._disk.generation), msgspec.msgpack.encode([]))
+        page = await self._store.scan_records(request.after, min(request.limit, PAGE_RECORDS))
+        rows, owners = [], self._cluster.view.owners
+        for row in page.rows:
+            place = file_hash(row[0])
+            leaf = leaf_of(place)
+            if (not leaves or leaves[leaf >> 3] >> (leaf & 7) & 1) and peer in owners(place):
+                rows.append(row)
+        return Answer(PulledRecords(page.after, knows_other, self._disk.generation), msgspec.msgpack.encode(rows))

@@ -1,0 +1,81 @@
+"""The throttle of transfers: they load other nodes too, so they give way to the clients of all nodes.
+
+While transfers run, a node asks its peers for the shares of their throttles, and uses the smallest. The question also
+tells a peer that its latencies are not the normal ones now. A throttle reacts only after clients have waited, so in a
+cluster with clients transfers start at the smallest share.
+"""
+
+import asyncio
+import math
+from functools import partial
+
+from dynafs.errors import PeerOutdated
+from dynafs.jobs.tasks import note_failure
+from dynafs.jobs.throttle import ADJUST_INTERVAL_S, QUIET_S, SHARE_MIN, Throttle
+from dynafs.membership.cluster import Cluster
+from dynafs.peers.dispatcher import Dispatcher
+from dynafs.ports import Answer
+from dynafs.wire.messages.trees import AskLoad, Load
+
+#: Peers asked at one time. In a larger cluster they take turns.
+ASKED_MAX = 8
+#: Time for which a reply counts; above the longest pause between two moves.
+REPLY_AGE_S = 2 * QUIET_S
+#: After the start, the share may double in this time.
+DOUBLING_S = 1.0
+#: Assumed for a peer whose version cannot tell.
+UNKNOWN_LOAD = Load(0.5, has_clients=False)
+
+
+class ClusterThrottle:
+    """Computes the share of their full pace that the transfers of one node may use."""
+
+    def __init__(self, cluster: Cluster, throttle: Throttle) -> None:
+        self._cluster, self._throttle = cluster, throttle
+        #: {node: (time of its reply, its load)}
+        self._loads: dict[str, tuple[float, Load]] = {}
+        self._began_s = self._asked_s = -math.inf
+        self._turn, self._share = 0, 1.0
+
+    def register(self, dispatcher: Dispatcher) -> None:
+        """Answer peers that ask for this node's load."""
+        dispatcher.register(AskLoad, lambda *_: Answer(self._own_load()))
+
+    def _own_load(self) -> Load:
+        return Load(self._throttle.share(), self._throttle.has_clients)
+
+    def share(self) -> float:
+        """Return the share, above 0 up to 1, for a transfer that runs now."""
+        now_s = self._cluster.loop.time()
+        if now_s - self._asked_s >= ADJUST_INTERVAL_S:
+            if now_s - self._asked_s > REPLY_AGE_S:
+                self._began_s = now_s
+            self._asked_s = now_s
+            self._note(self._cluster.me, self._own_load())
+            self._ask_peers()
+        return self._share
+
+    def _ask_peers(self) -> None:
+        peers = [node for node in self._cluster.others if self._cluster.is_up(node)]
+        for _ in range(min(len(peers), ASKED_MAX)):
+            self._turn = (self._turn + 1) % len(peers)
+            node = peers[self._turn]
+            self._cluster.call(node, AskLoad()).add_done_callback(partial(self._on_reply, node))
+
+    def _on_reply(self, node: str, reply: "asyncio.Future[Answer[Load]]") -> None:
+        note_failure(reply)
+        if reply.cancelled():
+            return
+        if reply.exception() is None:
+            self._note(node, reply.result().message)
+        elif isinstance(reply.exception(), PeerOutdated):
+            self._note(node, UNKNOWN_LOAD)
+
+    def _note(self, node: str, load: Load) -> None:
+        now_s = self._cluster.loop.time()
+        self._loads[node] = now_s, load
+        loads = [one for noted_s, one in self._loads.values() if now_s - noted_s <= REPLY_AGE_S]
+        share = min(one.share for one in loads)
+        if any(one.has_clients for one in loads):
+            share = min(share, SHARE_MIN * 2 ** min((now_s - self._began_s) / DOUBLING_S, 32))
+        self._share = max(share, SHARE_MIN)

@@ -1,0 +1,46 @@
+"""How far a run of a job is, and how long the rest will take."""
+
+import math
+from collections import deque
+from collections.abc import Callable
+
+from dynafs.api.operating.jobs import JobStatus
+
+#: The time left follows from the rate in the last SAMPLES intervals, so that it adapts to a new limit or load.
+SAMPLES, SAMPLE_INTERVAL_S = 60, 1.0
+
+
+class Progress:
+    """Shows the progress of one phase of a run in the job's status. Work is counted in any unit."""
+
+    def __init__(self, status: JobStatus, monotonic_s: Callable[[], float]) -> None:
+        self._status, self._monotonic_s = status, monotonic_s
+        self._total = self._done = 0.0
+        #: (time, work done by then)
+        self._samples: deque[tuple[float, float]] = deque(maxlen=SAMPLES)
+
+    def begin(self, phase: str, total: float) -> None:
+        """Start a phase with this much work, which may be an estimate. One without work is not shown."""
+        self.end()
+        if total > 0:
+            self._total, self._status.phase, self._status.progress = total, phase, 0.0
+            self._samples.append((self._monotonic_s(), 0.0))
+
+    def advance(self, amount: float) -> None:
+        """Count finished work."""
+        if not self._total:
+            return
+        self._done = min(self._done + amount, self._total)
+        self._status.progress = round(self._done / self._total, 4)
+        now_s = self._monotonic_s()
+        if now_s - self._samples[-1][0] >= SAMPLE_INTERVAL_S:
+            since_s, before = self._samples[0]
+            self._samples.append((now_s, self._done))
+            if self._done > before:
+                self._status.left_s = math.ceil((self._total - self._done) * (now_s - since_s) / (self._done - before))
+
+    def end(self) -> None:
+        """Show no progress any more."""
+        self._total = self._done = 0.0
+        self._samples.clear()
+        self._status.phase, self._status.progress, self._status.left_s = "", None, None

@@ -1,0 +1,147 @@
+"""The window: all that the jobs of one node have in flight to and from its peers.
+
+Problem: one chunk at a time waits for a round trip and a sync each, and leaves disks and network idle. Too many at once
+take the memory, miss their deadlines on a slow link, and keep clients waiting.
+
+Rule: jobs hand in batches of moves, and each move starts as soon as it fits into the window. Requests that start
+together leave in one write and share a sync at the receiver, so batches need no messages of their own and work with
+peers of every version. The window starts small, doubles with each round of quick moves, and halves with each round of
+slow ones (slow start: Jacobson 1988). While clients are slow, it shrinks with the square of the throttle's share, and
+each move is followed by a pause: short bursts delay a request less than long ones of the same average rate. One move
+always fits, so repair never starves.
+"""
+
+import asyncio
+import math
+from collections import deque
+from collections.abc import Awaitable, Callable, Iterable
+from functools import partial
+from typing import NamedTuple, TypeVar
+
+from dynafs.errors import DynafsError
+from dynafs.jobs.job import STEP_PAUSE_S_MAX, Job
+
+T = TypeVar("T")
+
+#: Limits of the window, in bytes and in moves.
+WINDOW_BYTES_MIN, WINDOW_BYTES_MAX = 1 << 20, 32 << 20
+MOVES_MAX = 256
+#: Batches that a job works on at the same time, so that the window stays full while the next ones are listed.
+BATCHES_MAX = 8
+#: Part of the request timeout above which a move counts as slow.
+SLOW_SHARE = 1 / 8
+#: After this time without moves, the window starts small again.
+IDLE_S = 10.0
+
+
+class Move(NamedTuple):
+    """The transfer of one record or chunk, or a request on the way to it.
+
+    work: returns the bytes that it has moved. size_bytes: those, as far as they are known before. memory_bytes: what it
+    may need if that is more. progress: its part of the job's work.
+    """
+
+    work: Callable[[], Awaitable[int]]
+    size_bytes: int = 0
+    memory_bytes: int = 0
+    progress: float = 0.0
+
+
+class Window:
+    """Runs the moves of all jobs of one node, in the order in which they come."""
+
+    def __init__(self, share: Callable[[], float], timeout_s: float, calls_max: int) -> None:
+        """share: of the full pace that clients leave. timeout_s: of a request. calls_max: to one peer; most of them are
+        left to clients."""
+        self._share, self._slow_s, self._loop = share, SLOW_SHARE * timeout_s, asyncio.get_running_loop()
+        #: every move counts as this much at least, which limits their number
+        self._weight_bytes_min = WINDOW_BYTES_MAX // max(min(MOVES_MAX, calls_max // 4), 1)
+        self._size_bytes, self._used_s = WINDOW_BYTES_MIN, -math.inf
+        self.held_bytes = 0
+        #: (weight, resolved when it is held)
+        self._waiting: deque[tuple[int, asyncio.Future[None]]] = deque()
+
+    @property
+    def share(self) -> float:
+        """The share of their full pace that moves may use now."""
+        return self._share()
+
+    async def run(self, job: Job, moves: Iterable[Move]) -> list[int]:
+        """Carry out a batch; return when all its moves have ended, with the indexes of those that failed. The job notes
+        their errors. A move must not start others: it could wait for itself."""
+        tasks: list[asyncio.Task[bool]] = []
+        try:
+            for move in moves:
+                weight = await self._enter(job, move.size_bytes, move.memory_bytes)
+                tasks.append(asyncio.create_task(self._move(job, move, weight)))
+                tasks[-1].add_done_callback(partial(self._leave, weight))
+            return [number for number, task in enumerate(tasks) if not await task]
+        finally:
+            for task in tasks:
+                task.cancel()
+
+    async def call(self, job: Job | None, work: Callable[[], Awaitable[T]], memory_bytes: int = 0) -> T:
+        """Carry out a single move and return its result. job: None if no operator may pause or limit it."""
+        weight = await self._enter(job, 0, memory_bytes)
+        try:
+            return await self._timed(job, work, weight)
+        finally:
+            self._leave(weight)
+
+    async def _move(self, job: Job, move: Move, weight: int) -> bool:
+        try:
+            job.count_moved(await self._timed(job, move.work, weight), admitted_bytes=move.size_bytes)
+        except DynafsError as error:
+            job.note(error)
+            return False
+        finally:
+            job.progress.advance(move.progress)
+        return True
+
+    async def _timed(self, job: Job | None, work: Callable[[], Awaitable[T]], weight: int) -> T:
+        began_s = self._loop.time()
+        try:
+            result = await work()
+        finally:
+            took_s = self._loop.time() - began_s
+            change = weight if took_s < self._slow_s else -weight // 2
+            self._size_bytes = min(max(self._size_bytes + change, WINDOW_BYTES_MIN), WINDOW_BYTES_MAX)
+        share = self._share() if job is None else job.use_share(self._share())
+        if share < 1:
+            await asyncio.sleep(min(took_s / share - took_s, STEP_PAUSE_S_MAX))
+        return result
+
+    async def _enter(self, job: Job | None, size_bytes: int, memory_bytes: int) -> int:
+        """Wait for room in the window; return how much is held."""
+        if job is not None:
+            # First, so that a paused or limited job holds nothing that others need.
+            await job.admit(size_bytes)
+        if not self.held_bytes and self._loop.time() - self._used_s > IDLE_S:
+            self._size_bytes = WINDOW_BYTES_MIN
+        weight, entered = max(size_bytes, memory_bytes, self._weight_bytes_min), self._loop.create_future()
+        self._waiting.append((weight, entered))
+        self._let_in()
+        try:
+            await entered
+        except asyncio.CancelledError:
+            self._leave(0 if entered.cancelled() else weight)
+            raise
+        return weight
+
+    def _leave(self, weight: int, _task: object = None) -> None:
+        self.held_bytes -= weight
+        self._used_s = self._loop.time()
+        self._let_in()
+
+    def _let_in(self) -> None:
+        if not self._waiting:
+            return
+        room_bytes = min(self._size_bytes, max(WINDOW_BYTES_MAX * self._share() ** 2, WINDOW_BYTES_MIN))
+        while self._waiting:
+            weight, entered = self._waiting[0]
+            if not entered.cancelled():
+                if self.held_bytes and self.held_bytes + weight > room_bytes:
+                    return
+                self.held_bytes += weight
+                entered.set_result(None)
+            self._waiting.popleft()

@@ -1,0 +1,175 @@
+"""Transfers in batches: refills and pulls that meet trouble half way, and their pace."""
+
+import asyncio
+from collections.abc import Callable
+
+from dynafs.ring.change import Change
+from dynafs.sim.environment.caps import CAPS
+from dynafs.sim.environment.network import NetworkConditions
+from dynafs.sim.environment.options import WorldOptions
+from dynafs.sim.scenarios.ring import change, settled
+from dynafs.sim.scenarios.stage import LARGE, Stage, expect, resume_jobs, scenario, stop_jobs
+from dynafs.wire.messages import ReadPulled
+
+OTHER_HEALERS = ("anti-entropy", "walk", "handoff", "scrub", "collection")
+DISTANT = NetworkConditions(delay_s=0.02, jitter_s=0.001)
+
+
+def _chunks(stage: Stage, node: str) -> set[bytes]:
+    return set(stage.world.nodes[node].platter.index.tables["chunks"])
+
+
+async def _until(condition: Callable[[], object], message: str, within_s: float = 60.0) -> None:
+    now_s = asyncio.get_running_loop().time
+    deadline_s = now_s() + within_s
+    while not condition():
+        expect(now_s() < deadline_s, message)
+        await asyncio.sleep(0.005)
+
+
+async def _fill(stage: Stage, files: int = 6) -> set[bytes]:
+    """Write files to n1, n2 and n3, and leave repair to the transfer in question; return the chunks."""
+    for number in range(files):
+        expect(await stage.put("n1", f"f{number}", f"v{number}", LARGE), "a write fails with all nodes up")
+    await _until(lambda: _chunks(stage, "n1") == _chunks(stage, "n2") == _chunks(stage, "n3"), "a copy is missing")
+    stop_jobs(stage, *OTHER_HEALERS)
+    return _chunks(stage, "n1")
+
+
+async def _begin_refill(stage: Stage) -> None:
+    """Replace the disk of n3; return when its first chunk is back."""
+    stage.world.kill("n3")
+    stage.world.nodes["n3"].replace_disk()
+    stage.world.start("n3")
+    stop_jobs(stage, *OTHER_HEALERS)
+    await _until(lambda: _chunks(stage, "n3"), "the refill does not begin")
+
+
+@scenario(WorldOptions(network=DISTANT), faults=("lost_disk",))
+async def distant_node_is_refilled_in_batches(stage: Stage) -> None:
+    """A refill takes far fewer round trips than there are chunks."""
+    chunks = await _fill(stage, 24)
+    await _begin_refill(stage)
+    within_s = len(chunks) * 2 * DISTANT.delay_s / 10
+    await _until(lambda: _chunks(stage, "n3") == chunks, "fewer than ten chunks arrive per round trip", within_s)
+    resume_jobs(stage)
+
+
+@scenario(WorldOptions(caps=dict.fromkeys(CAPS, 2)), faults=("lost_disk",))
+async def source_dies_during_a_refill(stage: Stage) -> None:
+    """The other source delivers the rest. Every page and batch exceeds its cap."""
+    chunks = await _fill(stage, 3)
+    await _begin_refill(stage)
+    stage.world.kill("n1")
+    await _until(lambda: _chunks(stage, "n3") == chunks, "the refill misses what the dead source had to send")
+    resume_jobs(stage)
+
+
+@scenario(faults=("lost_disk", "rot"))
+async def sources_of_a_refill_have_damaged_copies(stage: Stage) -> None:
+    """Each chunk has one good copy left, at either source."""
+    chunks = await _fill(stage)
+    for number, chunk_id in enumerate(sorted(chunks)):
+        node = stage.world.nodes[("n1", "n2")[number // 3 % 2]]
+        node.platter.rot(node.disk.rng, chunk_id)
+    await _begin_refill(stage)
+    await _until(lambda: _chunks(stage, "n3") == chunks, "a damaged copy keeps a good one from being fetched")
+    resume_jobs(stage)
+
+
+@scenario(WorldOptions(network=DISTANT), faults=("lost_disk",))
+async def refill_resumes_after_a_power_cut(stage: Stage) -> None:
+    """An operator's limit keeps the refill going until the node answers reads. It shows how far it is."""
+    chunks = await _fill(stage)
+    stage.world.kill("n3")
+    stage.world.nodes["n3"].replace_disk()
+    stage.world.start("n3")
+    stop_jobs(stage, *OTHER_HEALERS)
+    job = stage.world.nodes["n3"].services.jobs["refill"]
+    job.limit(1024)
+    await stage.world.wait_connected()
+    await _until(lambda: len(_chunks(stage, "n3")) >= len(chunks) // 3, "the limit stops the refill")
+    left = len(chunks - _chunks(stage, "n3"))
+    expect(0.25 < (job.status.progress or 0) < 0.4, f"a third is back, but the job shows {job.status}")
+    expect(0.7 * left < (job.status.left_s or 0) < 1.4 * left, f"{left} s are left, but the job shows {job.status}")
+    stage.world.cut_power("n3")
+    stage.world.start("n3")
+    stop_jobs(stage, *OTHER_HEALERS)
+    await _until(lambda: _chunks(stage, "n3") == chunks, "the refill does not resume")
+    resume_jobs(stage)
+
+
+@scenario(WorldOptions(network=DISTANT), faults=("lost_disk",))
+async def refill_gives_way_to_clients_of_a_source(stage: Stage) -> None:
+    """Only n1 has clients, and they become slow. The refill of n3 falls to its smallest share, and still ends."""
+    chunks, latency_s = await _fill(stage, 12), 0.002
+
+    async def serve() -> None:
+        while True:
+            stage.world.nodes["n1"].services.throttle.add("small reads", latency_s)
+            await asyncio.sleep(0.02)
+
+    clients = asyncio.create_task(serve())
+    await asyncio.sleep(10.0)
+    await _begin_refill(stage)
+    latency_s = 0.02
+    await asyncio.sleep(5.0)
+    status = stage.world.nodes["n3"].services.jobs["refill"].status
+    expect(status.state == "busy" and status.share < 0.1, f"the refill ignores slow clients: {status}")
+    await _until(lambda: _chunks(stage, "n3") == chunks, "the refill starves")
+    clients.cancel()
+    resume_jobs(stage)
+
+
+def _has_pulled(stage: Stage) -> bool:
+    """Return whether n4 reports any partition as pulled."""
+    services = stage.world.nodes["n4"].services
+    return any(services.rebalancer.serve(ReadPulled(services.cluster.view.ring.epoch, 2)).body)
+
+
+@scenario(WorldOptions(nodes=4, founders=3))
+async def power_fails_when_a_pull_is_reported(stage: Stage) -> None:
+    """A new owner with a slow disk has everything that it has reported as pulled."""
+    chunks = await _fill(stage)
+    stage.world.nodes["n4"].disk_conditions.slowness = 30.0
+    await change(stage, Change("replace", "n1", by="n4"))
+    await _until(lambda: _has_pulled(stage), "the pull does not end")
+    stage.world.cut_power("n4")
+    stage.world.start("n4")
+    expect(_chunks(stage, "n4") == chunks, "a pull was reported before it was durable")
+    resume_jobs(stage)
+    await settled(stage)
+
+
+@scenario(WorldOptions(nodes=4, founders=3, network=DISTANT), faults=("full_disk",))
+async def disk_fills_up_during_a_pull(stage: Stage) -> None:
+    """The ring waits until the new owner has room for the rest."""
+    chunks, platter = await _fill(stage), stage.world.nodes["n4"].platter
+    await change(stage, Change("replace", "n1", by="n4"))
+    await _until(lambda: _chunks(stage, "n4"), "the pull does not begin")
+    platter.is_full = True
+    await asyncio.sleep(10.0)
+    services = stage.world.nodes["n4"].services
+    done = int.from_bytes(services.rebalancer.serve(ReadPulled(services.cluster.view.ring.epoch, 2)).body, "little")
+    lacking = {services.cluster.view.partition_of(one) for one in chunks - _chunks(stage, "n4")}
+    expect(lacking and not any(done >> one & 1 for one in lacking), "a partition counts as pulled without its chunks")
+    platter.is_full = False
+    await settled(stage)
+    expect(_chunks(stage, "n4") == chunks, "the pull misses what the full disk has refused")
+    resume_jobs(stage)
+
+
+@scenario(WorldOptions(nodes=4, founders=3, network=DISTANT))
+async def source_dies_during_a_pull(stage: Stage) -> None:
+    """The other sources count as done only when they have delivered the dead one's part, too."""
+    await asyncio.gather(*(stage.put("n1", f"small{number}", "v") for number in range(60)))
+    await _fill(stage, 1)
+    tables = {name: node.platter.index.tables for name, node in stage.world.nodes.items()}
+    await change(stage, Change("replace", "n1", by="n4"))
+    await _until(lambda: tables["n4"]["records"], "the pull does not begin")
+    stage.world.kill("n2")
+    await _until(lambda: _has_pulled(stage), "the pull does not end")
+    expect(tables["n4"]["records"].keys() == tables["n3"]["records"].keys(), "a pull was reported without all records")
+    stage.world.start("n2")
+    resume_jobs(stage)
+    await settled(stage)

@@ -1,0 +1,116 @@
+"""The window of transfers, in virtual time."""
+
+import asyncio
+import random
+
+import pytest
+
+from dynafs.errors import PeerTimeout
+from dynafs.jobs.job import Job, JobStatus
+from dynafs.jobs.window import WINDOW_BYTES_MAX, Move, Window
+from dynafs.sim.environment.clock import SimClock
+from dynafs.sim.environment.loop import run_virtually
+
+MIB = 1 << 20
+TIMEOUT_S = 4.0
+
+
+class Link:
+    """A link with a round trip of 20 ms that carries one body after the other, and a job that uses it."""
+
+    def __init__(self, bytes_per_s: float = 1e12, share: float = 1.0, calls_max: int = 1024) -> None:
+        self.loop, self._bytes_per_s, self._free_s = asyncio.get_running_loop(), bytes_per_s, 0.0
+        self.window = Window(lambda: share, TIMEOUT_S, calls_max)
+        self.job = self.new_job()
+        self.running = self.peak = self.sent = 0
+
+    def new_job(self) -> Job:
+        return Job(JobStatus("work"), None, SimClock(self.loop.time, random.Random(1)), None)
+
+    async def send(self, count: int, size_bytes: int, job: Job | None = None) -> list[int]:
+        async def work() -> int:
+            self.running += 1
+            self.peak = max(self.peak, self.running)
+            self._free_s = max(self._free_s, self.loop.time()) + size_bytes / self._bytes_per_s
+            wait_s = self._free_s - self.loop.time() + 0.02
+            await asyncio.sleep(min(wait_s, TIMEOUT_S))
+            self.running -= 1
+            if wait_s > TIMEOUT_S:
+                raise PeerTimeout("n2", TIMEOUT_S)
+            self.sent += 1
+            return size_bytes
+
+        return await self.window.run(job or self.job, [Move(work, size_bytes)] * count)
+
+
+@pytest.mark.parametrize(
+    ("size_bytes", "calls_max", "peak"),
+    [(MIB, 1024, WINDOW_BYTES_MAX // MIB), (100, 1024, 256), (100, 40, 10), (2 * WINDOW_BYTES_MAX, 1024, 1)],
+)
+def test_moves_in_flight_are_bounded_in_bytes_and_number(size_bytes: int, calls_max: int, peak: int) -> None:
+    async def main() -> None:
+        link = Link(calls_max=calls_max)
+        assert await link.send(1000, size_bytes) == []
+        assert (link.peak, link.sent, link.window.held_bytes) == (peak, 1000, 0)
+
+    run_virtually(main())
+
+
+def test_moves_meet_their_deadlines_on_a_slow_link() -> None:
+    """A full window would take 16 s there."""
+
+    async def main() -> None:
+        link = Link(bytes_per_s=2 * MIB)
+        assert await link.send(400, MIB // 4) == []
+        assert link.loop.time() < 55
+
+    run_virtually(main())
+
+
+def test_smallest_share_leaves_one_chunk_at_a_time_with_pauses() -> None:
+    async def main() -> None:
+        link = Link(share=1 / 16)
+        await link.send(10, MIB)
+        assert link.peak == 1
+        assert link.loop.time() == pytest.approx(10 * 16 * 0.02, rel=0.01)
+
+    run_virtually(main())
+
+
+def test_operator_s_limit_holds_for_all_batches_together() -> None:
+    async def main() -> None:
+        link = Link()
+        link.job.limit(10 * MIB)
+        await asyncio.gather(*(link.send(50, MIB) for _ in range(4)))
+        assert link.loop.time() == pytest.approx(20, rel=0.01)
+
+    run_virtually(main())
+
+
+def test_paused_or_limited_job_holds_nothing_that_others_need() -> None:
+    async def main() -> None:
+        link = Link()
+        link.job.limit(1)
+        batch = asyncio.create_task(link.send(3, 10))
+        await asyncio.sleep(15)
+        link.job.pause()
+        await asyncio.sleep(100)
+        assert (link.job.status.state, link.window.held_bytes, link.sent) == ("paused", 0, 1)
+        assert await link.send(1, 2 * WINDOW_BYTES_MAX, link.new_job()) == []
+        link.job.resume()
+        assert (await batch, link.sent) == ([], 4)
+
+    run_virtually(main())
+
+
+def test_cancelled_batches_leave_the_window_empty() -> None:
+    async def main() -> None:
+        link = Link()
+        batches = [asyncio.create_task(link.send(100, MIB)) for _ in range(3)]
+        await asyncio.sleep(0.05)
+        for batch in batches:
+            batch.cancel()
+        await asyncio.sleep(0.001)
+        assert link.window.held_bytes == 0
+
+    run_virtually(main())

@@ -1,0 +1,42 @@
+"""Bugs in transfers that run in batches."""
+
+import asyncio
+
+from dynafs.healing import tree_pull
+from dynafs.jobs.cluster_throttle import ClusterThrottle
+from dynafs.jobs.window import Window
+
+_run, _take_turns = Window.run, tree_pull._take_turns
+
+
+async def _run_without_waiting(self, job, moves):
+    """Take a batch for done soon after its moves have started."""
+    running = asyncio.ensure_future(_run(self, job, moves))
+    await asyncio.wait([running], timeout=0.05)
+    return []
+
+
+async def _run_without_failures(self, job, moves):
+    """Take a move that has failed for done."""
+    await _run(self, job, moves)
+    return []
+
+
+def _ask_one_source(holders):
+    """Give up an item if its first source does not deliver."""
+    turns = _take_turns(holders)
+    for nodes in holders.values():
+        nodes.clear()
+    return turns
+
+
+def _ask_no_peers(self):
+    """Give way to this node's clients only."""
+
+
+TRANSFER_PLANTS = {
+    "batch-done-before-durable": [(Window, "run", _run_without_waiting)],
+    "failed-move-counted": [(Window, "run", _run_without_failures)],
+    "one-source-asked": [(tree_pull, "_take_turns", _ask_one_source)],
+    "clients-of-sources-ignored": [(ClusterThrottle, "_ask_peers", _ask_no_peers)],
+}
