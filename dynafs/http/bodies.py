@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Mapping
 from typing import TypeVar
 
 import msgspec
-from aiohttp import ClientConnectionError, web
+from aiohttp import ClientConnectionError, StreamReader, web
 from aiohttp.http_exceptions import HttpProcessingError
 
 from dynafs.config import HttpSettings
@@ -20,6 +20,8 @@ from dynafs.http.request import ClientRequest
 
 #: Above it a float skips whole numbers.
 EXACT_NUMBER_MAX = 1 << 53
+#: Smaller pieces of a body are joined with those behind them: a copy then costs less than passing each one on.
+OWN_PIECE_SIZE_BYTES_MIN = 32 << 10
 
 T = TypeVar("T")
 
@@ -40,12 +42,12 @@ async def body_of(request: web.BaseRequest, pace: Pace) -> AsyncIterator[bytes]:
     await invite_body(request)
     try:
         while not content.at_eof():
-            if content.total_bytes and (piece := content.read_nowait(-1)):
+            if content.total_bytes and (piece := _arrived(content)):
                 if pace.is_behind:
                     pace.move(len(piece))
                 yield piece
                 continue
-            piece = await pace.receive(content.readany())
+            piece = await pace.receive(_next_piece(content))
             if piece:
                 yield piece
     except (ClientConnectionError, HttpProcessingError, web.RequestPayloadError, ConnectionError) as error:
@@ -55,6 +57,19 @@ async def body_of(request: web.BaseRequest, pace: Pace) -> AsyncIterator[bytes]:
         if request.transport is not None:
             raise
         raise BodyIncomplete("the client closed the connection") from None
+
+
+def _arrived(content: StreamReader) -> bytes:
+    """Return the next bytes that have arrived, if any. aiohttp would copy all that it has into one piece."""
+    pieces = content._buffer  # noqa: SLF001  nothing public tells where a piece ends
+    size_bytes = len(pieces[0]) if pieces else 0
+    return content.read_nowait(size_bytes if size_bytes >= OWN_PIECE_SIZE_BYTES_MIN else -1)
+
+
+async def _next_piece(content: StreamReader) -> bytes:
+    """Wait for one piece, which may be empty."""
+    piece, _ = await content.readchunk()
+    return piece
 
 
 async def small_body(request: web.BaseRequest, settings: HttpSettings, size_bytes_max: int) -> bytes:
