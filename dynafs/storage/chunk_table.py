@@ -174,7 +174,7 @@ class ChunkTable:
     def read_range_now(self, chunk_id: bytes, start: int, stop: int) -> memoryview | None:
         """Return verified bytes of a chunk without reading all of it; None if that is not possible."""
         place = self._index.chunk(chunk_id)
-        if place is None:
+        if place is None or place.is_compressed:
             return None
 
         def read(begin: int, end: int) -> bytearray | None:
