@@ -13,6 +13,7 @@ from typing import TypeVar
 from dynafs.config import StorageSettings
 from dynafs.errors import StoreFailed
 from dynafs.storage.ballast import Ballast
+from dynafs.storage.direct_io import ALIGNMENT_BYTES, DirectWriter, first_bytes
 from dynafs.storage.directory import BALLAST_FILE, DataDirectory, sync_directory
 from dynafs.storage.index.rocks_index import RocksIndex
 from dynafs.storage.posix_root import PosixRoot, hold_index
@@ -106,11 +107,39 @@ class PosixFile:
         self.close()
 
 
+class DirectFile(PosixFile):
+    """A file whose large writes bypass the page cache; see `direct_io`."""
+
+    __slots__ = ("_direct",)
+
+    def __init__(self, path: Path, flags: int) -> None:
+        self._direct: DirectWriter | None = None
+        super().__init__(path, flags)
+        self._direct = DirectWriter(path)
+
+    def write(self, buffers: Sequence[memoryview], offset: int) -> int:
+        """Write the first bytes at an offset and return their number."""
+        if self._direct is None or not self._direct.suits(buffers):
+            return super().write(buffers, offset)
+        if unaligned_bytes := -offset % ALIGNMENT_BYTES:
+            return super().write(list(first_bytes(buffers, unaligned_bytes)), offset)
+        return self._direct.write(buffers, offset) or super().write(buffers, offset)
+
+    def close(self) -> None:
+        """Close the file. Can be called repeatedly."""
+        try:
+            if self._direct is not None:
+                self._direct.close()
+        finally:
+            super().close()
+
+
 class PosixSegments:
     """Segment files in a directory, named with eight digits and `.segment`."""
 
-    def __init__(self, path: Path) -> None:
-        self._path = path
+    def __init__(self, path: Path, *, is_direct: bool = False) -> None:
+        """is_direct: large writes bypass the page cache, and so wait for the device."""
+        self._path, self._writer = path, DirectFile if is_direct else PosixFile
 
     def numbers(self) -> list[int]:
         """Return the numbers of all segments, ascending."""
@@ -122,7 +151,7 @@ class PosixSegments:
 
     def create(self, number: int) -> PosixFile:
         """Create an empty segment, durably, and open it for writing."""
-        file = PosixFile(self._file_path(number), os.O_CREAT | os.O_EXCL | os.O_WRONLY)
+        file = self._writer(self._file_path(number), os.O_CREAT | os.O_EXCL | os.O_WRONLY)
         try:
             sync_directory(self._path)
         except BaseException:
@@ -232,7 +261,9 @@ class PosixDisk:
         # Compaction needs space on the device of the segments.
         self._ballast = Ballast(self._path / BALLAST_FILE, 0) if self._is_split else self.index.ballast
         self._ballast.make_room()
-        self.segments = PosixSegments(self._path / directory.segments_path.name)
+        self.segments = PosixSegments(
+            self._path / directory.segments_path.name, is_direct=settings.durability == "fsync"
+        )
         self.root = PosixRoot(directory, position, self.index.checkpoint)
         self._loop = asyncio.get_running_loop()
         self._readers = ThreadPoolExecutor(READER_THREADS, thread_name_prefix="store-read")
