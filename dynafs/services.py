@@ -165,7 +165,7 @@ class Services:
         name, store, clock = settings.node.name, ground.store, ground.clock
         self.dispatcher = Dispatcher()
         self.gate = DiskGate(
-            name, self.disk, ground.peers, ground.membership, self.dispatcher.handle,
+            name, store, self.disk, ground.peers, ground.membership, self.dispatcher.handle,
             lambda peer: self.rollbacks.wait_checked(peer),  # noqa: PLW0108  created below
             settings.timeouts.request_s,
         )  # fmt: skip

@@ -13,6 +13,11 @@ from dynafs.wire.messages.ring import DiskSpace
 class Records(Protocol):
     """The file records of one node."""
 
+    def load_record(self, key: bytes) -> Future[None] | None:
+        """Return a future after which a record and its promise can be read without the disk, None if they can now.
+        Without this, reads are just as correct, but the event loop may have to wait for them."""
+        ...
+
     def read_record(self, key: bytes) -> bytes:
         """Return the durable record bytes, empty if there are none."""
         ...
@@ -121,6 +126,10 @@ class Chunks(Protocol):
     ) -> Future[None]:  # fmt: skip
         """Store a chunk, a reference to it and an optional hint. Fails with ChunkMismatch if the body does not match
         the id."""
+        ...
+
+    def load_chunks(self, chunk_ids: Sequence[bytes], upload_id: bytes = b"") -> Future[None] | None:
+        """Like `load_record`, for the states of chunks and an upload's references to them."""
         ...
 
     def read_chunk_now(self, chunk_id: bytes) -> bytearray | None:

@@ -3,6 +3,8 @@
 After a start, requests to and from a peer wait for one round trip, in which the disk is checked against that peer's
 memory (`membership.rollback_watch`). While the disk may hold deleted files, no copies of records leave it. A node whose
 data directory is gone confirms nothing, but still serves reads: its open files may be the last copy.
+
+A request whose rows are not cached waits for them here, before all checks, so that handlers can read synchronously.
 """
 
 import asyncio
@@ -13,10 +15,11 @@ from typing import Any
 from dynafs.errors import PeerUnreachable, ReplicaIncomplete, RingBehind, StoreFailed
 from dynafs.membership import DiskHistory
 from dynafs.membership.disk_history import DECIDED_DEADLINES
-from dynafs.ports import Answer, Body, Membership, Peers, RequestHandler, Storing
+from dynafs.ports import Answer, Body, Membership, Peers, RequestHandler, Store, Storing
 from dynafs.ports.peers import R
 from dynafs.wire import messages
 from dynafs.wire.messages import Question, Request
+from dynafs.wire.messages.bulk import checked_ids
 from dynafs.wire.messages.operations import ReportRequest
 from dynafs.wire.messages.positions import ReportPosition
 
@@ -41,6 +44,7 @@ class DiskGate:
     def __init__(
         self,
         me: str,
+        store: Store,
         disk: DiskHistory,
         peers: Peers,
         membership: Membership,
@@ -50,7 +54,7 @@ class DiskGate:
     ) -> None:
         """wait_checked: see `RollbackWatch`. timeout_s: of a request."""
         self._me, self._disk, self._peers, self._membership, self._handler = me, disk, peers, membership, handler
-        self._wait_checked, self._timeout_s = wait_checked, timeout_s
+        self._store, self._wait_checked, self._timeout_s = store, wait_checked, timeout_s
         self._loop = asyncio.get_running_loop()
         #: until then, operations in flight may still hold a reply that the disk gave before its rollback was found
         self._tainted_until_s = -math.inf
@@ -70,6 +74,32 @@ class DiskGate:
         self, peer: str, request: Request, body: bytes | bytearray
     ) -> Answer[Any] | Storing | Awaitable[Answer[Any]]:
         """Answer a request of a peer or of this node. Raises DynafsError."""
+        loading = self._load(peer, request)
+        if loading is None:
+            return self._handle_now(peer, request, body)
+        return self._handle_loaded(loading, peer, request, body)
+
+    def _load(self, peer: str, request: Request) -> "asyncio.Future[None] | None":
+        """Start loading the rows that a request will read, if they are not cached."""
+        match request:
+            case messages.ReadRecord() | messages.PrepareRecord():
+                return self._store.load_record(request.key)
+            case messages.StoreRecord() if peer != self._me:
+                # The coordinator has loaded the record, and relies on its own node taking the write at once.
+                return self._store.load_record(request.key)
+            case messages.StatChunks():
+                return self._store.load_chunks(checked_ids(request.chunk_ids), request.upload_id)
+        return None
+
+    async def _handle_loaded(
+        self, loading: "asyncio.Future[None]", peer: str, request: Request, body: bytes | bytearray
+    ) -> Answer[Any]:
+        await loading
+        return await _awaited(self._handle_now(peer, request, body))
+
+    def _handle_now(
+        self, peer: str, request: Request, body: bytes | bytearray
+    ) -> Answer[Any] | Storing | Awaitable[Answer[Any]]:
         if peer not in self._disk.checked_by and peer != self._me and not isinstance(request, UNAFFECTED):
             return self._handle_later(peer, request, body)
         if not self._disk.checked_by and isinstance(request, READS) and self._loop.time() < self._own_reads_from_s:
@@ -85,11 +115,7 @@ class DiskGate:
             raise RingBehind(f"this node has not checked its disk with {peer} yet")
         if self._disk.is_suspect:
             self._check_incoming(request)
-        answer = self._handler(peer, request, body)
-        if isinstance(answer, Storing):
-            await answer.future
-            return Answer(messages.Stored())
-        return answer if isinstance(answer, Answer) else await answer
+        return await _awaited(self._handler(peer, request, body))
 
     def _check_incoming(self, request: Request) -> None:
         progress = self._disk.progress
@@ -140,3 +166,10 @@ class DiskGate:
         future: asyncio.Future[Answer[Any]] = self._loop.create_future()
         future.set_exception(PeerUnreachable(node, reason))
         return future
+
+
+async def _awaited(answer: Answer[Any] | Storing | Awaitable[Answer[Any]]) -> Answer[Any]:
+    if isinstance(answer, Storing):
+        await answer.future
+        return Answer(messages.Stored())
+    return answer if isinstance(answer, Answer) else await answer

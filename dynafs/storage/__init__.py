@@ -8,7 +8,8 @@ references, quarantine, the node's identity) is stored in RocksDB. Two commit la
 that drains a queue: append everything, one fdatasync, one RocksDB batch, then wake all waiters together. A chunk's
 index entry needs no sync of its own: the same batch contains the offset up to which the segment is indexed, and the
 next start reads the rest back from the segment. A segment is never appended to after a restart, so nothing refers to a
-torn tail. Every batch also updates the checksum trees that nodes compare (`index.merkle`).
+torn tail. Every batch also updates the checksum trees that nodes compare (`index.merkle`). Requests read
+the index synchronously, after a third thread has loaded those of their rows that are not cached (`row_loader`).
 
 Alternatives: storing chunks in RocksDB reduces the write speed to a third and the read speed to a quarter; one file per
 chunk costs an inode and a directory sync each; appending to an old segment requires finding and cutting its torn tail.

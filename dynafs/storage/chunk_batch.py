@@ -1,7 +1,7 @@
 """One batch of the chunk lane: computes the combined effect of its writes before anything is written."""
 
 import asyncio
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import chain
 
@@ -139,6 +139,12 @@ class ChunkBatch:
         self._gone: set[bytes] = set()
         #: {chunk id: {upload id: value, None if removed}}
         self._references: dict[bytes, dict[bytes, bytes | None]] = {}
+
+    def load(self, writes: Sequence[ChunkWrite]) -> None:
+        """Read the rows that these writes need into the index's cache, all at once."""
+        self._index.load("chunks", [one.chunk_id for one in writes if one.chunk_id])
+        ended = [one.chunk_id + one.upload_id for one in writes if isinstance(one, Release | DropReference)]
+        self._index.load("references", ended)
 
     def fold(self, write: ChunkWrite) -> None:
         """Add one write to the batch."""

@@ -108,6 +108,7 @@ class ChunkTable:
 
     def _commit_chunks(self, writes: Sequence[ChunkWrite]) -> None:
         batch = ChunkBatch(self._index, self._wall_ms, self._sums)
+        batch.load(writes)
         # Quarantines first, so that an intact copy in the same batch is not mistaken for a duplicate of the damaged
         # one.
         for write in sorted(writes, key=lambda write: not isinstance(write, Quarantine)):

@@ -149,6 +149,10 @@ class ScanTooLong(Exception):
     """A brief scan met too many removed rows. Never leaves the store."""
 
 
+class NotCached(Exception):
+    """A row cannot be read without the disk. Never leaves the store."""
+
+
 class Index(ABC):
     """An ordered key-value store with one family per kind of data. Thread-safe."""
 
@@ -160,6 +164,22 @@ class Index(ABC):
     @abstractmethod
     def get(self, family: str, key: bytes) -> bytes | None:
         """Return a raw value."""
+
+    def get_cached(self, family: str, key: bytes) -> bytes | None:
+        """Return a raw value without waiting for the disk. Raises NotCached."""
+        return self.get(family, key)
+
+    def is_cached(self, family: str, key: bytes) -> bool:
+        """Return whether reading a row would not wait for the disk."""
+        try:
+            self.get_cached(family, key)
+        except NotCached:
+            return False
+        return True
+
+    def load(self, family: str, keys: Sequence[bytes]) -> None:  # noqa: B027  for an index without a cache
+        """Read those rows into the cache that are not there. Other threads run in the meantime, and a thread that has
+        let them run waits for its next turn, so this is faster than a `get` for each."""
 
     @abstractmethod
     def scan(self, family: str, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:

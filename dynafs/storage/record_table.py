@@ -6,18 +6,18 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 
-from dynafs.errors import DynafsError, RemoteProtocolError, StoreFull
+from dynafs.errors import DynafsError, RemoteProtocolError, StoreError, StoreFull
 from dynafs.files.history.upkeep import needs_room
 from dynafs.ports import Hint, RecordPage, RecordScan, Usage
 from dynafs.ports.progress import PEER_POSITION_FACT
 from dynafs.ring import file_hash
 from dynafs.storage.commit_lane import CommitLane
-from dynafs.storage.disk import Disk, ScanTooLong
+from dynafs.storage.disk import Disk, NotCached, ScanTooLong
 from dynafs.storage.index.bucket_counts import CACHED_ROWS_MAX, CountWrites, count_files
 from dynafs.storage.index.cached_rows import CachedRows
 from dynafs.storage.index.listing_rows import add_listing_row
 from dynafs.storage.index.marker_rows import MarkerWrites
-from dynafs.storage.index.merkle import RECORDS, SUMS_MAX, TreeWrites
+from dynafs.storage.index.merkle import RECORDS, SUMS_MAX, TreeWrites, load_digests
 from dynafs.storage.index.row_codecs import encode_hint, hint_row
 from dynafs.storage.index.row_uploads import row_of_upload
 from dynafs.storage.index.scans import (
@@ -34,6 +34,7 @@ from dynafs.storage.index.scans import (
 from dynafs.storage.index.stored import decode_stored
 from dynafs.storage.progress import DiskProgress
 from dynafs.storage.recent_rows import RecentRows
+from dynafs.storage.row_loader import Row, RowLoader
 from dynafs.storage.watermarks import Watermarks
 from dynafs.wire.messages.listings import PathRange
 from dynafs.wire.records import decode_record
@@ -74,9 +75,11 @@ class _PutValue:
 class RecordTable:
     """Stores records, hints and facts. A commit lane with its own cached tree sums writes them."""
 
-    def __init__(self, disk: Disk, marks: Watermarks, progress: DiskProgress, *, is_synced: bool) -> None:
+    def __init__(
+        self, disk: Disk, marks: Watermarks, progress: DiskProgress, loader: RowLoader, *, is_synced: bool
+    ) -> None:
         self._disk, self._index, self._marks, self._is_synced = disk, disk.index, marks, is_synced
-        self._progress = progress
+        self._progress, self._loader = progress, loader
         self._loop = asyncio.get_running_loop()
         #: {key: write}: records that are not durable yet, only the latest for each key
         self._unwritten: dict[bytes, _PutValue] = {}
@@ -119,6 +122,19 @@ class RecordTable:
     def put_fact(self, name: str, value: bytes) -> asyncio.Future[None]:
         """Store a fact about the node."""
         return self._put_value("node", name.encode(), value)
+
+    def load_record(self, key: bytes) -> asyncio.Future[None] | None:
+        """Return a future after which a record and its promise can be read without the disk, None if they can now."""
+        rows: list[Row] = []
+        if key not in self._durable and self._found.get(key) is None:
+            try:
+                # Kept, so that a request looks into the index only once.
+                self._found.keep(key, self._index.get_cached("records", key) or b"")
+            except (NotCached, StoreError):
+                rows.append(("records", key))
+        if self._promised and bucket_of(key) in self._promised and self._found_promises.get(key) is None:
+            rows.append(("node", PROMISE + key))
+        return self._loader.load(rows) if rows else None
 
     def read_record(self, key: bytes) -> bytes:
         """Return the durable record bytes, empty if there are none."""
@@ -270,6 +286,9 @@ class RecordTable:
             # Write nothing more while syncs fail, so that the amount of unsynced data stays bounded.
             self._sync_index()
         batch = self._index.batch()
+        if len(replaced := [one.key for one in writes if one.family == "records" and not one.is_new]) > 1:
+            load_digests(self._index, replaced)
+            self._index.load("live", replaced)
         trees, counts = TreeWrites(self._index, self._sums.take()), CountWrites(self._index, self._counts.take())
         markers = MarkerWrites(self._index, batch)
         for write in writes:

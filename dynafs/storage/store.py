@@ -14,6 +14,7 @@ from dynafs.storage.index.merkle import RECORDS, build_trees, leaves_page, liste
 from dynafs.storage.progress import DiskProgress
 from dynafs.storage.record_table import RecordTable
 from dynafs.storage.recovery import drop_lost_entries, recover
+from dynafs.storage.row_loader import RowLoader
 from dynafs.storage.watermarks import Watermarks
 from dynafs.wire.messages.ring import DiskSpace
 
@@ -40,7 +41,8 @@ class LocalStore:
         build_listing_rows(disk.index)
         build_counts(disk.index)
         disk.index.on_reopened = self._on_reopened
-        self.records = RecordTable(disk, self.marks, self.progress, is_synced=is_synced)
+        self._loader = RowLoader(disk.index, disk.worker("rows"))
+        self.records = RecordTable(disk, self.marks, self.progress, self._loader, is_synced=is_synced)
         self.chunks = ChunkTable(
             disk, self.marks, self.progress, settings.segment_size_bytes_max, wall_ms, is_synced=is_synced
         )
@@ -55,6 +57,7 @@ class LocalStore:
 
     def _bind_records(self, records: RecordTable) -> None:
         """Bind the table's methods for the ports Records, Hints and Facts, which avoids a call per request."""
+        self.load_record = records.load_record
         self.read_record = records.read_record
         self.latest_record = records.latest_record
         self.put_record = records.put_record
@@ -78,9 +81,6 @@ class LocalStore:
     def _bind_chunks(self, chunks: ChunkTable) -> None:
         """Bind the table's methods for the ports Chunks, References and Segments."""
         self.put_chunk = chunks.put_chunk
-        self.read_chunk_now = chunks.read_chunk_now
-        self.read_range_now = chunks.read_range_now
-        self.read_chunk = chunks.read_chunk
         self.chunk_state = chunks.chunk_state
         self.chunk_size_bytes = chunks.chunk_size_bytes
         self.scan_chunks = chunks.scan_chunks
@@ -98,6 +98,28 @@ class LocalStore:
         self.scan_quarantine = chunks.scan_quarantine
         self.truncate_segment = chunks.truncate_segment
         self.remove_segment = chunks.remove_segment
+
+    def load_chunks(self, chunk_ids: Sequence[bytes], upload_id: bytes = b"") -> asyncio.Future[None] | None:
+        """Return a future after which the states of chunks, and an upload's references to them, can be read without the
+        disk; None if they can now."""
+        rows = [("chunks", chunk_id) for chunk_id in chunk_ids]
+        if upload_id:
+            rows += [("references", chunk_id + upload_id) for chunk_id in chunk_ids]
+        return self._loader.load(rows)
+
+    def read_chunk_now(self, chunk_id: bytes) -> bytearray | None:
+        """Return the verified chunk if it and its place are cached, otherwise None. Raises like `read_chunk`."""
+        return self.chunks.read_chunk_now(chunk_id) if self._index.is_cached("chunks", chunk_id) else None
+
+    def read_range_now(self, chunk_id: bytes, start: int, stop: int) -> memoryview | None:
+        """Return verified bytes of a chunk without reading all of it; None if that is not possible."""
+        return self.chunks.read_range_now(chunk_id, start, stop) if self._index.is_cached("chunks", chunk_id) else None
+
+    async def read_chunk(self, chunk_id: bytes) -> bytearray:
+        """Return the verified chunk. Raises ChunkMissing, ChunkCorrupt, StoreFailed."""
+        if (loading := self.load_chunks([chunk_id])) is not None:
+            await loading
+        return await self.chunks.read_chunk(chunk_id)
 
     def check_room(self, *, is_for_others: bool = False) -> None:
         """Raise StoreFull if there is no room for new contents, or with is_for_others, for hints."""
@@ -144,6 +166,7 @@ class LocalStore:
 
     async def close(self) -> None:
         """Commit the queued writes and close everything."""
+        await self._loader.close()
         await self.chunks.close()
         await self.records.close()
         await self._disk.close()

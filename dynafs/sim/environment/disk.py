@@ -17,7 +17,7 @@ from greenlet import GreenletExit, getcurrent, greenlet
 from dynafs.ports.progress import Position
 from dynafs.sim.environment.loop import Life
 from dynafs.sim.environment.medium import Platter, PlatterFile
-from dynafs.storage.disk import Batch, Index
+from dynafs.storage.disk import Batch, Index, NotCached
 
 T = TypeVar("T")
 
@@ -31,6 +31,8 @@ class DiskConditions:
     read_s: float = 0.001
     #: share of reads served from the page cache
     cached: float = 0.8
+    #: share of rows in the cache of the index
+    cached_rows: float = 1.0
     #: factor on all latencies; a fault raises it
     slowness: float = 1.0
 
@@ -267,13 +269,23 @@ class _TimedFile:
 
 
 class _TimedIndex(Index):
-    """An index with write latencies. Reads take no time."""
+    """An index with latencies of writes and loads. Other reads take no time."""
 
     def __init__(self, disk: SimDisk) -> None:
         self._disk, self._index = disk, disk.platter.index
 
     def get(self, family: str, key: bytes) -> bytes | None:
         return self._index.get(family, key)
+
+    def get_cached(self, family: str, key: bytes) -> bytes | None:
+        share = self._disk.conditions.cached_rows
+        if share < 1 and self._disk.rng.random() >= share:
+            raise NotCached
+        return self._index.get(family, key)
+
+    def load(self, family: str, keys: Sequence[bytes]) -> None:
+        if not all(self.is_cached(family, key) for key in keys):
+            self._disk.pass_time(self._disk.conditions.read_s)
 
     def scan(self, family: str, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
         return self._index.scan(family, start)

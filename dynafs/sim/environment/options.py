@@ -68,4 +68,5 @@ def draw_options(seed: int) -> WorldOptions:
     drifts = {name: rng.choice([0.0, 0.0, rng.uniform(-0.01, 0.01)]) for name in names}
     partitions, in_one_round = rng.choice([8, 16, 64]), rng.random() < 0.8
     caps, bodies = draw_caps(rng), rng.choice([0, 0, 1, 4])
+    disk.cached_rows = rng.choice([1.0, 1.0, 1.0, 0.5])
     return WorldOptions(seed, nodes, 0, 3, r, w, partitions, network, disk, offsets, drifts, in_one_round, caps, bodies)

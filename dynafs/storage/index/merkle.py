@@ -150,6 +150,11 @@ def leaves_page(index: Index, kind: str, leaves: Sequence[int], after: bytes, li
     return list(islice(chain.from_iterable(rows), limit))
 
 
+def load_digests(index: Index, keys: Sequence[bytes]) -> None:
+    """Read the digests of these records into the index's cache."""
+    index.load("by_partition", [_listing_row(key) for key in keys])
+
+
 def listed_digest(index: Index, key: bytes) -> bytes:
     """Return the digest that the record tree has for a key, empty if it has none."""
     return index.get("by_partition", _listing_row(key)) or b""

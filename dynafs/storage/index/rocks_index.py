@@ -3,25 +3,30 @@
 After a failed write, RocksDB rejects all others until it is reopened. The index reopens it in place, before the next
 write, as soon as a probe shows that the disk has room for that; until then, reads continue. RocksDB rewrites the
 contents of its log when it opens, so everything visible afterwards is durable.
+
+rocksdict holds the interpreter lock in most calls, so one that waits for the disk stops every thread of the node. Rows
+are therefore read from memory only, or by a multi-get, which releases the lock; and a write that RocksDB would stall
+waits in Python. Iterators have no such form: each step holds the lock while it reads its blocks.
 """
 
 import os
 import threading
 import time
-from collections.abc import Generator, Iterator
+from collections.abc import Generator, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, cast
 
-from rocksdict import BlockBasedOptions, Cache, Checkpoint, DBCompressionType, Options, Rdict, ReadOptions, WriteBatch
+from rocksdict import Checkpoint, Rdict, ReadOptions, WriteBatch, WriteOptions
 
 from dynafs.errors import StoreError, StoreFailed
 from dynafs.observe.events import get_logger
 from dynafs.observe.supervision import report_failure, reporting
 from dynafs.storage.ballast import Ballast
 from dynafs.storage.directory import BALLAST_FILE
-from dynafs.storage.disk import FAMILIES, Batch, Index, ScanTooLong
+from dynafs.storage.disk import FAMILIES, Batch, Index, NotCached, ScanTooLong
 from dynafs.storage.index.index_files import CURRENT_FILE, current_manifest, data_files
+from dynafs.storage.index.rocks_options import index_options
 from dynafs.storage.os_errors import translate
 
 log = get_logger()
@@ -29,14 +34,15 @@ log = get_logger()
 #: Minimum time between two attempts to reopen the index.
 REOPEN_EVERY_S = 1.0
 PROBE_SIZE_BYTES = 64 << 10
-#: Maximum number of files that RocksDB keeps open. Without it, a large index could use up the process's descriptors.
-OPEN_TABLES_MAX = 512
 #: RocksDB marks removed rows, and scans step over the marks until compaction removes them. After this many removals
 #: from a family, its newest rows are flushed; files with dense marks are compacted then.
 REMOVALS_MAX = 2000
-MARKS_WINDOW_ROWS, MARKS_PER_WINDOW, MARKS_SHARE = 1024, 256, 0.25
 #: Marks that a brief scan steps over at once, in a few microseconds.
 BRIEF_MARKS_MAX = 100
+#: Rows of one multi-get, whose values are all in memory at once.
+LOADED_ROWS_MAX = 32
+#: First and longest pause of a write while flushes or compactions are behind.
+STALL_PAUSE_S_MIN, STALL_PAUSE_S_MAX = 0.001, 0.064
 REPAIR_ADVICE = "run `dynafs storage rebuild-index` while the node is stopped"
 
 
@@ -60,6 +66,8 @@ class RocksIndex(Index):
         self._reopener: threading.Thread | None = None
         self._brief = ReadOptions()
         self._brief.set_max_skippable_internal_keys(BRIEF_MARKS_MAX)
+        self._at_once = WriteOptions()
+        self._at_once.no_slowdown = True
         try:
             with self.ballast.lent(is_start=True):
                 self._open()
@@ -71,15 +79,9 @@ class RocksIndex(Index):
         if current_manifest(self._path) is None and data_files(self._path):
             # Without CURRENT, RocksDB would start an empty database and delete the tables.
             raise StoreFailed(f"cannot open the index: {self._path / CURRENT_FILE} names no manifest; {REPAIR_ADVICE}")
-        cache = Cache(self._cache_size_bytes)
-        options = _options(cache, self.ballast.disk_bytes)
-        families = {name: _options(cache, self.ballast.disk_bytes) for name in FAMILIES}
-        options.create_if_missing(True)  # noqa: FBT003  the library's signature
-        options.create_missing_column_families(True)  # noqa: FBT003
-        options.set_db_write_buffer_size(self._write_buffer_size_bytes)
-        options.set_max_total_wal_size(8 * self._write_buffer_size_bytes)
-        options.set_keep_log_file_num(4)
-        options.set_max_open_files(OPEN_TABLES_MAX)
+        options, families = index_options(
+            self._cache_size_bytes, self._write_buffer_size_bytes, self.ballast.disk_bytes
+        )
         try:
             self._path.mkdir(mode=0o700, exist_ok=True)
             self._db = Rdict(str(self._path), options, column_families=families)
@@ -113,12 +115,36 @@ class RocksIndex(Index):
     def get(self, family: str, key: bytes) -> bytes | None:
         """Return a raw value. Raises StoreFailed while the index is being reopened."""
         try:
-            value: bytes | None = self._tables[family].get(key)
+            return self.get_cached(family, key)
+        except NotCached:
+            return self._read(family, [key])[0]
+
+    def get_cached(self, family: str, key: bytes) -> bytes | None:
+        """See `Index.get_cached`."""
+        value: bytes | None
+        try:
+            may_exist, value = self._tables[family].key_may_exist(key, True)  # noqa: FBT003  with its value
+        except KeyError:
+            raise _closed() from None
+        if may_exist and not value:
+            # If a table's block index is not cached, RocksDB reports an empty value.
+            raise NotCached
+        return value
+
+    def load(self, family: str, keys: Sequence[bytes]) -> None:
+        """See `Index.load`."""
+        cold = [key for key in keys if not self.is_cached(family, key)]
+        for start in range(0, len(cold), LOADED_ROWS_MAX):
+            self._read(family, cold[start : start + LOADED_ROWS_MAX])
+
+    def _read(self, family: str, keys: list[bytes]) -> list[bytes | None]:
+        try:
+            values: list[bytes | None] = self._tables[family].get(keys)
         except KeyError:
             raise _closed() from None
         except Exception as error:
             raise self._failure(error, "read the index") from error
-        return value
+        return values
 
     def scan(self, family: str, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
         """Yield (key, value) from `start` on, in key order. Send a key into the generator to skip to it. Raises
@@ -148,17 +174,32 @@ class RocksIndex(Index):
     def batch(self) -> "RocksBatch":
         """Return an empty batch of writes. Raises StoreFailed while the disk accepts none."""
         self._reopen_if_broken()
-        return RocksBatch(self._handles, self.opening)
+        return RocksBatch(self.opening)
 
     def apply(self, batch: Batch) -> None:
         """Apply a batch atomically. Raises StoreError."""
         rocks = cast("RocksBatch", batch)
-        self.ballast.before_write(rocks.raw.size_in_bytes())
+        raw = rocks.encoded(self._handles)
+        self.ballast.before_write(raw.size_in_bytes())
         with self._writing("write the index"):
             if rocks.opening != self.opening:
                 raise StoreFailed("the index was reopened during a write")
-            self._db.write(rocks.raw)
+            pause_s = STALL_PAUSE_S_MIN
+            while not self._write_at_once(raw):
+                time.sleep(pause_s)
+                # A rejected write has used up its batch.
+                raw, pause_s = rocks.encoded(self._handles), min(2 * pause_s, STALL_PAUSE_S_MAX)
             self._clear_marks(rocks.removals)
+
+    def _write_at_once(self, raw: Any) -> bool:
+        """Write a batch, or return False without writing any of it if RocksDB is stalling writes."""
+        try:
+            self._db.write(raw, self._at_once)
+        except Exception as error:
+            if str(error).startswith("Result incomplete: Write stall"):
+                return False
+            raise
+        return True
 
     def _clear_marks(self, removals: dict[str, int]) -> None:
         """Start flushes in RocksDB's threads, which lead to the removal of deletion marks."""
@@ -264,7 +305,6 @@ class RocksIndex(Index):
                 self._reopen_if_broken()
 
     def _close_database(self) -> None:
-        # Writers may still hold failed batches, which share these dictionaries.
         self._tables.clear()
         self._handles.clear()
         try:
@@ -295,26 +335,34 @@ def cursor_rows(cursor: Any, start: bytes) -> Generator[tuple[bytes, bytes], byt
 class RocksBatch(Batch):
     """Writes to RocksDB that are applied together."""
 
-    def __init__(self, handles: dict[str, Any], opening: int) -> None:
-        self.raw = WriteBatch(raw_mode=True)
-        self._handles, self.opening = handles, opening
+    def __init__(self, opening: int) -> None:
+        self.opening = opening
+        #: (family, key, value); without a value for a removal
+        self._rows: list[tuple[str, bytes, bytes | None]] = []
         #: {family: number of removed rows}
         self.removals: dict[str, int] = {}
 
     def put(self, family: str, key: bytes, value: bytes) -> None:
-        """Set a value. Raises StoreFailed while the index is being reopened."""
-        try:
-            self.raw.put(key, value, self._handles[family])
-        except KeyError:
-            raise _closed() from None
+        """Set a value."""
+        self._rows.append((family, key, value))
 
     def delete(self, family: str, key: bytes) -> None:
         """Remove a value."""
+        self._rows.append((family, key, None))
+        self.removals[family] = self.removals.get(family, 0) + 1
+
+    def encoded(self, handles: dict[str, Any]) -> Any:
+        """Return RocksDB's form of the batch. Raises StoreFailed while the index is being reopened."""
+        raw = WriteBatch(raw_mode=True)
         try:
-            self.raw.delete(key, self._handles[family])
+            for family, key, value in self._rows:
+                if value is None:
+                    raw.delete(key, handles[family])
+                else:
+                    raw.put(key, value, handles[family])
         except KeyError:
             raise _closed() from None
-        self.removals[family] = self.removals.get(family, 0) + 1
+        return raw
 
 
 def _closed() -> StoreFailed:
@@ -333,18 +381,3 @@ def _probe(path: Path, size_bytes: int) -> None:
             os.fdatasync(file.fileno())
     except OSError as error:
         raise translate(error, "write to the disk") from error
-
-
-def _options(cache: Any, disk_bytes: int) -> Any:
-    options = Options(raw_mode=True)
-    table = BlockBasedOptions()
-    table.set_block_cache(cache)
-    table.set_bloom_filter(10, block_based=False)
-    options.set_block_based_table_factory(table)
-    options.set_compression_type(DBCompressionType.lz4())
-    options.add_compact_on_deletion_collector_factory(MARKS_WINDOW_ROWS, MARKS_PER_WINDOW, MARKS_SHARE)
-    # RocksDB's defaults, scaled down on a small disk so that one compaction fits into the space above the hard mark.
-    options.set_target_file_size_base(min(64 << 20, disk_bytes // 128))
-    options.set_max_bytes_for_level_base(min(256 << 20, disk_bytes // 32))
-    options.set_max_compaction_bytes(min(1600 << 20, disk_bytes // 32))
-    return options

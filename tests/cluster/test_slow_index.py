@@ -1,0 +1,141 @@
+"""Real processes whose index is on a disk that does not answer: only the requests that need the disk wait."""
+
+import asyncio
+import itertools
+import os
+import shutil
+import subprocess
+from collections.abc import AsyncIterator, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import aiohttp
+import pytest
+
+from tests.support.missing import skip_unless_ci
+from tests.support.processes import ROOT, ProcessCluster
+
+pytestmark = pytest.mark.slow
+MIB = 1 << 20
+#: Each of these files is in a block of its own.
+INLINE_SIZE_BYTES = 60_000
+
+
+class SlowDisk:
+    """The tables of one node's index, see slow_tables.c."""
+
+    def __init__(self, cluster: ProcessCluster, name: str, library: Path) -> None:
+        self._path = cluster.path / f"{name}-hold"
+        self._path.mkdir()
+        cluster.environment[name] = {"LD_PRELOAD": str(library), "HOLD": str(self._path)}
+
+    @contextmanager
+    def holding(self, call: str) -> Iterator[None]:
+        (self._path / "waiting").unlink(missing_ok=True)
+        (self._path / call).touch()
+        try:
+            yield
+        finally:
+            (self._path / call).unlink()
+
+    async def until_held(self) -> None:
+        async with asyncio.timeout(20):
+            while not (self._path / "waiting").exists():
+                await asyncio.sleep(0.01)
+
+    def synced_sizes(self) -> list[int]:
+        synced = self._path / "synced"
+        return [int(size) for size in synced.read_text().split()] if synced.exists() else []
+
+
+@pytest.fixture(scope="module")
+def library(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    if (compiler := shutil.which("gcc")) is None:
+        skip_unless_ci("gcc is not installed")
+    built = tmp_path_factory.mktemp("preload") / "slow_tables.so"
+    subprocess.run([compiler, "-shared", "-fPIC", "-o", built, ROOT / "tests/support/slow_tables.c"], check=True)
+    return built
+
+
+@pytest.fixture
+async def clusters() -> AsyncIterator[list[ProcessCluster]]:
+    made: list[ProcessCluster] = []
+    yield made
+    for cluster in made:
+        await cluster.kill(*cluster.processes)
+
+
+async def send(method: str, url: str, **arguments) -> tuple[int, bytes]:
+    async with aiohttp.request(method, url, timeout=aiohttp.ClientTimeout(total=20), **arguments) as response:
+        return response.status, await response.read()
+
+
+async def test_node_answers_while_a_request_waits_for_its_rows(tmp_path: Path, library: Path, clusters: list) -> None:
+    """Whether the node coordinates the request or serves a peer. A read is answered by the other two meanwhile."""
+    # Comparing trees is a scan, which does hold up a node.
+    cluster = ProcessCluster(tmp_path, healing={"anti_entropy_after_return_s": 600.0})
+    clusters.append(cluster)
+    disk, small, large = SlowDisk(cluster, "n1", library), os.urandom(INLINE_SIZE_BYTES), os.urandom(200_000)
+    here, peer = (f"{cluster.url(name)}/v1/files/demo" for name in ("n1", "n2"))
+    await cluster.start()
+    for number in range(10):
+        assert (await send("PUT", f"{here}/{number}", data=small))[0] == 201
+    assert (await send("PUT", f"{here}/large", data=large))[0] == 201
+    await cluster.stop("n1")
+    await cluster.start("n1")
+    assert await send("GET", f"{here}/1") == (200, small)
+    assert (await send("HEAD", f"{here}/large"))[0] == 200
+
+    async def while_held(method: str, url: str, **arguments) -> tuple[int, bytes]:
+        with disk.holding("pread"):
+            request = asyncio.create_task(send(method, url, **arguments))
+            await disk.until_held()
+            assert (await send("GET", f"{cluster.url('n1')}/healthz"))[0] == 200
+            assert await send("GET", f"{here}/1") == (200, small)
+            if method == "GET" or url.startswith(peer):
+                await request
+        return await request
+
+    assert await while_held("GET", f"{here}/2") == (200, small)
+    assert await while_held("GET", f"{here}/large") == (200, large)
+    assert (await while_held("PUT", f"{here}/3", data=b"new"))[0] == 201
+    assert (await while_held("PUT", f"{here}/4", data=b"new", headers={"If-None-Match": "*"}))[0] == 412
+    assert (await while_held("PUT", f"{peer}/5", data=b"new"))[0] == 201
+    await cluster.kill("n2")
+    assert await send("GET", f"{here}/5") == (200, b"new")
+
+
+async def test_node_answers_while_writes_wait_for_a_flush(tmp_path: Path, library: Path, clusters: list) -> None:
+    """RocksDB stops writes when its memtables are full. They go on afterwards, and the index has not failed."""
+    cluster = ProcessCluster(tmp_path, 1, storage={"write_buffer_size_bytes": MIB}, timeouts={"request_s": 15.0})
+    clusters.append(cluster)
+    disk, body, files = SlowDisk(cluster, "n1", library), os.urandom(INLINE_SIZE_BYTES), "/v1/files/demo"
+    await cluster.start()
+    url = cluster.url("n1")
+    with disk.holding("fdatasync"):
+        for number in range(500):
+            stalled = asyncio.create_task(send("PUT", f"{url}{files}/{number}", data=body))
+            if not (await asyncio.wait([stalled], timeout=1))[0]:
+                break
+            assert stalled.result()[0] == 201
+        await disk.until_held()
+        assert (await send("GET", f"{url}/healthz"))[0] == 200
+        assert await send("GET", f"{url}{files}/0") == (200, body)
+        assert not stalled.done()
+    assert (await stalled)[0] == 201
+    assert await send("GET", f"{url}{files}/{number}") == (200, body)
+    assert "store.failed" not in cluster.log("n1").read_text()
+
+
+async def test_table_reaches_the_disk_in_small_steps(tmp_path: Path, library: Path, clusters: list) -> None:
+    """A sync of the log, and so every write, can queue behind one such step."""
+    cluster = ProcessCluster(tmp_path, 1)
+    clusters.append(cluster)
+    disk = SlowDisk(cluster, "n1", library)
+    await cluster.start()
+    for number in range(150):
+        await send("PUT", f"{cluster.url('n1')}/v1/files/demo/{number}", data=os.urandom(INLINE_SIZE_BYTES))
+    await cluster.stop()
+    sizes = disk.synced_sizes()
+    assert max(sizes) > 8 * MIB
+    assert max(after - before for before, after in itertools.pairwise([0, *sizes])) < 4 * MIB
