@@ -7,7 +7,11 @@ An owner keeps a chunk as long as any upload refers to it. A release only makes 
 import asyncio
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
+from itertools import groupby
 from typing import NamedTuple
+
+import msgspec
 
 from dynafs.contents.files import FileReader
 from dynafs.coordinator.chunks import ReplicatedChunks
@@ -22,6 +26,8 @@ from dynafs.quorum import QuorumPolicy, Verdict, WriteFold
 from dynafs.ring import file_hash
 from dynafs.ring.view import RingView
 from dynafs.wire.messages import ConfirmReferences, ReleaseReferences
+from dynafs.wire.messages.bulk import ROWS_MAX
+from dynafs.wire.messages.references import ReleaseUploads
 from dynafs.wire.messages.replies import states_of
 
 log = get_logger()
@@ -29,6 +35,9 @@ log = get_logger()
 #: Limits of the queue, in uploads and in chunk ids. References of further uploads are checked when they get old.
 RELEASES_MAX = 65_536
 RELEASED_IDS_MAX = 1_000_000
+
+#: (chunk id, upload id)
+_Row = tuple[bytes, bytes]
 
 
 class _Release(NamedTuple):
@@ -79,32 +88,46 @@ class ReferenceNotifier:
 
     async def _drain(self) -> None:
         while self._waiting:
-            release = self._waiting.popleft()
-            self._waiting_ids -= len(release.chunk_ids or ())
             with reporting("release of references"):
-                await self._try(release)
+                await self._send_some()
         self._is_draining = False
 
-    async def _try(self, release: _Release) -> None:
+    async def _send_some(self) -> None:
+        """Send what has piled up in one round: with a round for each upload, mass deletes would overflow the queue."""
+        rows: list[_Row] = []
+        while self._waiting and len(rows) < ROWS_MAX:
+            release = self._waiting.popleft()
+            self._waiting_ids -= len(release.chunk_ids or ())
+            if release.chunk_ids is None:
+                await self._send_paged(release)
+            else:
+                rows += [(chunk_id, release.upload_id) for chunk_id in release.chunk_ids]
+        await self._notify_owners(rows)
+
+    async def _send_paged(self, release: _Release) -> None:
+        assert release.version is not None
         try:
-            await self._send(release)
+            async for ids in all_chunk_ids(self._files, release.key, release.version):
+                await self._notify_owners([(chunk_id, release.upload_id) for chunk_id in ids])
         except DynafsError as error:
             log.debug("reference.release_failed", code=failure_code(error))
 
-    async def _send(self, release: _Release) -> None:
-        if release.chunk_ids is not None:
-            await self._notify_owners(release.upload_id, release.chunk_ids)
-            return
-        assert release.version is not None
-        async for ids in all_chunk_ids(self._files, release.key, release.version):
-            await self._notify_owners(release.upload_id, ids)
+    async def _notify_owners(self, rows: Sequence[_Row]) -> None:
+        for start in range(0, len(rows), ROWS_MAX):
+            rows_of: dict[str, list[_Row]] = {}
+            for row in rows[start : start + ROWS_MAX]:
+                for node in self._cluster.owners(row[0]):
+                    rows_of.setdefault(node, []).append(row)
+            await asyncio.gather(*(self._notify(node, some) for node, some in rows_of.items()))
 
-    async def _notify_owners(self, upload_id: bytes, ids: Sequence[bytes]) -> None:
-        calls = [
-            self._cluster.call(node, ReleaseReferences(b"".join(some), upload_id))
-            for node, some in by_owner(self._cluster, ids)
-        ]
-        await asyncio.gather(*calls, return_exceptions=True)
+    async def _notify(self, node: str, rows: list[_Row]) -> None:
+        # References that a node fails to release are checked when they get old.
+        with suppress(DynafsError):
+            if self._cluster.membership.wire_version(node) >= ReleaseUploads.since:
+                await self._cluster.call(node, ReleaseUploads(), msgspec.msgpack.encode(rows))
+                return
+            for upload_id, some in groupby(rows, key=lambda row: row[1]):
+                await self._cluster.call(node, ReleaseReferences(b"".join(one for one, _ in some), upload_id))
 
     async def renew(self, key: bytes, upload_id: bytes, ids: Sequence[bytes], policy: QuorumPolicy) -> None:
         """Renew an upload's references at W owners of each chunk. A chunk that too few confirm is stored again: new

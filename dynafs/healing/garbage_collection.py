@@ -14,6 +14,10 @@ such a version, the check is repeated after `collection_grace_s`, measured by th
 then expired unless it was confirmed in the meantime. An upload that takes longer than half the grace renews its
 references before it commits, so an expired reference always belongs to an upload that can no longer commit.
 
+The work follows what was deleted. A run reads only the queue on disk, which releases fill, and now and then the sweep
+(`reference_sweep`). The time of a first check is a note in the queue, so any number of references can wait for their
+second one. A note counts only in the process that wrote it, since monotonic clocks start anew.
+
 Alternatives: reference counts across nodes cannot be kept exact while nodes fail. Trusting the coordinator of an
 overwrite would remove chunks that a stale owner may still return.
 
@@ -21,19 +25,22 @@ Tested in the simulator: after every run exactly the chunks of living versions a
 """
 
 import asyncio
-from collections.abc import Awaitable, Iterable, Sequence
+import struct
+from collections.abc import AsyncIterator, Awaitable, Iterable, Sequence
 
 from dynafs.config import HealingSettings
 from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.errors import DynafsError
+from dynafs.healing.candidates import Candidates
 from dynafs.healing.handoff import Handoff
 from dynafs.healing.manifest_scan import ManifestScan
+from dynafs.healing.reference_sweep import ReferenceSweep
 from dynafs.healing.upload_lookup import Found, UploadLookup
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
-from dynafs.ports import Clock, Reference, Store
+from dynafs.ports import Clock, QueueEntry, Reference, Store
 from dynafs.replica.references import is_within
 from dynafs.ring import file_hash
 
@@ -41,10 +48,15 @@ log = get_logger()
 
 #: References per page.
 PAGE_REFERENCES = 512
-#: References that wait for their second check or for the scan; further ones wait for a later run.
-DEAD_MAX = 100_000
-#: The pause after a manifest scan is this many times as long as the scan, but at most the grace.
-SCAN_PAUSE_FACTOR = 10
+#: Chunks that one manifest scan is asked about. For more, the next scan follows at once.
+DEAD_MAX = 1_000_000
+#: The pause after the scans of a run is this many times as long as they took, but at most the grace. The shorter one
+#: applies above the soft mark.
+SCAN_PAUSE_FACTOR, SCAN_PAUSE_FACTOR_URGENT = 100, 10
+
+#: The note of a first check: the token of the process, the reference's time, and the monotonic seconds of the check.
+_TOKEN_SIZE_BYTES = 8
+_NOTE = struct.Struct(f">{_TOKEN_SIZE_BYTES}sQd")
 
 
 class GarbageCollector:
@@ -66,78 +78,121 @@ class GarbageCollector:
         self.job = jobs.add("collection", self._collect, settings.collection_interval_s)
         self._uploads = UploadLookup(cluster, self.job.note)
         self._scan = ManifestScan(cluster, store, chunks, self.job)
-        self._next_scan_s = clock.monotonic_s()
-        #: {reference: monotonic seconds of the first check that found no version of its upload}
-        self._dead: dict[Reference, float] = {}
+        self._sweep = ReferenceSweep(cluster, store, clock, self.job, settings.reference_age_s)
+        self._token = clock.random_bytes(_TOKEN_SIZE_BYTES)
+        #: monotonic seconds at which the last manifest scan ended, and the duration of all scans in its run
+        self._scanned_s, self._scans_took_s = clock.monotonic_s(), 0.0
 
     async def _collect(self, job: Job) -> None:
-        still_dead: dict[Reference, float] = {}
-        last: list[Reference] = []
-        after, dropped_before = b"", job.status.mended
-        while page := await self._store.scan_references(after, PAGE_REFERENCES):
-            await job.step()
-            now_ms = self._clock.wall_ms()
-            due = [one for one in page if not is_within(one, now_ms, self._age_ms)]
-            if due:
-                kept = await self._drop_all(await self._check(due, still_dead), keeps_last=True)
-                still_dead |= {one: self._dead[one] for one in kept if one in self._dead}
-                last += kept
-            misplaced = [
-                one
-                for one in page
-                if is_within(one, now_ms, self._age_ms) and self._cluster.me not in self._cluster.owners(one.chunk_id)
-            ]
-            if misplaced:
-                await self._hint_misplaced(misplaced)
+        dropped_before = job.status.mended
+        if self._sweep.is_due():
+            await self._gather([self._sweep.run()])
+        # A second check frees nothing without a scan, so both wait for the end of the pause.
+        may_expire = job.is_requested or self._is_rested()
+        candidates, start, end, scans_took_s = Candidates(), b"", b"", 0.0
+        async for page in self._queue(b""):
+            expired = await self._check(await self._triage(page), may_expire=may_expire)
+            for one in await self._drop_all(expired, keeps_last=True):
+                candidates.add(one)
             job.status.items += len(page)
-            after = page[-1].chunk_id + page[-1].upload_id
-        self._dead = still_dead
-        if last and (job.is_requested or self._clock.monotonic_s() >= self._next_scan_s):
-            try:
-                await self._remove_unused(last)
-            except DynafsError as error:
-                job.note(error)
+            end = page[-1].row
+            if len(candidates) >= DEAD_MAX:
+                may_expire = await self._remove_unused(candidates, start, end, scans_took_s)
+                candidates, start, scans_took_s = Candidates(), end, self._scans_took_s
+        if candidates:
+            await self._remove_unused(candidates, start, end, scans_took_s)
         if job.status.mended > dropped_before:
             self._jobs.run_soon("compaction", self._grace_s / 10)
-        if still_dead:
+        if end:
             job.run_soon(self._grace_s)
 
-    async def _check(self, due: list[Reference], still_dead: dict[Reference, float]) -> list[Reference]:
+    def _is_rested(self) -> bool:
+        factor = SCAN_PAUSE_FACTOR_URGENT if self._store.reached_mark() else SCAN_PAUSE_FACTOR
+        return self._clock.monotonic_s() - self._scanned_s >= min(factor * self._scans_took_s, self._grace_s)
+
+    async def _queue(self, after: bytes) -> AsyncIterator[list[QueueEntry]]:
+        while page := await self._store.scan_queue(after, PAGE_REFERENCES):
+            await self.job.step()
+            yield page
+            after = page[-1].row
+
+    async def _triage(self, page: Sequence[QueueEntry]) -> dict[Reference, float | None]:
+        """Return {reference that is due: the time of its first check}. Hint the misplaced ones among the others, and
+        take the rest off the queue."""
+        due, misplaced, done = dict[Reference, float | None](), list[Reference](), list[QueueEntry]()
+        now_ms = self._clock.wall_ms()
+        for entry in page:
+            one = entry.reference
+            if one is not None and not is_within(one, now_ms, self._age_ms):
+                due[one] = self._first_check_s(entry)
+            elif one is not None and self._cluster.me not in self._cluster.owners(one.chunk_id):
+                misplaced.append(one)
+            else:
+                done.append(entry._replace(note=None))
+        if done:
+            await self._gather([self._store.update_queue(done)])
+        if misplaced:
+            await self._hint_misplaced(misplaced)
+        return due
+
+    def _first_check_s(self, entry: QueueEntry) -> float | None:
+        """Return when this process first found no version for the reference as it is now, None if it has not."""
+        if entry.reference is None or entry.note is None or len(entry.note) != _NOTE.size:
+            return None
+        token, since_ms, checked_s = _NOTE.unpack(entry.note)
+        return checked_s if (token, since_ms) == (self._token, entry.reference.since_ms) else None
+
+    def _is_past_grace(self, first_check_s: float | None) -> bool:
+        return first_check_s is not None and self._clock.monotonic_s() - first_check_s >= self._grace_s
+
+    async def _check(self, due: dict[Reference, float | None], *, may_expire: bool) -> list[Reference]:
         """Check references that are due: confirm those in use, return those found unused twice."""
-        # Nothing could follow from a check during the grace, nor from a first one whose result there is no room for.
-        grace_start_s = self._clock.monotonic_s() - self._grace_s
-        still_dead |= {one: self._dead[one] for one in due if self._dead.get(one, grace_start_s) > grace_start_s}
-        has_room = max(len(still_dead), len(self._dead)) < DEAD_MAX
-        due = [one for one in due if one not in still_dead and (has_room or one in self._dead or not one.is_released)]
+        # Nothing could follow from a check during the grace.
+        due = {one: at_s for one, at_s in due.items() if at_s is None or (may_expire and self._is_past_grace(at_s))}
+        if not due:
+            return []
         known = await self._uploads.find(((one.key, one.upload_id) for one in due), self._cluster.possible_holders)
-        now_s, expired, confirmations = self._clock.monotonic_s(), list[Reference](), list[Awaitable[None]]()
-        for one in due:
-            found = known.holders[one.key, one.upload_id]
-            first_s = self._dead.get(one, now_s)
+        now_s, expired, in_use = self._clock.monotonic_s(), list[Reference](), list[Reference]()
+        notes: dict[Reference, bytes] = {}
+        for one, first_check_s in due.items():
             if (one.key, one.upload_id) in known.unsure:
-                if one in self._dead:
-                    still_dead[one] = first_s
-            elif found:
-                confirmations.append(self._keep(one, known))
-            elif now_s - first_s >= self._grace_s:
+                continue
+            if known.holders[one.key, one.upload_id]:
+                in_use.append(one)
+            elif first_check_s is None:
+                notes[one] = _NOTE.pack(self._token, one.since_ms, now_s)
+            else:
                 expired.append(one)
-            elif has_room and len(still_dead) < DEAD_MAX:
-                still_dead[one] = first_s
-        await self._gather(confirmations)
+        notes |= {one: b"" for one in in_use if due[one] is not None}
+        if notes:
+            entries = [QueueEntry(one.chunk_id + one.upload_id, one, note) for one, note in notes.items()]
+            await self._gather([self._store.update_queue(entries)])
+        await self._gather(self._keep(one, known) for one in in_use)
         return expired
 
-    async def _remove_unused(self, last: Sequence[Reference]) -> None:
-        """Remove the chunks of these expired references, unless a version lists them. Raises DynafsError."""
-        started_s = self._clock.monotonic_s()
-        used = await self._scan.in_use({one.chunk_id for one in last})
-        now_s = self._clock.monotonic_s()
-        self._next_scan_s = now_s + min(SCAN_PAUSE_FACTOR * (now_s - started_s), self._grace_s)
-        unused = [one for one in last if one.chunk_id not in used]
-        for one in unused:
-            # The same reference may be stored again, and then gets a new grace.
-            self._dead.pop(one, None)
-        for start in range(0, len(unused), PAGE_REFERENCES):
-            await self._drop_all(unused[start : start + PAGE_REFERENCES], keeps_last=False)
+    async def _remove_unused(self, candidates: Candidates, start: bytes, end: bytes, scans_took_s: float) -> bool:
+        """Remove the candidates' chunks, unless a version lists them; return whether the scan was complete.
+
+        start, end: their part of the queue. scans_took_s: duration of the earlier scans of this run.
+        """
+        began_s = self._clock.monotonic_s()
+        try:
+            await self._scan.note_uses(candidates)
+        except DynafsError as error:
+            self.job.note(error)
+            return False
+        self._scanned_s = self._clock.monotonic_s()
+        self._scans_took_s = scans_took_s + self._scanned_s - began_s
+        async for page in self._queue(start):
+            # A reference that was confirmed or released again in the meantime has no valid note.
+            noted = (one.reference for one in page if one.reference and self._is_past_grace(self._first_check_s(one)))
+            is_used = {one: candidates.is_used(one.chunk_id) for one in noted if one in candidates}
+            await self._drop_all([one for one in is_used if not is_used[one]], keeps_last=False)
+            # Now, beside the reference that the scan has restored: a handoff may remove that before the next run.
+            await self._drop_all([one for one in is_used if is_used[one]], keeps_last=True)
+            if page[-1].row >= end:
+                break
+        return True
 
     async def _hint_misplaced(self, misplaced: list[Reference]) -> None:
         """Hint chunks that belong to other nodes since the ring changed, before their references are due.
@@ -161,8 +216,15 @@ class GarbageCollector:
 
     async def _drop_all(self, expired: Sequence[Reference], *, keeps_last: bool) -> list[Reference]:
         """Remove references; return those that are still stored unchanged."""
-        await self._gather(self._drop(one, keeps_last=keeps_last) for one in expired)
-        return [one for one in expired if self._store.reference(one.chunk_id, one.upload_id) == one]
+        await self._gather(self._store.drop_reference(one, keeps_last=keeps_last) for one in expired)
+        stored = {one: self._store.reference(one.chunk_id, one.upload_id) for one in expired}
+        dropped = [one.chunk_id for one, now in stored.items() if now is None]
+        self.job.status.mended += len(dropped)
+        for chunk_id in dict.fromkeys(dropped):
+            if self._store.chunk_state(chunk_id) == "missing":
+                metrics.chunks_collected.inc()
+                log.debug("chunk.collected", chunk=chunk_id.hex())
+        return [one for one, now in stored.items() if now == one]
 
     async def _gather(self, steps: Iterable[Awaitable[None]]) -> None:
         """Run steps together, so that one sync serves all of them, and note those that fail."""
@@ -184,12 +246,3 @@ class GarbageCollector:
         if is_settled:
             await self._store.confirm_reference(reference.chunk_id, reference.upload_id, reference.key)
             await self._handoff.hint_chunk(reference)
-
-    async def _drop(self, reference: Reference, *, keeps_last: bool) -> None:
-        await self._store.drop_reference(reference, keeps_last=keeps_last)
-        if self._store.reference(reference.chunk_id, reference.upload_id) is not None:
-            return
-        self.job.status.mended += 1
-        if self._store.chunk_state(reference.chunk_id) == "missing":
-            metrics.chunks_collected.inc()
-            log.debug("chunk.collected", chunk=reference.chunk_id.hex())

@@ -16,7 +16,7 @@ The scan restores the missing references of the chunks in question. The first on
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import product
@@ -26,6 +26,7 @@ from dynafs.coordinator.chunks import HedgedChunkRead, ReplicatedChunks
 from dynafs.errors import ChunkUnavailable, DynafsError, PeerError
 from dynafs.files.manifest import split_ids
 from dynafs.files.name import ROWS_PREFIX
+from dynafs.healing.candidates import Candidates
 from dynafs.healing.transfer import add_references
 from dynafs.jobs.job import Job
 from dynafs.membership.cluster import Cluster
@@ -38,6 +39,8 @@ T = TypeVar("T")
 PAGE_RECORDS = 256
 #: References restored with one sync.
 PAGE_REFERENCES = 512
+#: Chunk ids examined before client requests get their turn.
+IDS_PER_TURN = 256
 #: Attempts at each read, so that one lost message does not waste a long scan.
 ATTEMPTS_MAX = 3
 #: Ranges of keys, each of which is read on all members before the next. Rows sort last, and no key begins with 0xFF.
@@ -52,25 +55,27 @@ class ManifestScan:
         self._cluster, self._store, self._chunks, self._job = cluster, store, chunks, job
         self._is_first = True
 
-    async def in_use(self, candidates: Collection[bytes]) -> set[bytes]:
-        """Return the candidates that a version on any member lists. Raises DynafsError if the scan is incomplete."""
-        used, missing = set[bytes](), list[Reference]()
-        async for row in self._all_manifests():
-            async for chunk_id in self._chunk_ids(row):
-                if chunk_id in candidates:
-                    used.add(chunk_id)
-                elif not self._is_first or self._cluster.me not in self._cluster.owners(chunk_id):
-                    continue
-                is_here = self._store.chunk_state(chunk_id) == "present"
-                if is_here and self._store.reference(chunk_id, row.upload_id) is None:
+    async def note_uses(self, candidates: Candidates) -> None:
+        """Note the candidates that a version on any member lists. Raises DynafsError if the scan is incomplete."""
+        missing, count = list[Reference](), 0
+        async for row, ids in self._all_chunk_ids():
+            for chunk_id in ids:
+                is_of_interest = candidates.note_use(chunk_id) or (
+                    self._is_first and self._cluster.me in self._cluster.owners(chunk_id)
+                )
+                if is_of_interest and self._lacks_reference(chunk_id, row.upload_id):
                     # Due at once, because the version may be deleted and its release sent before this is stored.
                     missing.append(Reference(chunk_id, row.upload_id, row.key, since_ms=0))
-                if len(missing) >= PAGE_REFERENCES:
-                    await self._restore(missing)
-                    missing = []
+                if (count := count + 1) % IDS_PER_TURN == 0:
+                    await asyncio.sleep(0)
+            if len(missing) >= PAGE_REFERENCES:
+                await self._restore(missing)
+                missing = []
         await self._restore(missing)
         self._is_first = False
-        return used
+
+    def _lacks_reference(self, chunk_id: bytes, upload_id: bytes) -> bool:
+        return self._store.reference(chunk_id, upload_id) is None and self._store.chunk_state(chunk_id) == "present"
 
     async def _restore(self, missing: Sequence[Reference]) -> None:
         try:
@@ -79,7 +84,7 @@ class ManifestScan:
             # A disk that is too full for them must still collect.
             self._job.note(error)
 
-    async def _all_manifests(self) -> AsyncIterator[ManifestRow]:
+    async def _all_manifests(self) -> AsyncIterator[list[ManifestRow]]:
         view = self._cluster.view
         probe = ScanManifests(b"", 0, view.version)
         tokens = {node: (await self._ask(node, probe)).message.handoff_token for node in view.nodes}
@@ -92,22 +97,19 @@ class ManifestScan:
                 answer = await self._ask(node, ScanManifests(after, PAGE_RECORDS, view.version))
                 if answer.message.handoff_token != token:
                     raise PeerError(f"node {node} restarted or handed off a record; the scan will be repeated", node)
-                for row in manifest_rows(answer.body):
-                    yield row
-                    # A manifest can cost a thousand index look-ups; client requests run in between.
-                    await asyncio.sleep(0)
+                yield manifest_rows(answer.body)
                 after = answer.message.after
 
     async def _ask(self, node: str, request: ScanManifests) -> Answer[ScannedManifests]:
         return await _retried(partial(self._cluster.call, node, request, is_bulk=True))
 
-    async def _chunk_ids(self, row: ManifestRow) -> AsyncIterator[bytes]:
-        """Yield the ids of a version's chunks and manifest pages."""
-        for listed in row.manifest.listed():
-            yield listed
-            if row.manifest.paged:
-                for chunk_id in await self._read_page(listed):
-                    yield chunk_id
+    async def _all_chunk_ids(self) -> AsyncIterator[tuple[ManifestRow, tuple[bytes, ...]]]:
+        """Yield each version with the ids in its manifest, and again with those in each of its pages."""
+        async for rows in self._all_manifests():
+            for row in rows:
+                yield row, (listed := row.manifest.listed())
+                for page_id in listed if row.manifest.paged else ():
+                    yield row, await self._read_page(page_id)
 
     async def _read_page(self, page_id: bytes) -> tuple[bytes, ...]:
         """Return the ids in a manifest page. A page of which no copy is left has none: one lost file must not stop

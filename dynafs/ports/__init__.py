@@ -5,7 +5,17 @@ Storage, peers and membership implement these interfaces for real nodes, the sim
 
 from dynafs.ports.clock import Clock
 from dynafs.ports.peers import Answer, Membership, Peers, RequestHandler, Storing
-from dynafs.ports.rows import Body, Hint, ListedRecord, RecordPage, RecordScan, Reference, StoredChunk, Usage
+from dynafs.ports.rows import (
+    Body,
+    Hint,
+    ListedRecord,
+    QueueEntry,
+    RecordPage,
+    RecordScan,
+    Reference,
+    StoredChunk,
+    Usage,
+)
 from dynafs.ports.store import Chunks, Facts, Hints, Records, References, Segments, Store, Trees
 
 __all__ = [
@@ -19,6 +29,7 @@ __all__ = [
     "ListedRecord",
     "Membership",
     "Peers",
+    "QueueEntry",
     "RecordPage",
     "RecordScan",
     "Records",

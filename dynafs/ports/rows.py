@@ -49,6 +49,15 @@ class Reference(NamedTuple):
         return not self.since_ms
 
 
+class QueueEntry(NamedTuple):
+    """An entry in the queue of collection. row: chunk id and upload id. reference: as it is stored, None if it is gone.
+    note: the collector's own, empty after a release; None to remove the entry."""
+
+    row: bytes
+    reference: Reference | None
+    note: bytes | None
+
+
 class Hint(NamedTuple):
     """A copy that a fallback stores for `target`, an owner that was down: the record under `key`, or one of the file's
     chunks.

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from typing import Protocol
 
 from dynafs.ports.progress import Progress
-from dynafs.ports.rows import Body, Hint, RecordPage, RecordScan, Reference, StoredChunk, Usage
+from dynafs.ports.rows import Body, Hint, QueueEntry, RecordPage, RecordScan, Reference, StoredChunk, Usage
 from dynafs.wire.messages.listings import PathRange
 from dynafs.wire.messages.ring import DiskSpace
 
@@ -186,7 +186,19 @@ class References(Protocol):
         ...
 
     def release_reference(self, chunk_id: bytes, upload_id: bytes) -> Future[None]:
-        """Mark a reference to be checked soon, if it exists."""
+        """Mark a reference to be checked soon and queue it for collection, if it exists."""
+        ...
+
+    def queue_references(self, references: Sequence[Reference]) -> Future[None]:
+        """Queue references for collection; those that are queued keep their notes. A power cut may undo it."""
+        ...
+
+    async def scan_queue(self, after: bytes, limit: int) -> list[QueueEntry]:
+        """Return up to `limit` entries of the queue after a pair of chunk and upload id, in this order."""
+        ...
+
+    def update_queue(self, entries: Sequence[QueueEntry]) -> Future[None]:
+        """Store the notes of entries, unless their references have changed. A power cut may undo it."""
         ...
 
     def drop_reference(self, reference: Reference, *, keeps_last: bool = False) -> Future[None]:

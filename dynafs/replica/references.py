@@ -1,7 +1,7 @@
 """References on one node: handlers for peers that confirm, release or look up references to chunks."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 import msgspec
 
@@ -22,6 +22,7 @@ from dynafs.wire.messages import (
     Stored,
 )
 from dynafs.wire.messages.bulk import checked_ids, checked_rows
+from dynafs.wire.messages.references import ReleaseUploads
 
 #: Chunks per FindReferences request, and references returned for each.
 PAGE_CHUNKS, REFERENCES_MAX = 64, 16
@@ -47,6 +48,7 @@ class ReferenceService:
         """Register the handlers for reference requests."""
         dispatcher.register(ConfirmReferences, lambda _, request, _body: self.confirm(request))
         dispatcher.register(ReleaseReferences, lambda _, request, _body: self.release(request))
+        dispatcher.register(ReleaseUploads, lambda _, _request, body: self.release_uploads(bytes(body)))
         dispatcher.register(FindReferences, lambda _, request, _body: self.find_references(request))
         dispatcher.register(FindUploads, lambda _, request, body: self.find_uploads(request, bytes(body)))
 
@@ -77,9 +79,15 @@ class ReferenceService:
 
     async def release(self, request: ReleaseReferences) -> Answer[Stored]:
         """Mark references as released, so that collection checks them soon."""
+        return await self._release([(one, request.upload_id) for one in checked_ids(request.chunk_ids)])
+
+    async def release_uploads(self, body: bytes) -> Answer[Stored]:
+        """Release the references of many uploads."""
+        return await self._release(checked_rows(body, "chunk id and upload id"))
+
+    async def _release(self, rows: Sequence[tuple[bytes, bytes]]) -> Answer[Stored]:
         self._on_released()
-        ids = checked_ids(request.chunk_ids)
-        await asyncio.gather(*(self._store.release_reference(one, request.upload_id) for one in ids))
+        await asyncio.gather(*(self._store.release_reference(*row) for row in rows))
         return Answer(Stored())
 
     def find_uploads(self, request: FindUploads, body: bytes) -> Answer[Standing]:

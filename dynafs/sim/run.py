@@ -10,7 +10,6 @@ from dynafs.causality import Stamp
 from dynafs.config.sections import DAY_S
 from dynafs.errors import DynafsError
 from dynafs.files import BucketPolicy
-from dynafs.healing.garbage_collection import DEAD_MAX
 from dynafs.sim.aging import apply_rules, store_old_files
 from dynafs.sim.assembling import copy, put_in_parts
 from dynafs.sim.checks.checkers import (
@@ -232,11 +231,7 @@ async def clear_up(world: World, history: History) -> None:
     if history.versioned:
         await wait_for(RowsAccounted(), CONVERGE_MAX_S, world, history)
         await _skip_tombstone_grace(world)
-    if "DEAD_MAX" in world.options.caps:
-        await asyncio.sleep(2 * HEALING.collection_grace_s)
-    # At a few references per grace, the rest would take hours.
-    with capped({"DEAD_MAX": DEAD_MAX}):
-        await wait_for(NothingWasted(), COLLECT_MAX_S, world, history)
+    await wait_for(NothingWasted(), COLLECT_MAX_S, world, history)
     # While tombstones are being reaped, owners may differ.
     if history.versioned or world.options.seed % TOMBSTONES_EVERY == 0:
         await wait_for(TombstonesGone(), REAP_MAX_S, world, history)

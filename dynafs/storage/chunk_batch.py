@@ -8,10 +8,11 @@ from itertools import chain
 import msgspec
 
 from dynafs.errors import ChunkMismatch, ChunkMissing, DynafsError
-from dynafs.ports import Body, Hint, Reference
+from dynafs.ports import Body, Hint, QueueEntry, Reference
 from dynafs.storage.disk import ChunkPlace, Index
 from dynafs.storage.index.cached_rows import CachedRows
 from dynafs.storage.index.merkle import CHUNKS, TreeWrites
+from dynafs.storage.index.reference_queue import dequeue, enqueue, enqueue_missing, update_entries
 from dynafs.storage.index.row_codecs import decode_reference, encode_hint, encode_reference, hint_row
 from dynafs.storage.recovery import indexed_key
 from dynafs.wire.segments import chunk_id_of
@@ -80,6 +81,14 @@ class Release(ChunkWrite):
     """Mark a reference to be checked soon."""
 
     upload_id: bytes
+
+
+@dataclass(slots=True)
+class EditQueue(ChunkWrite):
+    """Change the queue of collection, see `reference_queue`."""
+
+    added: Sequence[Reference] = ()
+    updated: Sequence[QueueEntry] = ()
 
 
 @dataclass(slots=True)
@@ -156,13 +165,12 @@ class ChunkBatch:
             case Quarantine():
                 self._quarantine(write)
             case Confirm():
-                if self._has(write.chunk_id):
-                    self._refer(write.chunk_id, write.upload_id, write.key, self._wall_ms())
-                    self.must_sync = True
-                else:
-                    write.error = ChunkMissing(f"this node has no copy of chunk {write.chunk_id.hex()}")
+                self._confirm(write)
             case Release():
                 self._release(write)
+            case EditQueue():
+                enqueue_missing(self._index, self.writes, write.added)
+                update_entries(self.writes, write.updated, self._reference)
             case DropReference():
                 self._drop(write)
             case RemoveSegment():
@@ -224,11 +232,19 @@ class ChunkBatch:
         changed = self._references.get(chunk_id, {})
         return changed[upload_id] if upload_id in changed else self._index.get("references", chunk_id + upload_id)
 
+    def _confirm(self, write: Confirm) -> None:
+        if self._has(write.chunk_id):
+            self._refer(write.chunk_id, write.upload_id, write.key, self._wall_ms())
+            self.must_sync = True
+        else:
+            write.error = ChunkMissing(f"this node has no copy of chunk {write.chunk_id.hex()}")
+
     def _release(self, write: Release) -> None:
         value = self._reference(write.chunk_id, write.upload_id)
-        if value is not None:
-            key = decode_reference(write.chunk_id + write.upload_id, value).key
-            self._refer(write.chunk_id, write.upload_id, key, 0)
+        row = write.chunk_id + write.upload_id
+        if value is not None and not (reference := decode_reference(row, value)).is_released:
+            self._refer(write.chunk_id, write.upload_id, reference.key, 0)
+            enqueue(self.writes, row)
 
     def _drop(self, write: DropReference) -> None:
         chunk_id, upload_id = write.chunk_id, write.upload_id
@@ -239,6 +255,7 @@ class ChunkBatch:
         if is_last and write.keeps_last:
             return
         self.writes.delete("references", row)
+        dequeue(self.writes, row)
         self._references.setdefault(chunk_id, {})[upload_id] = None
         if is_last:
             self.writes.delete("chunks", chunk_id)

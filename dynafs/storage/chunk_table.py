@@ -8,12 +8,13 @@ from itertools import islice
 from dynafs.errors import ChunkCorrupt, ChunkMissing, StoreError, StoreFull
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
-from dynafs.ports import Body, Hint, Reference, StoredChunk
+from dynafs.ports import Body, Hint, QueueEntry, Reference, StoredChunk
 from dynafs.storage.chunk_batch import (
     ChunkBatch,
     ChunkWrite,
     Confirm,
     DropReference,
+    EditQueue,
     MoveChunk,
     PutChunk,
     Quarantine,
@@ -28,6 +29,7 @@ from dynafs.storage.commit_lane import CommitLane
 from dynafs.storage.disk import ChunkPlace, Disk, decode_quarantined
 from dynafs.storage.index.cached_rows import CachedRows
 from dynafs.storage.index.merkle import SUMS_MAX
+from dynafs.storage.index.reference_queue import scan_queue
 from dynafs.storage.index.row_codecs import decode_reference, encode_reference
 from dynafs.storage.index.scans import references_to, scan_chunks, scan_references
 from dynafs.storage.progress import DiskProgress
@@ -98,6 +100,18 @@ class ChunkTable:
     def release_reference(self, chunk_id: bytes, upload_id: bytes) -> asyncio.Future[None]:
         """Mark a reference to be checked soon, if it exists."""
         return self._submit(Release(chunk_id, self._loop.create_future(), upload_id))
+
+    def queue_references(self, references: Sequence[Reference]) -> asyncio.Future[None]:
+        """Queue references for collection; those that are queued keep their notes."""
+        return self._submit(EditQueue(b"", self._loop.create_future(), added=references))
+
+    def update_queue(self, entries: Sequence[QueueEntry]) -> asyncio.Future[None]:
+        """Store the notes of entries, unless their references have changed."""
+        return self._submit(EditQueue(b"", self._loop.create_future(), updated=entries))
+
+    async def scan_queue(self, after: bytes, limit: int) -> list[QueueEntry]:
+        """Return up to `limit` entries of the queue after a pair of chunk and upload id, in this order."""
+        return await self._disk.read(scan_queue, self._index, after, limit)
 
     def drop_reference(self, reference: Reference, *, keeps_last: bool = False) -> asyncio.Future[None]:
         """Remove a reference unless it has changed since it was read. The chunk is removed with its last reference;

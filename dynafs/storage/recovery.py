@@ -12,6 +12,7 @@ from dynafs.errors import RemoteProtocolError
 from dynafs.observe.events import get_logger
 from dynafs.storage.disk import ChunkPlace, Index, SegmentFile, SegmentMedium, decode_place
 from dynafs.storage.index.merkle import TreeWrites
+from dynafs.storage.index.reference_queue import enqueue
 from dynafs.storage.index.row_codecs import encode_reference
 from dynafs.storage.index.stored import decode_stored
 from dynafs.storage.os_errors import DAMAGE_ERRNOS, translate
@@ -136,6 +137,7 @@ def _index_entries(index: Index, number: int, entries: Iterator[FoundEntry], end
         batch.delete("quarantine", chunk_id)
         trees.set_chunk(chunk_id, is_here=True)
         batch.put("references", chunk_id + entry.header.upload_id, encode_reference(entry.key, 0))
+        enqueue(batch, chunk_id + entry.header.upload_id)
         count += 1
         if count % _RECOVERY_BATCH == 0:
             trees.write_to(batch)

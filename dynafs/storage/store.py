@@ -91,6 +91,8 @@ class LocalStore:
         self.confirm_reference = chunks.confirm_reference
         self.release_reference = chunks.release_reference
         self.drop_reference = chunks.drop_reference
+        self.queue_references, self.update_queue = chunks.queue_references, chunks.update_queue
+        self.scan_queue = chunks.scan_queue
         self.segment_sizes = chunks.segment_sizes
         self.pinned_segments = chunks.pinned_segments
         self.seal_segment = chunks.seal_segment

@@ -5,7 +5,11 @@ import os
 
 from aiohttp import ClientSession
 
+from dynafs.node import Node
+from dynafs.wire.segments import chunk_id_of
 from tests.support.file_requests import get, put
+from tests.support.processes import ProcessCluster
+from tests.support.releases import release
 
 MIB = 1 << 20
 
@@ -31,3 +35,59 @@ async def test_overwrites_and_deletes_free_their_space(make_cluster, session: Cl
         while any(segment_bytes(cluster, name) >= 9 * MIB for name in cluster.names):
             await asyncio.sleep(0.05)
     assert await get(session, url) == (200, kept)
+
+
+async def delete(session: ClientSession, url: str) -> None:
+    async with session.delete(url) as response:
+        assert response.status == 204
+
+
+async def test_releases_reach_peers_of_both_wire_versions(make_cluster, session: ClientSession) -> None:
+    cluster = make_cluster()
+    await cluster.launch("n1", "n2")
+    cluster.nodes["n3"] = Node(cluster.settings("n3"), wire_version=4)
+    await cluster.nodes["n3"].start()
+    await cluster.wait_connected()
+    bodies = {cluster.file_url(f"demo/{number}"): os.urandom(70_000) for number in range(20)}
+    for url, body in bodies.items():
+        assert await put(session, f"{url}?w=3", body) == 201
+    await asyncio.gather(*(delete(session, url) for url in bodies))
+    async with asyncio.timeout(20):
+        for node in cluster.nodes.values():
+            while not all(node.store.reference_of(chunk_id_of(body)).is_released for body in bodies.values()):
+                await asyncio.sleep(0.05)
+
+
+async def test_deletes_before_and_during_a_downgrade_are_collected(tmp_path, session: ClientSession) -> None:
+    old, body = release("0b0fedb", tmp_path), os.urandom(100_000)
+    cluster = ProcessCluster(tmp_path / "cluster", 1, healing={"collection_interval_s": 0.1, "collection_grace_s": 999})
+    url, config = f"{cluster.url('n1')}/v1/files/demo", cluster.configs["n1"]
+
+    async def wait_for_collection(field: str, count: int) -> None:
+        async with asyncio.timeout(20):
+            while True:
+                async with session.get(f"{cluster.url('n1')}/v1/jobs") as response:
+                    jobs = {job["name"]: job for job in (await response.json())["jobs"]}
+                if jobs["collection"][field] >= count:
+                    return
+                await asyncio.sleep(0.05)
+
+    try:
+        await cluster.start(source=old)
+        for path in ("before", "during", "kept"):
+            assert await put(session, f"{url}/{path}", path.encode() + body) == 201
+        await cluster.stop()
+        await cluster.start()
+        await delete(session, f"{url}/before")
+        await wait_for_collection("items", 5)
+        await cluster.stop()
+        await cluster.start(source=old)
+        await delete(session, f"{url}/during")
+        assert await get(session, f"{url}/kept") == (200, b"kept" + body)
+        await cluster.stop()
+        config.write_text(config.read_text().replace("grace_s = 999", "grace_s = 0.5"))
+        await cluster.start()
+        await wait_for_collection("mended", 2)
+        assert await get(session, f"{url}/kept") == (200, b"kept" + body)
+    finally:
+        await cluster.stop()

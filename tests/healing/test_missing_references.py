@@ -112,6 +112,7 @@ async def test_file_survives_pages_of_dead_references(make_cluster, session) -> 
     lose_references(cluster, "kept")
     dead = encode_reference(FileName("demo", "gone").key, 0)
     cluster.rows("n1").put("references", {CHUNK_ID + os.urandom(16): dead for _ in range(2000)})
+    cluster.nodes["n1"].services.collector.job.run_now()
     await delete_and_collect(cluster, session, "gone")
     assert await get(session, cluster.file_url("demo/kept")) == (200, BODY)
 

@@ -106,3 +106,36 @@ async def test_reference_without_a_time_is_read_and_can_go(box) -> None:
     assert store.reference(chunk_id, FIRST) == (chunk_id, FIRST, KEY, 0)
     await store.drop_reference(store.reference(chunk_id, FIRST))
     assert store.chunk_state(chunk_id) == "missing"
+
+
+async def test_release_queues_a_reference_until_it_is_dropped(box) -> None:
+    store = box.open()
+    chunk_id, _ = await put(store, b"released"), await put(store, b"in use")
+    await store.release_reference(chunk_id, FIRST)
+    (entry,) = await store.scan_queue(b"", 10)
+    assert entry == (chunk_id + FIRST, store.reference(chunk_id, FIRST), b"")
+    assert await store.scan_queue(entry.row, 10) == []
+    await store.drop_reference(entry.reference)
+    assert await store.scan_queue(b"", 10) == []
+
+
+async def test_note_lasts_until_the_reference_is_renewed_and_released_again(box) -> None:
+    store = box.open()
+    chunk_id = await put(store, b"contents")
+    await store.release_reference(chunk_id, FIRST)
+    (entry,) = await store.scan_queue(b"", 10)
+    await store.update_queue([entry._replace(note=b"checked")])
+    await asyncio.gather(store.release_reference(chunk_id, FIRST), store.queue_references([entry.reference]))
+    assert await store.scan_queue(b"", 10) == [entry._replace(note=b"checked")]
+    await store.confirm_reference(chunk_id, FIRST, KEY)
+    await store.release_reference(chunk_id, FIRST)
+    assert await store.scan_queue(b"", 10) == [entry]
+
+
+async def test_entry_stays_if_a_release_overtakes_its_removal(box) -> None:
+    store = box.open()
+    chunk_id = await put(store, b"contents")
+    await store.queue_references([store.reference(chunk_id, FIRST)])
+    (entry,) = await store.scan_queue(b"", 10)
+    await asyncio.gather(store.release_reference(chunk_id, FIRST), store.update_queue([entry._replace(note=None)]))
+    assert [one.reference.is_released for one in await store.scan_queue(b"", 10)] == [True]

@@ -15,7 +15,9 @@ from dynafs.files.history.changes import Purge
 from dynafs.files.quota import Quota
 from dynafs.files.versioning import VersioningMode
 from dynafs.gateway import BodyInfo, Write
+from dynafs.healing.candidates import Candidates
 from dynafs.healing.manifest_scan import ManifestScan
+from dynafs.ports import Reference
 from dynafs.sim.client import pieces_of
 from dynafs.wire.segments import chunk_id_of
 from tests.cli.in_process import dynafs
@@ -207,8 +209,11 @@ async def test_scan_finds_versions_that_move_to_a_node_it_has_read(make_cluster,
 
     monkeypatch.setattr(services.collector.job, "step", delete_after_the_first_node)
     scan = ManifestScan(services.cluster, cluster.nodes["n1"].store, services.chunks, services.collector.job)
-    chunk_ids = {chunk_id_of(path.encode()) for path in paths}
-    assert await scan.in_use(chunk_ids) == chunk_ids
+    references, candidates = sorted(Reference(chunk_id_of(path.encode()), b"", b"", 0) for path in paths), Candidates()
+    for one in references:
+        candidates.add(one)
+    await scan.note_uses(candidates)
+    assert all(candidates.is_used(one.chunk_id) for one in references)
 
 
 async def test_going_back_names_only_the_versions_that_are_lost(bucket, tmp_path):

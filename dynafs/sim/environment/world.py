@@ -139,6 +139,8 @@ class World:
 
     def __init__(self, options: WorldOptions, trace: Trace) -> None:
         self.options, self.trace = options, trace
+        #: for nodes that start from now on
+        self.healing = HEALING
         self.loop = asyncio.get_running_loop()
         self.network = Network(options.seed, replace(options.network), trace)
         self.names = [f"n{i}" for i in range(1, options.nodes + 1)]
@@ -169,7 +171,7 @@ class World:
             node=NodeSettings(name=name, data_dir=name, one_round_writes=options.one_round_writes),
             cluster=cluster, limits=limits,
             storage=StorageSettings(segment_size_bytes_max=SEGMENT_SIZE_BYTES), timeouts=TimeoutSettings(),
-            healing=HEALING,
+            healing=self.healing,
         )  # fmt: skip
 
     @property

@@ -1,14 +1,24 @@
 """Garbage collection: contents that no version uses any more are removed."""
 
 import asyncio
+from collections.abc import Generator
 
+import msgspec
+
+from dynafs.config import HealingSettings
 from dynafs.files import FileName
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.network import NetworkConditions
 from dynafs.sim.environment.options import WorldOptions
-from dynafs.sim.environment.world import CHUNK_SIZE_BYTES, SEGMENT_SIZE_BYTES
-from dynafs.sim.scenarios.stage import LARGE, Stage, chunk_count, expect, resume_jobs, scenario, stop_jobs
+from dynafs.sim.environment.world import CHUNK_SIZE_BYTES, HEALING, SEGMENT_SIZE_BYTES
+from dynafs.sim.scenarios.stage import LARGE, MIDDLE, Stage, chunk_count, expect, resume_jobs, scenario, stop_jobs
 from dynafs.wire.records import decode_record
+
+#: No reference grows old during a scenario, so only releases lead to collection.
+AGELESS = msgspec.structs.replace(HEALING, reference_age_s=86_400.0)
+#: Virtual seconds from a release or a start to the removal: the grace, and the waits for the runs before and after it.
+FREED_S = HEALING.collection_grace_s + 4 * HEALING.collection_interval_s
+TINY_CAPS = {"DEAD_MAX": 2, "PAGE_REFERENCES": 3, "PAGE_RECORDS": 3, "ROWS_MAX": 2}
 
 
 @scenario()
@@ -34,6 +44,7 @@ async def upload_that_takes_very_long(stage: Stage) -> None:
     await asyncio.sleep(30.0)
     for node in stage.world.nodes.values():
         node.clock.offset_ms = 600_000
+        node.services.collector.job.run_now()
     expect(await upload, "a long upload fails though nothing is broken")
     expect(await stage.get("n3", "f") and stage.last("f") == "v", "a long upload cannot be read")
 
@@ -144,3 +155,83 @@ async def contents_used_again_while_a_node_is_away(stage: Stage) -> None:
         states = {stage.world.nodes["n3"].store.chunk_state(one) for one in version.manifest.listed()}
         expect(states == {"present"}, f"chunks of a living file are {states} on a node that had them")
     resume_jobs(stage)
+
+
+async def _restart(stage: Stage, healing: HealingSettings) -> None:
+    stage.world.healing = healing
+    for name in stage.world.running:
+        stage.world.kill(name)
+    stage.world.start()
+    await stage.world.wait_connected()
+
+
+async def _store_and_delete(stage: Stage, count: int) -> int:
+    """Store one file that stays, and others that are deleted at once. Return the number of chunks that must stay."""
+    await _restart(stage, AGELESS)
+    expect(await stage.put("n1", "kept", "kept", MIDDLE), "a write fails")
+    await asyncio.sleep(1.0)
+    kept, paths = chunk_count(stage), [f"f{number}" for number in range(count)]
+    for path in paths:
+        expect(await stage.put("n1", path, path, MIDDLE), "a write fails")
+    await asyncio.sleep(1.0)
+    deleted = await asyncio.gather(*(stage.client.delete("n2", Target("demo", path)) for path in paths))
+    expect(all(deleted), "a delete fails")
+    await asyncio.sleep(1.0)
+    return kept
+
+
+@scenario()
+async def work_of_collection_follows_deletes(stage: Stage) -> None:
+    """After its first run, the collector of an idle node reads no references. A deleted file is freed all the same, and
+    then the node is idle again."""
+    await _restart(stage, AGELESS)
+    for number in range(8):
+        expect(await stage.put("n1", f"f{number}", f"v{number}", MIDDLE), "a write fails")
+    await asyncio.sleep(2 * HEALING.collection_interval_s)
+    index, stored, scans = stage.world.nodes["n1"].platter.index, chunk_count(stage), list[bytes]()
+    scan, status = index.scan, stage.world.nodes["n1"].services.collector.job.status
+
+    def counted_scan(family: str, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
+        if family == "references":
+            scans.append(start)
+        return scan(family, start)
+
+    vars(index)["scan"] = counted_scan
+    for number in range(2):
+        scans.clear()
+        runs, items = status.runs, status.items
+        await asyncio.sleep(5 * HEALING.collection_interval_s)
+        expect(status.runs > runs and status.items == items and not scans, "an idle collector reads references")
+        expect(await stage.client.delete("n2", Target("demo", f"f{number}")), "a delete fails")
+        await asyncio.sleep(FREED_S)
+        expect(chunk_count(stage) == stored // 8 * (7 - number), "the chunks of a deleted file are still stored")
+
+
+@scenario(WorldOptions(caps=TINY_CAPS))
+async def more_deletes_than_every_cap(stage: Stage) -> None:
+    """Far more references die at once than a page or a scan holds. During their grace the nodes are killed or lose
+    their power, which starts the grace anew. One grace later all are freed."""
+    world, kept = stage.world, await _store_and_delete(stage, 12)
+    stored = chunk_count(stage)
+    # Releases are not synced, and one that is lost waits for the age of references. This write makes them durable.
+    expect(await stage.put("n1", "small", "small"), "a write fails")
+    await asyncio.sleep(HEALING.collection_grace_s * (1 + world.options.seed % 9) / 10)
+    world.cut_power(*world.names[: world.options.seed % 4])
+    await _restart(stage, AGELESS)
+    await asyncio.sleep(0.9 * HEALING.collection_grace_s)
+    expect(chunk_count(stage) == stored, "chunks were removed less than a grace after a start")
+    await asyncio.sleep(FREED_S - 0.9 * HEALING.collection_grace_s)
+    expect(chunk_count(stage) == kept, f"{chunk_count(stage) - kept} chunks are left of deleted files")
+
+
+@scenario()
+async def releases_of_an_older_version(stage: Stage) -> None:
+    """References are released without entries in the queue, as by an older version of dynafs. After the next start they
+    are collected."""
+    kept = await _store_and_delete(stage, 3)
+    for node in stage.world.nodes.values():
+        queued = await node.store.scan_queue(b"", 100)
+        await node.store.update_queue([entry._replace(note=None) for entry in queued])
+    await _restart(stage, AGELESS)
+    await asyncio.sleep(FREED_S)
+    expect(chunk_count(stage) == kept, f"{chunk_count(stage) - kept} chunks are left of deleted files")

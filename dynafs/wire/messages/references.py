@@ -31,6 +31,12 @@ class ReleaseReferences(Question[Stored], frozen=True):
     upload_id: UploadId
 
 
+class ReleaseUploads(Question[Stored], frozen=True):
+    """Like ReleaseReferences, for many uploads at once. Body: [(chunk id, upload id)], at most 1024."""
+
+    since: ClassVar[int] = 5
+
+
 class FoundReferences(Message, frozen=True):
     """Body: [(chunk id and upload id, key)], at most 16 per chunk.
 
@@ -101,4 +107,4 @@ def manifest_rows(body: bytes | bytearray) -> list[ManifestRow]:
         raise RemoteProtocolError(f"a reply is not rows of manifests: {error}") from None
 
 
-ReferenceRequest = ConfirmReferences | ReleaseReferences | FindReferences | FindUploads | ScanManifests
+ReferenceRequest = ConfirmReferences | ReleaseReferences | ReleaseUploads | FindReferences | FindUploads | ScanManifests

@@ -1,7 +1,7 @@
 """Bugs in storing, reading, deleting and collecting, and the table of all bugs."""
 
 import base64
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
 
@@ -16,6 +16,7 @@ from dynafs.coordinator.quorum_write import QuorumWriter
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import DynafsError
 from dynafs.files import Record, Version
+from dynafs.healing.candidates import Candidates
 from dynafs.healing.garbage_collection import GarbageCollector
 from dynafs.healing.handoff import Handoff
 from dynafs.healing.manifest_scan import ManifestScan
@@ -43,6 +44,7 @@ from tests.sim.mutants.aging_plants import AGING_PLANTS
 from tests.sim.mutants.assembling_plants import ASSEMBLING_PLANTS
 from tests.sim.mutants.blind_plants import BLIND_PLANTS
 from tests.sim.mutants.bucket_plants import BUCKET_PLANTS
+from tests.sim.mutants.collection_plants import COLLECTION_PLANTS
 from tests.sim.mutants.condition_plants import CONDITION_PLANTS
 from tests.sim.mutants.copies_plants import COPIES_PLANTS
 from tests.sim.mutants.range_plants import RANGE_PLANTS
@@ -106,9 +108,8 @@ async def _commit_again(self: Committer, request: CommitVersion, body: bytes) ->
     return await self._serve(request, body)
 
 
-async def _trust_references(self: ManifestScan, candidates: Collection[bytes]) -> set[bytes]:
+async def _trust_references(self: ManifestScan, candidates: Candidates) -> None:
     """Remove a chunk with its last reference, without a look at the records."""
-    return set()
 
 
 _ask_finder = UploadLookup._ask
@@ -131,11 +132,11 @@ _check_references = GarbageCollector._check
 
 
 async def _collect_without_grace(
-    self: GarbageCollector, due: list[Reference], still_dead: dict[Reference, float]
+    self: GarbageCollector, due: dict[Reference, float | None], *, may_expire: bool
 ) -> list[Reference]:
     """Remove a reference after one check, without the grace."""
     self._grace_s = 0.0
-    return await _check_references(self, due, still_dead)
+    return await _check_references(self, due, may_expire=may_expire)
 
 
 async def _send_without_ack(self: Handoff, hint: Hint) -> bool:
@@ -254,13 +255,13 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     "commit-repeated": [(Committer, "serve", _commit_again)],
     "collected-on-silence": [
         (UploadLookup, "_ask", _count_silence_as_unused),
-        (ManifestScan, "in_use", _trust_references),
+        (ManifestScan, "note_uses", _trust_references),
     ],
-    "last-reference-alone": [(ManifestScan, "in_use", _trust_references)],
+    "last-reference-alone": [(ManifestScan, "note_uses", _trust_references)],
     "collected-without-grace": [(GarbageCollector, "_check", _collect_without_grace)],
     "reference-counted-twice": [
         (ChunkBatch, "_is_last", _ignore_other_references),
-        (ManifestScan, "in_use", _trust_references),
+        (ManifestScan, "note_uses", _trust_references),
     ],
     "hint-removed-before-ack": [(Handoff, "_send", _send_without_ack)],
     "tombstone-reaped-on-silence": [
@@ -287,6 +288,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     **ASSEMBLING_PLANTS,
     **BUCKET_PLANTS,
     **BLIND_PLANTS,
+    **COLLECTION_PLANTS,
     **CONDITION_PLANTS,
     **COPIES_PLANTS,
     **RANGE_PLANTS,

@@ -1,0 +1,55 @@
+"""The chunks that one manifest scan is asked about, in 17 bytes each."""
+
+from array import array
+from bisect import bisect_left, bisect_right
+
+from dynafs.ports import Reference
+
+_PREFIX_SIZE_BYTES = 8
+
+
+class Candidates:
+    """Expired references that are the last ones of their chunks, and whether a version lists the chunk.
+
+    Chunks and uploads are known by the beginning of their ids. If two chunks share that, a use of either keeps both.
+    """
+
+    def __init__(self) -> None:
+        self._chunks, self._uploads, self._is_used = array("Q"), array("Q"), bytearray()
+
+    def __len__(self) -> int:
+        """Return the number of references."""
+        return len(self._chunks)
+
+    def add(self, reference: Reference) -> None:
+        """Add a reference. They must come in the order of their chunk ids."""
+        chunk = _prefix(reference.chunk_id)
+        assert not self._chunks or self._chunks[-1] <= chunk
+        self._chunks.append(chunk)
+        self._uploads.append(_prefix(reference.upload_id))
+        self._is_used.append(False)
+
+    def note_use(self, chunk_id: bytes) -> bool:
+        """Note that a version lists a chunk; return whether that is a candidate."""
+        places = self._places(chunk_id)
+        for place in places:
+            self._is_used[place] = True
+        return bool(places)
+
+    def __contains__(self, reference: Reference) -> bool:
+        """Return whether a reference was added."""
+        return any(self._uploads[at] == _prefix(reference.upload_id) for at in self._places(reference.chunk_id))
+
+    def is_used(self, chunk_id: bytes) -> bool:
+        """Return whether a use of a candidate's chunk was noted."""
+        return any(self._is_used[at] for at in self._places(chunk_id))
+
+    def _places(self, chunk_id: bytes) -> range:
+        chunks, chunk = self._chunks, _prefix(chunk_id)
+        first = bisect_left(chunks, chunk)
+        is_here = first < len(chunks) and chunks[first] == chunk
+        return range(first, bisect_right(chunks, chunk, first) if is_here else first)
+
+
+def _prefix(some_id: bytes) -> int:
+    return int.from_bytes(some_id[:_PREFIX_SIZE_BYTES])

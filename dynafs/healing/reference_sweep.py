@@ -1,0 +1,49 @@
+"""The sweep: reads all references of a node, and queues for collection those that no release has queued.
+
+It finds the references of abandoned uploads and lost releases, which have grown old; references to chunks that belong
+to other nodes; and releases without an entry in the queue, which an older version of dynafs leaves. It keeps nothing on
+disk that a downgrade could make wrong: every start is a reason to sweep.
+"""
+
+from dynafs.jobs.job import Job
+from dynafs.membership.cluster import Cluster
+from dynafs.ports import Clock, Store
+from dynafs.replica.references import is_within
+
+#: References per page.
+PAGE_REFERENCES = 512
+#: Sweeps in the time in which a reference grows old.
+SWEEPS_PER_AGE = 2
+
+
+class ReferenceSweep:
+    """Sweeps one node's references, on behalf of a job."""
+
+    def __init__(self, cluster: Cluster, store: Store, clock: Clock, job: Job, reference_age_s: float) -> None:
+        self._cluster, self._store, self._clock, self._job = cluster, store, clock, job
+        self._age_s = reference_age_s
+        #: ring version and monotonic seconds at the start of the last complete sweep
+        self._swept: tuple[int, float] | None = None
+
+    def is_due(self) -> bool:
+        """Return whether to sweep now. A node outside the ring always does: all that it has must go to others."""
+        if self._swept is None or self._job.is_requested or not self._cluster.is_member:
+            return True
+        ring_version, swept_s = self._swept
+        is_old = self._clock.monotonic_s() - swept_s >= self._age_s / SWEEPS_PER_AGE
+        return is_old or ring_version != self._cluster.view.version
+
+    async def run(self) -> None:
+        """Queue the references that are released, old or misplaced. Raises StoreError."""
+        began, after, me = (self._cluster.view.version, self._clock.monotonic_s()), b"", self._cluster.me
+        while page := await self._store.scan_references(after, PAGE_REFERENCES):
+            await self._job.step()
+            now_ms, owners = self._clock.wall_ms(), self._cluster.view.owners
+            suspects = [
+                one for one in page if not is_within(one, now_ms, 1000 * self._age_s) or me not in owners(one.chunk_id)
+            ]
+            if suspects:
+                await self._store.queue_references(suspects)
+            self._job.status.items += len(page)
+            after = page[-1].chunk_id + page[-1].upload_id
+        self._swept = began

@@ -1,0 +1,43 @@
+"""Bugs in the queue of garbage collection."""
+
+from dynafs.healing import garbage_collection
+from dynafs.healing.garbage_collection import GarbageCollector
+from dynafs.healing.reference_sweep import ReferenceSweep
+from dynafs.storage import chunk_batch
+
+_remove_unused, _is_due = GarbageCollector._remove_unused, ReferenceSweep.is_due
+
+
+def _sweep_always(self):
+    """Read all references in every run."""
+    return True
+
+
+def _trust_the_queue_at_start(self):
+    """Skip the first sweep."""
+    self._swept = self._swept or (self._cluster.view.version, self._clock.monotonic_s())
+    return _is_due(self)
+
+
+def _queue_nothing(batch, row):
+    """Leave released references to the next sweep."""
+
+
+async def _scan_once_per_run(self, *arguments):
+    """Leave the chunks that do not fit into one scan to later runs."""
+    await _remove_unused(self, *arguments)
+    return False
+
+
+def _trust_any_note(self, entry):
+    """Count the grace from a check by an earlier process, whose monotonic clock was another one."""
+    return garbage_collection._NOTE.unpack(entry.note)[2] if entry.note else None
+
+
+COLLECTION_PLANTS = {
+    "swept-in-every-run": [(ReferenceSweep, "is_due", _sweep_always)],
+    "queue-trusted-at-start": [(ReferenceSweep, "is_due", _trust_the_queue_at_start)],
+    "release-not-queued": [(chunk_batch, "enqueue", _queue_nothing)],
+    "one-scan-per-run": [(GarbageCollector, "_remove_unused", _scan_once_per_run)],
+    "check-outlives-its-process": [(GarbageCollector, "_first_check_s", _trust_any_note)],
+}
