@@ -59,9 +59,9 @@ def check_appends(path: Path, rng: random.Random) -> None:
 
 
 def test_appends_of_any_size_and_offset(tmp_path: Path, rng: random.Random) -> None:
-    descriptors = len(os.listdir("/proc/self/fd"))  # noqa: PTH208
+    descriptors = len(os.listdir("/proc/self/fd"))
     check_appends(tmp_path, rng)
-    assert len(os.listdir("/proc/self/fd")) <= descriptors  # noqa: PTH208
+    assert len(os.listdir("/proc/self/fd")) <= descriptors
 
 
 @pytest.mark.parametrize("mounted", ["ramfs"], indirect=True)
