@@ -8,6 +8,7 @@ import msgspec
 import pytest
 
 from dynafs.replica.chunks import ChunkService
+from dynafs.wire.compression import compress
 from dynafs.wire.segments import chunk_id_of
 from tests.support.file_requests import put
 
@@ -20,7 +21,7 @@ class OneChunk:
 
     def __init__(self, cluster, session, root: Path) -> None:
         self.cluster, self._session, self._root = cluster, session, root
-        self.contents = os.urandom(MIB)
+        self.contents = os.urandom(MIB // 2).hex().encode()
         self.id = chunk_id_of(self.contents)
 
     async def store(self) -> None:
@@ -88,6 +89,22 @@ async def test_range_through_another_node_repairs_the_owner_that_was_asked(file:
     file.cluster.nodes[file.stranger].services.cluster.by_read_preference = sorted
     file.flip(min(file.owners), START)
     await file.read_until_repaired(min(file.owners), file.stranger, START)
+
+
+async def test_chunk_that_was_compressed_after_its_blocks_were_verified(file: OneChunk) -> None:
+    """Through an owner and through another node. The copies stay in service."""
+    await file.store()
+    frame = compress(file.contents)
+    for owner in file.owners:
+        await file.cluster.nodes[owner].store.put_chunk(chunk_id_of(frame), bytes(16), b"demo\0a", frame)
+        index = file.cluster.rows(owner).index
+        batch = index.batch()
+        batch.put_chunk(file.id, index.chunk(chunk_id_of(frame))._replace(plain_size_bytes=MIB))
+        index.apply(batch)
+    for node in (file.owners[0], file.stranger):
+        for start in (0, START, MIB - 9):
+            await file.check_range(node, start, start + 9)
+    assert all(file.cluster.rows(owner).index.chunk(file.id).is_compressed for owner in file.owners)
 
 
 async def test_owner_sends_only_the_range(file: OneChunk, monkeypatch) -> None:
