@@ -19,9 +19,8 @@ function init(args)
   choose_host(args, 7)
   count = 0
   math.randomseed(number + 1)
-  local block = {}
-  for i = 1, 4096 do block[i] = string.char(math.random(0, 255)) end
-  filler = string.rep(table.concat(block), math.ceil(size / 4096))
+  -- Nodes would compress a repeated pattern in the background, during the next measurement.
+  filler = io.open("/dev/urandom", "rb"):read(size)
 end
 
 function request()
