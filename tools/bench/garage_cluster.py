@@ -90,6 +90,9 @@ class Garage:
     def repair_last(self) -> None:
         """Start the wiped node and order it to fetch its blocks."""
         self._launch(NODES[-1])
+        # A block that it fails to fetch is not tried again for a minute.
+        for other in NODES[:-1]:
+            self._order(NODES[-1], "node", "connect", self._order(other, "node", "id", "--quiet"))
         for variable, value in FAST_REPAIR.items():
             self._order(NODES[-1], "worker", "set", variable, value)
         self._order(NODES[-1], "repair", "--yes", "blocks")

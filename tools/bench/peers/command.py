@@ -1,6 +1,6 @@
 """dynafs beside MinIO and Garage, three nodes each: requests through S3, disk use and repair.
 
-    tools/dev bench --peers --json peers.json                every row; about 15 minutes and 20 GiB of disk
+    tools/dev bench --peers --json peers.json                every row; about 15 minutes and 25 GiB of disk
     tools/dev bench --peers --cases put_1m,delete            some cases, or groups of them: requests, disk, repair
     tools/dev bench --peers --cases repair --only dynafs --against HEAD~3        before and after, without peers
     tools/dev bench --peers --load peers.json --write tables.md --chart chart.svg      from saved results
@@ -11,6 +11,7 @@ other cases still run. A missed aim is no error. dynafs/docs/reference/benchmark
 """
 
 import argparse
+import compileall
 import os
 import shlex
 import shutil
@@ -83,6 +84,9 @@ def _measure(arguments: argparse.Namespace) -> Results:
             sources = {DYNAFS: ROOT}
             if arguments.against:
                 sources[arguments.against] = checked_out(arguments.against, Path(work) / "source")
+            for source in sources.values():
+                # A refill is timed from the node's start, and Python may not be allowed to write bytecode by itself.
+                compileall.compile_dir(source / "dynafs", quiet=1)
             touch_memory(arguments.touch_mib << 20)
             systems = Systems(Path(work), sources, peers)
             for cases, measure in GROUPS.values():

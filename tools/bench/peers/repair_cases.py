@@ -22,13 +22,7 @@ from tools.bench.peers.stores import DynafsStore, PeerStore, Systems, running, s
 from tools.bench.s3_targets import BUCKET
 
 LARGE, MEDIUM, SMALL = Load("PUT", MIB, 2), Load("PUT", 128 * KIB, 6), Load("PUT", KIB, 16)
-#: {how clients fill a cluster: the cases that share it, in their order}
-GROUPS = {
-    LARGE: ("refill_1m", "heal_1m", "refill_load", "refill_delayed"),
-    MEDIUM: ("refill_128k",),
-    SMALL: ("census", "refill_1k"),
-}
-REPAIR_CASES = tuple(case for cases in GROUPS.values() for case in cases)
+REPAIR_CASES = ("refill_1m", "refill_delayed", "refill_128k", "census", "refill_1k", "heal_1m", "refill_load")
 #: The clients of refill_load, at each of the two other nodes.
 CLIENT_GETS, CLIENT_PUTS, CLIENT_FILES = Load("GET", 4 * KIB, 2), Load("PUT", 4 * KIB, 2), 500
 #: Latency is measured in windows, of which the median counts.
@@ -40,13 +34,23 @@ SHARD_BYTES_MIN = 256 * KIB
 
 async def measure_repair(cases: Sequence[str], systems: Systems, options: Options, results: Results) -> None:
     """Add the figures of these cases."""
-    counts = {LARGE: options.refill_mib, MEDIUM: 4 * options.refill_mib, SMALL: options.small_files}
-    for load, group in GROUPS.items():
-        chosen = [case for case in group if case in cases]
+    # Cases that change the network or add files come last on their cluster.
+    clusters = (
+        (LARGE, options.refill_mib, {"refill_1m": _refill, "refill_delayed": _refill_delayed}),
+        (MEDIUM, options.refill_mib * MIB // 3 // MEDIUM.size_bytes, {"refill_128k": _refill}),
+        (SMALL, options.small_files, {"census": _census, "refill_1k": _refill}),
+        (LARGE, options.heal_mib, {"heal_1m": _refill, "refill_load": _refill_under_load}),
+    )
+    for load, files, measures in clusters:
+        chosen = [case for case in measures if case in cases]
         for name in systems.sources if chosen else ():
             with results.attempt(name, *chosen):
                 async with running(systems.dynafs(name)) as store:
-                    await _measure_group(await _fill(store, load, counts[load], options), chosen, results)
+                    filled = await _fill(store, load, files, options)
+                    for case in chosen:
+                        with results.attempt(name, case):
+                            await store.settle(SETTLE_S_MAX)
+                            results.add(case, name, await measures[case](filled))
     for name in systems.plain_peers if "heal_1m" in cases else ():
         with results.attempt(name, "heal_1m"):
             async with running(systems.peer(name)) as peer:
@@ -76,20 +80,6 @@ async def _fill(store: DynafsStore, load: Load, files: int, options: Options) ->
     urls = [_urls(store, node, "repair", range(first, files, len(nodes))) for first, node in enumerate(nodes)]
     await store.settle(SETTLE_S_MAX)
     return _Filled(store, files, load.size_bytes, await write_once(load, urls, options.limit_seconds), options)
-
-
-async def _measure_group(filled: _Filled, cases: list[str], results: Results) -> None:
-    special = {"census": _census, "refill_load": _refill_under_load, "refill_delayed": _refill_delayed}
-    name, plain = filled.store.name, [case for case in cases if case not in special]
-    for case in cases:
-        # heal_1m sets the refill of refill_1m beside those of the peers.
-        same = plain if case in plain else [case]
-        if case == same[0]:
-            with results.attempt(name, *same):
-                await filled.store.settle(SETTLE_S_MAX)
-                sample = await special.get(case, _refill)(filled)
-                for one in same:
-                    results.add(one, name, sample)
 
 
 async def _census(filled: _Filled) -> Sample:
@@ -150,20 +140,18 @@ async def _refill_under_load(filled: _Filled) -> Sample:
 async def _windows_during(
     refill: Refill, store: DynafsStore, options: Options
 ) -> tuple[list[tuple[Served, Served]], float]:
-    """Keep up the load; return the windows in which chunks arrived, and their MiB a second."""
-    windows, moved_bytes, began_s = list[tuple[Served, Served]](), 0, None
-    while not refill.has_chunks and refill.elapsed_s < options.limit_seconds:
-        before = refill.marks[-1]
+    """Keep up the load; return the windows in which chunks arrived or requests failed, and the chunks' MiB a second."""
+    windows, began_s, until_s = list[tuple[Served, Served]](), 0.0, 2.0 * options.watch_seconds
+    while not refill.has_chunks and refill.elapsed_s < until_s:
+        before, before_s = refill.marks[-1], refill.elapsed_s
         window = await _window(store)
         if refill.marks[-1] != before or any(one.failed for one in window):
-            began_s = refill.elapsed_s - WINDOW_S if began_s is None else began_s
+            if not windows:
+                began_s, until_s = before_s, before_s + options.watch_seconds
             windows.append(window)
-            moved_bytes += refill.marks[-1].size_bytes - before.size_bytes
-            if refill.elapsed_s - began_s >= options.watch_seconds:
-                break
-    if began_s is None:
-        raise CaseFailed(f"no chunk arrived within {options.limit_seconds} s of load")
-    return windows, moved_bytes / MIB / (refill.elapsed_s - began_s)
+    if not (last := refill.marks[-1]).size_bytes:
+        raise CaseFailed(f"no chunk arrived within {refill.elapsed_s:.0f} s of load")
+    return windows, last.size_bytes / MIB / ((last.at_s if refill.has_chunks else refill.elapsed_s) - began_s)
 
 
 async def _window(store: DynafsStore) -> tuple[Served, Served]:
@@ -180,7 +168,7 @@ async def _heal_peer(peer: PeerStore, options: Options) -> Sample:
     def held_bytes() -> int:
         return sum(one.st_size for one in stats_below(peer.cluster.last_contents) if one.st_size >= SHARD_BYTES_MIN)
 
-    files = options.refill_mib
+    files = options.heal_mib
     await peer.fill(LARGE, [f"repair/{number}" for number in range(files)], options.limit_seconds)
     await peer.settle(SETTLE_S_MAX)
     lost_bytes = held_bytes()

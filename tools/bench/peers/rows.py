@@ -41,7 +41,7 @@ ROWS = (
     Row("delete", "DeleteObjects of {files:,.0f}", unit="files/s", aim=3),
     Row("disk_random", "disk use, random data", "bytes_per_byte", "B/B", None, is_cost=True),
     Row("disk_logs", "disk use, JSON logs", "bytes_per_byte", "B/B", is_cost=True),
-    Row("heal_1m", "repair of a wiped node", unit="MiB/s", aim=None),
+    Row("heal_1m", "repair {files:,.0f} files of 1 MiB", unit="MiB/s", aim=None),
     Row("range_16k", "CPU of a 16 KiB range", "cpu_ms", "ms", 0.7, "", is_cost=True),
     Row("refill_1m", "refill {files:,.0f} files of 1 MiB", "rate", "MiB/s", 2, "write_rate"),
     Row("refill_128k", "refill {files:,.0f} files of 128 KiB", "rate", "MiB/s", 2, "write_rate"),
@@ -64,7 +64,9 @@ class Outcome(NamedTuple):
     @property
     def label(self) -> str:
         """The row's label, with the sizes of this run."""
-        return self.row.label.format_map(next(iter(self.samples.values()))) if self.samples else self.row.case
+        if self.samples or "{" not in self.row.label:
+            return self.row.label.format_map(next(iter(self.samples.values()), {}))
+        return self.row.case
 
     @property
     def best_peer(self) -> str | None:

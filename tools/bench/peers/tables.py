@@ -93,14 +93,14 @@ def _notes(found: list[Outcome], results: Results) -> Iterable[str]:
         yield f"dynafs is behind in: {'; '.join(lost)}."
     for case in results.samples:
         for system, sample in results.summary(case).items():
-            if note := _note(case, sample):
+            if note := _note(sample):
                 yield f"{case}, {NAMES.get(system, system)}: {note}."
     for case, errors in results.errors.items():
         for system, reason in errors.items():
             yield f"{case}, {NAMES.get(system, system)}: {reason}"
 
 
-def _note(case: str, sample: Sample) -> str:
+def _note(sample: Sample) -> str:
     if sample.get("rest_s"):
         return f"{sample['at_first']:.2f} B/B after the last write, at rest {sample['rest_s']:.0f} s later"
     if "repaired_share" in sample:
@@ -108,7 +108,7 @@ def _note(case: str, sample: Sample) -> str:
     if "refill_rate" in sample:
         rates = f"{number(sample['client_rate'])} requests a second, usually {number(sample['usual_client_rate'])}"
         return f"refill at {number(sample['refill_rate'])} MiB/s beside {rates}"
-    if case.startswith("refill_"):
+    if "write_rate" in sample:
         steady = f"; {number(sample['steady_rate'])} MiB/s between 10 and 90 %" if "steady_rate" in sample else ""
         return f"complete {sample['seconds']:.1f} s after the node's start{steady}"
     return ""

@@ -1,0 +1,122 @@
+"""The parts of `tools/dev bench --peers` whose mistakes would go unnoticed and change its figures."""
+
+import shutil
+import zlib
+from itertools import islice
+from xml.etree import ElementTree as ET
+
+import pytest
+from aiohttp import web
+
+from tools.bench.cases import KIB, MIB
+from tools.bench.peers.chart import chart
+from tools.bench.peers.disk_cases import log_bodies
+from tools.bench.peers.load import Load, run_for, write_once
+from tools.bench.peers.refill import Mark, steady_bytes_per_s
+from tools.bench.peers.results import CaseFailed, Results
+from tools.bench.peers.rows import outcomes
+from tools.bench.peers.tables import document
+
+needs_wrk = pytest.mark.skipif(shutil.which("wrk") is None, reason="needs wrk")
+
+
+@pytest.fixture
+async def server():
+    """Yield the URL of a server that refuses the path /refused, and the paths and bodies that it has accepted."""
+    received = []
+
+    async def handle(request):
+        if request.path == "/refused":
+            return web.Response(status=503)
+        received.append((request.path, await request.content.read()))
+        return web.Response()
+
+    runner = web.ServerRunner(web.Server(handle))
+    await runner.setup()
+    await web.TCPSite(runner, "127.0.0.1", 0).start()
+    yield f"http://127.0.0.1:{runner.addresses[0][1]}", received
+    await runner.cleanup()
+
+
+@needs_wrk
+@pytest.mark.parametrize(("size_bytes", "files"), [(KIB, 50), (3 * MIB, 7)])
+async def test_a_fill_writes_each_file_once_and_no_mib_twice(server, size_bytes, files):
+    url, received = server
+    paths = [[f"/{node}/{number}" for number in range(files)] for node in range(2)]
+    await write_once(Load("PUT", size_bytes, 4), [[url + path for path in own] for own in paths], 60)
+    assert sorted(path for path, _ in received) == sorted(paths[0] + paths[1])
+    assert {len(body) for _, body in received} == {size_bytes}
+    pieces = [body[at : at + MIB] for _, body in received for at in range(0, size_bytes, MIB)]
+    assert len(set(pieces)) == len(pieces)
+    neighbours = b"".join(pieces)[:MIB]
+    assert len(zlib.compress(neighbours)) > 0.95 * len(neighbours)
+
+
+@needs_wrk
+async def test_a_fill_with_a_refused_file_fails(server):
+    url, _ = server
+    with pytest.raises(CaseFailed, match="only 1 of 2 files"):
+        await write_once(Load("PUT", KIB, 2), [[f"{url}/taken", f"{url}/refused"]], 60)
+
+
+@needs_wrk
+async def test_refused_requests_are_no_part_of_a_rate(server):
+    served = await run_for(1, Load("PUT", KIB, 1), [[f"{server[0]}/refused"]])
+    assert served.rate == 0
+    assert served.failed > 0
+
+
+def test_logs_repeat_no_mib():
+    pieces = [body[at : at + MIB] for body in islice(log_bodies(), 2) for at in range(0, len(body), MIB)]
+    assert len(set(pieces)) == len(pieces) == 16
+
+
+def results_of(case, field, **figures):
+    results = Results()
+    for system, turns in figures.items():
+        for figure in turns:
+            results.add(case, system, {field: figure, "failed": 0})
+    return results
+
+
+def test_a_ratio_divides_medians_by_the_best_peer_and_never_by_another_revision():
+    (row,) = outcomes(results_of("put_1m", "rate", dynafs=[120, 10, 130], minio=[100], garage=[50, 900, 40], old=[500]))
+    assert (row.best_peer, row.score(), row.is_met) == ("minio", 1.2, False)
+
+
+def test_the_best_peer_of_a_cost_is_the_lowest_and_a_loss_is_below_one():
+    results = results_of("disk_logs", "bytes_per_byte", dynafs=[1.0], minio=[1.5], garage=[0.25])
+    (row,) = outcomes(results)
+    assert (row.best_peer, row.score(), row.is_met) == ("garage", 0.25, False)
+    assert "dynafs is behind in: disk use, JSON logs." in document(results)
+    assert [bar.get("class") for bar in ET.fromstring(chart(results)).findall("{*}rect")] == ["page", "behind"]
+
+
+def test_aims_of_latency_are_limits():
+    results = Results()
+    sample = {"get_p99_ms": 15, "usual_get_p99_ms": 10, "put_p99_ms": 90, "usual_put_p99_ms": 30}
+    results.add("refill_load", "dynafs", sample)
+    assert [(row.score(), row.is_met) for row in outcomes(results)] == [(1.5, True), (3, False)]
+
+
+def test_one_failed_request_in_one_round_voids_the_ratio():
+    results = results_of("put_4k", "rate", dynafs=[9, 9], minio=[1])
+    results.add("put_4k", "dynafs", {"rate": 9, "failed": 1})
+    assert outcomes(results)[0].score() is None
+    assert results.has_failed
+
+
+def test_a_peer_that_breaks_voids_its_row_and_no_other():
+    results = results_of("put_4k", "rate", dynafs=[9], minio=[20], garage=[1])
+    with results.attempt("minio", "put_4k"):
+        raise SystemExit("no answer")
+    for system, rate in (("dynafs", 6), ("minio", 3)):
+        results.add("get_4k", system, {"rate": rate})
+    assert [row.score() for row in outcomes(results)] == [None, 2]
+    assert "put_4k, MinIO: SystemExit: no answer" in document(results)
+
+
+def test_the_steady_rate_of_a_refill_leaves_out_the_wait_before_it():
+    marks = [Mark(0, 0), *(Mark(15 + second, 50 * second) for second in range(1, 21))]
+    assert steady_bytes_per_s(marks) == 50
+    assert steady_bytes_per_s([Mark(0, 0), Mark(15, 1000)]) == 0
