@@ -222,6 +222,9 @@ class StorageSettings(Section, frozen=True):
     cut may lose the last seconds."""
     segment_size_bytes_max: Annotated[int, Meta(ge=64 * KIB, le=1 << 40)] = 256 * MIB
     """Size at which a segment file is closed and a new one started."""
+    compression: Literal["auto", "zstd", "off"] = "auto"
+    """Whether chunks are compressed in the background, which rules out a downgrade. "auto": unless 0.1.0 has created
+    the data directory. "off" leaves compressed chunks as they are, and readable."""
     soft_mark: Share = 0.90
     """Disk usage above which the node stops accepting hints for other nodes."""
     hard_mark: Share = 0.95
@@ -319,7 +322,7 @@ class HealingSettings(Section, frozen=True):
     tombstone_grace_s: Period = 7 * 86_400.0
     """Minimum age of a tombstone before it is removed, which also requires that every owner has stored it."""
     compaction_interval_s: Period = 3600.0
-    """How often live data is copied out of mostly unused segments."""
+    """How often live data is copied out of mostly unused segments. Compression does not wait for it."""
 
 
 class AuditSettings(Section, frozen=True):

@@ -1,39 +1,54 @@
-"""Compaction: rewrites segments that are mostly dead, and removes the old files.
+"""Compaction: rewrites segments that are mostly dead or that compress well, and removes the old files.
 
-Rule: a segment with less than half of its bytes live is sealed. Each live chunk in it is read, verified, appended to
-the current segment, synced and read back. The old file is removed once no durable index entry points to it. A corrupt
-copy stays where it is, and its segment with it, until a good copy has replaced it.
+Rule: a segment with less than half of its bytes live is sealed. Its live chunks are read, verified, appended to a
+segment for moved chunks, synced and read back, a batch at a time. The old file is removed once no durable index entry
+points to it. A corrupt copy stays where it is, and its segment with it, until a good copy has replaced it.
+
+With compression, chunks are compressed as they move, and a segment is also rewritten if a sample shows that this saves
+a quarter of it. The open segment is included once no new chunk arrives. What it held joins the other moved chunks, so
+pauses leave no small files behind, and nothing is compressed twice.
 
 Above the soft mark, space matters more than write amplification: the emptiest segments are rewritten even if they are
 mostly live. Chunks then move from the end of a segment, which is truncated behind them, so that the room for one chunk
 is enough. Above the hard mark the index is compacted as well, because it contains the small files.
 
+The store keeps count of what each segment holds, so a run reads only the segments that it samples or rewrites.
+
+Alternatives: compressing during a PUT would double its processor time at every owner.
+
 Tested by power cuts at every operation (tests/storage/test_crash_points.py) and in the simulator.
 """
 
-from collections import Counter
-from collections.abc import AsyncIterator
+import asyncio
+from collections.abc import Awaitable
 
 from dynafs.errors import DynafsError
 from dynafs.files.name import SYSTEM_PATH_SIZE_BYTES_MAX
+from dynafs.healing.segment_usage import segment_usage
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
-from dynafs.ports import Store, StoredChunk
+from dynafs.ports import LiveChunks, SegmentUsage, Store, StoredChunk
 from dynafs.wire.segments import ENTRY_HEADER_SIZE_BYTES
 
 log = get_logger()
 
-#: Chunks looked up in the index at once.
+#: Chunks that are looked up in the index, or moved, at once.
 PAGE_CHUNKS = 256
-#: Dead space that closes the current segment early.
+#: Plain bytes that are moved with one sync. Writes of new chunks wait for it.
+BATCH_BYTES_MAX = 4 << 20
+#: Smallest open segment that is closed early to be rewritten.
 SEAL_SIZE_BYTES_MIN = 1 << 20
-#: Segments rewritten per pass through the index.
-VICTIMS_MAX = 8
+#: Segments that are judged before other tasks get their turn.
+PAGE_SEGMENTS = 1024
 #: Fastest rewriting: a fraction of what disks and hashing can do.
 RATE_BYTES_PER_S_MAX = 64 << 20
 #: Dead share from which a segment is rewritten above the soft mark.
 URGENT_DEAD_SHARE = 0.02
+#: Share of a segment that compression must save to be worth a rewrite.
+SAVING_SHARE_MIN = 0.25
+#: Time after which compression continues in a new run, so that dead space does not wait for days behind old data.
+COMPRESSION_TURN_S = 60.0
 #: The index does not record the size of an entry's key. Assuming the largest keeps a live segment from looking dead.
 OVERHEAD_BYTES_MAX = ENTRY_HEADER_SIZE_BYTES + SYSTEM_PATH_SIZE_BYTES_MAX
 #: Longest time from a start to the first run, which measures the dead bytes.
@@ -41,79 +56,151 @@ FIRST_RUN_S = 60.0
 
 
 class Compactor:
-    """Frees the dead space in one node's segments."""
+    """Frees the dead space in one node's segments, and compresses their chunks."""
 
     def __init__(self, store: Store, jobs: JobRegistry, interval_s: float) -> None:
         self._store = store
         self.job = jobs.add("compaction", self._compact, interval_s, RATE_BYTES_PER_S_MAX)
         self.job.run_soon(FIRST_RUN_S)
-        #: of all segments at the latest pass through the index, None before the first
+        #: of all segments as of the latest run, None before the first
         self.dead_bytes: int | None = None
+        #: {segment: its live chunks} when it looked mostly dead only because their keys are long
+        self._mostly_live: dict[int, int] = {}
+        if store.is_compressing:
+            store.watch_segments(self.job.run_soon, SEAL_SIZE_BYTES_MIN)
 
     async def _compact(self, job: Job) -> None:
-        await self._compact_segments(job, is_urgent=bool(self._store.reached_mark()))
+        wasteful, promising = await self._choose(job)
+        for usage in wasteful:
+            if usage.is_open:
+                # Before any chunk is moved into it.
+                await self._store.seal_segment(usage.number)
+        removed = {usage.number for usage in wasteful if await _noting(job, self._reclaim(job, usage))}
         if self._store.reached_mark() in ("hard", "reserve"):
             start: bytes | None = b""
             while start is not None:
                 await job.step()
                 start = await self._store.compact_records(start)
-
-    async def _compact_segments(self, job: Job, *, is_urgent: bool) -> None:
-        # Not the segments that this run writes: with small chunks, more than half of them can be headers and keys.
-        last = max(self._store.segment_sizes(), default=0)
-        while victims := await self._choose(job, last, is_urgent=is_urgent):
-            for segment in victims:
-                await self._store.seal_segment(segment)
-            living: dict[int, list[StoredChunk]] = {segment: [] for segment in victims}
-            async for chunk in self._chunks(job):
-                if chunk.segment in living:
-                    living[chunk.segment].append(chunk)
-            failed = [segment for segment in victims if not await self._rewrite(job, segment, living[segment])]
-            if failed:
+        loop = asyncio.get_running_loop()
+        until_s = loop.time() + COMPRESSION_TURN_S
+        for usage in promising:
+            if usage.number not in removed and await _noting(job, self._compress(job, usage)) and loop.time() > until_s:
+                job.run_soon()
                 return
 
-    async def _choose(self, job: Job, last: int, *, is_urgent: bool) -> list[int]:
-        """Return the segments to rewrite, up to number `last`, the emptiest first."""
-        sizes, live = self._store.segment_sizes(), Counter[int]()
-        dead = Counter(sizes)
-        async for chunk in self._chunks(job):
-            live[chunk.segment] += chunk.stored_bytes
-            dead[chunk.segment] -= chunk.stored_bytes + OVERHEAD_BYTES_MAX
-        self.dead_bytes = sum(max(size_bytes, 0) for size_bytes in dead.values())
-        metrics.dead_bytes.set(self.dead_bytes)
-        pinned = self._store.pinned_segments()
-        newest = max(sizes, default=0)
-        victims = [
-            segment for segment, size_bytes in sizes.items()
-            if segment <= last and segment not in pinned
-            and (2 * live[segment] <= size_bytes or (is_urgent and dead[segment] >= URGENT_DEAD_SHARE * size_bytes))
-            and (segment != newest or size_bytes >= SEAL_SIZE_BYTES_MIN)
-        ]  # fmt: skip
-        return sorted(victims, key=lambda segment: live[segment] / max(sizes[segment], 1))[:VICTIMS_MAX]
+    async def _choose(self, job: Job) -> tuple[list[SegmentUsage], list[SegmentUsage]]:
+        """Return the segments with dead space to free, the emptiest first, and those that may compress well."""
+        wasteful, promising, dead_bytes = [], [], 0
+        is_urgent = bool(self._store.reached_mark())
+        for count, usage in enumerate(await segment_usage(self._store, job), 1):
+            dead_bytes += _dead_bytes(usage)
+            if not usage.is_open or usage.size_bytes >= SEAL_SIZE_BYTES_MIN:
+                if self._looks_mostly_dead(usage) or (is_urgent and _has_dead_space(usage)):
+                    wasteful.append(usage)
+                if self._store.is_compressing and _may_compress(usage) and (job.is_requested or not usage.is_busy):
+                    promising.append(usage)
+            if count % PAGE_SEGMENTS == 0:
+                await asyncio.sleep(0)
+        self._note_dead(dead_bytes)
+        pinned = self._store.pinned_segments() if wasteful or promising else set()
+        wasteful.sort(key=lambda usage: usage.stored_bytes / max(usage.size_bytes, 1))
+        wasteful, promising = ([one for one in some if one.number not in pinned] for some in (wasteful, promising))
+        return wasteful, promising
 
-    async def _chunks(self, job: Job) -> AsyncIterator[StoredChunk]:
-        after = b""
+    def _looks_mostly_dead(self, usage: SegmentUsage) -> bool:
+        live_bytes_min = usage.stored_bytes + usage.chunks * ENTRY_HEADER_SIZE_BYTES
+        return 2 * live_bytes_min <= usage.size_bytes and self._mostly_live.get(usage.number) != usage.chunks
+
+    def _note_dead(self, size_bytes: int) -> None:
+        self.dead_bytes = size_bytes
+        metrics.dead_bytes.set(size_bytes)
+
+    async def _reclaim(self, job: Job, usage: SegmentUsage) -> bool:
+        """Rewrite a segment if its entries confirm that this frees enough; return whether it was removed."""
+        live = await self._live_chunks(job, usage.number)
+        if 2 * live.size_bytes > usage.size_bytes and not (self._store.reached_mark() and _has_dead_space(usage)):
+            self._mostly_live[usage.number] = len(live.chunks)
+            return False
+        return await self._rewrite(job, usage, live.chunks)
+
+    async def _compress(self, job: Job, usage: SegmentUsage) -> bool:
+        """Sample a segment, and rewrite it if that is worth it; return whether it is settled."""
+        await job.step()
+        if self._store.reached_mark() == "reserve":
+            return False
+        saving_bytes = usage.saving_bytes
+        if usage.sampled_bytes < usage.size_bytes:
+            saving_bytes = await self._store.sample_segment(usage.number, usage.size_bytes)
+        if saving_bytes < SAVING_SHARE_MIN * usage.size_bytes:
+            return True
+        if self._store.is_segment_shared(usage.number):
+            # The backup keeps the old file, so the disk would hold both forms.
+            return False
+        await self._store.seal_segment(usage.number)
+        return await self._rewrite(job, usage, (await self._live_chunks(job, usage.number)).chunks)
+
+    async def _live_chunks(self, job: Job, segment: int) -> LiveChunks:
+        """Return the live chunks of a sealed segment: by its headers, or by the whole index if those are damaged."""
+        await job.step()
+        if (live := await self._store.live_chunks(segment)) is not None:
+            return live
+        chunks, after = list[StoredChunk](), b""
         while page := await self._store.scan_chunks(after, PAGE_CHUNKS):
             await job.step()
-            for chunk in page:
-                yield chunk
+            chunks += [chunk for chunk in page if chunk.segment == segment]
             after = page[-1].chunk_id
+        return LiveChunks(chunks, sum(chunk.stored_bytes + ENTRY_HEADER_SIZE_BYTES for chunk in chunks))
 
-    async def _rewrite(self, job: Job, segment: int, chunks: list[StoredChunk]) -> bool:
+    async def _rewrite(self, job: Job, usage: SegmentUsage, chunks: list[StoredChunk]) -> bool:
         """Move the live chunks out of a sealed segment and remove it; return whether it was removed."""
-        try:
-            for chunk in sorted(chunks, key=lambda one: one.offset, reverse=True):
-                await job.step(job.pace_s(chunk.size_bytes, RATE_BYTES_PER_S_MAX))
-                if self._store.reached_mark() and segment not in self._store.pinned_segments():
-                    await self._store.truncate_segment(segment, chunk.offset + chunk.stored_bytes)
-                await self._store.move_chunk(chunk.chunk_id, segment)
-                job.status.items += 1
-            if segment in self._store.pinned_segments():
-                return False
-            await self._store.remove_segment(segment)
-        except DynafsError as error:
-            job.note(error)
+        segment, left = usage.number, sorted(chunks, key=lambda one: one.offset)
+        while left:
+            space = self._store.space()
+            is_tight = space is None or space.writable_bytes < 4 * BATCH_BYTES_MAX
+            if (is_tight or self._store.reached_mark()) and segment not in self._store.pinned_segments():
+                await self._store.truncate_segment(segment, left[-1].offset + left[-1].stored_bytes)
+            batch = _take_batch(left, 0 if is_tight else BATCH_BYTES_MAX)
+            await self._store.move_chunks([chunk.chunk_id for chunk in batch], segment)
+            job.status.items += len(batch)
+            await job.step(job.pace_s(sum(chunk.stored_bytes for chunk in batch), RATE_BYTES_PER_S_MAX))
+        if segment in self._store.pinned_segments():
             return False
+        await self._store.remove_segment(segment)
+        self._mostly_live.pop(segment, None)
+        self._note_dead((self.dead_bytes or 0) - _dead_bytes(usage))
         job.status.mended += 1
         log.info("segment.removed", segment=segment, moved=len(chunks))
         return True
+
+
+async def _noting(job: Job, work: Awaitable[bool]) -> bool:
+    """Return the result of the work on one segment, False if it fails: the others may still succeed."""
+    try:
+        return await work
+    except DynafsError as error:
+        job.note(error)
+        return False
+
+
+def _dead_bytes(usage: SegmentUsage) -> int:
+    """Return how much of a segment is dead for certain."""
+    return max(usage.size_bytes - usage.stored_bytes - usage.chunks * OVERHEAD_BYTES_MAX, 0)
+
+
+def _has_dead_space(usage: SegmentUsage) -> bool:
+    return _dead_bytes(usage) >= URGENT_DEAD_SHARE * usage.size_bytes
+
+
+def _may_compress(usage: SegmentUsage) -> bool:
+    """Return whether a segment could save enough if all that has not been sampled were to vanish."""
+    saving_bytes_max = min(usage.saving_bytes + usage.size_bytes - usage.sampled_bytes, usage.uncompressed_bytes)
+    return saving_bytes_max >= SAVING_SHARE_MIN * usage.size_bytes > 0
+
+
+def _take_batch(chunks: list[StoredChunk], size_bytes_max: int) -> list[StoredChunk]:
+    """Take chunks from the end of a list, at least one, and return them in their order."""
+    batch = [chunks.pop()]
+    size_bytes = batch[0].size_bytes
+    while chunks and len(batch) < PAGE_CHUNKS and (size_bytes := size_bytes + chunks[-1].size_bytes) <= size_bytes_max:
+        batch.append(chunks.pop())
+    return batch[::-1]

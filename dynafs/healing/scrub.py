@@ -12,6 +12,7 @@ Tested in the simulator: bits flip at random, and all copies must be good again 
 
 from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.errors import ChunkCorrupt, ChunkMissing, DynafsError
+from dynafs.healing.segment_usage import segment_usage
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
@@ -39,7 +40,8 @@ class Scrubber:
 
     async def _scrub(self, job: Job) -> None:
         await self._retry_quarantined(job)
-        total_bytes = await self._total_bytes(job)
+        # Plain sizes set the pace: decompressing and hashing take their time, however little is read.
+        total_bytes = sum(one.stored_bytes + one.saved_bytes for one in await segment_usage(self._store, job))
         after, unsaved_bytes = self._store.fact(POSITION_FACT) or b"", 0
         while True:
             page = await self._store.scan_chunks(after, PAGE_CHUNKS)
@@ -67,14 +69,6 @@ class Scrubber:
     def _rate(self, job: Job, total_bytes: int) -> int:
         least = RATE_ASKED_FOR_BYTES_PER_S_MIN if job.is_requested else RATE_BYTES_PER_S_MIN
         return max(least, int(total_bytes / self._period_s))
-
-    async def _total_bytes(self, job: Job) -> int:
-        total_bytes, after = 0, b""
-        while page := await self._store.scan_chunks(after, PAGE_CHUNKS):
-            await job.step()
-            total_bytes += sum(chunk.size_bytes for chunk in page)
-            after = page[-1].chunk_id
-        return total_bytes
 
     async def _check(self, job: Job, chunk_id: bytes) -> None:
         job.status.items += 1

@@ -91,7 +91,7 @@ CATALOGUE = {
     "ring.learned": "the node received a new state of the ring",
     "ring.remembered": "a node that lost its disk has recovered the state of the ring",
     "secret.replaced": "all members have the new cluster secret; the former one can be removed from the settings",
-    "segment.removed": "live data was copied out of a mostly unused segment, and the segment was removed",
+    "segment.removed": "live data was copied out of a mostly unused or compressible segment, which was removed",
     "directory.tightened": "other users of the machine could read the data directory; its permissions were tightened",
     "directory.exposed": "other users can read the data directory, and the node may not change its permissions",
     "job.failed": "a background job failed with an internal error; it is retried after a growing pause",

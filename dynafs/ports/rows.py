@@ -83,3 +83,30 @@ class StoredChunk(NamedTuple):
     segment: int
     offset: int = 0
     stored_bytes: int = 0
+
+
+class LiveChunks(NamedTuple):
+    """The chunks in use in one segment. size_bytes: of their entries, with headers and keys."""
+
+    chunks: list[StoredChunk]
+    size_bytes: int
+
+
+class SegmentUsage(NamedTuple):
+    """What a segment holds.
+
+    chunks: the live ones. stored_bytes: of their bodies. uncompressed_bytes: the part of that in plain chunks.
+    saved_bytes: by the compression of the others. saving_bytes: what compression would save of the first
+    `sampled_bytes`. is_open: it can still grow. is_busy: new chunks have gone into it in the last seconds.
+    """
+
+    number: int
+    size_bytes: int
+    chunks: int
+    stored_bytes: int
+    uncompressed_bytes: int
+    saved_bytes: int
+    sampled_bytes: int
+    saving_bytes: int
+    is_open: bool
+    is_busy: bool

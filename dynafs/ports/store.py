@@ -1,11 +1,22 @@
 """One node's disk, as its users need it: one interface for each kind of data, and `Store` for all of them."""
 
 from asyncio import Future
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Protocol
 
 from dynafs.ports.progress import Progress
-from dynafs.ports.rows import Body, Hint, QueueEntry, RecordPage, RecordScan, Reference, StoredChunk, Usage
+from dynafs.ports.rows import (
+    Body,
+    Hint,
+    LiveChunks,
+    QueueEntry,
+    RecordPage,
+    RecordScan,
+    Reference,
+    SegmentUsage,
+    StoredChunk,
+    Usage,
+)
 from dynafs.wire.messages.listings import PathRange
 from dynafs.wire.messages.ring import DiskSpace
 
@@ -150,7 +161,7 @@ class Chunks(Protocol):
         ...
 
     def chunk_size_bytes(self, chunk_id: bytes) -> int:
-        """Return a chunk's size according to the index, 0 if it is not stored here."""
+        """Return a chunk's plain size according to the index, 0 if it is not stored here."""
         ...
 
     def scan_quarantine(self, after: bytes, limit: int) -> list[bytes]:
@@ -211,7 +222,40 @@ class Segments(Protocol):
     """The files that contain the chunks."""
 
     def segment_sizes(self) -> dict[int, int]:
-        """Return {segment: size in bytes}, including the segment being written."""
+        """Return {segment: size in bytes}, including the segments being written."""
+        ...
+
+    @property
+    def is_compressing(self) -> bool:
+        """Whether chunks are compressed when they are moved."""
+        ...
+
+    async def count_chunks(self, limit: int) -> bool:
+        """Count up to `limit` more chunks, and return whether all are counted. That is needed once after a start."""
+        ...
+
+    async def segment_usage(self) -> list[SegmentUsage]:
+        """Return what each segment holds, the oldest first, once the chunks are counted. Raises StoreFailed."""
+        ...
+
+    def saved_bytes(self) -> int | None:
+        """Return what compression saves, None until the chunks are counted."""
+        ...
+
+    def watch_segments(self, callback: Callable[[], None], size_bytes_min: int) -> None:
+        """Call a function soon after new chunks have begun a segment, or added this much before a pause."""
+        ...
+
+    async def sample_segment(self, segment: int, end: int) -> int:
+        """Return how much compression would save in a segment, sampling it up to an offset."""
+        ...
+
+    async def live_chunks(self, segment: int) -> LiveChunks | None:
+        """Return all live chunks of a sealed segment, None if only a scan of the index can find them."""
+        ...
+
+    def is_segment_shared(self, segment: int) -> bool:
+        """Return whether a segment's file has a second name, so that removing it frees nothing."""
         ...
 
     def pinned_segments(self) -> set[int]:
@@ -222,8 +266,8 @@ class Segments(Protocol):
         """Stop appending to a segment."""
         ...
 
-    async def move_chunk(self, chunk_id: bytes, segment: int) -> None:
-        """Copy a chunk out of this segment, durably and verified. Raises ChunkCorrupt, StoreFailed."""
+    async def move_chunks(self, chunk_ids: Sequence[bytes], segment: int) -> None:
+        """Copy chunks out of this segment, durably and verified. Raises ChunkCorrupt, StoreFailed."""
         ...
 
     def truncate_segment(self, segment: int, end: int) -> Future[None]:

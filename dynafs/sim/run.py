@@ -112,7 +112,7 @@ def run_script(
     async def main() -> None:
         trace = Trace(asyncio.get_running_loop().time, show)
         trace.capture_logs()
-        world, history = World(options, trace), History(bodies=options.bodies)
+        world, history = World(options, trace), History(bodies=options.bodies, has_text=options.has_text)
         watch = asyncio.create_task(_watch_limits(world, is_intact=set(faults) <= set(PASSING)))
         try:
             world.start()

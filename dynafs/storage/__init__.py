@@ -11,6 +11,9 @@ next start reads the rest back from the segment. A segment is never appended to 
 torn tail. Every batch also updates the checksum trees that nodes compare (`index.merkle`). Requests read
 the index synchronously, after a third thread has loaded those of their rows that are not cached (`row_loader`).
 
+Chunks arrive plain. Compaction moves them to segments of their own, as zstd frames where that pays (`segment_table`).
+The id is the hash of the plain bytes in either form, and only plain bytes leave the store.
+
 Alternatives: storing chunks in RocksDB reduces the write speed to a third and the read speed to a quarter; one file per
 chunk costs an inode and a directory sync each; appending to an old segment requires finding and cutting its torn tail.
 

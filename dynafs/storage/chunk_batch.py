@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import chain
+from typing import NamedTuple
 
 import msgspec
 
@@ -15,6 +16,8 @@ from dynafs.storage.index.merkle import CHUNKS, TreeWrites
 from dynafs.storage.index.reference_queue import dequeue, enqueue, enqueue_missing, update_entries
 from dynafs.storage.index.row_codecs import decode_reference, encode_hint, encode_reference, hint_row
 from dynafs.storage.recovery import indexed_key
+from dynafs.storage.segment_ledger import PlaceChange
+from dynafs.storage.segment_samples import Sample, write_sample
 from dynafs.wire.segments import chunk_id_of
 
 
@@ -48,17 +51,25 @@ class PutChunk(ChunkWrite):
         return len(self.body)
 
 
-@dataclass(slots=True)
-class MoveChunk(ChunkWrite):
-    """Copy a verified chunk to the current segment, unless its place has changed. This ends a quarantine."""
+class Move(NamedTuple):
+    """A verified chunk from a place, in the form to store. plain_size_bytes: set if the body is compressed."""
 
+    chunk_id: bytes
     place: ChunkPlace
     body: Body
+    plain_size_bytes: int | None = None
+
+
+@dataclass(slots=True)
+class MoveChunks(ChunkWrite):
+    """Copy chunks to the segment for moved ones, unless their places have changed. This ends a quarantine."""
+
+    moves: list[Move]
 
     @property
     def size_bytes(self) -> int:
         """Bytes appended to a segment."""
-        return len(self.body)
+        return sum(len(move.body) for move in self.moves)
 
 
 @dataclass(slots=True)
@@ -129,17 +140,44 @@ class SealSegment(ChunkWrite):
     number: int
 
 
+@dataclass(slots=True)
+class NoteSample(ChunkWrite):
+    """Keep the sample of a segment."""
+
+    number: int
+    sample: Sample
+
+
+@dataclass(slots=True)
+class Chore(ChunkWrite):
+    """Run a function between two commits. It writes no index row, so it works on a full disk too."""
+
+    run: Callable[[], None]
+
+
+class Entry(NamedTuple):
+    """A chunk to append. plain_size_bytes: set if the body is compressed."""
+
+    upload_id: bytes
+    key: bytes
+    body: Body
+    is_moved: bool = False
+    plain_size_bytes: int | None = None
+
+
 class ChunkBatch:
     """Combines writes. Results of earlier writes in the batch take precedence over the index.
 
-    entries: {chunk id: (upload id, key, body)} to append. must_sync: whether the index must be synced, because the
-    batch contains changes that recovery could not restore from segments.
+    entries: {chunk id: entry} to append; places: where they went. samples: {segment: its sample, None to remove it}.
+    must_sync: whether the index must be synced, because recovery could not restore some changes from segments.
     """
 
     def __init__(self, index: Index, wall_ms: Callable[[], int], sums: CachedRows[int]) -> None:
         self._index, self._wall_ms = index, wall_ms
         self.writes = index.batch()
-        self.entries: dict[bytes, tuple[bytes, bytes, Body]] = {}
+        self.entries: dict[bytes, Entry] = {}
+        self.places: dict[bytes, ChunkPlace] = {}
+        self.samples: dict[int, Sample | None] = {}
         self.must_sync = False
         self.trees = TreeWrites(index, sums.take())
         self.removed: list[int] = []
@@ -160,8 +198,9 @@ class ChunkBatch:
         match write:
             case PutChunk():
                 self._put(write)
-            case MoveChunk():
-                self._move(write)
+            case MoveChunks():
+                for move in write.moves:
+                    self._move(move)
             case Quarantine():
                 self._quarantine(write)
             case Confirm():
@@ -173,15 +212,32 @@ class ChunkBatch:
                 update_entries(self.writes, write.updated, self._reference)
             case DropReference():
                 self._drop(write)
+            case Recount():
+                self.trees.recount(CHUNKS, write.branch)
+            case _:
+                self._fold_for_segment(write)
+
+    def _fold_for_segment(self, write: ChunkWrite) -> None:
+        match write:
             case RemoveSegment():
                 self.writes.delete("node", indexed_key(write.number))
+                self.note_sample(write.number, None)
                 self.removed.append(write.number)
             case TruncateSegment():
                 self.truncated.append(write)
-            case Recount():
-                self.trees.recount(CHUNKS, write.branch)
             case SealSegment():
                 self.sealed.append(write.number)
+            case NoteSample():
+                self.note_sample(write.number, write.sample)
+
+    def note_sample(self, segment: int, sample: Sample | None) -> None:
+        """Store the sample of a segment; None removes it."""
+        self.samples[segment] = sample
+        write_sample(self.writes, segment, sample)
+
+    def changed_places(self) -> list[PlaceChange]:
+        """Return (chunk id, former place, new place) of each change. Call it just before the batch is applied."""
+        return [(one, self._index.chunk(one), self.places.get(one)) for one in self.entries.keys() | self._gone]
 
     def settle_trees(self) -> None:
         """Add the changes of the chunk tree. Call it after the last `fold`."""
@@ -200,19 +256,21 @@ class ChunkBatch:
             # The chunk is already stored; only the reference is new.
             self.must_sync = True
         else:
-            self.entries[write.chunk_id] = (write.upload_id, write.key, write.body)
+            self.entries[write.chunk_id] = Entry(write.upload_id, write.key, write.body)
         self._refer(write.chunk_id, write.upload_id, write.key, self._wall_ms())
         if write.hint is not None:
             self.writes.put("hints", hint_row(write.hint), encode_hint(write.hint))
             self.must_sync = True
 
-    def _move(self, write: MoveChunk) -> None:
-        place = self._index.chunk(write.chunk_id) or self._index.quarantined(write.chunk_id)
-        is_here = write.chunk_id not in self._gone and place == write.place
-        if is_here and write.chunk_id not in self.entries:
-            unused = Reference(write.chunk_id, bytes(16), b"", 0)
-            reference = next(self._references_to(write.chunk_id), unused)
-            self.entries[write.chunk_id] = (reference.upload_id, reference.key, write.body)
+    def _move(self, move: Move) -> None:
+        place = self._index.chunk(move.chunk_id) or self._index.quarantined(move.chunk_id)
+        is_here = move.chunk_id not in self._gone and place == move.place
+        if is_here and move.chunk_id not in self.entries:
+            unused = Reference(move.chunk_id, bytes(16), b"", 0)
+            reference = next(self._references_to(move.chunk_id), unused)
+            self.entries[move.chunk_id] = Entry(
+                reference.upload_id, reference.key, move.body, is_moved=True, plain_size_bytes=move.plain_size_bytes
+            )
 
     def _quarantine(self, write: Quarantine) -> None:
         if write.chunk_id in self.entries or self._index.chunk(write.chunk_id) != write.place:

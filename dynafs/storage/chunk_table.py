@@ -5,28 +5,28 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from itertools import islice
 
-from dynafs.errors import ChunkCorrupt, ChunkMissing, StoreError, StoreFull
+from dynafs.errors import ChunkCorrupt, ChunkMissing, DynafsError, StoreError, StoreFull
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.ports import Body, Hint, QueueEntry, Reference, StoredChunk
 from dynafs.storage.chunk_batch import (
+    Chore,
     ChunkBatch,
     ChunkWrite,
     Confirm,
     DropReference,
     EditQueue,
-    MoveChunk,
+    Move,
+    MoveChunks,
     PutChunk,
     Quarantine,
     Recount,
     Release,
-    RemoveSegment,
-    SealSegment,
     TruncateSegment,
 )
 from dynafs.storage.chunk_checksums import ChunkChecksums
 from dynafs.storage.commit_lane import CommitLane
-from dynafs.storage.disk import ChunkPlace, Disk, decode_quarantined
+from dynafs.storage.disk import ChunkPlace, Disk
 from dynafs.storage.index.cached_rows import CachedRows
 from dynafs.storage.index.merkle import SUMS_MAX
 from dynafs.storage.index.reference_queue import scan_queue
@@ -34,6 +34,9 @@ from dynafs.storage.index.row_codecs import decode_reference, encode_reference
 from dynafs.storage.index.scans import references_to, scan_chunks, scan_references
 from dynafs.storage.progress import DiskProgress
 from dynafs.storage.recovery import indexed_key
+from dynafs.storage.segment_samples import Sample
+from dynafs.storage.segment_table import SegmentTable
+from dynafs.storage.segment_writer import SegmentWriter
 from dynafs.storage.segments import SegmentFiles
 from dynafs.storage.watermarks import Watermarks
 from dynafs.wire.segments import chunk_id_of, encode_entry_header
@@ -56,6 +59,7 @@ class ChunkTable:
         wall_ms: Callable[[], int],
         *,
         is_synced: bool,
+        is_compressing: bool,
     ) -> None:
         self._disk, self._index, self._marks = disk, disk.index, marks
         self._wall_ms, self._is_synced = wall_ms, is_synced
@@ -66,7 +70,10 @@ class ChunkTable:
         self._checksums = ChunkChecksums()
         #: quarantined chunks that are not to be read now
         self._slow: set[bytes] = set()
-        self._chunks = CommitLane[ChunkWrite]("chunks", disk.worker("chunks"), self._commit_chunks)
+        self.segments = SegmentTable(
+            disk, self._segments, progress, self._submit, self._quarantine, is_compressing=is_compressing
+        )
+        self._chunks = CommitLane[ChunkWrite]("chunks", disk.worker("chunks"), self._commit)
 
     def _submit(self, write: ChunkWrite) -> asyncio.Future[None]:
         self._chunks.submit(write)
@@ -91,6 +98,7 @@ class ChunkTable:
             write.future.set_exception(error)
             return write.future
         self._marks.add(len(body))
+        self.segments.note_put()
         return self._submit(write)
 
     def confirm_reference(self, chunk_id: bytes, upload_id: bytes, key: bytes) -> asyncio.Future[None]:
@@ -120,6 +128,19 @@ class ChunkTable:
         future = self._loop.create_future()
         return self._submit(DropReference(reference.chunk_id, future, reference.upload_id, value, keeps_last))
 
+    def _commit(self, writes: Sequence[ChunkWrite]) -> None:
+        changes = []
+        for write in writes:
+            if not isinstance(write, Chore):
+                changes.append(write)
+                continue
+            try:
+                write.run()
+            except DynafsError as error:
+                write.error = error
+        if changes:
+            self._commit_chunks(changes)
+
     def _commit_chunks(self, writes: Sequence[ChunkWrite]) -> None:
         batch = ChunkBatch(self._index, self._wall_ms, self._sums)
         batch.load(writes)
@@ -129,16 +150,19 @@ class ChunkTable:
             batch.fold(write)
         for number in batch.sealed:
             self._segments.seal(number)
-        moved = [write.size_bytes for write in writes if isinstance(write, MoveChunk)]
+        moved = [write.size_bytes for write in writes if isinstance(write, MoveChunks)]
         if moved:
             self._disk.make_room(sum(moved))
         try:
-            self._append(batch, is_synced=self._is_synced or bool(moved))
+            self._append(batch, self._segments.new, is_synced=self._is_synced)
+            self._append(batch, self._segments.moved, is_synced=True)
         except StoreFull:
             self._disk.make_room(sum(moved), was_refused=True)
             raise
         batch.settle_trees()
+        changed = batch.changed_places()
         self._index.apply(batch.writes)
+        self.segments.follow(changed, batch.samples)
         if (self._is_synced and batch.must_sync) or batch.removed or batch.truncated:
             self._index.sync()
         self._sums.put_back(batch.trees.applied())
@@ -157,21 +181,25 @@ class ChunkTable:
         writes.put("node", indexed_key(cut.number), b"%d" % size_bytes)
         self._index.apply(writes)
 
-    def _append(self, batch: ChunkBatch, *, is_synced: bool) -> None:
-        if not batch.entries:
+    def _append(self, batch: ChunkBatch, writer: SegmentWriter, *, is_synced: bool) -> None:
+        is_moved = writer is self._segments.moved
+        entries = {chunk_id: entry for chunk_id, entry in batch.entries.items() if entry.is_moved == is_moved}
+        if not entries:
             return
-        entries = [
-            (encode_entry_header(chunk_id, upload_id, key, len(body)), body)
-            for chunk_id, (upload_id, key, body) in batch.entries.items()
-        ]
-        places = self._segments.append(entries)
+        places = writer.append([
+            (encode_entry_header(chunk_id, upload_id, key, len(body), is_compressed=plain_bytes is not None), body)
+            for chunk_id, (upload_id, key, body, _, plain_bytes) in entries.items()
+        ])  # fmt: skip
         if is_synced:
-            self._segments.sync()
-        for chunk_id, place in zip(batch.entries, places, strict=True):
-            batch.writes.put_chunk(chunk_id, place)
+            writer.sync()
+        for (chunk_id, entry), place in zip(entries.items(), places, strict=True):
+            batch.places[chunk_id] = ChunkPlace(*place[:3], entry.plain_size_bytes)
+            batch.writes.put_chunk(chunk_id, batch.places[chunk_id])
             batch.writes.delete("quarantine", chunk_id)
-        number, offset = self._segments.position
-        batch.writes.put("node", indexed_key(number), b"%d" % offset)
+        batch.writes.put("node", indexed_key(writer.number), b"%d" % writer.offset)
+        if is_moved and self.segments.is_compressing:
+            # These chunks have had their chance, whatever a sample would make of their headers.
+            batch.note_sample(writer.number, Sample(writer.offset, 0))
 
     def read_chunk_now(self, chunk_id: bytes) -> bytearray | None:
         """Return the verified chunk if it is plain and in the page cache, otherwise None. Raises ChunkMissing,
@@ -226,7 +254,7 @@ class ChunkTable:
             raise _missing(chunk_id)
         with suppress(StoreError):  # A full disk still serves the chunk.
             self._marks.check_reserve()
-            await self._submit(MoveChunk(chunk_id, self._loop.create_future(), place, body))
+            await self._submit(MoveChunks(b"", self._loop.create_future(), [Move(chunk_id, place, body)]))
             log.info("chunk.restored", chunk=chunk_id.hex(), segment=place.segment)
         return body
 
@@ -240,12 +268,15 @@ class ChunkTable:
     def _verified(self, chunk_id: bytes, place: ChunkPlace, body: bytearray) -> bytearray:
         if len(body) == place.chunk_size_bytes and chunk_id_of(body) == chunk_id:
             return body
+        raise self._quarantine(chunk_id, place)
+
+    def _quarantine(self, chunk_id: bytes, place: ChunkPlace) -> ChunkCorrupt:
         metrics.chunks_quarantined.inc()
         log.warning("chunk.quarantined", chunk=chunk_id.hex(), segment=place.segment, offset_bytes=place.offset)
         # If the disk rejects this write, the next read of the copy detects the damage again.
         quarantined = self._submit(Quarantine(chunk_id, self._loop.create_future(), place))
         quarantined.add_done_callback(lambda done: done.cancelled() or done.exception())
-        raise ChunkCorrupt(
+        return ChunkCorrupt(
             f"this node's copy of chunk {chunk_id.hex()} is damaged and was quarantined", chunk=chunk_id.hex()
         )
 
@@ -283,15 +314,6 @@ class ChunkTable:
         value = self._index.get("references", row)
         return None if value is None else decode_reference(row, value)
 
-    def segment_sizes(self) -> dict[int, int]:
-        """Return {segment: size in bytes}, including the segment being written. Raises StoreFailed."""
-        return self._segments.sizes_bytes()
-
-    def pinned_segments(self) -> set[int]:
-        """Return the segments to keep because they contain damaged copies without an intact replacement."""
-        rows = self._index.scan("quarantine", b"")
-        return {decode_quarantined(value).segment for _, value in rows}
-
     def scan_quarantine(self, after: bytes, limit: int) -> list[bytes]:
         """Return up to `limit` ids of quarantined chunks after an id."""
         return [chunk_id for chunk_id, _ in islice(self._index.scan("quarantine", after + b"\0"), limit)]
@@ -300,32 +322,10 @@ class ChunkTable:
         """Recompute a branch of the chunk tree."""
         return self._submit(Recount(b"", self._loop.create_future(), branch))
 
-    def seal_segment(self, segment: int) -> asyncio.Future[None]:
-        """Stop appending to a segment."""
-        return self._submit(SealSegment(b"", self._loop.create_future(), segment))
-
-    async def move_chunk(self, chunk_id: bytes, segment: int) -> None:
-        """Copy a chunk out of this segment, durably and verified. Raises ChunkCorrupt, StoreFailed."""
-        place = self._index.chunk(chunk_id)
-        if place is None or place.segment != segment:
-            return
-        body = await self._disk.read(self._segments.read_plain, place)
-        self._verified(chunk_id, place, body)
-        await self._submit(MoveChunk(chunk_id, self._loop.create_future(), place, body))
-        with suppress(ChunkMissing):  # The last reference may have been dropped in the meantime.
-            await self.read_chunk(chunk_id)
-
-    def truncate_segment(self, segment: int, end: int) -> asyncio.Future[None]:
-        """Free a sealed segment from an offset on, after the chunks there have been moved."""
-        return self._submit(TruncateSegment(b"", self._loop.create_future(), segment, end))
-
-    def remove_segment(self, segment: int) -> asyncio.Future[None]:
-        """Remove a sealed segment after all its chunks have been moved."""
-        return self._submit(RemoveSegment(b"", self._loop.create_future(), segment))
-
     async def close(self) -> None:
         """Commit the queued writes and close the segments."""
         await self._chunks.close()
+        self.segments.close()
         self._segments.close()
 
 

@@ -49,9 +49,11 @@ CA_KEY_FILE, CERTIFICATE_FILE = "ca-key.pem", "tls.pem"
 CHECKPOINTS_FOLDER, SNAPSHOT_FOLDER, INDEX_DRAFT = "checkpoints", "index.snapshot", "index.new"
 MOVING_FILE = "moving"
 KEY_SIZE_BYTES = 32
-#: The format of a new directory, and the highest one that this version reads. A directory gets format 2 with the first
-#: feature that 0.1.0 would misread; until then its node can be downgraded.
-FIRST_FORMAT, DIRECTORY_FORMAT = 1, 2
+#: A directory gets format 2 with the first feature that 0.1.0 would misread, and this one with its first compressed
+#: chunk; until then its node can be downgraded.
+COMPRESSED_CHUNKS_FORMAT = 3
+#: The format of a new directory, and the highest one that this version reads.
+FIRST_FORMAT, DIRECTORY_FORMAT = 1, COMPRESSED_CHUNKS_FORMAT
 GENERATION_SIZE_BYTES = 4
 PRIVATE_DIRECTORY, OTHERS = 0o700, 0o077
 #: Entries that a data directory can contain, besides old indexes; lost+found appears on a file system of its own.
@@ -65,13 +67,15 @@ OUR_ENTRIES = frozenset(
 
 class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
     """Identifies the owner of the data. generation: random, renewed for an empty directory, so that a node that has
-    lost its disk writes as a new actor. index_dir: where the index was last opened, if not in this directory."""
+    lost its disk writes as a new actor. index_dir: where the index was last opened, if not in this directory.
+    compresses_by_default: False if 0.1.0 has created the directory."""
 
     format: int
     cluster: str
     node: str
     generation: str
     index_dir: str = ""
+    compresses_by_default: bool = False
 
 
 def name_in(path: Path) -> str | None:
@@ -226,7 +230,7 @@ class DataDirectory:
 
     def _load_identity(self, cluster: str, node: str, new_generation: str) -> None:
         stored = read_identity(self.path, cluster, node)
-        self.identity = stored or Identity(FIRST_FORMAT, cluster, node, new_generation)
+        self.identity = stored or Identity(FIRST_FORMAT, cluster, node, new_generation, compresses_by_default=True)
         identity = self._located(self.identity)
         if not self._open_index_home():
             # The records were lost with the index, so the node no longer stores everything that it has acknowledged.

@@ -120,6 +120,10 @@ class SegmentMedium(Protocol):
         """Release preallocated space after a segment's end, if there is any."""
         ...
 
+    def is_shared(self, number: int) -> bool:
+        """Return whether a segment's file has a second name, as in a backup of hard links."""
+        ...
+
     def truncate(self, number: int, size_bytes: int) -> None:
         """Free the space after the first `size_bytes` of a sealed segment, if possible."""
         ...
@@ -307,6 +311,11 @@ class DiskRoot(Protocol):
     @property
     def format(self) -> int:
         """The durable format of the directory."""
+        ...
+
+    @property
+    def compresses_by_default(self) -> bool:
+        """Whether the directory was created by a version that compresses, so that no downgrade depends on it."""
         ...
 
     def raise_format(self, number: int) -> None:

@@ -170,12 +170,14 @@ class PosixSegments:
         if status.st_blocks * BLOCK_SIZE_BYTES > status.st_size + PAGE_SIZE_BYTES:
             os.truncate(path, status.st_size)
 
+    def is_shared(self, number: int) -> bool:
+        """Return whether a segment's file has a second name, as in a backup of hard links."""
+        return self._file_path(number).stat().st_nlink > 1
+
     def truncate(self, number: int, size_bytes: int) -> None:
         """Cut a segment to this size, unless a backup shares the file through a hard link."""
-        path = self._file_path(number)
-        status = path.stat()
-        if status.st_nlink == 1 and size_bytes < status.st_size:
-            os.truncate(path, size_bytes)
+        if not self.is_shared(number) and size_bytes < self.size_bytes(number):
+            os.truncate(self._file_path(number), size_bytes)
 
     def remove(self, number: int) -> None:
         """Remove a segment, durably."""

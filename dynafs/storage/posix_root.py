@@ -76,6 +76,11 @@ class PosixRoot:
         """The durable format of the directory."""
         return self._directory.identity.format
 
+    @property
+    def compresses_by_default(self) -> bool:
+        """Whether the directory was created by a version that compresses."""
+        return self._directory.identity.compresses_by_default
+
     def raise_format(self, number: int) -> None:
         """Store a directory format, unless the current one is as high. Raises StoreError."""
         try:

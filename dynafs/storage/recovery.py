@@ -5,7 +5,7 @@ next valid header, so damage only affects the entries that it covers.
 """
 
 from collections.abc import Iterator
-from itertools import islice, takewhile
+from itertools import chain, islice, takewhile
 from typing import NamedTuple
 
 from dynafs.errors import RemoteProtocolError
@@ -16,6 +16,7 @@ from dynafs.storage.index.reference_queue import enqueue
 from dynafs.storage.index.row_codecs import encode_reference
 from dynafs.storage.index.stored import decode_stored
 from dynafs.storage.os_errors import DAMAGE_ERRNOS, translate
+from dynafs.storage.segment_samples import SAMPLED
 from dynafs.wire.compression import FRAME_HEADER_SIZE_BYTES_MAX, decompress, stated_size_bytes
 from dynafs.wire.frames import BODY_SIZE_BYTES_MAX
 from dynafs.wire.segments import (
@@ -93,8 +94,9 @@ def drop_lost_entries(index: Index, segments: SegmentMedium) -> bool:
 def forget_places(index: Index) -> None:
     """Remove all that an old index says about segments. Chunks have moved since, and segment numbers are reused."""
     ends = takewhile(lambda row: row[0].startswith(_INDEXED), index.scan("node", _INDEXED))
+    samples = takewhile(lambda row: row[0].startswith(SAMPLED), index.scan("node", SAMPLED))
     stale: dict[str, Iterator[tuple[bytes, bytes]]] = {
-        "node": ends,
+        "node": chain(ends, samples),
         "quarantine": index.scan("quarantine", b""),
         "chunks": index.scan("chunks", b""),
     }

@@ -15,6 +15,7 @@ from dynafs.storage.progress import DiskProgress
 from dynafs.storage.record_table import RecordTable
 from dynafs.storage.recovery import drop_lost_entries, recover
 from dynafs.storage.row_loader import RowLoader
+from dynafs.storage.segment_table import SegmentTable
 from dynafs.storage.watermarks import Watermarks
 from dynafs.wire.messages.ring import DiskSpace
 
@@ -43,11 +44,16 @@ class LocalStore:
         disk.index.on_reopened = self._on_reopened
         self._loader = RowLoader(disk.index, disk.worker("rows"))
         self.records = RecordTable(disk, self.marks, self.progress, self._loader, is_synced=is_synced)
-        self.chunks = ChunkTable(
-            disk, self.marks, self.progress, settings.segment_size_bytes_max, wall_ms, is_synced=is_synced
+        self.is_compressing = settings.compression == "zstd" or (
+            settings.compression == "auto" and disk.root.compresses_by_default
         )
+        self.chunks = ChunkTable(
+            disk, self.marks, self.progress, settings.segment_size_bytes_max, wall_ms,
+            is_synced=is_synced, is_compressing=self.is_compressing,
+        )  # fmt: skip
         self._bind_records(self.records)
         self._bind_chunks(self.chunks)
+        self._bind_segments(self.chunks.segments)
         log.info("store.opened", recovered=recovered)
 
     def _on_reopened(self) -> None:
@@ -79,7 +85,7 @@ class LocalStore:
         self.put_clock_ceiling = records.put_clock_ceiling
 
     def _bind_chunks(self, chunks: ChunkTable) -> None:
-        """Bind the table's methods for the ports Chunks, References and Segments."""
+        """Bind the table's methods for the ports Chunks and References."""
         self.put_chunk = chunks.put_chunk
         self.chunk_state = chunks.chunk_state
         self.chunk_size_bytes = chunks.chunk_size_bytes
@@ -93,13 +99,23 @@ class LocalStore:
         self.drop_reference = chunks.drop_reference
         self.queue_references, self.update_queue = chunks.queue_references, chunks.update_queue
         self.scan_queue = chunks.scan_queue
-        self.segment_sizes = chunks.segment_sizes
-        self.pinned_segments = chunks.pinned_segments
-        self.seal_segment = chunks.seal_segment
-        self.move_chunk = chunks.move_chunk
         self.scan_quarantine = chunks.scan_quarantine
-        self.truncate_segment = chunks.truncate_segment
-        self.remove_segment = chunks.remove_segment
+
+    def _bind_segments(self, segments: SegmentTable) -> None:
+        """Bind the table's methods for the port Segments."""
+        self.segment_sizes = segments.segment_sizes
+        self.count_chunks = segments.count_chunks
+        self.segment_usage = segments.segment_usage
+        self.saved_bytes = segments.saved_bytes
+        self.watch_segments = segments.watch_segments
+        self.sample_segment = segments.sample_segment
+        self.live_chunks = segments.live_chunks
+        self.pinned_segments = segments.pinned_segments
+        self.is_segment_shared = segments.is_segment_shared
+        self.seal_segment = segments.seal_segment
+        self.move_chunks = segments.move_chunks
+        self.truncate_segment = segments.truncate_segment
+        self.remove_segment = segments.remove_segment
 
     def load_chunks(self, chunk_ids: Sequence[bytes], upload_id: bytes = b"") -> asyncio.Future[None] | None:
         """Return a future after which the states of chunks, and an upload's references to them, can be read without the

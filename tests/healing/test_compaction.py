@@ -6,27 +6,9 @@ import os
 import pytest
 
 from dynafs.errors import StoreError
-from dynafs.healing.compaction import Compactor
-from dynafs.jobs.job import JobRegistry
-from dynafs.jobs.throttle import Throttle
-from dynafs.storage import LocalStore
-from dynafs.system import SystemClock
 from dynafs.wire.segments import chunk_id_of
 from tests.storage.test_failing_disk import failing_writes, until_written
-
-
-async def run_compaction(store: LocalStore) -> None:
-    """Run the job once."""
-    clock = SystemClock()
-    job = Compactor(store, JobRegistry(clock, Throttle(clock.monotonic_s)), 3600).job
-    job.start()
-    job.run_now()
-    try:
-        async with asyncio.timeout(20):
-            while not job.status.runs:
-                await asyncio.sleep(0.02)
-    finally:
-        await job.close()
+from tests.support.compression import run_compaction
 
 
 async def test_living_chunks_are_rewritten_at_most_once(posix_box) -> None:

@@ -17,6 +17,10 @@ REGRESSIONS = sorted((Path(__file__).parent / "regressions").glob("*.json"))
 #: {planted bug: the scenario that finds it}, for those that random plans seldom find
 FOUND_BY = {
     "ack-before-fsync": "power-cut-after-compaction",
+    "compressed-in-old-format": "compression-comes-to-rest",
+    "headers-trusted": "damaged-header-hides-no-chunk",
+    "removals-not-counted": "bit-rot-in-compressed-chunks",
+    "frame-stored-as-plain": "power-cuts-during-compression",
     "commit-repeated": "duplicate-and-late-messages",
     "collected-on-silence": "abandoned-upload",
     "collected-without-grace": "upload-that-takes-very-long",

@@ -70,7 +70,7 @@ async def test_compaction_gives_space_back_and_keeps_what_lives(box) -> None:
         await store.drop_reference(store.reference(chunk_id, FIRST))
     (segment,) = store.segment_sizes()
     await store.seal_segment(segment)
-    await store.move_chunk(kept_id, segment)
+    await store.move_chunks([kept_id], segment)
     await store.remove_segment(segment)
     assert segment not in store.segment_sizes()
     assert box.segment_bytes() < 20_000

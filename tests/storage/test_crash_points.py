@@ -7,12 +7,14 @@ import pytest
 
 from dynafs.config import StorageSettings
 from dynafs.errors import ChunkMissing, StoreError
+from dynafs.sim.checks.segments import saved_bytes_on
 from dynafs.sim.environment.disk import DiskConditions, SimDisk
 from dynafs.sim.environment.loop import Life, run_virtually
 from dynafs.sim.environment.medium import Platter
 from dynafs.sim.guard import sealed
 from dynafs.storage import LocalStore
 from dynafs.wire.segments import chunk_id_of
+from tests.support.compression import text
 
 UPLOAD = b"u" * 16
 #: Small, so that the script fills several segments.
@@ -50,7 +52,7 @@ class Machine:
             self.references[chunk_id_of(body), upload] = None
 
         for number in range(100 * self.lives, 100 * self.lives + rounds):
-            bodies = [self.rng.randbytes(self.rng.choice([10, 700, 1500])) for _ in range(2)]
+            bodies = [self.rng.randbytes(self.rng.choice([10, 700, 1500])), text(900, self.rng)]
             again = [chunk(body, b"%016d" % number) for body in list(self.chunks.values())[:1]]
             await asyncio.gather(record(b"k%d" % (number % 3), number), *map(chunk, bodies), *again)
             if number % 3 == 2:
@@ -67,14 +69,16 @@ class Machine:
                 await store.drop_reference(reference)
 
     async def compact(self, store: LocalStore) -> None:
-        """Compact the oldest segment."""
+        """Compact the oldest segment, which compresses its text."""
         oldest = min(store.segment_sizes())
         await store.seal_segment(oldest)
         living = [one for one in await store.scan_chunks(b"", 1000) if one.segment == oldest]
-        for chunk in sorted(living, key=lambda one: one.offset, reverse=True):
+        living.sort(key=lambda one: one.offset)
+        while living:
             if self.seed % 2:
-                await store.truncate_segment(oldest, chunk.offset + chunk.size_bytes)
-            await store.move_chunk(chunk.chunk_id, oldest)
+                await store.truncate_segment(oldest, living[-1].offset + living[-1].stored_bytes)
+            await store.move_chunks([one.chunk_id for one in living[-3:]], oldest)
+            del living[-3:]
         await store.remove_segment(oldest)
 
     async def check(self, store: LocalStore) -> None:
@@ -87,6 +91,7 @@ class Machine:
             assert store.reference(chunk_id, upload) is not None
         for chunk_id in list(self.platter.index.tables["chunks"]):
             assert chunk_id_of(await store.read_chunk(chunk_id)) == chunk_id
+        assert self.platter.format == 3 or not saved_bytes_on(self.platter)
 
 
 async def crash_at(machine: Machine, operation: int, rounds: int) -> None:
@@ -109,6 +114,7 @@ def operations_of(seed: int, rounds: int) -> int:
         machine = Machine(seed)
         await machine.write(machine.boot(), rounds)
         machine.life.end()
+        assert machine.platter.format == 3
         return machine.disk.operations
 
     return run_virtually(main())

@@ -7,7 +7,8 @@ import pytest
 
 from dynafs.storage.disk import ChunkPlace
 from dynafs.storage.posix_disk import PosixSegments
-from dynafs.storage.segments import EVICTED_SIZE_BYTES_MIN, PREALLOCATED_SIZE_BYTES, SegmentFiles
+from dynafs.storage.segment_writer import EVICTED_SIZE_BYTES_MIN
+from dynafs.storage.segments import PREALLOCATED_SIZE_BYTES, SegmentFiles
 
 BLOCK_SIZE_BYTES = 512
 
@@ -20,8 +21,8 @@ def allocated_bytes(path: Path) -> int:
 def test_space_is_preallocated_and_released(tmp_path: Path) -> None:
     medium = PosixSegments(tmp_path)
     segments = SegmentFiles(medium, size_bytes_max=1 << 30)
-    places = segments.append([(b"head", b"x" * 1000)])
-    segments.sync()
+    places = segments.new.append([(b"head", b"x" * 1000)])
+    segments.new.sync()
     path = tmp_path / "00000001.segment"
     assert medium.size_bytes(1) == path.stat().st_size == 1004
     assert allocated_bytes(path) >= PREALLOCATED_SIZE_BYTES
@@ -33,8 +34,8 @@ def test_space_is_preallocated_and_released(tmp_path: Path) -> None:
 def test_space_that_a_killed_process_had_preallocated_is_released(tmp_path: Path) -> None:
     killed = SegmentFiles(PosixSegments(tmp_path), size_bytes_max=1 << 30)
     for _ in range(2):
-        killed.append([(b"head", b"x" * 1000)])
-        killed.sync()
+        killed.new.append([(b"head", b"x" * 1000)])
+        killed.new.sync()
         SegmentFiles(PosixSegments(tmp_path), size_bytes_max=1 << 30)
     assert allocated_bytes(tmp_path / "00000001.segment") < PREALLOCATED_SIZE_BYTES // 8
 
@@ -42,8 +43,8 @@ def test_space_that_a_killed_process_had_preallocated_is_released(tmp_path: Path
 def test_next_append_after_a_seal_has_room_of_its_own(tmp_path: Path) -> None:
     segments = SegmentFiles(PosixSegments(tmp_path), size_bytes_max=2000)
     for _ in range(3):
-        segments.append([(b"head", b"y" * 2000)])
-        segments.sync()
+        segments.new.append([(b"head", b"y" * 2000)])
+        segments.new.sync()
     segments.close()
     sizes = {path.name: (path.stat().st_size, allocated_bytes(path)) for path in tmp_path.glob("*.segment")}
     assert len(sizes) == 3
@@ -68,8 +69,8 @@ def test_large_bodies_are_evicted_and_cached_again_by_reads(tmp_path: Path) -> N
     bodies = [bytes([number]) * size_bytes for number, size_bytes in enumerate(sizes)]
     places = []
     for body in bodies:
-        places += segments.append([(b"head", body)])
-        segments.sync()
+        places += segments.new.append([(b"head", body)])
+        segments.new.sync()
     kept = [is_cached(segments, place) for place in places]
     if all(kept):
         pytest.skip("the kernel dropped none of the pages that it was asked to drop")

@@ -12,9 +12,11 @@ from dynafs.ring.transition import Step
 from dynafs.sim.checks.history import History, LooseWrite, SeenListing
 from dynafs.sim.checks.leftovers import leftovers
 from dynafs.sim.checks.linearizability import Operation, first_violation, is_linearizable
+from dynafs.sim.checks.segments import CompressionDeclared
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken
 from dynafs.sim.versions.checker import check_bucket
+from dynafs.wire.compression import decompress
 from dynafs.wire.records import decode_record
 from dynafs.wire.segments import chunk_id_of
 
@@ -195,6 +197,7 @@ class Converged:
         if place is None:
             return "missing"
         body = platter.files[place.segment].content[place.offset : place.offset + place.size_bytes]
+        body = decompress(body, place.chunk_size_bytes) if place.is_compressed else body
         return "good" if chunk_id_of(body) == chunk_id else "rotten"
 
 
@@ -296,7 +299,7 @@ def all_checkers(faults: Sequence[str]) -> list[Checker]:
     """
     return [
         NoErrors(faults), Linearizable(), NothingLost(), AvailableKept(), StampsOrdered(),
-        ListingsComplete(), VersionsKept(), Converged(), NothingPending(),
+        ListingsComplete(), VersionsKept(), Converged(), NothingPending(), CompressionDeclared(),
     ]  # fmt: skip
 
 

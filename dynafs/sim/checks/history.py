@@ -61,17 +61,21 @@ class History:
     sizes: dict[str, set[int]] = field(default_factory=dict)
     #: see `WorldOptions`
     bodies: int = 0
+    has_text: bool = False
 
     def new_body(self, value: str, size_bytes: int) -> bytes:
         """Return the body for a write."""
-        body = contents_of(value, size_bytes, self.bodies)
+        body = self._contents(value, size_bytes)
         self.sizes.setdefault(value, set()).add(len(body))
         return body
 
     def is_part(self, part: bytes, start: int, value: str, size_bytes: int) -> bool:
         """Return whether bytes from `start` on belong to a whole body of this value and size that a client has sent."""
         is_whole = size_bytes in self.sizes.get(value, ())
-        return is_whole and contents_of(value, size_bytes, self.bodies)[start : start + len(part)] == part
+        return is_whole and self._contents(value, size_bytes)[start : start + len(part)] == part
+
+    def _contents(self, value: str, size_bytes: int) -> bytes:
+        return contents_of(value, size_bytes, self.bodies, has_text=self.has_text)
 
     @property
     def strong(self) -> dict[str, list[Operation]]:
@@ -101,13 +105,17 @@ class History:
                 self.read(name, None, called, returned)
 
 
-def contents_of(value: str, size_bytes: int, bodies: int = 0) -> bytes:
+def contents_of(value: str, size_bytes: int, bodies: int = 0, *, has_text: bool = False) -> bytes:
     """Return the contents for a write of this name and size. Different writes differ in their first bytes.
 
     Some writes have the same contents after that header, so that they share chunks. bodies: if not 0, every write has
-    one of so many.
+    one of so many. has_text: the contents compress well, except for every fourth KiB.
     """
     header = f"{value:<{HEADER_SIZE_BYTES}}".encode()[:HEADER_SIZE_BYTES]
     number = crc32c(value.encode())
     seed = f"shared {number % bodies}" if bodies else value if number % 4 else "shared"
-    return header + random.Random(seed).randbytes(max(size_bytes - HEADER_SIZE_BYTES, 0))  # noqa: S311
+    body = header + random.Random(seed).randbytes(max(size_bytes - HEADER_SIZE_BYTES, 0))  # noqa: S311
+    if not has_text:
+        return body
+    text = header + body[HEADER_SIZE_BYTES:].translate(b"acgt" * 64)
+    return b"".join((body if at % 4096 == 3072 else text)[at : at + 1024] for at in range(0, len(body), 1024))

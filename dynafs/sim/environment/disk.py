@@ -184,6 +184,10 @@ class _Root:
     def format(self) -> int:
         return self._platter.format
 
+    @property
+    def compresses_by_default(self) -> bool:
+        return True
+
     def raise_format(self, number: int) -> None:
         self._platter.format = max(self.format, number)
 
@@ -204,7 +208,12 @@ class _TimedSegments:
         return sorted(self._disk.platter.files)
 
     def size_bytes(self, number: int) -> int:
+        if number not in self._disk.platter.files:
+            raise FileNotFoundError(number)
         return len(self._disk.platter.files[number].content)
+
+    def is_shared(self, number: int) -> bool:  # noqa: ARG002
+        return False
 
     def create(self, number: int) -> "_TimedFile":
         self._disk.pass_time(self._disk.conditions.sync_s)

@@ -12,7 +12,8 @@ from dynafs.sim.environment.network import NetworkConditions
 class WorldOptions:
     """seed: of all randomness in the world. founders: number of nodes in the first ring, 0 for all. clock_offsets_ms,
     clock_drifts: {node: error of its clock}. one_round_writes: the nodes' setting. caps: {name: value}, see `caps`.
-    bodies: number of different contents that all writes share after their first chunk, 0 for little sharing."""
+    bodies: number of different contents that all writes share after their first chunk, 0 for little sharing.
+    has_text: most chunks compress well, instead of none."""
 
     seed: int = 0
     nodes: int = 3
@@ -28,6 +29,7 @@ class WorldOptions:
     one_round_writes: bool = True
     caps: dict[str, int] = field(default_factory=dict)
     bodies: int = 0
+    has_text: bool = False
 
     def with_nodes(self, nodes: int) -> "WorldOptions":
         """Return the same world with another number of nodes."""
@@ -69,4 +71,7 @@ def draw_options(seed: int) -> WorldOptions:
     partitions, in_one_round = rng.choice([8, 16, 64]), rng.random() < 0.8
     caps, bodies = draw_caps(rng), rng.choice([0, 0, 1, 4])
     disk.cached_rows = rng.choice([1.0, 1.0, 1.0, 0.5])
-    return WorldOptions(seed, nodes, 0, 3, r, w, partitions, network, disk, offsets, drifts, in_one_round, caps, bodies)
+    return WorldOptions(
+        seed, nodes, 0, 3, r, w, partitions, network, disk, offsets, drifts, in_one_round, caps, bodies,
+        has_text=random.Random(f"{seed} text").random() < 0.5,  # noqa: S311
+    )  # fmt: skip

@@ -31,12 +31,12 @@ from dynafs.replica.fence import Fence
 from dynafs.replica.stamps import StampSource
 from dynafs.ring.paxos import Acceptor, Proposal
 from dynafs.ring.view import RingView
-from dynafs.storage.chunk_batch import ChunkBatch, ChunkWrite, MoveChunk
+from dynafs.storage.chunk_batch import ChunkBatch, ChunkWrite, MoveChunks
 from dynafs.storage.chunk_table import ChunkTable
 from dynafs.storage.disk import ChunkPlace
 from dynafs.storage.index.merkle import TreeWrites
 from dynafs.storage.record_table import RecordTable
-from dynafs.storage.segments import SegmentFiles
+from dynafs.storage.segment_writer import SegmentWriter
 from dynafs.timing.hedging import Hedges
 from dynafs.wire.context_token import MAC_SIZE_BYTES, ContextTokens
 from dynafs.wire.messages import CommitVersion, ReadChunk, StoreRecord
@@ -45,6 +45,7 @@ from tests.sim.mutants.assembling_plants import ASSEMBLING_PLANTS
 from tests.sim.mutants.blind_plants import BLIND_PLANTS
 from tests.sim.mutants.bucket_plants import BUCKET_PLANTS
 from tests.sim.mutants.collection_plants import COLLECTION_PLANTS
+from tests.sim.mutants.compression_plants import COMPRESSION_PLANTS
 from tests.sim.mutants.condition_plants import CONDITION_PLANTS
 from tests.sim.mutants.copies_plants import COPIES_PLANTS
 from tests.sim.mutants.range_plants import RANGE_PLANTS
@@ -203,12 +204,12 @@ _commit_chunks = ChunkTable._commit_chunks
 
 def _move_without_sync(self: ChunkTable, writes: Sequence[ChunkWrite]) -> None:
     """Remove the old copy of a moved chunk before the new one is synced."""
-    has_moves = any(isinstance(write, MoveChunk) for write in writes)
+    has_moves = any(isinstance(write, MoveChunks) for write in writes)
     if has_moves:
-        vars(self._segments)["sync"] = lambda: None
+        vars(self._segments.moved)["sync"] = lambda: None
     _commit_chunks(self, writes)
     if has_moves:
-        del vars(self._segments)["sync"]
+        del vars(self._segments.moved)["sync"]
 
 
 _sum_up = TreeWrites._xor
@@ -242,7 +243,7 @@ def _list_single_copy(self: _Agreement, known: Mapping[str, Record]) -> Version 
 
 #: {name: [(class, method, replacement)]}
 PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
-    "ack-before-fsync": [(SegmentFiles, "sync", _skip_sync), (RecordTable, "_sync_index", _skip_sync)],
+    "ack-before-fsync": [(SegmentWriter, "sync", _skip_sync), (RecordTable, "_sync_index", _skip_sync)],
     "one-node-counted-twice": [(WriteFold, "add_ack", _count_twice)],
     "read-without-repair": [(ReplicatedRecords, "_repair_now", _skip_repair)],
     "stamp-not-raised": [(StampSource, "next", _ignore_read_stamps)],
@@ -289,6 +290,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     **BUCKET_PLANTS,
     **BLIND_PLANTS,
     **COLLECTION_PLANTS,
+    **COMPRESSION_PLANTS,
     **CONDITION_PLANTS,
     **COPIES_PLANTS,
     **RANGE_PLANTS,

@@ -1,0 +1,36 @@
+"""Checks of what nodes believe about their segments, and of what earlier versions would find in them."""
+
+from typing import ClassVar
+
+from dynafs.sim.checks.history import History
+from dynafs.sim.environment.medium import Platter
+from dynafs.sim.environment.world import World
+from dynafs.sim.errors import PromiseBroken
+from dynafs.storage.directory import COMPRESSED_CHUNKS_FORMAT
+from dynafs.storage.disk import ChunkPlace, decode_place
+
+
+def places_on(platter: Platter) -> dict[bytes, ChunkPlace]:
+    """Return {chunk id: its place} by a node's index."""
+    return {chunk_id: decode_place(packed) for chunk_id, packed in platter.index.tables["chunks"].items()}
+
+
+def saved_bytes_on(platter: Platter) -> int:
+    """Return what compression saves by a node's index."""
+    return sum(place.chunk_size_bytes - place.size_bytes for place in places_on(platter).values())
+
+
+class CompressionDeclared:
+    """A directory with compressed chunks has the format that keeps earlier versions out, and its node reports what they
+    save."""
+
+    name: ClassVar[str] = "compression"
+
+    def check(self, world: World, history: History) -> None:  # noqa: ARG002
+        """Read every platter."""
+        for name, node in world.nodes.items():
+            saved_bytes = saved_bytes_on(node.platter)
+            if saved_bytes and node.platter.format < COMPRESSED_CHUNKS_FORMAT:
+                raise PromiseBroken(self.name, f"{name} has compressed chunks in format {node.platter.format}")
+            if node.is_running and node.store.saved_bytes() not in (None, saved_bytes):
+                raise PromiseBroken(self.name, f"{name} saves {saved_bytes} bytes, not {node.store.saved_bytes()}")

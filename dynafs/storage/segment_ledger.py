@@ -1,0 +1,105 @@
+"""What each segment holds, so that compaction need not scan the chunk index to find its work.
+
+Rule: the live chunks of each segment are counted once after the index was opened, page by page between two commits.
+Each commit then adds its changes to the chunks that the count has passed. Only the thread of the chunk lane changes
+the ledger, so it is exact.
+
+Alternatives: stored counts would save the first scan, but 0.1.0 changes the index without them after a downgrade.
+"""
+
+from collections.abc import Iterable
+from itertools import islice
+from typing import NamedTuple
+
+from dynafs.errors import StoreFailed
+from dynafs.observe import metrics
+from dynafs.storage.disk import ChunkPlace, Index, decode_place
+
+
+class Live(NamedTuple):
+    """The live chunks of a segment. stored_bytes: of their bodies. uncompressed_bytes: the part of that in plain
+    chunks. saved_bytes: by the compression of the others."""
+
+    chunks: int = 0
+    stored_bytes: int = 0
+    uncompressed_bytes: int = 0
+    saved_bytes: int = 0
+
+
+NOTHING = Live()
+#: (chunk id, former place, new place)
+PlaceChange = tuple[bytes, ChunkPlace | None, ChunkPlace | None]
+
+
+class SegmentLedger:
+    """The live chunks of all segments."""
+
+    def __init__(self, index: Index) -> None:
+        self._index = index
+        self._start_over()
+
+    def _start_over(self) -> None:
+        self._is_counted = False
+        #: a reopened index may have lost or regained rows
+        self._opening = self._index.opening
+        self._live: dict[int, Live] = {}
+        self._after, self._saved_bytes = b"", 0
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether all chunks are counted."""
+        return self._is_counted and self._opening == self._index.opening
+
+    @property
+    def saved_bytes(self) -> int | None:
+        """What compression saves in all segments, None until they are counted."""
+        return self._saved_bytes if self.is_complete else None
+
+    def count(self, limit: int) -> None:
+        """Count up to `limit` more chunks. Raises StoreError."""
+        if self._opening != self._index.opening:
+            self._start_over()
+        if self._is_counted:
+            return
+        rows = islice(self._index.scan("chunks", self._after + b"\0"), limit)
+        page = [(chunk_id, decode_place(packed)) for chunk_id, packed in rows]
+        for chunk_id, place in page:
+            self._add(place, 1)
+            self._after = chunk_id
+        self._is_counted = len(page) < limit
+        self._publish()
+
+    def apply(self, changes: Iterable[PlaceChange]) -> None:
+        """Follow a batch that the index has applied."""
+        for chunk_id, before, after in changes:
+            if self._is_counted or chunk_id <= self._after:
+                if after is not None:
+                    self._add(after, 1)
+                if before is not None:
+                    self._add(before, -1)
+        self._publish()
+
+    def _publish(self) -> None:
+        if self._is_counted:
+            metrics.compression_saved_bytes.set(self._saved_bytes)
+
+    def _add(self, place: ChunkPlace, sign: int) -> None:
+        chunks, stored_bytes, uncompressed_bytes, saved_bytes = self._live.get(place.segment, NOTHING)
+        size_bytes, saving_bytes = sign * place.size_bytes, sign * (place.chunk_size_bytes - place.size_bytes)
+        uncompressed_bytes += 0 if place.is_compressed else size_bytes
+        self._saved_bytes += saving_bytes
+        live = Live(chunks + sign, stored_bytes + size_bytes, uncompressed_bytes, saved_bytes + saving_bytes)
+        if live.chunks:
+            self._live[place.segment] = live
+        else:
+            self._live.pop(place.segment, None)
+
+    def chunks_in(self, segment: int) -> int | None:
+        """Return the number of live chunks in a segment, None until they are counted."""
+        return self._live.get(segment, NOTHING).chunks if self.is_complete else None
+
+    def copy(self) -> dict[int, Live]:
+        """Return {segment: its live chunks}, without the segments that have none. Raises StoreFailed."""
+        if not self.is_complete:
+            raise StoreFailed("the index was reopened while its chunks were counted")
+        return dict(self._live)

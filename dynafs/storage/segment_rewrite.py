@@ -1,0 +1,74 @@
+"""The reading half of rewriting a segment: finding its live chunks, and preparing their copies. All of it blocks."""
+
+from collections.abc import Sequence
+from contextlib import closing
+
+from dynafs.ports import LiveChunks
+from dynafs.storage.chunk_batch import Move
+from dynafs.storage.disk import ChunkPlace, Index, SegmentMedium
+from dynafs.storage.index.scans import stored_chunk
+from dynafs.storage.os_errors import translate
+from dynafs.storage.recovery import unverified_entry_at
+from dynafs.storage.segments import SegmentFiles
+from dynafs.wire.compression import compress, decompress
+from dynafs.wire.segments import chunk_id_of
+
+#: Chunks whose stored bytes are wrong.
+Damaged = list[tuple[bytes, ChunkPlace]]
+
+
+def follow_headers(index: Index, medium: SegmentMedium, segment: int) -> LiveChunks | None:
+    """Return the entries of a sealed segment that the index refers to. None if a damaged header or a torn end may hide
+    some. Raises StoreError."""
+    chunks, size_bytes, offset = [], 0, 0
+    try:
+        end = medium.size_bytes(segment)
+        with closing(medium.open(segment)) as file:
+            while offset < end:
+                if (entry := unverified_entry_at(file, segment, offset)) is None:
+                    return None
+                place = index.chunk(entry.header.chunk_id)
+                if place is not None and (place.segment, place.offset) == (segment, entry.place.offset):
+                    chunks.append(stored_chunk(entry.header.chunk_id, place))
+                    size_bytes += entry.header.size_bytes
+                offset += entry.header.size_bytes
+    except OSError as error:
+        raise translate(error, f"read segment {segment}") from error
+    return LiveChunks(chunks, size_bytes) if offset == end else None
+
+
+def prepare_moves(
+    index: Index, files: SegmentFiles, segment: int, chunk_ids: Sequence[bytes], *, is_compressing: bool
+) -> tuple[list[Move], Damaged]:
+    """Read and verify those of the chunks that are still in a segment. Raises StoreError."""
+    moves, damaged = [], []
+    for chunk_id in chunk_ids:
+        place = index.chunk(chunk_id)
+        if place is None or place.segment != segment:
+            continue
+        stored = files.read(place)
+        assert stored is not None
+        if chunk_id_of(decompress(stored, place.chunk_size_bytes) if place.is_compressed else stored) != chunk_id:
+            damaged.append((chunk_id, place))
+        elif is_compressing and not place.is_compressed and (frame := _proven_frame(stored)):
+            moves.append(Move(chunk_id, place, frame, len(stored)))
+        else:
+            moves.append(Move(chunk_id, place, stored, place.plain_size_bytes))
+    return moves, damaged
+
+
+def _proven_frame(body: bytearray) -> bytes | None:
+    # All owners compress the same chunk with the same code, so a fault in it would destroy every copy.
+    frame = compress(body)
+    return frame if frame is not None and decompress(frame, len(body)) == body else None
+
+
+def read_back(index: Index, files: SegmentFiles, moves: Sequence[Move]) -> Damaged:
+    """Compare the new copies with what was written. Raises StoreError."""
+    damaged = []
+    for move in moves:
+        # The chunk may have been removed in the meantime, and stored again in another form.
+        place = index.chunk(move.chunk_id)
+        if place is not None and place.plain_size_bytes == move.plain_size_bytes and files.read(place) != move.body:
+            damaged.append((move.chunk_id, place))
+    return damaged

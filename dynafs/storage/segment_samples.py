@@ -1,0 +1,59 @@
+"""Estimates of what compression would save in a segment, from a few windows of its bytes.
+
+Each part of a segment is sampled once. The estimate is kept in the index, where it is only advice: a lost one is taken
+again, and one that is wrong costs a rewrite or some savings.
+"""
+
+from contextlib import suppress
+from itertools import takewhile
+from typing import NamedTuple
+
+from dynafs.storage.disk import Batch, ChunkPlace, Index
+from dynafs.storage.segments import SegmentFiles
+from dynafs.wire.compression import compress
+
+SAMPLED = b"sampled:"
+WINDOW_SIZE_BYTES = 16 << 10
+#: One window for so many bytes, within these limits: a full segment costs half a MiB of reads.
+BYTES_PER_WINDOW, WINDOWS_MIN, WINDOWS_MAX = 256 << 10, 4, 32
+#: Multiples of the golden ratio spread evenly, and unlike equal steps they do not hit the same part of each file.
+_SPREAD = 0.6180339887
+
+
+class Sample(NamedTuple):
+    """Compression would save about `saving_bytes` of a segment's first `end` bytes."""
+
+    end: int = 0
+    saving_bytes: int = 0
+
+
+def extend_sample(files: SegmentFiles, segment: int, known: Sample, end: int) -> Sample:
+    """Sample what a segment has gained up to an offset. Blocks, and raises StoreFailed."""
+    size_bytes = end - known.end
+    count = min(max(size_bytes // BYTES_PER_WINDOW, WINDOWS_MIN), WINDOWS_MAX)
+    stride_bytes = size_bytes // count
+    window_bytes, saved_bytes = min(stride_bytes, WINDOW_SIZE_BYTES), 0
+    for number in range(count):
+        offset = known.end + number * stride_bytes + int((number + 1) * _SPREAD % 1 * (stride_bytes - window_bytes))
+        window = files.read_plain(ChunkPlace(segment, offset, window_bytes))
+        saved_bytes += len(window) - len(compress(window) or window)
+    return Sample(end, known.saving_bytes + size_bytes * saved_bytes // max(count * window_bytes, 1))
+
+
+def stored_samples(index: Index) -> dict[int, Sample]:
+    """Return {segment: its sample}. Raises StoreError."""
+    samples = {}
+    for key, value in takewhile(lambda row: row[0].startswith(SAMPLED), index.scan("node", SAMPLED)):
+        with suppress(ValueError):
+            end, saving_bytes = map(int, value.split())
+            samples[int(key[len(SAMPLED) :])] = Sample(end, saving_bytes)
+    return samples
+
+
+def write_sample(batch: Batch, segment: int, sample: Sample | None) -> None:
+    """Store the sample of a segment; None removes it."""
+    key = SAMPLED + b"%08d" % segment
+    if sample is None:
+        batch.delete("node", key)
+    else:
+        batch.put("node", key, b"%d %d" % sample)

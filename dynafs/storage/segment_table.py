@@ -1,0 +1,202 @@
+"""The segments of one node as compaction uses them: what they hold, and moving chunks out of them."""
+
+import asyncio
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from typing import TypeVar
+
+from dynafs.errors import ChunkCorrupt, StoreError
+from dynafs.ports import LiveChunks, SegmentUsage
+from dynafs.storage.chunk_batch import (
+    Chore,
+    ChunkWrite,
+    MoveChunks,
+    NoteSample,
+    RemoveSegment,
+    SealSegment,
+    TruncateSegment,
+)
+from dynafs.storage.directory import COMPRESSED_CHUNKS_FORMAT
+from dynafs.storage.disk import ChunkPlace, Disk, decode_quarantined
+from dynafs.storage.progress import DiskProgress
+from dynafs.storage.segment_ledger import NOTHING, Live, PlaceChange, SegmentLedger
+from dynafs.storage.segment_rewrite import follow_headers, prepare_moves, read_back
+from dynafs.storage.segment_samples import Sample, extend_sample, stored_samples
+from dynafs.storage.segments import SegmentFiles
+
+T = TypeVar("T")
+
+#: A node is quiet when it has stored no chunk for this long. It finds out after at most twice that.
+QUIET_S = 3.0
+#: How often the headers of a segment are followed while some of its chunks are being removed.
+LISTINGS_MAX = 3
+
+
+class SegmentTable:
+    """The port Segments. Its writes go through the chunk lane."""
+
+    def __init__(
+        self,
+        disk: Disk,
+        files: SegmentFiles,
+        progress: DiskProgress,
+        submit: Callable[[ChunkWrite], asyncio.Future[None]],
+        quarantine: Callable[[bytes, ChunkPlace], ChunkCorrupt],
+        *,
+        is_compressing: bool,
+    ) -> None:
+        """submit: queues a write in the lane. quarantine: reports a damaged copy, and returns the error to raise."""
+        self._disk, self._index, self._files, self._progress = disk, disk.index, files, progress
+        self._submit, self._quarantine, self.is_compressing = submit, quarantine, is_compressing
+        self._loop = asyncio.get_running_loop()
+        self._ledger = SegmentLedger(disk.index)
+        self._samples = stored_samples(disk.index)
+        #: runs while the node is not quiet; whether a chunk was put since it was started
+        self._timer: asyncio.TimerHandle | None = None
+        self._has_puts = False
+        self._watcher: Callable[[], None] = lambda: None
+        #: where the open segment ended when the watcher was last called, and the growth that is worth another call
+        self._watched, self._watched_bytes_min = (0, 0), 0
+
+    def watch_segments(self, callback: Callable[[], None], size_bytes_min: int) -> None:
+        """Call a function soon after new chunks have begun a segment, or added this much before a pause."""
+        self._watcher, self._watched_bytes_min = callback, size_bytes_min
+
+    def note_put(self) -> None:
+        """Note that the node is not quiet."""
+        if self._timer is None:
+            self._timer = self._loop.call_later(QUIET_S, self._check_quiet)
+        self._has_puts = True
+
+    def _check_quiet(self) -> None:
+        writer, is_quiet = self._files.new, not self._has_puts
+        self._has_puts = False
+        self._timer = None if is_quiet else self._loop.call_later(QUIET_S, self._check_quiet)
+        if is_quiet:
+            released = self._submit(Chore(b"", self._loop.create_future(), writer.release_preallocated))
+            released.add_done_callback(lambda done: done.cancelled() or done.exception())
+        number, offset = self._watched
+        if writer.number != number:
+            self._watched = writer.number, 0
+            self._watcher()
+        elif is_quiet and writer.offset - offset >= self._watched_bytes_min:
+            self._watched = writer.number, writer.offset
+            self._watcher()
+
+    def follow(self, changed: Sequence[PlaceChange], samples: Mapping[int, Sample | None]) -> None:
+        """Follow a batch that the index has applied. Called by the lane."""
+        self._ledger.apply(changed)
+        for segment, sample in samples.items():
+            if sample is None:
+                self._samples.pop(segment, None)
+            else:
+                self._samples[segment] = sample
+
+    async def _between_commits(self, function: Callable[[], T]) -> T:
+        results: list[T] = []
+        try:
+            await self._submit(Chore(b"", self._loop.create_future(), lambda: results.append(function())))
+        except StoreError:
+            # The failure may be that of other writes in the same batch.
+            if not results:
+                raise
+        return results[0]
+
+    async def count_chunks(self, limit: int) -> bool:
+        """Count up to `limit` more chunks, and return whether all are counted. Raises StoreError."""
+        if not self._ledger.is_complete:
+            await self._between_commits(partial(self._ledger.count, limit))
+        return self._ledger.is_complete
+
+    def saved_bytes(self) -> int | None:
+        """Return what compression saves, None until the chunks are counted."""
+        return self._ledger.saved_bytes
+
+    async def segment_usage(self) -> list[SegmentUsage]:
+        """Return what each segment holds, the oldest first, once the chunks are counted. Raises StoreFailed."""
+        files = self._files
+        # During a commit, the entries that are appended but not yet indexed would look dead.
+        found = await self._between_commits(lambda: (files.sizes_bytes(), self._ledger.copy(), files.open_numbers()))
+        return await self._disk.read(self._usage, *found)
+
+    def _usage(self, sizes: dict[int, int], live: dict[int, Live], growing: set[int]) -> list[SegmentUsage]:
+        busy = 0 if self._timer is None else self._files.new.number
+        return [
+            SegmentUsage(
+                number, size_bytes, *live.get(number, NOTHING), *self._sample_of(number, size_bytes),
+                is_open=number in growing, is_busy=number in growing and number == busy,
+            )
+            for number, size_bytes in sorted(sizes.items())
+        ]  # fmt: skip
+
+    def _sample_of(self, segment: int, size_bytes: int) -> Sample:
+        known = self._samples.get(segment)
+        # A segment that was truncated is sampled anew.
+        return known if known is not None and known.end <= size_bytes else Sample()
+
+    async def sample_segment(self, segment: int, end: int) -> int:
+        """Return how much compression would save in a segment, sampling it up to an offset. Raises StoreError."""
+        sample = await self._disk.read(extend_sample, self._files, segment, self._sample_of(segment, end), end)
+        await self._submit(NoteSample(b"", self._loop.create_future(), segment, sample))
+        return sample.saving_bytes
+
+    async def live_chunks(self, segment: int) -> LiveChunks | None:
+        """Return all live chunks of a sealed segment, None if only a scan of the index can find them.
+
+        A chunk that is missed here would be lost. So the headers must lead from the start of the file to its end, and
+        to as many chunks as the ledger has.
+        """
+        for _ in range(LISTINGS_MAX):
+            expected = self._ledger.chunks_in(segment)
+            found = await self._disk.read(follow_headers, self._index, self._disk.segments, segment)
+            if found is None or expected is None:
+                return None
+            if len(found.chunks) == expected and self._ledger.is_complete:
+                return found
+        return None
+
+    def segment_sizes(self) -> dict[int, int]:
+        """Return {segment: size in bytes}, including the segments being written."""
+        return self._files.sizes_bytes()
+
+    def pinned_segments(self) -> set[int]:
+        """Return the segments to keep because they contain damaged copies without an intact replacement."""
+        rows = self._index.scan("quarantine", b"")
+        return {decode_quarantined(value).segment for _, value in rows}
+
+    def is_segment_shared(self, segment: int) -> bool:
+        """Return whether a segment's file has a second name, so that removing it frees nothing. Raises StoreError."""
+        return self._files.is_shared(segment)
+
+    def seal_segment(self, segment: int) -> asyncio.Future[None]:
+        """Stop appending to a segment."""
+        return self._submit(SealSegment(b"", self._loop.create_future(), segment))
+
+    async def move_chunks(self, chunk_ids: Sequence[bytes], segment: int) -> None:
+        """Copy chunks out of a segment with one sync, verified, and compressed if that is on. Raises StoreError, and
+        ChunkCorrupt once the intact ones are moved."""
+        prepare = partial(prepare_moves, is_compressing=self.is_compressing)
+        moves, damaged = await self._disk.read(prepare, self._index, self._files, segment, chunk_ids)
+        errors = [self._quarantine(*one) for one in damaged]
+        if any(move.plain_size_bytes for move in moves):
+            # Earlier versions would skip these entries, and then remove them as dead space.
+            await self._progress.raise_format(COMPRESSED_CHUNKS_FORMAT)
+        if moves:
+            await self._submit(MoveChunks(b"", self._loop.create_future(), moves))
+            damaged = await self._disk.read(read_back, self._index, self._files, moves)
+            errors += [self._quarantine(*one) for one in damaged]
+        if errors:
+            raise errors[0]
+
+    def truncate_segment(self, segment: int, end: int) -> asyncio.Future[None]:
+        """Free a sealed segment from an offset on, after the chunks there have been moved."""
+        return self._submit(TruncateSegment(b"", self._loop.create_future(), segment, end))
+
+    def remove_segment(self, segment: int) -> asyncio.Future[None]:
+        """Remove a sealed segment after all its chunks have been moved."""
+        return self._submit(RemoveSegment(b"", self._loop.create_future(), segment))
+
+    def close(self) -> None:
+        """Stop watching for a pause."""
+        if self._timer is not None:
+            self._timer.cancel()

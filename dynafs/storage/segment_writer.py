@@ -1,0 +1,142 @@
+"""Appends entries to one segment after another. Only the thread of the chunk lane calls it."""
+
+from collections.abc import Callable
+from contextlib import suppress
+
+from dynafs.ports import Body
+from dynafs.storage.disk import ChunkPlace, SegmentFile, SegmentMedium
+from dynafs.storage.os_errors import translate
+
+#: Bodies from this size on, and data appended together with them, are evicted from the page cache after the write.
+EVICTED_SIZE_BYTES_MIN = 128 << 10
+#: Entries after which a segment is full, however small they are: compaction holds a list of them in memory.
+ENTRIES_MAX = 65_536
+
+
+class SegmentWriter:
+    """An open segment and its successors. number, offset: the latest segment, and where its next entry begins."""
+
+    def __init__(
+        self,
+        medium: SegmentMedium,
+        size_bytes_max: int,
+        next_number: Callable[[], int],
+        on_closed: Callable[[int], None],
+        preallocated_size_bytes: int = 0,
+    ) -> None:
+        """on_closed: called with each number that this writer is done with, whether or not its file exists."""
+        self._medium, self._size_bytes_max = medium, size_bytes_max
+        self._next_number, self._on_closed = next_number, on_closed
+        self._preallocated_size_bytes = preallocated_size_bytes
+        self._file: SegmentFile | None = None
+        self.number = self.offset = self._entries = 0
+        #: end of the preallocated space in the current segment
+        self._preallocated = 0
+        #: start of the unsynced data in the current segment, and whether to evict that data after its sync
+        self._synced, self._is_large = 0, False
+        #: start of the entries that were appended last
+        self._appended = 0
+
+    @property
+    def is_open(self) -> bool:
+        """Whether segment `number` can still grow."""
+        return self._file is not None
+
+    def append(self, entries: list[tuple[bytes, Body]]) -> list[ChunkPlace]:
+        """Append (header, body) entries and return the places of the bodies. Durable only after `sync`.
+
+        After a failure, none of the entries count, and the next append starts a new segment.
+        """
+        file = self._writable()
+        self._preallocate(file, sum(len(header) + len(body) for header, body in entries))
+        places, buffers, offset = [], [], self.offset
+        self._appended = offset
+        for header, body in entries:
+            places.append(ChunkPlace(self.number, offset + len(header), len(body)))
+            buffers += [header, body]
+            offset += len(header) + len(body)
+        try:
+            self._write_all(file, buffers)
+        except OSError as error:
+            self._abandon()
+            raise translate(error, "append to a segment") from error
+        self.offset = offset
+        self._entries += len(entries)
+        self._is_large |= any(one.size_bytes >= EVICTED_SIZE_BYTES_MIN for one in places)
+        return places
+
+    def sync(self) -> None:
+        """Make all appended data durable. Evict it from the page cache if it contains large bodies.
+
+        Most large chunks are not read soon, and reads cache what they fetch (Swift also drops written data). Cached
+        writes would displace chunks that are being read. They would also take fresh memory pages, which cost several
+        times the copy itself on some hypervisors.
+        """
+        assert self._file is not None
+        try:
+            self._file.sync()
+        except OSError as error:
+            # After a failed fdatasync the kernel may have dropped the pages, so this file can no longer be trusted.
+            # Cached pages still look right: without this cut, recovery would index them.
+            self.offset = self._appended
+            self._abandon()
+            raise translate(error, "sync a segment") from error
+        if self._is_large:
+            with suppress(OSError):
+                self._file.evict(self._synced, self.offset - self._synced)
+        self._synced, self._is_large = self.offset, False
+
+    def release_preallocated(self) -> None:
+        """Give back the space after the last entry. The next append preallocates again."""
+        if self._file is not None:
+            self._preallocated = self.offset
+            with suppress(OSError):
+                # Failing to release preallocated space is harmless, because the next start does not depend on it.
+                self._file.release_preallocated(self.offset)
+
+    def close(self) -> None:
+        """Close the current segment for good."""
+        if (file := self._file) is not None:
+            self.release_preallocated()
+            self._on_closed(self.number)
+            self._file = None
+            file.close()
+
+    def _writable(self) -> SegmentFile:
+        """Return the segment to append to; a new one if the last is full or has failed."""
+        if self._file is not None and self.offset < self._size_bytes_max and self._entries < ENTRIES_MAX:
+            return self._file
+        self.close()
+        self.offset = self._entries = self._preallocated = self._synced = 0
+        self.number, self._is_large = self._next_number(), False
+        try:
+            self._file = self._medium.create(self.number)
+        except OSError as error:
+            self._on_closed(self.number)
+            raise translate(error, "create a segment") from error
+        return self._file
+
+    def _preallocate(self, file: SegmentFile, size_bytes: int) -> None:
+        if self._preallocated_size_bytes and self.offset + size_bytes > self._preallocated:
+            self._preallocated = self.offset + size_bytes + self._preallocated_size_bytes
+            with suppress(OSError):
+                file.preallocate(self.offset, self._preallocated - self.offset)
+
+    def _write_all(self, file: SegmentFile, buffers: list[Body]) -> None:
+        offset = self.offset
+        views = [memoryview(buffer).cast("B") for buffer in buffers if len(buffer)]
+        while views:
+            written = file.write(views, offset)
+            offset += written
+            while views and written >= len(views[0]):
+                written -= len(views.pop(0))
+            if written:
+                views[0] = views[0][written:]
+
+    def _abandon(self) -> None:
+        """Close the segment after a failure. Remove it if it is empty, or each retry would leave a file behind."""
+        self.close()
+        if not self.offset:
+            with suppress(OSError):
+                self._medium.remove(self.number)
+            self._on_closed(self.number)

@@ -1,0 +1,40 @@
+"""Contents that compress well, and compaction of a single store."""
+
+import asyncio
+import random
+
+from dynafs.healing.compaction import Compactor
+from dynafs.jobs.job import JobRegistry
+from dynafs.jobs.throttle import Throttle
+from dynafs.system import SystemClock
+from tests.support.stored_files import WAIT_S_MAX
+
+
+def text(size_bytes: int, rng=random) -> bytes:
+    """Return unique contents that zstd shrinks to less than a third."""
+    return rng.randbytes(size_bytes).translate(b"acgt" * 64)
+
+
+def compactor_of(store) -> Compactor:
+    """Return a compactor whose job has been started."""
+    clock = SystemClock()
+    compactor = Compactor(store, JobRegistry(clock, Throttle(clock.monotonic_s)), 3600)
+    compactor.job.start()
+    return compactor
+
+
+async def run_compaction(store):
+    """Run the job once, and return its status."""
+    job = compactor_of(store).job
+    job.run_now()
+    try:
+        await until(lambda: job.status.runs or job.status.failures)
+    finally:
+        await job.close()
+    return job.status
+
+
+async def until(condition) -> None:
+    async with asyncio.timeout(WAIT_S_MAX):
+        while not condition():
+            await asyncio.sleep(0.02)
