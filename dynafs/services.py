@@ -444,9 +444,9 @@ class Services:
             return False
         return True
 
-    def stored_bytes(self) -> int:
-        """Return the size of this node's segment files. Raises StoreFailed."""
-        return self.surveyor.stored_bytes()
+    def plain_bytes(self) -> int:
+        """Return what this node's segments and index would take without compression."""
+        return self.surveyor.plain_bytes()
 
     @property
     def repair_count(self) -> int:

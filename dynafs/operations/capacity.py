@@ -32,8 +32,8 @@ def capacity_of(view: RingView, reports: Mapping[str, NodeReport]) -> Capacity:
 
 
 def _incoming_bytes(view: RingView, reports: Mapping[str, NodeReport]) -> dict[str, int]:
-    """Estimate what new owners and refilling nodes have yet to fetch."""
-    live = {node: one.stored_bytes - (one.disk.dead_bytes or 0) for node, one in reports.items() if not one.problem}
+    """Estimate what new owners and refilling nodes have yet to fetch. Chunks arrive plain, and may stay so."""
+    live = {node: one.plain_bytes - (one.disk.dead_bytes or 0) for node, one in reports.items() if not one.problem}
     before = view.state.ring.loads
     # The smallest, because nodes that have begun to fetch hold more than their old partitions.
     partition_bytes = min(

@@ -142,7 +142,7 @@ class Changes:
         nodes = [
             (node, one.problem, one.epoch, one.is_draining, one.is_whole, one.started_ms,
              one.stored_bytes // STORED_STEP_BYTES, _rounded(one.stored_bytes), one.disk.dead_bytes,
-             one.disk.space and _rounded(one.disk.space.free_bytes))
+             _rounded(one.disk.saved_bytes or 0), one.disk.space and _rounded(one.disk.space.free_bytes))
             for node, one in reports.items()
         ]  # fmt: skip
         report = self._census.report

@@ -13,8 +13,8 @@ def disk_status(store: Store, dead_bytes: int | None) -> DiskStatus:
     try:
         quarantined = len(store.scan_quarantine(b"", QUARANTINED_MAX))
     except StoreError:
-        return DiskStatus(dead_bytes, 0, store.index_state() or "failing", store.space())
-    return DiskStatus(dead_bytes, quarantined, store.index_state(), store.space())
+        return DiskStatus(dead_bytes, 0, store.index_state() or "failing", store.space(), store.saved_bytes())
+    return DiskStatus(dead_bytes, quarantined, store.index_state(), store.space(), store.saved_bytes())
 
 
 def disk_problems(node: str, disk: DiskStatus) -> list[str]:

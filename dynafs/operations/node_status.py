@@ -44,6 +44,11 @@ class NodeReport(NamedTuple):
     disk_problem: str = ""
 
     @property
+    def plain_bytes(self) -> int:
+        """What the node would store without compression, and what it sends to others."""
+        return self.stored_bytes + (self.disk.saved_bytes or 0)
+
+    @property
     def is_serving(self) -> bool:
         """Whether the node's data counts for reads and writes."""
         return not self.problem and not self.is_draining and self.is_whole
@@ -85,8 +90,12 @@ class StatusSurvey:
         ))  # fmt: skip
 
     def stored_bytes(self) -> int:
-        """Return the size of this node's segments and index. Raises StoreFailed."""
+        """Return the size of this node's segments and index."""
         return sum(self._store.segment_sizes().values()) + self._store.index_size_bytes()
+
+    def plain_bytes(self) -> int:
+        """Return the same without compression."""
+        return self.stored_bytes() + (self._store.saved_bytes() or 0)
 
     async def ask(self, reaching: tuple[str, ...] = ()) -> dict[str, NodeReport]:
         """Return {node: its report} for all nodes of the current and the next ring. reaching: nodes that each

@@ -50,7 +50,7 @@ def member_statuses(view: RingView, reports: Mapping[str, NodeReport]) -> list[M
             report.started_ms, owned, owned / (view.partition_count * view.ring.n), report.stored_bytes, report.epoch,
             report.version, report.clock_offset_ms, report.http, report.problem, dead_bytes=report.disk.dead_bytes,
             disk_bytes=space.total_bytes if space else None, free_bytes=space.free_bytes if space else None,
-            index_free_bytes=space.index_free_bytes if space else None,
+            index_free_bytes=space.index_free_bytes if space else None, saved_bytes=report.disk.saved_bytes,
         ))  # fmt: skip
     return rows
 

@@ -17,8 +17,9 @@ from tests.cli.in_process import dynafs
 DOWN, OLD = NodeReport(problem="peer_unreachable"), NodeReport()
 
 
-def node(writable, file_system="", stored=0):
-    return NodeReport(stored_bytes=stored, disk=DiskStatus(space=DiskSpace(9000, 5000, writable, file_system)))
+def node(writable, file_system="", stored=0, saved=None):
+    space = DiskSpace(9000, 5000, writable, file_system)
+    return NodeReport(stored_bytes=stored, disk=DiskStatus(space=space, saved_bytes=saved))
 
 
 def members(names):
@@ -50,6 +51,13 @@ def test_data_that_has_yet_to_move_takes_room():
     assert capacity_of(view, {"a": node(900, stored=800), "b": node(500, stored=100)}).fits_bytes == 400
 
 
+def test_compressed_data_needs_its_plain_size_where_it_arrives():
+    old = place(members("a"), 16, 1)
+    view = RingView(RingState.first(old).moving_to(place(members("ab"), 16, 1, old, epoch=2)))
+    source = node(900, stored=200, saved=600)
+    assert capacity_of(view, {"a": source, "b": node(500, stored=100)}).fits_bytes == 400
+
+
 async def test_small_files_count_as_used(cluster):
     async with DynafsClient(cluster.url()) as client:
         for i in range(50):
@@ -69,7 +77,7 @@ async def test_status_of_nodes_on_one_file_system(cluster, tmp_path):
     await cluster.stop("n3")
     _, out, _ = await dynafs("ring", "status", url=cluster.url())
     *_, down, room, shared, unknown = out.splitlines()
-    assert down.split() == ["n3", "?", "?", "?", "?"]
+    assert down.split() == ["n3", "?", "?", "?", "?", "?"]
     assert room.startswith("room for at most")
     assert shared == "n1, n2 share a file system"
     assert unknown.startswith("free space is unknown for n3")

@@ -9,8 +9,9 @@ from contextlib import suppress
 import pytest
 
 from tests.cli.in_process import dynafs
+from tests.support.compression import text
 from tests.support.file_requests import put
-from tests.support.stored_files import WAIT_S_MAX, read_back, ring_check, running, store
+from tests.support.stored_files import WAIT_S_MAX, compact, read_back, ring_check, running, store
 
 HEALING = {"collection_interval_s": 0.5, "collection_grace_s": 2.0, "compaction_interval_s": 1.0}
 
@@ -133,6 +134,25 @@ async def test_export_stops_at_a_full_target_and_reads_a_full_read_only_disk(dis
     out = tmp_path_factory.mktemp("out")
     assert (await dynafs("storage", "export", cluster.data("n1"), "--to", out))[0] == 0
     assert {one.name: one.read_bytes() for one in (out / "demo").iterdir()} == files
+
+
+async def test_turning_compression_on_frees_a_full_disk(disk, session) -> None:
+    """All chunks are in one segment, which is far larger than the free space even when it is compressed."""
+    async with running(disk, storage={"compression": '"off"'}) as cluster:
+        files, url = {}, f"{cluster.url('n1')}/v1/files/demo"
+        while await put(session, f"{url}/{len(files)}", body := text(1_000_000)) == 201:
+            files[str(len(files))] = body
+        await cluster.stop()
+        config = cluster.configs["n1"]
+        config.write_text(config.read_text().replace('compression = "off"', 'compression = "zstd"'))
+        await cluster.start()
+        before = least = shutil.disk_usage(disk).free
+        compacting = asyncio.create_task(compact(cluster))
+        while not (await asyncio.wait([compacting], timeout=0.002))[0]:
+            least = min(least, shutil.disk_usage(disk).free)
+        assert compacting.result() > len(files) * 600_000
+        assert before - least < 2 << 20, "one chunk, and a step of the ballast"
+        await until_writable(cluster, session, files)
 
 
 async def test_dead_bytes_are_shown(disk, session) -> None:

@@ -47,6 +47,7 @@ class MemberStatus(Result, frozen=True):
     http: HOST:PORT for clients. problem: code of why it did not answer, else empty.
     disk_bytes, free_bytes: of its file system; null if it is down or runs 0.1.0, whose `bytes` omit the index.
     index_free_bytes: of its separate index device, if it has one.
+    saved_bytes: what its chunks would add to `bytes` without compression; null until it has counted them after a start.
     """
 
     node: str
@@ -67,6 +68,7 @@ class MemberStatus(Result, frozen=True):
     disk_bytes: Count | None = None
     free_bytes: Count | None = None
     index_free_bytes: Count | None = None
+    saved_bytes: Count | None = None
 
 
 class Capacity(Result, frozen=True):

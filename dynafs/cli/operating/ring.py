@@ -65,9 +65,9 @@ def _print_status(found: RingStatus) -> None:
 
 
 def _print_space(nodes: list[MemberStatus]) -> None:
-    table = Table("node", "used", "reclaimable", "free", "disk", box=None, pad_edge=False)
+    table = Table("node", "used", "reclaimable", "free", "disk", "saved", box=None, pad_edge=False)
     for node in nodes:
-        sizes = (node.bytes, node.dead_bytes, node.free_bytes, node.disk_bytes)
+        sizes = (node.bytes, node.dead_bytes, node.free_bytes, node.disk_bytes, node.saved_bytes)
         table.add_row(node.node, *("?" if node.problem or size is None else human_size(size) for size in sizes))
     out.print(table)
     for node in nodes:

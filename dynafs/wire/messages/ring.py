@@ -82,12 +82,14 @@ class DiskSpace(msgspec.Struct, frozen=True, array_like=True):
 
 class DiskStatus(msgspec.Struct, frozen=True, array_like=True):
     """dead_bytes: that compaction has yet to free, None if unknown. quarantined: damaged chunks without a replacement.
-    index: "damaged" or "failing", empty if it is healthy. space: None before wire version 5."""
+    index: "damaged" or "failing", empty if it is healthy. space: None before wire version 5. saved_bytes: by
+    compression, None if unknown."""
 
     dead_bytes: int | None = None
     quarantined: int = 0
     index: str = ""
     space: DiskSpace | None = None
+    saved_bytes: Count | None = None
 
 
 class NodeStatus(Message, frozen=True):

@@ -211,12 +211,12 @@ class RingRoutes:
         return await self._report(state, await _plan_of(state))
 
     async def _copy_size_bytes(self, state: RingState) -> int:
-        """Estimate the size of a partition from this node's data, or on a newcomer from that of the members."""
+        """Estimate the plain size of a partition from this node's data, or on a newcomer from that of the members."""
         loads = state.ring.loads
         if owned := loads.get(self._me):
-            return self._services.stored_bytes() // owned
+            return self._services.plain_bytes() // owned
         reports = await self._services.surveyor.ask()
-        stored = {node: one.stored_bytes for node, one in reports.items() if node in loads and not one.problem}
+        stored = {node: one.plain_bytes for node, one in reports.items() if node in loads and not one.problem}
         return sum(stored.values()) // max(sum(loads[node] for node in stored), 1)
 
     async def _report(self, state: RingState, plan: Plan) -> RingPlan:

@@ -8,7 +8,7 @@ import { counted, size } from "../format.js";
 
 /** @param {{nodes: NodeStatus[], capacity?: Capacity}} status nodes of an older version send no capacity */
 export function capacitySection({ nodes, capacity }) {
-  const titles = ["Used", "Reclaimable", "Free"].map((text) => h("th", { scope: "col", class: "number" }, text));
+  const titles = ["Used", "Saved", "Reclaimable", "Free"].map((text) => h("th", { scope: "col", class: "number" }, text));
   const head = h("tr", {}, h("th", { scope: "col" }, "Node"), h("th", { scope: "col", class: "fill" }, "Disk"), titles);
   const rows = nodes.map((one) =>
     h("tr", {}, h("th", { scope: "row" }, one.node), h("td", { class: "fill" }, fillLevel(one)), spaceFacts(one).map(([, text]) => h("td", { class: "number" }, text))),
@@ -19,8 +19,8 @@ export function capacitySection({ nodes, capacity }) {
 
 /** @param {NodeStatus} one @returns {[string, string][]} titles and values */
 export function spaceFacts(one) {
-  const known = (/** @type {number | null} */ bytes) => (one.problem || typeof bytes !== "number" ? "–" : size(bytes));
-  return [["Used", known(one.bytes)], ["Reclaimable", known(one.dead_bytes)], ["Free", known(one.free_bytes)]];
+  const known = (/** @type {number | null | undefined} */ bytes) => (one.problem || typeof bytes !== "number" ? "–" : size(bytes));
+  return [["Used", known(one.bytes)], ["Saved", known(one.saved_bytes)], ["Reclaimable", known(one.dead_bytes)], ["Free", known(one.free_bytes)]];
 }
 
 /** @param {NodeStatus} one */

@@ -16,7 +16,7 @@ const PURPOSES = {
   walk: "Checks that every file's owners have it",
   scrub: "Reads everything on the disk, and replaces what is damaged",
   collection: "Finds contents that no file uses any more",
-  compaction: "Gives the space of deleted contents back",
+  compaction: "Gives the space of deleted contents back, and compresses the others",
   census: "Counts the good copies of everything",
   ring: "Fetches data when the ring changes",
 };

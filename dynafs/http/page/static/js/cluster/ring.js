@@ -13,7 +13,7 @@ const GAP = 0.018;
  * @property {boolean} is_draining @property {number} started_unix_ms @property {number} partitions
  * @property {number} share @property {number} bytes @property {number} clock_offset_ms
  * @property {number | null} dead_bytes @property {number | null} disk_bytes @property {number | null} free_bytes
- * @property {number | null} [index_free_bytes]
+ * @property {number | null} [index_free_bytes] @property {number | null} [saved_bytes]
  * @property {string} http @property {string} problem
  *
  * @typedef {{node: string, partitions: number, done: number | null}} Incoming one row of /v1/ring/transfers
