@@ -8,6 +8,8 @@ that none of them lists does not exist. A name exists if R owners list it with t
 For any other name, the owners that do not list it are asked for their rows, many names per request; if fewer than W
 have the newest version, the file is read with repair. Only rows from owners of the name's partition count.
 
+While every node owns every file, all usually send the same bytes. Such a round is decided without a merge.
+
 Each node's page is complete up to its horizon: its last row, or the end of a common prefix that it skipped. A name is
 decided when every page reaches it; later names wait for the next round. After a round without results the next one is
 larger, and after one that ends inside a prefix the next one skips nothing.
@@ -21,9 +23,10 @@ from collections.abc import Mapping, Sequence
 from functools import lru_cache, partial
 from typing import NamedTuple
 
-from dynafs.catalog.row_pages import BEHIND, Page, RowSource
+from dynafs.catalog.row_pages import BEHIND, Page, Replies, RowSource
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.coordinator.ring_retry import with_current_ring
+from dynafs.errors import RemoteProtocolError
 from dynafs.files import FileName, Record, Version
 from dynafs.files.name import common_prefix
 from dynafs.files.version import EMPTY
@@ -35,6 +38,7 @@ from dynafs.ring.view import RingView
 from dynafs.wire.messages import ListRecords
 from dynafs.wire.messages.bulk import ROWS_MAX
 from dynafs.wire.messages.listings import PathRange
+from dynafs.wire.records import decode_record
 
 #: Factor by which the page size grows after a round without results.
 GROWTH = 8
@@ -105,8 +109,9 @@ class ListingReader:
         draft = _Draft(bucket, PathRange(prefix, delimiter, after, limit), limit + 1, with_markers=with_markers)
         while not draft.is_done:
             request = draft.request(self._rows_max)
-            pages, view = await with_current_ring(self._cluster, partial(self._source.pages, request, policy))
-            await self._advance(_Round(request, pages, view, policy), draft)
+            replies = await with_current_ring(self._cluster, partial(self._source.replies, request, policy))
+            if not _take_same_rows(replies, draft):
+                await self._advance(_Round(request, replies.pages(request), replies.view, policy), draft)
         return draft.listing()
 
     async def pages(
@@ -258,6 +263,45 @@ class _Draft:
         if len(files) > 1:
             self.siblings[path] = len(files) - 1
 
+    def take(self, rows: Sequence[tuple[str, bytes]], *, is_end: bool) -> bool:
+        """Add rows that need no comparison, as far as there is room, and move on. Return False, with nothing changed,
+        if there are none or one is no file. The row that shows a prefix is not decoded. Raises RemoteProtocolError."""
+        files: list[tuple[str, Version]] = []
+        prefixes: list[str] = []
+        room, last, group = self.room, "", ""
+        for path, data in rows:
+            folded = self.fold(path)
+            if folded and folded == group:
+                continue
+            if not room:
+                is_end = False
+                break
+            if folded:
+                prefixes.append(folded)
+            elif (newest := decode_record(data).newest) is not None and newest.is_file:
+                files.append((path, newest))
+            else:
+                return False
+            room, last, group = room - 1, path, folded
+        if not last:
+            return False
+        self.files += files
+        self.prefixes += prefixes
+        self.position = None if is_end else group.encode() + BEHIND if group else last.encode()
+        self.rows, self.is_skipping = room + 1, True
+        return True
+
+
+def _take_same_rows(replies: Replies, draft: _Draft) -> bool:
+    """Add a round to the draft if all nodes sent the same bytes and that decides it; return whether it did."""
+    if not _is_everywhere(replies.view, replies.policy, frozenset(replies.answers)):
+        return False
+    try:
+        same = replies.same_rows()
+        return same is not None and draft.take(same[0], is_end=same[1])
+    except RemoteProtocolError:
+        return False  # the merge blames the nodes
+
 
 class _Agreement:
     """Decides names for which enough owners returned equal rows: R, so that no later version was acknowledged, and W,
@@ -265,12 +309,8 @@ class _Agreement:
 
     def __init__(self, of: _Round) -> None:
         self._needed, self._listed = of.quorum.needed, of.listed
-        self._is_possible = of.view.is_stable and not of.policy.is_available
-        nodes = frozenset(page.node for page in of.pages)
-        #: whether a row that all nodes return comes from enough owners in every partition
-        self._is_everywhere = (
-            self._is_possible and _fewest_owners(of.view.reading_ring.owner_sets, nodes) >= self._needed
-        )
+        self._is_possible = _may_agree(of.view, of.policy)
+        self._is_everywhere = _is_everywhere(of.view, of.policy, frozenset(page.node for page in of.pages))
         self._tables = [page.records for page in of.pages]
 
     def of_all(self, path: str) -> Version | None:
@@ -289,6 +329,16 @@ class _Agreement:
             return None
         first, *others = known.values()
         return self._listed(first.newest) if all(record is first for record in others) else None
+
+
+def _may_agree(view: RingView, policy: QuorumPolicy) -> bool:
+    return view.is_stable and not policy.is_available
+
+
+def _is_everywhere(view: RingView, policy: QuorumPolicy, nodes: frozenset[str]) -> bool:
+    """Return whether a row that all these nodes return comes from enough owners in every partition."""
+    ring = view.reading_ring
+    return _may_agree(view, policy) and _fewest_owners(ring.owner_sets, nodes) >= policy.at(ring.n).needed
 
 
 @lru_cache(maxsize=4)

@@ -14,7 +14,7 @@ from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring.view import RingView
-from dynafs.wire.messages import ListRanges, ListRecords, ListReply, RangePages, ReadRows
+from dynafs.wire.messages import ListRanges, ListRecords, ListReply, ReadRows
 from dynafs.wire.messages.bulk import ROWS_MAX
 from dynafs.wire.messages.listings import PathRange
 from dynafs.wire.messages.message import Message, Question
@@ -23,7 +23,6 @@ from dynafs.wire.records import decode_record
 #: Appended to a prefix, it sorts after every path with that prefix; never part of UTF-8.
 BEHIND = b"\xff"
 T = TypeVar("T")
-R = TypeVar("R", bound=Message)
 _page_decoder = msgspec.msgpack.Decoder(list[tuple[str, bytes]])
 _pages_decoder = msgspec.msgpack.Decoder(list[tuple[list[tuple[str, bytes]], bool]])
 _rows_decoder = msgspec.msgpack.Decoder(list[bytes])
@@ -50,34 +49,73 @@ class Page(NamedTuple):
         return self.records.get(path, None if self.is_live else EMPTY)
 
 
+class Replies(NamedTuple):
+    """What the nodes of a ring view have replied to one request, not decoded yet. failures: {node: error code}."""
+
+    answers: dict[str, tuple[Message, bytes]]
+    failures: dict[str, str]
+    policy: QuorumPolicy
+    view: RingView
+
+    def check(self) -> None:
+        """Raise ReadQuorumLost if fewer than r owners of any partition have replied."""
+        ring, replied = self.view.reading_ring, self.answers.keys() - self.failures.keys()
+        r = self.policy.at(ring.n).r
+        if min(len(owners & replied) for owners in ring.owner_sets) < r:
+            metrics.quorum_lost.labels("list").inc()
+            raise ReadQuorumLost(r, sorted(replied), self.failures)
+
+    def read(self, read: Callable[[str, Message, bytes], T]) -> list[T]:
+        """Decode each node's reply; one for which that fails counts as none. Raises like `check`."""
+        found = []
+        for node, (reply, body) in self.answers.items():
+            try:
+                found.append(read(node, reply, body))
+            except DynafsError as error:
+                self.failures[node] = failure_code(error)
+        self.check()
+        return found
+
+    def pages(self, request: ListRecords) -> list[Page]:
+        """Return each node's page. Raises like `check`."""
+        known = _Known()
+
+        def read(node: str, reply: Message, body: bytes) -> Page:
+            if not isinstance(reply, ListReply):
+                raise RemoteProtocolError(f"{node} sent {type(reply).__name__} in reply to ListRecords")
+            return _read_page(node, request, reply, _decoded(_page_decoder, body), known)
+
+        return self.read(read)
+
+    def same_rows(self) -> tuple[list[tuple[str, bytes]], bool] | None:
+        """Return the (path, encoded row) of files that all nodes have sent, and whether they are the last ones; None
+        unless the replies are the same. Raises RemoteProtocolError."""
+        (reply, body), *others = self.answers.values()
+        if not isinstance(reply, ListReply) or not reply.is_live or any(one != (reply, body) for one in others):
+            return None
+        return _decoded(_page_decoder, body), reply.is_end
+
+
 class RowSource:
     """Requests listing rows from nodes."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
 
-    async def pages(self, listing: ListRecords, policy: QuorumPolicy, view: RingView) -> tuple[list[Page], RingView]:
-        """Return the pages of all nodes in a ring view, and the view. Raises ReadQuorumLost if fewer than r owners of
-        any partition reply."""
-        request = msgspec.structs.replace(listing, ring_version=view.version)
-        known = _Known()
-
-        def read(node: str, reply: ListReply, body: bytes) -> Page:
-            if not isinstance(reply, ListReply):
-                raise RemoteProtocolError(f"{node} sent {type(reply).__name__} in reply to ListRecords")
-            return _read_page(node, request, reply, _decoded(_page_decoder, body), known)
-
-        return await self._ask_all(request, b"", read, policy, view), view
+    async def replies(self, listing: ListRecords, policy: QuorumPolicy, view: RingView) -> Replies:
+        """Ask all nodes in a ring view for a page. Raises like `Replies.check`."""
+        return await self._ask_all(msgspec.structs.replace(listing, ring_version=view.version), b"", policy, view)
 
     async def pages_of_each(
         self, listings: Sequence[ListRecords], policy: QuorumPolicy, view: RingView
     ) -> tuple[list[list[Page]], RingView]:
-        """Like `pages`, with one request per node for up to ROWS_MAX listings that differ only in their ranges."""
+        """Return the pages of all nodes for each of up to ROWS_MAX listings that differ only in their ranges, and the
+        view. They share one request per node. Raises like `Replies.check`."""
         request = ListRanges(listings[0].bucket, view.version, listings[0].with_markers)
         ranges = [PathRange(one.prefix, one.delimiter, one.after, one.limit) for one in listings]
         known = _Known()
 
-        def read(node: str, _: RangePages, body: bytes) -> list[Page]:
+        def read(node: str, _: Message, body: bytes) -> list[Page]:
             pages = _decoded(_pages_decoder, body)
             if len(pages) != len(listings):
                 raise RemoteProtocolError(f"{node} sent {len(pages)} pages for {len(listings)} ranges")
@@ -86,31 +124,21 @@ class RowSource:
                 for listing, (rows, is_end) in zip(listings, pages, strict=True)
             ]
 
-        of_nodes = await self._ask_all(request, msgspec.msgpack.encode(ranges), read, policy, view)
+        of_nodes = (await self._ask_all(request, msgspec.msgpack.encode(ranges), policy, view)).read(read)
         return [list(pages) for pages in zip(*of_nodes, strict=True)], view
 
-    async def _ask_all(
-        self,
-        request: Question[R],
-        body: bytes,
-        read: Callable[[str, R, bytes], T],
-        policy: QuorumPolicy,
-        view: RingView,
-    ) -> list[T]:
+    async def _ask_all(self, request: Question[Message], body: bytes, policy: QuorumPolicy, view: RingView) -> Replies:
         futures = [self._cluster.call(node, request, body, is_bulk=True) for node in view.nodes]
-        replied, failures = {}, {}
+        replies = Replies({}, {}, policy, view)
         for node, answer in zip(view.nodes, await asyncio.gather(*futures, return_exceptions=True), strict=True):
-            try:
-                if isinstance(answer, BaseException):
-                    raise answer
-                replied[node] = read(node, answer.message, bytes(answer.body))
-            except DynafsError as error:
-                failures[node] = failure_code(error)
-        r = policy.at(view.reading_ring.n).r
-        if min(sum(node in replied for node in owners) for owners in view.reading_ring.owner_sets) < r:
-            metrics.quorum_lost.labels("list").inc()
-            raise ReadQuorumLost(r, sorted(replied), failures)
-        return list(replied.values())
+            if isinstance(answer, DynafsError):
+                replies.failures[node] = failure_code(answer)
+            elif isinstance(answer, BaseException):
+                raise answer
+            else:
+                replies.answers[node] = answer.message, bytes(answer.body)
+        replies.check()
+        return replies
 
     async def rows(
         self, bucket: str, paths_of: Mapping[str, Sequence[str]], ring_version: int

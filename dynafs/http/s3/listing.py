@@ -152,8 +152,13 @@ def _contents(query: ListingQuery, page: _Page, *, has_owner: bool) -> Mapping[s
     return {"Contents": files, "CommonPrefixes": _prefixes(query, page)}
 
 
-def _prefixes(query: ListingQuery, page: _Page) -> list[Mapping[str, str]]:
-    return [{"Prefix": query.encode(key)} for key, version in page.entries if version is None]
+def _prefixes(query: ListingQuery, page: _Page) -> Markup:
+    """Return an element for every common prefix, rendered here like `_files`."""
+    shown = escaped if query.encoding is None else query.encode
+    return Markup("".join([
+        f"<CommonPrefixes><Prefix>{shown(key)}</Prefix></CommonPrefixes>"
+        for key, version in page.entries if version is None
+    ]))  # fmt: skip
 
 
 def _files(query: ListingQuery, page: _Page, *, has_owner: bool) -> Markup:
