@@ -47,6 +47,7 @@ from dynafs.errors import StoreFull
 from dynafs.expiry.leftovers import LeftoverKeeper
 from dynafs.expiry.lifecycle import LifecycleKeeper
 from dynafs.gateway import Authorizer, FileGateway, MultipartGateway
+from dynafs.gateway.deletion import DeletionGateway
 from dynafs.gateway.history import HistoryGateway
 from dynafs.gateway.planner import Planner
 from dynafs.healing.anti_entropy import AntiEntropy
@@ -269,6 +270,7 @@ class Services:
         planner = Planner(self.bucket_writes, self.records, self.clock, self._ground.chunk_size_bytes)
         own_writes = OwnWriteReader(self.cluster, self.records)
         self.gateway = FileGateway(self.buckets, planner, self.uploader, self.assembly, own_writes, self.lister)
+        self.deletion = DeletionGateway(self.buckets, self.gateway, self.committer.batch_deleter)
         past = PastReader(self.lister, self.versions)
         self.history = HistoryGateway(
             self.buckets, self.bucket_settings, self.versions, past, self.gateway, self.clock, self._owner_clocks

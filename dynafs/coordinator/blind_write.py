@@ -44,7 +44,7 @@ from dynafs.replica.stamps import StampSource
 from dynafs.ring import file_hash
 from dynafs.ring.view import RingView
 from dynafs.storage.index.stored import stored_record
-from dynafs.wire.messages import NEWEST_SINCE, StoreRecord
+from dynafs.wire.messages import NEWEST_SINCE, StoreRecord, StoreWrites
 from dynafs.wire.records import encode_record
 
 #: Refusals after which a version sent in one round may have taken effect, or may still do so.
@@ -85,7 +85,7 @@ class BlindWriter:
         version = as_blind(commit.draft, await self._stamps.next(above=held.time_max))
         data = encode_record(Record.of(held.context, [version]))
         request = StoreRecord(key, ring_version=view.version, is_newest=True)
-        fold = await self._store_by(view, request, data, policy)
+        fold = await self.store_by(view, key, request, data, policy)
         codes = list(fold.failed.values())
         if ClockSkewed.code in codes:
             self._stamps.note_refused()
@@ -105,12 +105,19 @@ class BlindWriter:
     async def write(self, commit: CommitRequest, known: Context) -> Receipt:
         """Store the version at W owners, stamped above everything that R owners have. known: their context. Raises
         WriteQuorumLost, ClockSkewed."""
-        version = as_blind(commit.draft, await self._stamps.next(above=max(known.values(), default=0)))
-        data = encode_record(Record.of(known, [version]))
+        return await self.store(commit, await self.stamped(commit.draft, known))
+
+    async def stamped(self, draft: Version, known: Context) -> Record:
+        """Return the record in which a draft replaces everything in a context. Raises ClockSkewed."""
+        return Record.of(known, [as_blind(draft, await self._stamps.next(above=max(known.values(), default=0)))])
+
+    async def store(self, commit: CommitRequest, record: Record) -> Receipt:
+        """Store a `stamped` record at W owners; some may have it already. Raises like `write`."""
+        version, data = record.versions[0], encode_record(record)
 
         async def store(view: RingView) -> Receipt:
             request = StoreRecord(commit.key, ring_version=view.version)
-            return receipt_of(version, await self._store_by(view, request, data, commit.policy))
+            return receipt_of(version, await self.store_by(view, commit.key, request, data, commit.policy))
 
         try:
             receipt = await with_current_ring(self._cluster, store)
@@ -121,8 +128,12 @@ class BlindWriter:
         _in_two_rounds.inc()
         return receipt
 
-    async def _store_by(self, view: RingView, request: StoreRecord, data: bytes, policy: QuorumPolicy) -> WriteFold:
-        place = file_hash(request.key)
+    async def store_by(
+        self, view: RingView, key: bytes, request: StoreRecord | StoreWrites, data: bytes, policy: QuorumPolicy
+    ) -> WriteFold:
+        """Send a request to the owners of a key, and return the fold at its verdict. Raises WriteQuorumLost if this
+        node may no longer commit."""
+        place = file_hash(key)
         fold = WriteFold.of(policy, view.writers(place))
         if not self._cluster.may_commit:
             raise WriteQuorumLost(fold.w, [], {self._cluster.me: RingChanged.code})

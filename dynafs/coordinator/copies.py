@@ -7,17 +7,17 @@ from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.ports import Answer, Body
-from dynafs.wire.messages import StoreChunk, StoreRecord
+from dynafs.wire.messages import StoreChunk, StoreRecord, StoreWrites
 
 log = get_logger()
 
 #: Larger bodies use the connections for bulk data.
 BULK_SIZE_BYTES_MIN = 64 << 10
 
+StoreRequest = StoreRecord | StoreWrites | StoreChunk
 
-def send_copy(
-    cluster: Cluster, node: str, request: StoreRecord | StoreChunk, body: Body
-) -> "asyncio.Future[Answer[Any]]":
+
+def send_copy(cluster: Cluster, node: str, request: StoreRequest, body: Body) -> "asyncio.Future[Answer[Any]]":
     """Send one copy of a record or a chunk. The future resolves when the node has stored it, and fails with
     DynafsError."""
     return cluster.call(node, request, body, is_bulk=len(body) > BULK_SIZE_BYTES_MIN)

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from dynafs.coordinator.copies import send_copy
+from dynafs.coordinator.copies import StoreRequest, send_copy
 from dynafs.errors import (
     ChunkMismatch,
     ClockSkewed,
@@ -22,7 +22,7 @@ from dynafs.jobs.tasks import note_failure
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Answer, Body
 from dynafs.quorum import QuorumPolicy, Verdict, WriteFold
-from dynafs.wire.messages import StoreChunk, StoreRecord
+from dynafs.wire.messages import StoreRecord, StoreWrites
 
 #: Errors after which no fallback is tried: it would reject the write, too, or must not store it.
 NOT_HINTED = (
@@ -49,7 +49,7 @@ class QuorumWriter:
     def __init__(
         self,
         cluster: Cluster,
-        request: StoreRecord | StoreChunk,
+        request: StoreRequest,
         body: Body,
         fold: WriteFold,
         stand_ins: StandIns,
@@ -144,7 +144,7 @@ class QuorumWriter:
                 settled()
 
 
-def _as_hint(request: StoreRecord | StoreChunk, owner: str, *, is_counted: bool) -> StoreRecord | StoreChunk:
+def _as_hint(request: StoreRequest, owner: str, *, is_counted: bool) -> StoreRequest:
     hint = msgspec.structs.replace(request, hint_for=owner, is_counted=is_counted)
     # A fallback stores whatever it gets.
     return msgspec.structs.replace(hint, is_newest=False) if isinstance(hint, StoreRecord) else hint
@@ -156,7 +156,7 @@ def _lazily(nodes: Callable[[], Sequence[str]]) -> Iterator[str]:
 
 async def store_record_at(
     cluster: Cluster,
-    request: StoreRecord,
+    request: StoreRecord | StoreWrites,
     body: Body,
     fold: WriteFold,
     fallbacks: Callable[[], Sequence[str]] = tuple,
@@ -173,7 +173,7 @@ async def store_record_at(
 def sloppy_writer(
     cluster: Cluster,
     place: bytes,
-    request: StoreRecord | StoreChunk,
+    request: StoreRequest,
     body: Body,
     policy: QuorumPolicy,
     on_settled: Callable[[], None] | None = None,

@@ -31,11 +31,15 @@ UNAFFECTED = (
 #: Requests whose reply says that this node holds a durable copy.
 CONFIRMING = (
     messages.StoreRecord | messages.StoreChunk | messages.StatChunks | messages.ScanRecords | messages.CompareRecords
-)
+    | messages.StoreWrites
+)  # fmt: skip
 COMMITS = messages.CommitVersion | messages.CommitIf | messages.CommitChange
-READS = messages.ReadRecord | messages.PrepareRecord | messages.ListRecords | messages.ListRanges | messages.ReadRows
+READS = (
+    messages.ReadRecord | messages.PrepareRecord | messages.ListRecords | messages.ListRanges | messages.ReadRows
+    | messages.ConfirmRecords
+)  # fmt: skip
 #: Requests that are combined with an earlier reply of this node into a quorum.
-QUORUM = READS | messages.StoreRecord
+QUORUM = READS | messages.StoreRecord | messages.StoreWrites
 
 
 class DiskGate:

@@ -4,7 +4,7 @@ An incoming record is verified, merged into the local one, and acknowledged when
 """
 
 import asyncio
-from collections.abc import Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from enum import Enum
 
 import msgspec
@@ -25,6 +25,7 @@ from dynafs.replica.stamps import StampSource
 from dynafs.storage.index.stored import stored_record
 from dynafs.wire.messages import (
     CompareRecords,
+    ConfirmRecords,
     Differing,
     PrepareRecord,
     ReadRecord,
@@ -32,6 +33,7 @@ from dynafs.wire.messages import (
     ScannedRecords,
     ScanRecords,
     StoreRecord,
+    StoreWrites,
 )
 from dynafs.wire.messages.bulk import ROWS_MAX, checked_rows
 from dynafs.wire.records import decode_record, encode_context, encode_record, record_digest
@@ -80,8 +82,10 @@ class RecordService:
         """Register the handlers for record requests."""
         dispatcher.register(ReadRecord, self.read)
         dispatcher.register(StoreRecord, self.store)
+        dispatcher.register(ConfirmRecords, lambda _, request, body: self.confirm(request, bytes(body)))
+        dispatcher.register(StoreWrites, self.store_writes)
         dispatcher.register(PrepareRecord, lambda _, request, _body: self.prepare(request))
-        dispatcher.register(CompareRecords, lambda _, _request, body: self._compare(bytes(body)))
+        dispatcher.register(CompareRecords, lambda _, _request, body: self._compare(_digests_in(bytes(body))))
         dispatcher.register(ScanRecords, lambda _, request, _body: self._scan(request))
 
     def read(self, _: str, request: ReadRecord, body: bytes | bytearray) -> Answer[RecordReply]:  # noqa: ARG002  a handler's signature
@@ -98,6 +102,15 @@ class RecordService:
         if request.context_in_body and not request.whole and len(data) > CONTEXT_IN_HEAD_SIZE_BYTES_MAX:
             return Answer(RecordReply(record_digest(data), context_in_body=True), encode_context(context))
         return Answer(RecordReply(record_digest(data), dict(context)), data if request.whole else b"")
+
+    def confirm(self, request: ConfirmRecords, body: bytes) -> Answer[Differing]:
+        """Return which records differ from the digests in the body. Raises RequestInvalid, and like `read`."""
+        rows = _digests_in(body)
+        self._stamps.check(hybrid_time(request.wall_ms))
+        for key, _ in rows:
+            self._fence.check_held(key)
+        self._fence.check(request.ring_version)
+        return self._compare(rows)
 
     async def prepare(self, request: PrepareRecord) -> Answer[RecordReply]:
         """Promise to store nothing below the stamp, and return the record. Raises Promised, ClockSkewed,
@@ -120,6 +133,25 @@ class RecordService:
         if not request.ring_version and not self._fence.is_member(peer):
             self._check_is_known(request.key, bytes(body))
         return Storing(self._fence.track(self._store_record(request, bytes(body))))
+
+    def store_writes(self, peer: str, request: StoreWrites, body: bytes | bytearray) -> Storing:
+        """Store each record in the body. The future ends when all have, with the first error if there is one."""
+        stored: list[asyncio.Future[None]] = []
+        refusals: list[DynafsError] = []
+        for key, data in checked_rows(bytes(body), "key and record"):
+            one = StoreRecord(key, request.hint_for, request.is_counted, request.ring_version)
+            try:
+                stored.append(self.store(peer, one, data).future)
+            except DynafsError as error:
+                refusals.append(error)
+        return Storing(
+            asyncio.ensure_future(self._all_stored(asyncio.gather(*stored, return_exceptions=True), refusals))
+        )
+
+    async def _all_stored(self, stored: Awaitable[list[BaseException | None]], refusals: list[DynafsError]) -> None:
+        for error in (*refusals, *await stored):
+            if error is not None:
+                raise error
 
     def _check_is_known(self, key: bytes, data: bytes) -> None:
         """Refuse an old copy from a former member of the ring if there is no record here: the file may have been
@@ -199,8 +231,7 @@ class RecordService:
             stored.add_done_callback(lambda _: self._on_replaced(key, gone))
         return stored
 
-    def _compare(self, body: bytes) -> Answer[Differing]:
-        rows = checked_rows(body, "key and digest")
+    def _compare(self, rows: list[tuple[bytes, bytes]]) -> Answer[Differing]:
         read = self._store.read_record
         return Answer(Differing([i for i, (key, digest) in enumerate(rows) if record_digest(read(key)) != digest]))
 
@@ -208,6 +239,10 @@ class RecordService:
         page = await self._store.scan_records(request.after, min(request.limit, ROWS_MAX))
         rows = [(key, _without_inline(stored_record(data))) for key, data in page.rows]
         return Answer(ScannedRecords(page.after), msgspec.msgpack.encode(rows))
+
+
+def _digests_in(body: bytes) -> list[tuple[bytes, bytes]]:
+    return checked_rows(body, "key and digest")
 
 
 def _origin(request: StoreRecord) -> Origin:

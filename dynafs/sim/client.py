@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from functools import partial
 from itertools import cycle
 from typing import NamedTuple, TypeVar
 
@@ -160,12 +161,25 @@ class SimClient:
 
         value: None for a delete. others: nodes at which to repeat the work while its outcome is unknown.
         """
+        send = partial(self.repeat, [node, *others], work)
+        return await self.record_write(node, target, value, send, is_swap=is_swap)
+
+    async def record_write(
+        self,
+        node: str,
+        target: Target,
+        value: str | None,
+        send: Callable[[], Awaitable[Receipt]],
+        *,
+        is_swap: bool = False,
+    ) -> bool:
+        """Like `write`, for a request that `send` makes itself."""
         history, called = self._history, self._world.loop.time()
         kind = ("swap " if is_swap else "") + ("delete" if value is None else "put")
         known = self._known.get(target.name)
         expected, what = None if known is None else known[0], "swap" if is_swap else "write"
         try:
-            receipt = await self.repeat([node, *others], work)
+            receipt = await send()
         except (DynafsError, TimeoutError) as error:
             outcome = outcome_of(error)
             history.count(f"{kind} {outcome}")

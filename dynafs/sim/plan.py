@@ -39,7 +39,7 @@ class Step(msgspec.Struct, frozen=True, omit_defaults=True):
     """One step of a client, not before at_s. For a list, path is the prefix. is_swap: a put or delete only happens if
     the file is as the client last read it. part_size_bytes: of an upload in parts; abort_after_s: another client aborts
     it then. source: path that is copied. drop: deletes the bucket. expire: applies the rules of buckets. is_locked: the
-    new version gets a retention or a legal hold."""
+    new version gets a retention or a legal hold. others: further paths that the same request deletes."""
 
     at_s: float
     kind: StepKind
@@ -57,6 +57,7 @@ class Step(msgspec.Struct, frozen=True, omit_defaults=True):
     source: str = ""
     abort_after_s: float = 0.0
     is_locked: bool = False
+    others: tuple[str, ...] = ()
 
 
 class Fault(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -125,6 +126,7 @@ def draw_plan(seed: int, *, raises_n: bool = False) -> Plan:
     faults = _draw_rollbacks(seed, _draw_faults(rng, names, duration_s, w_min), names, duration_s, w_min)
     if any(fault.kind not in PASSING for fault in faults):
         clients = tuple(_without_single_copies(steps) for steps in clients)
+    clients = _draw_batches(seed, clients)
     options, changes = _draw_changes(options, names, duration_s)
     if raises:
         options, changes = _draw_raises(options, raises, changes, names, duration_s)
@@ -195,6 +197,20 @@ def _draw_assemblies(
         return msgspec.structs.replace(step, kind="upload", part_size_bytes=rng.choice(PART_SIZES_BYTES))
 
     return tuple(tuple(drawn(step) for step in steps) for steps in clients)
+
+
+def _draw_batches(seed: int, clients: Sequence[tuple[Step, ...]]) -> tuple[tuple[Step, ...], ...]:
+    """Let most blind deletes take further files of their client with them, in one of two plans."""
+    rng = random.Random(f"{seed} batches")  # noqa: S311
+    share = rng.choice([0.0, 0.7])
+
+    def drawn(step: Step, steps: Sequence[Step]) -> Step:
+        if step.kind != "delete" or step.is_swap or rng.random() >= share:
+            return step
+        paths = sorted({one.path for one in steps if one.kind == "put" and one.bucket == step.bucket} - {step.path})
+        return msgspec.structs.replace(step, others=tuple(rng.sample(paths, min(len(paths), rng.randint(1, 5)))))
+
+    return tuple(tuple(drawn(step, steps) for step in steps) for steps in clients)
 
 
 def _draw_guests(seed: int, names: list[str], duration_s: float) -> tuple[dict[str, tuple[Step, ...]], str]:

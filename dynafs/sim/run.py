@@ -29,6 +29,7 @@ from dynafs.sim.checks.copies_made import CopiesMade
 from dynafs.sim.checks.history import History
 from dynafs.sim.checks.leftovers import leftovers
 from dynafs.sim.client import SimClient, Target
+from dynafs.sim.deleting import delete_step
 from dynafs.sim.environment.caps import capped
 from dynafs.sim.environment.loop import run_virtually
 from dynafs.sim.environment.options import WorldOptions
@@ -188,7 +189,7 @@ async def _act(world: World, history: History, number: int, steps: tuple[Step, .
             case "part":
                 await client.get(step.node, target, step.start, step.stop)
             case "delete":
-                await client.delete(step.node, target, is_swap=step.is_swap)
+                await delete_step(client, step, target)
             case "list":
                 await client.list(step.node, step.bucket, step.path, step.delimiter)
             case "upload":

@@ -14,11 +14,13 @@ from contextlib import contextmanager
 PACKAGES = tuple(
     f"dynafs.{name}." for name in ("catalog", "expiry", "healing", "jobs", "operations", "rebalance", "replica")
 )
+PACKAGES += ("dynafs.coordinator.batch_delete",)
 CAPS = (
     "DEAD_MAX", "LEAVES_MAX", "PAGE_BUCKETS", "PAGE_CHUNKS", "PAGE_FILES", "PAGE_HINTS", "PAGE_KEYS", "PAGE_RECORDS",
     "PAGE_REFERENCES", "PAGE_ROWS", "REFERENCES_MAX", "ROWS_MAX", "UNSETTLED_MAX", "UPLOADS_MAX",
     "SEAL_SIZE_BYTES_MIN", "BATCHES_MAX", "FILES_AT_ONCE", "MOVES_MAX", "SOURCES_MAX",
     "BATCH_BYTES_MAX", "PAGE_SEGMENTS",
+    "BATCH_FILES_MAX",
 )  # fmt: skip
 
 

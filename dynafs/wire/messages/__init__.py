@@ -49,6 +49,7 @@ from dynafs.wire.messages.records import (
     CommitIf,
     CommitReply,
     CommitVersion,
+    ConfirmRecords,
     CountHints,
     HintCounts,
     PrepareRecord,
@@ -61,6 +62,7 @@ from dynafs.wire.messages.records import (
     ScannedRecords,
     ScanRecords,
     StoreRecord,
+    StoreWrites,
 )
 from dynafs.wire.messages.references import (
     ConfirmReferences,
@@ -115,6 +117,7 @@ __all__ = [
     "CompareRecords",
     "CompareTrees",
     "ComparingRequest",
+    "ConfirmRecords",
     "ConfirmReferences",
     "ControlJob",
     "CountFiles",
@@ -176,6 +179,7 @@ __all__ = [
     "StatChunks",
     "StoreChunk",
     "StoreRecord",
+    "StoreWrites",
     "Stored",
     "decode_reply",
     "decode_request",

@@ -25,6 +25,7 @@ from dynafs.wire.messages.records import (
     CommitIf,
     CommitReply,
     CommitVersion,
+    ConfirmRecords,
     CountHints,
     HintCounts,
     PrepareRecord,
@@ -37,6 +38,7 @@ from dynafs.wire.messages.records import (
     ScannedRecords,
     ScanRecords,
     StoreRecord,
+    StoreWrites,
 )
 from dynafs.wire.messages.references import FoundReferences, ReferenceRequest, ScannedManifests, Standing
 from dynafs.wire.messages.ring import (
@@ -65,6 +67,8 @@ Request = (
     | ListRanges
     | ReadRows
     | CountFiles
+    | ConfirmRecords
+    | StoreWrites
     | CommitVersion
     | PrepareRecord
     | CommitIf

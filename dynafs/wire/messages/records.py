@@ -7,6 +7,7 @@ import msgspec
 from dynafs.causality import Stamp
 from dynafs.files.write_condition import WriteCondition
 from dynafs.wire.messages.message import Count, Message, Question, Stored
+from dynafs.wire.messages.trees import Differing
 
 #: The first wire version whose nodes heed `StoreRecord.is_newest`.
 NEWEST_SINCE = 4
@@ -55,6 +56,27 @@ class StoreRecord(Question[Stored], frozen=True):
     ring_version: int = 0
     is_accept: bool = False
     is_newest: bool = False
+
+
+class ConfirmRecords(Question[Differing], frozen=True):
+    """Read many records for a quorum, and return which of them have another digest. Body: [(key, digest)], at most
+    1024. The fields are as in ReadRecord."""
+
+    since: ClassVar[int] = 5
+
+    wall_ms: int
+    ring_version: int
+
+
+class StoreWrites(Question[Stored], frozen=True):
+    """Like a StoreRecord with these fields for each row of the body: [(key, record)], at most 1024. If any of them
+    fails, so does the request; the others are stored nevertheless."""
+
+    since: ClassVar[int] = 5
+
+    ring_version: int
+    hint_for: str = ""
+    is_counted: bool = False
 
 
 class PrepareRecord(Question[RecordReply], frozen=True):

@@ -42,6 +42,7 @@ from dynafs.wire.context_token import MAC_SIZE_BYTES, ContextTokens
 from dynafs.wire.messages import CommitVersion, ReadChunk, StoreRecord
 from tests.sim.mutants.aging_plants import AGING_PLANTS
 from tests.sim.mutants.assembling_plants import ASSEMBLING_PLANTS
+from tests.sim.mutants.batch_plants import BATCH_PLANTS
 from tests.sim.mutants.blind_plants import BLIND_PLANTS
 from tests.sim.mutants.bucket_plants import BUCKET_PLANTS
 from tests.sim.mutants.collection_plants import COLLECTION_PLANTS
@@ -287,6 +288,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     **AGING_PLANTS,
     **UPKEEP_PLANTS,
     **ASSEMBLING_PLANTS,
+    **BATCH_PLANTS,
     **BUCKET_PLANTS,
     **BLIND_PLANTS,
     **COLLECTION_PLANTS,

@@ -1,8 +1,6 @@
 """Deletes files and versions: one, or many with one request. A condition says what may be deleted."""
 
-import asyncio
 import time
-from collections import defaultdict
 from typing import NamedTuple
 
 import msgspec
@@ -16,11 +14,13 @@ from dynafs.files.conditions import parse_date
 from dynafs.files.history.changes import Purge
 from dynafs.files.write_condition import WriteCondition
 from dynafs.gateway import Write
-from dynafs.http.access.audit import DETAILS, PATH_SIZE_MAX, subject_of
+from dynafs.gateway.deletion import Removal
+from dynafs.http.access.audit import subject_of
 from dynafs.http.access.conditions import (
     IF_MATCH,
     present,
 )
+from dynafs.http.deletes import note_failed, note_purged
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, retry_key_of, write_condition_of, xml_response
 from dynafs.http.s3.documents import Content, Element
@@ -30,8 +30,8 @@ from dynafs.http.s3.subresources.locks import bypasses_governance
 from dynafs.http.s3.versions import action_on, is_versioned, named_version
 from dynafs.services import Services
 
-#: Keys of one DeleteObjects, and how many of them are deleted at the same time.
-DELETED_MAX, DELETED_AT_ONCE = 1000, 16
+#: Keys of one DeleteObjects.
+DELETED_MAX = 1000
 
 
 class DeleteCondition(NamedTuple):
@@ -84,11 +84,15 @@ class DeletionOperations:
 
     async def delete(self, call: S3Call) -> web.StreamResponse:
         """Delete a file, or remove one of its versions."""
-        wanted = DeleteCondition.by_headers(call)
-        if call.version_id is None:
-            deleted = await self._delete(call, call.name, wanted, retry_key_of(call, wanted.condition))
-        else:
-            deleted = await self._purge(call, call.name, call.version_id, wanted)
+        services, wanted = self._services, DeleteCondition.by_headers(call)
+        deletion = _Deletion(services, call, call.name, call.version_id)
+        request = retry_key_of(call, wanted.condition) if call.version_id is None else None
+        outcome: Version | DynafsError
+        try:
+            outcome = await services.deletion.delete(await deletion.plan(wanted, request))
+        except DynafsError as error:
+            outcome = error
+        deleted = deletion.result_of(outcome)
         fields = {VERSION_HEADER: deleted.version_id} if deleted.version_id else {}
         return ReadyResponse(204, fields | ({MARKER_HEADER: "true"} if deleted.is_marker else {}))
 
@@ -96,84 +100,100 @@ class DeletionOperations:
         """Delete up to DELETED_MAX files and versions. Entries with the same key take effect in their order."""
         await self._services.buckets.find(call.bucket)
         wanted = await call.document(self._services, "Delete")
-        objects, is_quiet = wanted.all("Object"), wanted.flag("Quiet")
-        if not 0 < len(objects) <= DELETED_MAX:
+        entries, is_quiet = [_Entry(self._services, call, one) for one in wanted.all("Object")], wanted.flag("Quiet")
+        if not 0 < len(entries) <= DELETED_MAX:
             raise S3Error("MalformedXML", f"name 1 to {DELETED_MAX} objects")
-        room, turns = asyncio.Semaphore(DELETED_AT_ONCE), defaultdict[str | None, asyncio.Lock](asyncio.Lock)
+        await self._services.deletion.delete_many(call.bucket, entries)
+        kinds = ("Error",) if is_quiet else ("Deleted", "Error")
+        return xml_response(
+            "DeleteResult", {kind: [one.report for one in entries if one.kind == kind] for kind in kinds}
+        )
 
-        async def delete(one: Element) -> tuple[str, Content]:
-            async with turns[one.get("Key")], room:
-                return await self._delete_entry(call, one)
 
-        found = await asyncio.gather(*map(delete, objects))
-        shown = {kind: [one for what, one in found if what == kind] for kind in ("Deleted", "Error")}
-        return xml_response("DeleteResult", {"Error": shown["Error"]} if is_quiet else shown)
+class _Deletion:
+    """The delete of one file, or the removal of one version, which is authorized."""
 
-    async def _delete_entry(self, call: S3Call, entry: Element) -> tuple[str, Content]:
-        """Return the name and the contents of the element that reports an entry of DeleteObjects."""
-        services, key, given_id = self._services, entry.get("Key") or "", entry.get("VersionId") or None
-        named = {"Key": key, "VersionId": given_id}
-        try:
-            version_id = await named_version(services, call.bucket, given_id)
-            action = action_on(Action.DELETE_FILE, version_id)
-            access = call.access.on_version(version_id).given({IF_MATCH: present(entry.get("ETag"))})
-            await access.require(action, call.bucket, key)
-            name, wanted = FileName.parse(call.bucket, key), DeleteCondition.by_element(entry)
-            if version_id is None:
-                deleted = await self._delete(call, name, wanted)
-            else:
-                deleted = await self._purge(call, name, version_id, wanted)
-        except DynafsError as error:
-            refusal = refusal_of(error)
-            # A delete that lost its quorum may still take effect, so the audit log names these, too.
-            call.request.setdefault(DETAILS, {}).setdefault("failed", {})[key[:PATH_SIZE_MAX]] = refusal.code
-            return "Error", {**named, "Code": refusal.code, "Message": refusal.message}
-        if deleted.is_marker:
-            return "Deleted", {**named, "DeleteMarker": True, "DeleteMarkerVersionId": deleted.version_id}
-        return "Deleted", named
+    def __init__(self, services: Services, call: S3Call, name: FileName, version_id: str | None) -> None:
+        self._services, self._call, self._name, self._version_id = services, call, name, version_id
+        self._bypasses = self._is_versioned = False
 
-    async def _delete(
-        self, call: S3Call, name: FileName, wanted: DeleteCondition, request: RequestKey | None = None
-    ) -> Deleted:
-        deleted = Deleted()
-        try:
-            write = Write(name, await self._condition(name, None, wanted), request, marks_missing=True)
-            version = (await self._services.gateway.delete(write)).receipt.version
-            deleted = Deleted(version.version_id, version.is_marker)
-        except NotFound as error:
-            if error.evidence["what"] == "bucket":
-                raise
-        except PreconditionFailed as error:
-            if error.evidence["etag"] is not None:
-                raise
-        subject_of(call.request).deleted.append(str(name))
-        return deleted
+    async def plan(self, wanted: DeleteCondition, request: RequestKey | None = None) -> Write | Removal:
+        """Return what the gateway has to do. Pass an error to `result_of`, too."""
+        call, name, version_id = self._call, self._name, self._version_id
+        if version_id is None:
+            return Write(name, await self._condition(wanted), request, marks_missing=True)
+        self._bypasses = await bypasses_governance(call.access.on_version(version_id), name, call.headers)
+        self._is_versioned = await is_versioned(self._services, name.bucket)
+        return Removal(name, Purge(version_id, self._bypasses, condition=await self._condition(wanted)))
 
-    async def _purge(self, call: S3Call, name: FileName, version_id: str, wanted: DeleteCondition) -> Deleted:
-        services = self._services
-        bypasses = await bypasses_governance(call.access.on_version(version_id), name, call.headers)
-        try:
-            purge = Purge(version_id, bypasses, condition=await self._condition(name, version_id, wanted))
-            version = await services.gateway.change(name, purge)
-        except NotFound:
-            if not await is_versioned(services, name.bucket):
-                raise  # no such version can have existed, so this is no retry
-            return Deleted(version_id)
-        details = call.request.setdefault(DETAILS, {})
-        details.setdefault("purged", {}).setdefault(name.path, []).append(version_id)
-        if bypasses:
-            details["bypass_governance"] = True
-        if not version.is_marker:
-            subject_of(call.request).deleted.append(str(name))
-        return Deleted(version_id, version.is_marker)
-
-    async def _condition(
-        self, name: FileName, version_id: str | None, wanted: DeleteCondition
-    ) -> WriteCondition | None:
+    async def _condition(self, wanted: DeleteCondition) -> WriteCondition | None:
         """Return the condition for the commit, which cannot compare sizes or dates itself."""
         if wanted.modified is None and wanted.size_bytes is None:
             return wanted.condition
         try:
-            return wanted.only(await self._services.gateway.newest(name, version_id))
+            return wanted.only(await self._services.gateway.newest(self._name, self._version_id))
         except VersionIsMarker as error:
             raise S3Error("PreconditionFailed", f"{error.message}; remove it without a condition") from None
+
+    def result_of(self, outcome: Version | DynafsError) -> Deleted:
+        """Return what the client is told, and tell the audit log. Raises an error that is one in S3, too."""
+        request, name, version_id = self._call.request, self._name, self._version_id
+        if version_id is None:
+            if isinstance(outcome, DynafsError) and not _says_no_file(outcome):
+                raise outcome
+            subject_of(request).deleted.append(str(name))
+            return Deleted() if isinstance(outcome, DynafsError) else Deleted(outcome.version_id, outcome.is_marker)
+        if isinstance(outcome, DynafsError):
+            # Without versioning no such version can have existed, so this is no retry.
+            if isinstance(outcome, NotFound) and self._is_versioned:
+                return Deleted(version_id)
+            raise outcome
+        note_purged(request, name.path, version_id, bypasses=self._bypasses)
+        if not outcome.is_marker:
+            subject_of(request).deleted.append(str(name))
+        return Deleted(version_id, outcome.is_marker)
+
+
+def _says_no_file(error: DynafsError) -> bool:
+    if isinstance(error, NotFound):
+        return error.evidence["what"] != "bucket"
+    return isinstance(error, PreconditionFailed) and error.evidence["etag"] is None
+
+
+class _Entry:
+    """One entry of DeleteObjects; see `gateway.deletion.Entry`. kind, report: the element that tells its outcome."""
+
+    def __init__(self, services: Services, call: S3Call, element: Element) -> None:
+        self._services, self._call, self._element = services, call, element
+        self.path, self._given_id = element.get("Key") or "", element.get("VersionId") or None
+        self._deletion: _Deletion | None = None
+        self.kind = "Deleted"
+        self.report: dict[str, Content] = {"Key": self.path, "VersionId": self._given_id}
+
+    async def admit(self) -> Write | Removal:
+        services, call, element = self._services, self._call, self._element
+        version_id = await named_version(services, call.bucket, self._given_id)
+        access = call.access.on_version(version_id).given({IF_MATCH: present(element.get("ETag"))})
+        await access.require(action_on(Action.DELETE_FILE, version_id), call.bucket, self.path)
+        name, wanted = FileName.parse(call.bucket, self.path), DeleteCondition.by_element(element)
+        self._deletion = _Deletion(services, call, name, version_id)
+        return await self._deletion.plan(wanted)
+
+    def end(self, outcome: Version | DynafsError) -> None:
+        if self._deletion is None:
+            assert isinstance(outcome, DynafsError)
+            self._fail(outcome)
+            return
+        try:
+            deleted = self._deletion.result_of(outcome)
+        except DynafsError as error:
+            self._fail(error)
+            return
+        if deleted.is_marker:
+            self.report |= {"DeleteMarker": True, "DeleteMarkerVersionId": deleted.version_id}
+
+    def _fail(self, error: DynafsError) -> None:
+        refusal = refusal_of(error)
+        note_failed(self._call.request, self.path, refusal.code)
+        self.kind = "Error"
+        self.report |= {"Code": refusal.code, "Message": refusal.message}

@@ -1,0 +1,153 @@
+"""Deletes of many files that share their messages.
+
+Problem: a delete is a read and a write at a quorum. For a thousand files, the calls, timers and tasks around these cost
+more than the records themselves.
+
+Rule: files with the same owners and fallbacks form a batch, which takes the steps of a single delete together. This
+node reads its own records, and R - 1 other owners confirm that they have the same. Each file gets a tombstone with a
+stamp of its own, above its record. All go to the owners in one message, which an owner acknowledges only if it has
+stored every one. A batch is no transaction: each file is a register of its own.
+
+Only the common case is handled here. A file is left to a single delete if its owners differ, and so are all files
+unless the fast path of reads applies, this node is an owner, and the bucket has no versions. If fewer than W owners
+acknowledge a batch, each tombstone is sent again by itself, with the same stamp: it may have taken effect already.
+
+Tested by `sim/scenarios/batches.py` with planted bugs, and by the simulator's random plans.
+"""
+
+import asyncio
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from typing import NamedTuple
+
+import msgspec
+
+from dynafs.causality import Context
+from dynafs.coordinator.blind_write import BlindWriter, receipt_of
+from dynafs.coordinator.commit_gate import CommitGate
+from dynafs.coordinator.fast_read import may_read_fast
+from dynafs.coordinator.forwarding import CommitRequest, Receipt
+from dynafs.errors import DynafsError, NotFound
+from dynafs.files import FileName, Record, Version, VersionKind
+from dynafs.files.version import UNSTAMPED
+from dynafs.jobs.tasks import note_failure
+from dynafs.membership.cluster import Cluster
+from dynafs.observe import metrics
+from dynafs.ports import Answer
+from dynafs.quorum import QuorumPolicy, Verdict
+from dynafs.replica.stamps import StampSource
+from dynafs.ring import file_hash
+from dynafs.ring.view import RingView
+from dynafs.wire.messages import ConfirmRecords, Differing, ReadRecord, StoreWrites
+from dynafs.wire.records import decode_record, encode_record
+
+#: Files of a batch. An owner handles all of them in one turn of its event loop, while other requests wait.
+BATCH_FILES_MAX = 100
+
+_DRAFT = Version(UNSTAMPED, VersionKind.TOMBSTONE)
+
+
+class Batch(NamedTuple):
+    """Keys of one bucket that have the same owners and fallbacks in a view of the ring."""
+
+    keys: list[bytes]
+    policy: QuorumPolicy
+    view: RingView
+
+
+class BatchDeleter:
+    """Deletes files of strong buckets that this node owns."""
+
+    def __init__(self, cluster: Cluster, stamps: StampSource, gate: CommitGate, blind: BlindWriter) -> None:
+        self._cluster, self._stamps, self._gate, self._blind = cluster, stamps, gate, blind
+
+    def batches(self, keys: Iterable[bytes], policy: QuorumPolicy) -> list[Batch]:
+        """Return the batches for distinct keys of one bucket. Keys that fit into none are left out."""
+        cluster, view = self._cluster, self._cluster.view
+        if not may_read_fast(cluster, policy.at(view.n)) or cluster.membership.oldest_wire_version < StoreWrites.since:
+            return []
+        groups: dict[tuple[frozenset[str], tuple[str, ...]], list[bytes]] = {}
+        for key in keys:
+            place = file_hash(key)
+            if cluster.me in (owners := view.owners(place)):
+                groups.setdefault((frozenset(owners), view.fallbacks(place)), []).append(key)
+        return [
+            Batch(group[start : start + BATCH_FILES_MAX], policy, view)
+            for group in groups.values()
+            for start in range(0, len(group), BATCH_FILES_MAX)
+        ]
+
+    async def delete(self, batch: Batch) -> dict[bytes, Receipt | DynafsError]:
+        """Return {key: what a single delete would return or raise}. Nothing was written for keys that are left out."""
+        outcomes: dict[bytes, Receipt | DynafsError] = {}
+        tombstones: dict[bytes, Record] = {}
+        try:
+            contexts = await self._read(batch)
+            gate = await self._gate.enter(batch.keys[0])
+        except DynafsError:
+            return {}
+        with gate as versioning:
+            if versioning.is_versioned or not self._stamps.is_checked:
+                return {}
+            for key, context in contexts.items():
+                if context is None:
+                    outcomes[key] = NotFound("file", str(FileName.from_key(key)))
+                    continue
+                try:
+                    tombstones[key] = await self._blind.stamped(_DRAFT, context)
+                except DynafsError as error:
+                    outcomes[key] = error
+            return outcomes | await self._store(batch, tombstones) if tombstones else outcomes
+
+    async def _read(self, batch: Batch) -> dict[bytes, Context | None]:
+        """Return {key: its context, None without a file} of the records that are the same at R owners. Raises
+        DynafsError if this node cannot read its own."""
+        cluster, version = self._cluster, batch.view.version
+        wall_ms, offset_ms = self._stamps.wall_ms(), self._stamps.offset_ms
+        contexts: dict[bytes, Context | None] = {}
+        digests: list[tuple[bytes, bytes]] = []
+        for key in batch.keys:
+            answer = await cluster.call(cluster.me, ReadRecord(key, whole=True, ring_version=version))
+            record = decode_record(answer.body)
+            contexts[key] = record.context if record.files else None
+            digests.append((key, answer.message.digest))
+        differing = await self._confirm(batch, ConfirmRecords(wall_ms, version), msgspec.msgpack.encode(digests))
+        if differing is None:
+            return {}
+        self._stamps.note_checked(offset_ms)
+        return {key: contexts[key] for number, key in enumerate(batch.keys) if number not in differing}
+
+    async def _confirm(self, batch: Batch, request: ConfirmRecords, body: bytes) -> set[int] | None:
+        """Return the numbers of the records that differ at the first R - 1 other owners to reply, None if fewer do.
+        All are asked, which takes the place of hedging."""
+        cluster, needed = self._cluster, batch.policy.at(batch.view.n).r - 1
+        others = [node for node in batch.view.owners(file_hash(batch.keys[0])) if node != cluster.me]
+        ended: asyncio.Queue[asyncio.Future[Answer[Differing]]] = asyncio.Queue()
+        for node in others:
+            call = cluster.call(node, request, body)
+            call.add_done_callback(note_failure)
+            call.add_done_callback(ended.put_nowait)
+        differing: set[int] = set()
+        for _ in others:
+            if needed and not (call := await ended.get()).cancelled() and call.exception() is None:
+                differing.update(call.result().message.rows)
+                needed -= 1
+        return None if needed else differing
+
+    async def _store(self, batch: Batch, tombstones: Mapping[bytes, Record]) -> dict[bytes, Receipt | DynafsError]:
+        body = msgspec.msgpack.encode([(key, encode_record(record)) for key, record in tombstones.items()])
+        with suppress(DynafsError):
+            request = StoreWrites(batch.view.version)
+            fold = await self._blind.store_by(batch.view, batch.keys[0], request, body, batch.policy)
+            if fold.verdict is Verdict.MET:
+                metrics.write_rounds.labels("two").inc(len(tombstones))
+                return {key: receipt_of(record.versions[0], fold) for key, record in tombstones.items()}
+        # All at once: what was read may be relied on only for a few request timeouts (`replica.disk_gate`).
+        resent = (self._resend(CommitRequest(key, _DRAFT, batch.policy), record) for key, record in tombstones.items())
+        return dict(zip(tombstones, await asyncio.gather(*resent), strict=True))
+
+    async def _resend(self, commit: CommitRequest, tombstone: Record) -> Receipt | DynafsError:
+        try:
+            return await self._blind.store(commit, tombstone)
+        except DynafsError as error:
+            return error

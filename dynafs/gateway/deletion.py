@@ -1,0 +1,118 @@
+"""Deletes many files and versions of one bucket for one request, each with an outcome of its own."""
+
+from collections import Counter
+from collections.abc import Sequence
+from typing import NamedTuple, Protocol
+
+from dynafs.catalog.buckets import Buckets
+from dynafs.coordinator.batch_delete import Batch, BatchDeleter
+from dynafs.errors import DynafsError
+from dynafs.files import FileName, Version
+from dynafs.files.history.changes import Purge
+from dynafs.gateway.files import FileGateway
+from dynafs.gateway.requests import NO_OVERRIDE, QuorumOverride, Write
+from dynafs.jobs.tasks import gather_bounded
+from dynafs.quorum import QuorumPolicy
+
+#: What one request has in flight: single deletes or batches, and the files in its batches.
+DELETES_AT_ONCE, BATCHED_FILES_MAX = 16, 400
+
+
+class Removal(NamedTuple):
+    """The removal of one version of a file, for good."""
+
+    name: FileName
+    purge: Purge
+
+
+class Entry(Protocol):
+    """One entry of a request, in the terms of its API."""
+
+    @property
+    def path(self) -> str:
+        """As the client has sent it."""
+        ...
+
+    async def admit(self) -> Write | Removal:
+        """Authorize the entry, and return what it asks for; its quorum is that of the request. Raises DynafsError."""
+        ...
+
+    def end(self, outcome: Version | DynafsError) -> None:
+        """Take the outcome as soon as it is known: the tombstone, the marker, the removed version, or the error."""
+        ...
+
+
+class DeletionGateway:
+    """Gives each entry the outcome that `FileGateway.delete` or `change` would. Plain deletes share their messages."""
+
+    def __init__(self, buckets: Buckets, files: FileGateway, batches: BatchDeleter) -> None:
+        self._buckets, self._files, self._batches = buckets, files, batches
+
+    async def delete(self, wanted: Write | Removal, override: QuorumOverride = NO_OVERRIDE) -> Version:
+        """Carry out one delete; return its tombstone or marker, or the removed version. Raises like `FileGateway`."""
+        if isinstance(wanted, Removal):
+            return await self._files.change(wanted.name, wanted.purge, override)
+        return (await self._files.delete(wanted._replace(quorum=override))).receipt.version
+
+    async def delete_many(self, bucket: str, entries: Sequence[Entry], override: QuorumOverride = NO_OVERRIDE) -> bool:
+        """Carry out all entries, those with the same path in their order. Return whether the bucket is available.
+
+        Raises NotFound for a missing bucket, PolicyRefused and ReadQuorumLost, before anything is deleted.
+        """
+        quorum = self._buckets.quorum(await self._buckets.find(bucket), *override, is_write=True)
+        for some in _in_turns(entries):
+            admitted = await gather_bounded(map(_admit, some), min(len(some), DELETES_AT_ONCE))
+            left = {wanted.name.key: (entry, wanted) for entry, wanted in zip(some, admitted, strict=True) if wanted}
+            await self._delete_batches(bucket, left, quorum)
+            singles = (self._delete_one(entry, wanted, override) for entry, wanted in left.values())
+            await gather_bounded(singles, min(len(left), DELETES_AT_ONCE))
+        return quorum.is_available
+
+    async def _delete_batches(
+        self, bucket: str, left: dict[bytes, tuple[Entry, Write | Removal]], quorum: QuorumPolicy
+    ) -> None:
+        """End those entries that batches can delete, and take them out of `left`."""
+        versioning = self._buckets.cached_versioning(bucket)
+        if versioning is not None and versioning.is_versioned:
+            return  # spares the reads; it is the gate of each batch that decides
+
+        async def delete(batch: Batch) -> None:
+            for key, outcome in (await self._batches.delete(batch)).items():
+                left.pop(key)[0].end(outcome if isinstance(outcome, DynafsError) else outcome.version)
+
+        batches = self._batches.batches((key for key, (_, wanted) in left.items() if _is_plain(wanted)), quorum)
+        largest = max((len(batch.keys) for batch in batches), default=1)
+        await gather_bounded(map(delete, batches), min(len(batches), DELETES_AT_ONCE, BATCHED_FILES_MAX // largest))
+
+    async def _delete_one(self, entry: Entry, wanted: Write | Removal, override: QuorumOverride) -> None:
+        try:
+            version = await self.delete(wanted, override)
+        except DynafsError as error:
+            entry.end(error)
+        else:
+            entry.end(version)
+
+
+def _in_turns(entries: Sequence[Entry]) -> list[list[Entry]]:
+    """Return the first entry of each path, then the second ones, and so on."""
+    turns: list[list[Entry]] = []
+    counts = Counter[str]()
+    for entry in entries:
+        turn = counts[entry.path]
+        counts[entry.path] += 1
+        if turn == len(turns):
+            turns.append([])
+        turns[turn].append(entry)
+    return turns
+
+
+async def _admit(entry: Entry) -> Write | Removal | None:
+    try:
+        return await entry.admit()
+    except DynafsError as error:
+        entry.end(error)
+        return None
+
+
+def _is_plain(wanted: Write | Removal) -> bool:
+    return isinstance(wanted, Write) and wanted.condition is None and wanted.request is None

@@ -1,0 +1,18 @@
+"""What the audit log says about the entries of a delete, in both APIs, besides the names in `Subject.deleted`."""
+
+from aiohttp import web
+
+from dynafs.http.access.audit import DETAILS, PATH_SIZE_MAX
+
+
+def note_failed(request: web.BaseRequest, path: str, code: str) -> None:
+    """Name an entry that has failed: a delete that lost its quorum may still take effect."""
+    request.setdefault(DETAILS, {}).setdefault("failed", {})[path[:PATH_SIZE_MAX]] = code
+
+
+def note_purged(request: web.BaseRequest, path: str, version_id: str, *, bypasses: bool) -> None:
+    """Name a version that was removed for good."""
+    details = request.setdefault(DETAILS, {})
+    details.setdefault("purged", {}).setdefault(path, []).append(version_id)
+    if bypasses:
+        details["bypass_governance"] = True

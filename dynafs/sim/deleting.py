@@ -1,0 +1,55 @@
+"""A client that deletes several files with one request."""
+
+import asyncio
+from collections.abc import Sequence
+from functools import partial
+
+from dynafs.coordinator.forwarding import Receipt
+from dynafs.errors import DynafsError
+from dynafs.files import Version
+from dynafs.gateway import Write
+from dynafs.sim.client import SimClient, Target
+from dynafs.sim.plan import Step
+
+
+class _Entry:
+    """See `gateway.deletion.Entry`."""
+
+    outcome: Version | DynafsError
+
+    def __init__(self, target: Target) -> None:
+        self._name, self.path = target.file, target.path
+
+    async def admit(self) -> Write:
+        return Write(self._name)
+
+    def end(self, outcome: Version | DynafsError) -> None:
+        self.outcome = outcome
+
+
+async def delete_step(client: SimClient, step: Step, target: Target) -> None:
+    """Carry out a delete of a plan, which may name further files."""
+    if step.others:
+        await delete_many(client, step.node, [target._replace(path=path) for path in (step.path, *step.others)])
+    else:
+        await client.delete(step.node, target, is_swap=step.is_swap)
+
+
+async def delete_many(client: SimClient, node: str, targets: Sequence[Target]) -> list[bool]:
+    """Delete distinct files of one bucket with the quorum of the first; return which deletes succeeded. The history
+    gets a delete of each file that lasts as long as the request."""
+    entries = [_Entry(target) for target in targets]
+    request = asyncio.create_task(
+        client.ask(node, lambda services: services.deletion.delete_many(targets[0].bucket, entries, targets[0].quorum))
+    )
+
+    async def receipt_of(entry: _Entry) -> Receipt:
+        await request
+        if isinstance(entry.outcome, DynafsError):
+            raise entry.outcome
+        return Receipt(entry.outcome, [])
+
+    return await asyncio.gather(*(
+        client.record_write(node, target, None, partial(receipt_of, entry))
+        for target, entry in zip(targets, entries, strict=True)
+    ))  # fmt: skip
