@@ -17,6 +17,7 @@ whether to repeat it. `upload` and `download` are for files that have to arrive:
 go on where a connection broke off.
 """
 
+from dynafs.api.deletes import FileToDelete
 from dynafs.client.client import DynafsClient, Prefix
 from dynafs.client.remote_file import RemoteFile
 from dynafs.client.source import LocalSource, open_source, open_standard_input
@@ -25,6 +26,7 @@ from dynafs.files.versioning import DefaultRetention, RetentionMode
 __all__ = [
     "DefaultRetention",
     "DynafsClient",
+    "FileToDelete",
     "LocalSource",
     "Prefix",
     "RemoteFile",

@@ -12,6 +12,7 @@ from dynafs.api.outcomes import Outcome
 from dynafs.api.uploads import NewUpload
 from dynafs.client import part_upload
 from dynafs.client.body import Body
+from dynafs.client.deletes import DeleteCalls
 from dynafs.client.digest import PIECE_SIZE_BYTES
 from dynafs.client.keys import KeyCalls
 from dynafs.client.operating import OperatorCalls
@@ -38,7 +39,7 @@ __all__ = ["CONNECT_TIMEOUT_S", "IDLE_TIMEOUT_S", "PIECE_SIZE_BYTES", "DynafsCli
 Source = bytes | bytearray | Path | LocalSource | AsyncIterator[bytes]
 
 
-class DynafsClient(RestoreCalls, VersionCalls, OperatorCalls, KeyCalls, PolicyCalls, UploadCalls):
+class DynafsClient(RestoreCalls, VersionCalls, DeleteCalls, OperatorCalls, KeyCalls, PolicyCalls, UploadCalls):
     """A client of the whole cluster. Requests go to one node, those for the contents of files to owners of the file.
     Use as an async context manager."""
 

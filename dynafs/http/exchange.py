@@ -6,13 +6,14 @@ All APIs of a node share one `Exchange`, so that a client cannot have more by us
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
+from functools import partial
 
 from aiohttp import web
 
 from dynafs.errors import BodyIncomplete, DynafsError, ExpectationFailed, HeadersTooLarge, VersionNotSupported
 from dynafs.http.access.audit import AuditLog, Sent
 from dynafs.http.access.callers import CALLER, Caller
-from dynafs.http.access.rate_limits import RateLimits
+from dynafs.http.access.rate_limits import ADMIT_AGAIN, RateLimits
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.request import ClientRequest
 from dynafs.http.request_log import RequestLog
@@ -79,8 +80,10 @@ class Exchange:
         """Note the sender of a request. is_limited: by rates, then raises RateLimited."""
         request[CALLER] = caller
         self.note_use(caller)
-        if is_limited:
-            self.rates.admit(request.client.address, caller)
+        if is_limited and self.rates.is_on:
+            admit: Callable[[], None] = partial(self.rates.admit, request.client.address, caller)
+            admit()
+            request[ADMIT_AGAIN] = admit
 
     def note_use(self, caller: Caller) -> None:
         """Note that a key is used."""

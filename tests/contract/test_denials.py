@@ -22,6 +22,7 @@ pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 NAMED = {"bucket": "$bucket", "path": "dir/file"}
 COPY = {"from_bucket": "$bucket", "from_path": "dir/file", "to_bucket": "$bucket", "to_path": "copy"}
+NULL_VERSION = {"path": "dir/file", "version_id": "null"}
 RESTORE = {"at": "$then", "path": "dir"}
 READS = [("GetObject", ""), ("GetObjectVersion", "version_id=$version"), ("GetObjectVersion", "at=$then")]
 #: {route: [(permission, query or JSON body)]}
@@ -46,6 +47,11 @@ NATIVE = {
     "DELETE /v1/files/{bucket}/{path}": [
         ("DeleteObject", ""), ("DeleteObjectVersion", "version_id=null"),
         ("BypassGovernanceRetention", "version_id=null&bypass_governance=true"),
+    ],
+    "POST /v1/deletes/{bucket}": [
+        ("DeleteObject", {"files": [{"path": "dir/file"}]}),
+        ("DeleteObjectVersion", {"files": [NULL_VERSION]}),
+        ("BypassGovernanceRetention", {"files": [{**NULL_VERSION, "bypass_governance": True}]}),
     ],
     "POST /v1/copies": [
         ("GetObject", COPY), ("GetObjectVersion", {**COPY, "from_version_id": "$version"}),

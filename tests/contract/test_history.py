@@ -57,6 +57,7 @@ async def test_every_delete_and_move_keeps_history(deployment, client, writer, b
     (tmp_path / "other").write_text("other")
     removals = [
         lambda: writer.client.delete(bucket, "gone/file"),
+        lambda: writer.client.delete_many(bucket, ["gone/file"]),
         lambda: writer.s3.delete_object(Bucket=bucket, Key="gone/file"),
         lambda: writer.s3.delete_objects(Bucket=bucket, Delete={"Objects": [{"Key": "gone/file"}]}),
         lambda: asyncio.to_thread(fs.rm, name),
@@ -74,7 +75,7 @@ async def test_every_delete_and_move_keeps_history(deployment, client, writer, b
     (tmp_path / "moved").write_text("synced")
     await command(deployment, "sync", tmp_path, bucket)
     await asyncio.to_thread(fs.pipe_file, f"{bucket}/moved", b"piped")
-    assert await history(client, bucket, "moved") == [b"6", b"7", b"synced", b"piped"]
+    assert await history(client, bucket, "moved") == [b"7", b"8", b"synced", b"piped"]
 
 
 async def test_writes_return_their_version_id(client, writer, bucket) -> None:

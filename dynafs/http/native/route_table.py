@@ -11,6 +11,7 @@ import msgspec
 
 from dynafs.access import Action
 from dynafs.api.buckets import Bucket, Buckets, NewBucketBody
+from dynafs.api.deletes import DELETES_SIZE_BYTES_MAX, DeleteResults, FilesToDelete
 from dynafs.api.files import BucketPage, FileMetadata, FilePage, Siblings, StoredFile, StoredFiles
 from dynafs.api.keys import (
     Key,
@@ -48,6 +49,7 @@ from dynafs.http.native import queries
 from dynafs.http.native.archives import ArchiveRoutes
 from dynafs.http.native.buckets import BucketRoutes, bucket_name
 from dynafs.http.native.chunks import ChunkRoutes, chunk_id
+from dynafs.http.native.deletes import DeleteRoutes
 from dynafs.http.native.files import FileRoutes
 from dynafs.http.native.forms import FormRoutes, folder
 from dynafs.http.native.header_parameters import (
@@ -114,6 +116,14 @@ FILES = Resource(FileRoutes, (
     Route("DELETE", _FILE, Action.DELETE_FILE, FileRoutes.delete, "Delete a file or a version", None, 204, file_name,
           queries.DeleteQuery, headers=(*WRITE_CONDITIONS, *REPEATABLE), others={**_CONDITIONAL, **_REUSED, **_LOCKED},
           version_action=Action.DELETE_VERSION),
+))  # fmt: skip
+
+DELETES = Resource(DeleteRoutes, (
+    Route("POST", "/v1/deletes/{bucket}", Action.DELETE_FILE, DeleteRoutes.delete_many,
+          "Delete many files or versions, each with an outcome of its own", DeleteResults, 200, bucket_name,
+          queries.QuorumQuery, version_action=Action.DELETE_VERSION,
+          takes=JsonBody(FilesToDelete, '{"files": [{"path": "a.txt"}, {"path": "logs/b.txt"}]}',
+                         size_bytes_max=DELETES_SIZE_BYTES_MAX)),
 ))  # fmt: skip
 
 FORMS = Resource(FormRoutes, tuple(
@@ -388,8 +398,8 @@ DOCUMENT = Resource(lambda services: DocumentRoutes(ROUTES, limits_of(services))
 ))  # fmt: skip
 
 RESOURCES: tuple[Resource[Any], ...] = (
-    FILES, FORMS, BUCKETS, ARCHIVES, INSPECTION, CHUNKS, OWNERS, RING, TRUST, RECOVERY, NODES, JOBS, EVENTS, KEYS,
-    POLICIES, CHECKS, JOINING, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS, OUTCOMES, SESSIONS, DOCUMENT,
+    FILES, DELETES, FORMS, BUCKETS, ARCHIVES, INSPECTION, CHUNKS, OWNERS, RING, TRUST, RECOVERY, NODES, JOBS, EVENTS,
+    KEYS, POLICIES, CHECKS, JOINING, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS, OUTCOMES, SESSIONS, DOCUMENT,
 )  # fmt: skip
 #: {path: the path that it is another spelling of}
 ALIASES = {"/v1/files/": "/v1/files"}

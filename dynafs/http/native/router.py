@@ -79,7 +79,10 @@ class Router:
             access = access.given(_version_in(query))
         is_early = action.target in ("file", "listing") and (file is None or isinstance(route.takes, JsonBody))
         try:
-            await (access.deferring("s3:") if is_early else access).require(action, bucket, file)
+            if is_early:
+                await _require_early(access.deferring("s3:"), route, action, bucket, file)
+            else:
+                await access.require(action, bucket, file)
             return await operation.handler(
                 Call(request, caller, *await self._parse(request, operation, rest, query), access)
             )
@@ -122,6 +125,13 @@ def _asked(route: AnyRoute, rest: str, query: str) -> tuple[Action, str, str | N
     if query and route.version_action and any(name in ("version_id", "at") for name, _ in query_pairs(query)):
         action = route.version_action
     return action, unquote(bucket), unquote(path) if route.target is file_name and action.target == "file" else None
+
+
+async def _require_early(access: Access, route: AnyRoute, action: Action, bucket: str, file: str | None) -> None:
+    """Authorize a request whose handler will check the rest. If a body can name versions, either action admits it."""
+    other = route.version_action if isinstance(route.takes, JsonBody) else None
+    if other is None or not await access.allows(other, bucket, file):
+        await access.require(action, bucket, file)
 
 
 def _version_in(query: str) -> Facts:

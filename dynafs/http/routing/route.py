@@ -78,8 +78,9 @@ class Route(Generic[R, T, Q, B]):
     target: parses a path from its first parameter on, still percent-encoded. query: struct with a field for each query
     parameter, see `parameters.QueryParser`. takes: JSON body, or the media type of a body that the handler reads.
     others: {status: (description, struct of the body)} of responses beside `status`. version_action: authorized
-    instead of `action` if the query has `version_id` or `at`. The handler must authorize again with whatever the URL's
-    path does not say: the files of a form, the prefix of a listing, a JSON body.
+    instead of `action` if the query has `version_id` or `at`; with a JSON body, either one admits the request. The
+    handler must authorize again with whatever the URL's path does not say: the files of a form, the prefix of a
+    listing, a JSON body.
     """
 
     method: str

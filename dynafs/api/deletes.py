@@ -1,0 +1,51 @@
+"""Deleting many files with one request."""
+
+from typing import Annotated, Any
+
+import msgspec
+from msgspec import UNSET, Meta, UnsetType
+
+from dynafs.api.errors import ErrorDetail
+from dynafs.api.result import Result
+from dynafs.api.scalars import FilePath, VersionId
+
+#: Of one request.
+DELETES_MAX, DELETES_SIZE_BYTES_MAX = 1000, 1 << 20
+
+
+class FileToDelete(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """One delete. version_id: remove this version for good. if_match: the ETag that the file or the version must have,
+    without quotes. bypass_governance: remove the version even under governance retention."""
+
+    path: FilePath
+    version_id: VersionId | UnsetType = UNSET
+    if_match: str | UnsetType = UNSET
+    bypass_governance: bool = False
+
+
+class FilesToDelete(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Deletes in one bucket. Those with the same path take effect in their order."""
+
+    files: Annotated[list[FileToDelete], Meta(min_length=1, max_length=DELETES_MAX)]
+
+
+class DeleteResult(Result, frozen=True):
+    """The outcome of one delete.
+
+    status: that a DELETE of this file would have had; 204 if it succeeded. version_id: of the delete marker that was
+    added, or of the version that was removed; empty without versioning. error: null if it succeeded. evidence: the
+    further fields of the error.
+    """
+
+    path: str
+    status: int
+    version_id: str = ""
+    error: ErrorDetail | None = None
+    evidence: dict[str, Any] = {}
+
+
+class DeleteResults(Result, frozen=True):
+    """The outcomes of all deletes of a request, in its order."""
+
+    bucket: str
+    files: list[DeleteResult]

@@ -1,0 +1,166 @@
+"""Deleting many files: with few requests, or one by one at a node of a release without that route."""
+
+import asyncio
+from collections.abc import Callable, Iterable, Iterator, Sequence
+
+from msgspec import UNSET
+
+from dynafs.api import headers as fields
+from dynafs.api.deletes import (
+    DELETES_MAX,
+    DELETES_SIZE_BYTES_MAX,
+    DeleteResult,
+    DeleteResults,
+    FilesToDelete,
+    FileToDelete,
+)
+from dynafs.api.errors import ErrorDetail
+from dynafs.client.requests import retries
+from dynafs.client.requests.connection import Connection, encoded
+from dynafs.client.requests.urls import quoted, quoted_name
+from dynafs.client.terms import write_terms
+from dynafs.client.versions import version_query
+from dynafs.errors import AnswerUnexpected, DynafsError, NotFound, RequestInvalid, ServerRefused, ServerUnreachable
+from dynafs.files import FileName
+
+#: Single deletes in flight at an older node.
+SINGLES_AT_ONCE = 8
+
+
+class DeleteCalls(Connection):
+    """Deletes of many files."""
+
+    async def delete_many(
+        self,
+        bucket: str,
+        files: Iterable[str | FileToDelete],
+        *,
+        on_result: Callable[[DeleteResult], object] = lambda _: None,
+    ) -> list[DeleteResult]:
+        """Delete any number of files or versions; return the outcome of each, in their order.
+
+        files: paths, or a FileToDelete for a version or a condition. A file that cannot be deleted, or is missing, has
+        an `error` and does not stop the others. Nothing is retried. on_result: gets each outcome when it arrives, so it
+        has those of earlier requests if a later one raises as `request` does.
+        """
+        if isinstance(files, str):
+            raise RequestInvalid("files", "give a list of paths, not one path")
+        results: list[DeleteResult] = []
+        has_route = True
+        for some in list(_in_requests(FileToDelete(one) if isinstance(one, str) else one for one in files)):
+            found = await self._delete_together(bucket, some) if has_route else None
+            has_route = found is not None
+            for result in found or await self._delete_singly(bucket, some):
+                results.append(result)
+                on_result(result)
+        return results
+
+    async def _delete_together(self, bucket: str, files: list[FileToDelete]) -> list[DeleteResult] | None:
+        """Return the outcomes, None if the node may lack the route."""
+        target, body = f"/v1/deletes/{quoted(bucket, 'bucket')}", encoded(FilesToDelete(files))
+        try:
+            found = await self.json("POST", target, DeleteResults, data=body, file=FileName(bucket, files[0].path))
+        except ServerRefused as error:
+            # A node tells only callers with a key which routes it lacks.
+            if error.evidence.get("what") == "route" or (error.status == 401 and not self._authorization):
+                return None
+            raise
+        if [one.path for one in found.files] != [one.path for one in files]:
+            raise AnswerUnexpected(f"unexpected response from {self.url}: the outcomes of other files", url=self.url)
+        return found.files
+
+    async def _delete_singly(self, bucket: str, files: list[FileToDelete]) -> list[DeleteResult]:
+        numbers_of: dict[str, list[int]] = {}
+        for number, file in enumerate(files):
+            numbers_of.setdefault(file.path, []).append(number)
+        results: dict[int, DeleteResult] = {}
+
+        async def delete_in_order(numbers: list[int]) -> None:
+            for number in numbers:
+                results[number] = await self._delete_one(bucket, files[number])
+
+        await retries.for_each(numbers_of.values(), delete_in_order, SINGLES_AT_ONCE)
+        return [results[number] for number in range(len(files))]
+
+    async def _delete_one(self, bucket: str, file: FileToDelete) -> DeleteResult:
+        try:
+            version_id = None if file.version_id is UNSET else file.version_id
+            async with self.request(
+                "DELETE", f"/v1/files/{quoted_name(bucket, file.path)}", statuses=(204,),
+                headers=write_terms(None if file.if_match is UNSET else file.if_match),
+                query=version_query(version_id, bypass_governance=file.bypass_governance),
+                file=FileName(bucket, file.path),
+            ) as response:  # fmt: skip
+                return DeleteResult(file.path, response.status, response.headers.get(fields.VERSION_ID, ""))
+        except RequestInvalid as error:
+            return DeleteResult(file.path, 400, error=ErrorDetail(error.code, error.message), evidence=error.evidence)
+        except ServerRefused as error:
+            evidence = {name: value for name, value in error.evidence.items() if name not in ("status", "code")}
+            detail = ErrorDetail(error.remote_code, error.message, bool(evidence.pop("retryable", False)))
+            return DeleteResult(file.path, error.status, error=detail, evidence=evidence)
+
+
+def _in_requests(files: Iterable[FileToDelete]) -> Iterator[list[FileToDelete]]:
+    """Yield as many entries at a time as a request may have. Raises NameInvalid."""
+    some: list[FileToDelete] = []
+    room_bytes = empty_bytes = DELETES_SIZE_BYTES_MAX - len(encoded(FilesToDelete([])))
+    for file in files:
+        size_bytes = len(encoded(file)) + len(",")
+        if some and (len(some) >= DELETES_MAX or size_bytes > room_bytes):
+            yield some
+            some, room_bytes = [], empty_bytes
+        some.append(file)
+        room_bytes -= size_bytes
+    if some:
+        yield some
+
+
+def refusal_of(result: DeleteResult) -> ServerRefused | None:
+    """Return the error that `delete` would have raised, None if the delete has succeeded."""
+    if (error := result.error) is None:
+        return None
+    return ServerRefused(result.status, error.code, error.message, {"retryable": error.retryable, **result.evidence})
+
+
+async def delete_all(
+    client: DeleteCalls,
+    bucket: str,
+    paths: Sequence[str],
+    on_end: Callable[[str, DynafsError | None], object],
+    is_temporary: Callable[[DynafsError], bool] = retries.may_pass,
+) -> None:
+    """Delete files with distinct paths, each as `delete_with_retries` does, and pass its last error or None to
+    `on_end`, which may raise it to stop. Raises AnswerUnexpected."""
+    for start in range(0, len(paths), DELETES_MAX):
+        errors = await _attempt(client, bucket, paths[start : start + DELETES_MAX])
+        pauses_s = iter(retries.PAUSES_S)
+        while errors:
+            pause_s, again = next(pauses_s, None), []
+            for path, error in errors.items():
+                if pause_s is not None and error is not None and is_temporary(error):
+                    again.append(path)
+                else:
+                    on_end(path, error)
+            if pause_s is None or not again:
+                break
+            await asyncio.sleep(pause_s)
+            errors = await _attempt(client, bucket, again, is_retry=True)
+            if None in errors.values():
+                pauses_s = iter(retries.PAUSES_S)  # under a rate limit, each attempt deletes only some
+
+
+async def _attempt(
+    client: DeleteCalls, bucket: str, paths: Sequence[str], *, is_retry: bool = False
+) -> dict[str, DynafsError | None]:
+    """Return {path: its error}. The error of a whole request is that of each file without an outcome."""
+    errors: dict[str, DynafsError | None] = {}
+
+    def note(result: DeleteResult) -> None:
+        is_gone = is_retry and result.error is not None and result.error.code == NotFound.code
+        errors[result.path] = None if is_gone else refusal_of(result)
+
+    try:
+        await client.delete_many(bucket, paths, on_result=note)
+    except (ServerRefused, ServerUnreachable) as error:
+        return {path: errors.get(path, error) for path in paths}
+    return errors

@@ -1,0 +1,102 @@
+"""Deleting many files with one request. Each entry is treated as a DELETE of its own."""
+
+from aiohttp import web
+from msgspec import UNSET
+from multidict import CIMultiDict
+
+from dynafs.access import Action
+from dynafs.api.deletes import DeleteResult, DeleteResults, FilesToDelete, FileToDelete
+from dynafs.api.errors import ErrorDetail
+from dynafs.api.headers import CONTEXT, SESSION
+from dynafs.errors import DynafsError, RequestInvalid
+from dynafs.files import FileName, Version
+from dynafs.files.history.changes import Purge
+from dynafs.gateway import QuorumOverride, Write
+from dynafs.gateway.deletion import Removal
+from dynafs.http import request_keys
+from dynafs.http.access.audit import DETAILS, subject_of
+from dynafs.http.access.conditions import precondition_facts
+from dynafs.http.access.rate_limits import ADMIT_AGAIN
+from dynafs.http.deletes import note_failed, note_purged
+from dynafs.http.errors import status_of
+from dynafs.http.fields import write_condition_of
+from dynafs.http.native.queries import QuorumQuery
+from dynafs.http.own_writes import sent_token
+from dynafs.http.responses import json_response
+from dynafs.http.routing.route import Call
+from dynafs.services import Services
+from dynafs.wire.session_token import OwnWrite
+
+_Call = Call[str, QuorumQuery, FilesToDelete]
+
+
+class DeleteRoutes:
+    """Deletes files and versions of one bucket."""
+
+    def __init__(self, services: Services) -> None:
+        self._deletion = services.deletion
+
+    async def delete_many(self, call: _Call) -> web.StreamResponse:
+        """Delete the files that the body names, and report the outcome of each."""
+        request, bucket, query = call.request, call.target, call.query
+        # The audit log gets the outcomes instead of the body, which has the same names.
+        del request[DETAILS]
+        subject_of(request).bucket = bucket
+        for field in (request_keys.FIELD, CONTEXT):
+            if field in request.headers:
+                raise RequestInvalid(field, "it belongs to one file; send it with a DELETE of that file")
+        session = sent_token(request.headers)
+        entries = [_Entry(call, wanted, is_counted=number == 0) for number, wanted in enumerate(call.body.files)]
+        override = QuorumOverride(query.r, query.w, query.consistency)
+        is_available = await self._deletion.delete_many(bucket, entries, override)
+        response = json_response(DeleteResults(bucket, [entry.result for entry in entries]))
+        if is_available:
+            response.headers[SESSION] = str(session.merge(*(write for entry in entries for write in entry.writes())))
+        return response
+
+
+class _Entry:
+    """One delete of a request; see `gateway.deletion.Entry`."""
+
+    result: DeleteResult
+
+    def __init__(self, call: _Call, wanted: FileToDelete, *, is_counted: bool) -> None:
+        """is_counted: the rate limits have counted it already, as the request itself."""
+        self._call, self._wanted, self._is_counted, self.path = call, wanted, is_counted, wanted.path
+        self._version: Version | None = None
+
+    async def admit(self) -> Write | Removal:
+        call, wanted = self._call, self._wanted
+        if not self._is_counted and (admit_again := call.request.get(ADMIT_AGAIN)):
+            admit_again()
+        version_id = None if wanted.version_id is UNSET else wanted.version_id
+        fields = CIMultiDict[str]({} if wanted.if_match is UNSET else {"If-Match": f'"{wanted.if_match}"'})
+        access = call.access.on_version(version_id).given(precondition_facts(fields))
+        await access.require(
+            Action.DELETE_FILE if version_id is None else Action.DELETE_VERSION, call.target, self.path
+        )
+        name, condition = FileName.parse(call.target, self.path), write_condition_of(fields)
+        if version_id is None:
+            if wanted.bypass_governance:
+                raise RequestInvalid("bypass_governance", "it applies to the removal of a version; add version_id")
+            return Write(name, condition)
+        if wanted.bypass_governance:
+            await access.require(Action.BYPASS_GOVERNANCE, call.target, self.path)
+        return Removal(name, Purge(version_id, wanted.bypass_governance, condition=condition))
+
+    def end(self, outcome: Version | DynafsError) -> None:
+        request, wanted = self._call.request, self._wanted
+        if isinstance(outcome, DynafsError):
+            note_failed(request, self.path, outcome.code)
+            error = ErrorDetail(outcome.code, outcome.message, outcome.retryable)
+            self.result = DeleteResult(self.path, status_of(outcome), error=error, evidence=outcome.evidence)
+            return
+        subject_of(request).deleted.append(f"{self._call.target}/{self.path}")
+        if wanted.version_id is not UNSET:
+            note_purged(request, self.path, wanted.version_id, bypasses=wanted.bypass_governance)
+        self._version, self.result = outcome, DeleteResult(self.path, 204, outcome.version_id)
+
+    def writes(self) -> list[OwnWrite]:
+        """Return what the client's session token gets for this entry."""
+        version = self._version
+        return [] if version is None else [OwnWrite.of(FileName(self._call.target, self.path).key, version.stamp)]
