@@ -14,12 +14,14 @@ from typing import Any
 from fsspec.asyn import sync_wrapper
 from fsspec.callbacks import DEFAULT_CALLBACK, Callback
 
+from dynafs.api.deletes import DELETES_MAX
 from dynafs.api.keys import UrlToSign
 from dynafs.client import DynafsClient
+from dynafs.client.deletes import delete_all
 from dynafs.client.requests.retries import for_each
 from dynafs.config import HttpSettings
 from dynafs.config.user_files import user_path
-from dynafs.errors import ServerRefused
+from dynafs.errors import DynafsError, ServerRefused
 from dynafs.filesystem.entries import folders_between, split
 from dynafs.filesystem.file import DynafsFile
 from dynafs.filesystem.os_errors import os_error, os_errors
@@ -29,8 +31,8 @@ from dynafs.filesystem.session import Session
 
 #: Where a node listens by default.
 DEFAULT_URL = f"http://{HttpSettings().listen}"
-#: Files that `rm` deletes at the same time.
-DELETES_AT_ONCE = 32
+#: Files that `mv` moves at the same time.
+MOVES_AT_ONCE = 32
 
 
 class DynafsFileSystem(ReadingFileSystem):
@@ -123,7 +125,7 @@ class DynafsFileSystem(ReadingFileSystem):
                 await self._copy_marker(source, target)
                 await self._delete_marker(source)
 
-        await for_each([names for names in planned if split(names[0])[1]], move, DELETES_AT_ONCE)
+        await for_each([names for names in planned if split(names[0])[1]], move, MOVES_AT_ONCE)
 
     async def _rm_file(self, path: str, **_: Any) -> None:
         """Some S3 clients make a folder by an empty file whose name ends with a slash; delete that, too."""
@@ -151,23 +153,48 @@ class DynafsFileSystem(ReadingFileSystem):
         maxdepth: int | None = None,
         **_: Any,
     ) -> None:
-        """Buckets are deleted after the files in them. batch_size: deletes at the same time; -1 leaves it to dynafs."""
+        """Buckets are deleted after the files in them. batch_size: files of one request; -1 leaves it to dynafs."""
         at_once = batch_size or self.batch_size or -1
         if at_once < -1:
             raise ValueError(f"batch_size must be positive or -1, not {at_once}")
         paths = await self._expand_path(path, recursive=recursive, maxdepth=maxdepth)
         files = [one for one in paths if split(one)[1]]
-        folders = {posixpath.dirname(one) for one in files} if recursive else set()
-
-        async def delete(file: str) -> None:
-            with suppress(*[FileNotFoundError] if recursive else []):  # folders
-                await self._rm_file(file)
-                if file in folders:  # a file of the same name may have hidden the marker
-                    await self._delete_marker(file)
-
-        await for_each(files, delete, DELETES_AT_ONCE if at_once == -1 else at_once)
+        files_max = DELETES_MAX if at_once == -1 else at_once
+        missing = await self._delete_files(files, files_max)
+        # A folder may have a marker, and so may one that a file of the same name has hidden.
+        folders = {*missing, *{posixpath.dirname(one) for one in files}.intersection(files if recursive else ())}
+        unmarked = await self._delete_files(sorted(folders), files_max, suffix="/")
+        if unmarked and not recursive:
+            raise os_error(errno.ENOENT, unmarked[0])
         for bucket in set(paths) - set(files):
             await self._rmdir(bucket)
+
+    async def _delete_files(self, paths: Sequence[str], files_max: int, suffix: str = "") -> list[str]:
+        """Delete the files with these paths and a suffix; return the paths without one. The first request with another
+        error is the last."""
+        names_of: dict[str, dict[str, str]] = {}
+        for path in map(self._strip_protocol, paths):
+            bucket, name = split(path)
+            names_of.setdefault(bucket, {})[name + suffix] = path
+        missing: list[str] = []
+        for bucket, paths_of in names_of.items():
+            client, names = await self.session.open(bucket), list(paths_of)
+            for start in range(0, len(names), files_max):
+                errors: dict[str, DynafsError | None] = {}
+                with os_errors(bucket):
+                    await delete_all(client, bucket, names[start : start + files_max], errors.__setitem__)
+                for name, error in errors.items():
+                    if error is not None:
+                        await self._check_is_missing(paths_of[name], error)
+                        missing.append(paths_of[name])
+        return missing
+
+    async def _check_is_missing(self, path: str, error: DynafsError) -> None:
+        """Raise the OSError for an error unless it means that there is no such file."""
+        with suppress(FileNotFoundError):
+            async with self._as_file(path):
+                with os_errors(path):
+                    raise error
 
     async def _mkdir(self, path: str, create_parents: bool = True, **_: Any) -> None:  # noqa: ARG002
         """Make a bucket. Raises FileExistsError. Folders in it need not be made."""

@@ -74,7 +74,7 @@ async def test_deletions_come_before_what_follows_them(open_page: OpenPage, expe
     dialog = page.get_by_role("dialog")
     await page.get_by_role("row", name="plans").click()
     await page.keyboard.press("Delete")
-    async with page.expect_request(lambda request: request.method == "DELETE"):
+    async with page.expect_request(lambda request: "/v1/deletes/" in request.url):
         await page.get_by_role("button", name="New folder").click()
         await dialog.get_by_role("textbox").fill("plans")
         await dialog.get_by_role("button", name="Make folder").click()
@@ -98,12 +98,11 @@ async def test_deletion_goes_on_after_a_failure(open_page: OpenPage, expect: Any
     failures = iter([True])
 
     async def fail_once(route: Any) -> None:
-        is_lost = route.request.method == "DELETE" and next(failures, False)
-        await (route.abort() if is_lost else route.continue_())
+        await (route.abort() if next(failures, False) else route.continue_())
 
-    await page.route("**/v1/files/cleared/a.txt", fail_once)
+    await page.route("**/v1/deletes/cleared", fail_once)
     await page.keyboard.press("Delete")
-    async with page.expect_response(lambda response: response.request.method == "DELETE"):
+    async with page.expect_response(lambda response: "/v1/deletes/" in response.url):
         await page.clock.run_for(10_000)
     await expect(page.get_by_text("Drop files or folders here")).to_be_visible()
     assert (await page.request.get("/v1/files/cleared/a.txt")).status == 404

@@ -229,7 +229,7 @@ async def test_upload_outlives_an_earlier_delete(
     await page.goto("/ui/files/again/")
     await page.get_by_role("row", name="report.txt").click()
     await page.get_by_role("button", name="Delete", exact=True).click()
-    async with page.expect_request(lambda request: request.method == "DELETE"):
+    async with page.expect_request(lambda request: "/v1/deletes/" in request.url):
         await _upload(page, file)
     await expect(page.get_by_role("row", name="report.txt")).to_be_visible()
     assert await (await page.request.get("/v1/files/again/report.txt")).text() == "new"

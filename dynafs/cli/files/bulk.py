@@ -1,12 +1,17 @@
 """Doing something for many files: several at once, one progress bar, and no end at the first failure."""
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import asdict
+from functools import partial
 from typing import NamedTuple
 
 from dynafs.cli.output import complain, details_of, error_json, exit_code, message_of, of_thing
 from dynafs.cli.terminal import item_bar, transfer_bar
-from dynafs.client.requests.retries import for_each
+from dynafs.client import DynafsClient
+from dynafs.client.deletes import delete_all
+from dynafs.client.requests.retries import asks_for_patience, for_each
 from dynafs.errors import DynafsError, ServerUnreachable
+from dynafs.files import FileName
 
 FILES_AT_ONCE = 8
 
@@ -36,6 +41,32 @@ class Outcome(NamedTuple):
         return max(map(exit_code, self.errors.values()), default=0)
 
 
+async def run_deletes(client: DynafsClient, files: Mapping[str, FileName]) -> Outcome:
+    """Delete files of buckets, as `run_steps` would one by one. files: {name for messages: file}."""
+    errors: dict[str, DynafsError | OSError] = {}
+    names_of: dict[str, dict[str, str]] = {}
+    for name, file in files.items():
+        names_of.setdefault(file.bucket, {})[file.path] = name
+    with item_bar() as bar:
+        shown = bar.add_task(f"delete {len(files)} files", total=len(files))
+
+        def end(names: Mapping[str, str], path: str, error: DynafsError | None) -> None:
+            if isinstance(error, ServerUnreachable):
+                raise error
+            if error is not None:
+                errors[names[path]] = error
+                _complain_of(names[path], error)
+            bar.advance(shown, 1)
+
+        for bucket, names in names_of.items():
+            await delete_all(client, bucket, list(names), partial(end, names), asks_for_patience)
+    return Outcome([error_json(errors[name]) if name in errors else asdict(files[name]) for name in files], errors)
+
+
+def _complain_of(name: str, error: DynafsError | OSError) -> None:
+    complain(of_thing(name, message_of(error)), details_of(error))
+
+
 async def run_steps(what: str, steps: Sequence[Step]) -> Outcome:
     """Run all steps, and print the errors of those that fail. what: for the progress bar, such as "put".
 
@@ -53,7 +84,7 @@ async def run_steps(what: str, steps: Sequence[Step]) -> Outcome:
                 raise
             except (DynafsError, OSError) as error:
                 results[step.name], errors[step.name] = error_json(error), error
-                complain(of_thing(step.name, message_of(error)), details_of(error))
+                _complain_of(step.name, error)
             if not total_bytes:
                 bar.advance(shown, 1)
 

@@ -2,10 +2,11 @@
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 from dynafs.api.files import ListedFile
-from dynafs.cli.files.bulk import Progress
+from dynafs.cli.files.bulk import Outcome, Progress, Step, run_deletes, run_steps
 from dynafs.cli.files.checksums import Checksums, checksums_of
 from dynafs.cli.files.comparison import Comparison, Folder, is_marker, list_folder, policy_of
 from dynafs.cli.files.local_tree import (
@@ -25,8 +26,8 @@ from dynafs.cli.output import message_of
 from dynafs.cli.terminal import err
 from dynafs.client import DynafsClient
 from dynafs.client.destination import draft
-from dynafs.client.requests.retries import asks_for_patience, delete_with_retries
 from dynafs.errors import NotFound
+from dynafs.files import FileName
 from dynafs.files.content_type import guess_content_type
 
 
@@ -58,10 +59,10 @@ class Up:
             stored = await upload_file(client, Path(file.path), bucket, path, on_progress)
         self._checksums.keep(name, file.state, stored.etag)
 
-    async def delete(self, name: str) -> None:
-        """Delete a file of the bucket."""
-        path = self._folder.prefix + name
-        await delete_with_retries(lambda: self._client.delete(self._folder.bucket, path), asks_for_patience)
+    async def delete(self, names: Sequence[str]) -> Outcome:
+        """Delete files of the bucket."""
+        bucket, prefix, _ = self._folder
+        return await run_deletes(self._client, {name: FileName(bucket, prefix + name) for name in names})
 
 
 class Down:
@@ -89,8 +90,11 @@ class Down:
             )
         self._checksums.keep(name, state_of(str(place)), file.etag, is_own=True)
 
-    async def delete(self, name: str) -> None:
-        """Delete a local file, and the folders that it leaves empty."""
+    async def delete(self, names: Sequence[str]) -> Outcome:
+        """Delete local files, and the folders that they leave empty."""
+        return await run_steps("delete", [Step(name, 0, partial(self._delete, name)) for name in names])
+
+    async def _delete(self, name: str, _: Progress) -> None:
         place = self._root / name
         place.unlink()
         with suppress(OSError):  # a folder with other files stays

@@ -4,7 +4,7 @@ Rule: a file is transferred unless the target has an equal one. So a run that wa
 second run transfers nothing. Files that only the target has are deleted last, if that is wanted and nothing went wrong.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple, Protocol
 
 import msgspec
@@ -65,8 +65,8 @@ class Direction(Protocol):
     #: Whether the target cannot have both a file `a` and a file `a/b`.
     has_folders: bool
 
-    async def delete(self, name: str) -> None:
-        """Delete a file of the target. Raises DynafsError, OSError."""
+    async def delete(self, names: Sequence[str]) -> Outcome:
+        """Delete files of the target. Raises like `run_steps`."""
         ...
 
 
@@ -79,7 +79,7 @@ async def mirror(direction: Direction, found: Findings, wish: Wish) -> tuple[Rep
         complain(f"{name}: {reason}")
     if not wish.is_dry_run:
         first = in_the_way(deletes, changes) if direction.has_folders and not failed else []
-        outcome = await run_steps("delete", [Step(name, 0, _deletion(direction, name)) for name in first])
+        outcome = await direction.delete(first)
         failed, code = failed | _reasons(outcome), max(code, outcome.code)
         steps = [Step(name, found.source[name], _transfer(direction, name)) for name in changes]
         outcome = await run_steps("transfer", steps)
@@ -88,7 +88,7 @@ async def mirror(direction: Direction, found: Findings, wish: Wish) -> tuple[Rep
             err.warn(f"{len(deletes) - len(first)} files are not deleted, because something went wrong before")
             deletes = first
         last = sorted(set(deletes).difference(first))
-        outcome = await run_steps("delete", [Step(name, 0, _deletion(direction, name)) for name in last])
+        outcome = await direction.delete(last)
         failed, code = failed | _reasons(outcome), max(code, outcome.code)
     done = [name for name in changes if name not in failed]
     replaced = [name for name in done if name in found.target]
@@ -113,10 +113,6 @@ def _reasons(outcome: Outcome) -> dict[str, str]:
 
 def _transfer(direction: Direction, name: str) -> Action:
     return lambda on_progress: direction.transfer(name, on_progress)
-
-
-def _deletion(direction: Direction, name: str) -> Action:
-    return lambda _: direction.delete(name)
 
 
 def siblings_of(remote: Mapping[str, ListedFile]) -> dict[str, str]:

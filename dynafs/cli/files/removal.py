@@ -8,7 +8,7 @@ from typing import Annotated, Any
 
 import typer
 
-from dynafs.cli.files.bulk import Action, Outcome, Progress, Step, run_steps
+from dynafs.cli.files.bulk import run_deletes
 from dynafs.cli.files.folders import RecursiveOption, files_at, finish
 from dynafs.cli.history.options import BypassOption, VersionIdOption
 from dynafs.cli.history.purge import Purge, amount_of, print_purges, purge_json
@@ -17,7 +17,6 @@ from dynafs.cli.options import DEFAULT_URL, CaOption, IfMatchOption, JsonOption,
 from dynafs.cli.output import EXIT_USAGE, confirm, fail, human_size, show, split_target, talk, talk_of_each
 from dynafs.cli.terminal import out
 from dynafs.client import DynafsClient
-from dynafs.client.requests.retries import asks_for_patience, delete_with_retries
 from dynafs.client.terms import write_terms
 from dynafs.errors import PreconditionFailed
 from dynafs.files import FileName
@@ -100,10 +99,7 @@ def _delete_folders(run: _Talk, targets: list[str], *, yes: bool, dry_run: bool,
     if not yes and sys.stdin.isatty():
         what = f"{len(found)} files ({human_size(sum(found.values()))}) in {', '.join(map(repr, targets))}"
         confirm(f"Delete {what}?")
-
-    async def delete(client: DynafsClient) -> Outcome:
-        return await run_steps("delete", [Step(str(name), 0, _deletion(client, name)) for name in found])
-
+    delete = partial(run_deletes, files={str(name): name for name in found})
     finish(run(delete, is_bulk=True), "deleted", as_json=as_json)
 
 
@@ -121,14 +117,6 @@ def _print_deletions(sizes: dict[FileName, int]) -> None:
     out.say(f"{len(sizes)} files would be deleted; {human_size(sum(sizes.values()))}")
 
 
-def _deletion(client: DynafsClient, name: FileName) -> Action:
-    async def delete(_: Progress) -> dict[str, str]:
-        await delete_with_retries(lambda: _delete(client, name), asks_for_patience)
-        return asdict(name)
-
-    return delete
-
-
-async def _delete(client: DynafsClient, name: FileName, if_match: str | None = None) -> dict[str, str]:
+async def _delete(client: DynafsClient, name: FileName, if_match: str | None) -> dict[str, str]:
     marker_id = await client.delete(name.bucket, name.path, if_match=if_match)
     return asdict(name) | ({"version_id": marker_id} if marker_id else {})

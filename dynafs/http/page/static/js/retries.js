@@ -23,7 +23,7 @@ export async function withRetries(action, signal) {
 }
 
 /** @param {ApiError} error @returns {boolean} a proxy before the node replies with a 503 of its own */
-const isTemporary = ({ status, evidence }) => !status || status === 503 || evidence.retryable === true;
+export const isTemporary = ({ status, evidence }) => !status || status === 503 || evidence.retryable === true;
 
 /** @returns {string} an Idempotency-Key: a write that is sent again with it takes effect once. `randomUUID()` takes HTTPS. */
 export const newRequestKey = () => crypto.getRandomValues(new Uint32Array(4)).join("-");

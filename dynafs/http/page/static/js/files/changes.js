@@ -3,8 +3,8 @@
 import { ApiError, CONSOLE, call, fileUrl, send } from "../api.js";
 import { counted } from "../format.js";
 import { askText, note, noteFailure } from "../notes.js";
-import { withRetries } from "../retries.js";
 import { folderAddress, go } from "../router.js";
+import { deleteFiles } from "./deletes.js";
 import { fate } from "./history/wording.js";
 
 /** Files are deleted this long after the click, unless it is taken back. */
@@ -74,7 +74,7 @@ export function removeEntries(bucket, entries, onchanged, versioning) {
   const paths = allPaths(bucket, entries);
   const act = async () => {
     try {
-      await atOnce(await paths, (path) => removeFile(bucket, path));
+      await deleteFiles(bucket, await paths);
     } catch (error) {
       noteFailure(error);
     }
@@ -120,15 +120,6 @@ export async function atOnce(paths, action) {
   };
   const ended = await Promise.allSettled(Array.from({ length: AT_ONCE_MAX }, work));
   for (const one of ended) if (one.status === "rejected") throw one.reason;
-}
-
-/** @param {string} bucket @param {string} path */
-async function removeFile(bucket, path) {
-  try {
-    await withRetries(() => send("DELETE", fileUrl(bucket, path)));
-  } catch (error) {
-    if (!(error instanceof ApiError && error.status === 404)) throw error;
-  }
 }
 
 /**
