@@ -83,6 +83,8 @@ class RecordStream:
             await on_reply(node, answer.message)
         rows, refusal = reply_rows(answer.body, "key and record"), None
         for key, data in rows:
+            if data == self._store.read_record(key):
+                continue
             try:
                 if (write := merge_pulled(self._merge, node, key, data)) is not None:
                     writes.append(write)
@@ -103,7 +105,8 @@ class RecordStream:
         if len(leaves) not in (0, LEAF_COUNT // 8):
             raise RequestInvalid("leaves", f"must be empty, or have a bit for each of {LEAF_COUNT} leaves")
         knows_other = await self._disk.note_generation(peer, request.generation)
-        if leaves and leaves.count(0) == len(leaves):
+        if peer not in self._cluster.view.nodes or (leaves and not any(leaves)):
+            # A node that has yet to join owns nothing.
             return Answer(PulledRecords(None, knows_other, self._disk.generation), msgspec.msgpack.encode([]))
         page = await self._store.scan_records(request.after, min(request.limit, PAGE_RECORDS))
         rows, owners = [], self._cluster.view.owners
