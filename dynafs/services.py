@@ -347,8 +347,9 @@ class Services:
             self.histories.request,
         )  # fmt: skip
         self.surveyor = StatusSurvey(
-            self.cluster, store, clock, self.status, self.disk, self.register, lambda: self.compactor.dead_bytes
-        )
+            self.cluster, store, clock, self.status, self.disk, self.register, lambda: self.compactor.dead_bytes,
+            jobs.transfers,
+        )  # fmt: skip
         self.maintenance = Maintenance(
             self.cluster, self.status, self.surveyor, policies, self._hints, self.inspector, jobs
         )

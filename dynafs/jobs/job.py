@@ -14,6 +14,7 @@ from dynafs.observe import metrics
 from dynafs.observe.supervision import described, log_bug, outcome_of, supervised
 from dynafs.ports import Clock
 from dynafs.ring.names import BYTES_PER_S_MAX
+from dynafs.wire.messages.ring import TransferStatus
 
 #: Jittered pause after a run that ended in a bug. It doubles with each such run in a row, up to the maximum.
 FAILED_PAUSE_S_MIN, FAILED_PAUSE_S_MAX = 1.0, 300.0
@@ -291,6 +292,14 @@ class JobRegistry:
     def by_name(self) -> Mapping[str, Job]:
         """All jobs, {name: job}."""
         return self._jobs
+
+    def transfers(self) -> tuple[TransferStatus, ...]:
+        """Return the jobs that show their progress now."""
+        return tuple(
+            TransferStatus(one.name, one.phase, one.progress, one.left_s, one.bytes_per_s, one.is_paused)
+            for one in self._statuses.values()
+            if one.progress is not None
+        )
 
     def start(self) -> None:
         """Start the schedules of all jobs."""

@@ -8,6 +8,8 @@ from dynafs.api.operating.jobs import JobStatus
 
 #: The time left follows from the rate in the last SAMPLES intervals, so that it adapts to a new limit or load.
 SAMPLES, SAMPLE_INTERVAL_S = 60, 1.0
+#: Longest estimate, ten years.
+LEFT_S_MAX = 3650 * 86_400
 
 
 class Progress:
@@ -37,7 +39,8 @@ class Progress:
             since_s, before = self._samples[0]
             self._samples.append((now_s, self._done))
             if self._done > before:
-                self._status.left_s = math.ceil((self._total - self._done) * (now_s - since_s) / (self._done - before))
+                left_s = (self._total - self._done) * (now_s - since_s) / (self._done - before)
+                self._status.left_s = math.ceil(min(left_s, LEFT_S_MAX))
 
     def end(self) -> None:
         """Show no progress any more."""

@@ -5,6 +5,9 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
+import msgspec
+
+from dynafs.api.operating.jobs import RunningTransfer
 from dynafs.errors import DynafsError, NewcomerHoldsRecords, failure_code
 from dynafs.membership import DiskHistory, RingRegister, SelfStatus
 from dynafs.membership.cluster import Cluster
@@ -13,7 +16,7 @@ from dynafs.operations.rollback_report import disk_problem
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock, Store
 from dynafs.wire.messages import AskStatus, LearnRing, NodeStatus
-from dynafs.wire.messages.ring import DiskStatus
+from dynafs.wire.messages.ring import DiskStatus, TransferStatus
 from dynafs.wire.ring import encode_ring_state
 
 #: Most nodes in one request, and how long newcomers and members may take to reach each other.
@@ -42,6 +45,11 @@ class NodeReport(NamedTuple):
     is_voting: bool = True
     disk: DiskStatus = DiskStatus()
     disk_problem: str = ""
+    transfers: tuple[RunningTransfer, ...] = ()
+
+    def transfer_of(self, job: str) -> RunningTransfer | None:
+        """Return how far a job is, None unless it copies data now."""
+        return next((one for one in self.transfers if one.job == job), None)
 
     @property
     def plain_bytes(self) -> int:
@@ -66,7 +74,9 @@ class StatusSurvey:
         disk: DiskHistory,
         register: RingRegister,
         dead_bytes: Callable[[], int | None] = lambda: None,
+        transfers: Callable[[], tuple[TransferStatus, ...]] = tuple,
     ) -> None:
+        self._transfers = transfers
         self._cluster, self._store, self._clock = cluster, store, clock
         self._status, self._disk, self._register, self._dead_bytes = status, disk, register, dead_bytes
 
@@ -86,7 +96,7 @@ class StatusSurvey:
             disk=disk_status(self._store, self._dead_bytes()),
             disk_problem=disk_problem(self._cluster, self._disk), reaped_ms=self._disk.reaped_ms,
             is_checked=self._disk.checked_by.issuperset(self._cluster.others),
-            is_full=self._store.reached_mark() in ("hard", "reserve"),
+            is_full=self._store.reached_mark() in ("hard", "reserve"), transfers=self._transfers(),
         ))  # fmt: skip
 
     def stored_bytes(self) -> int:
@@ -97,10 +107,10 @@ class StatusSurvey:
         """Return the same without compression."""
         return self.stored_bytes() + (self._store.saved_bytes() or 0)
 
-    async def ask(self, reaching: tuple[str, ...] = ()) -> dict[str, NodeReport]:
+    async def ask(self, reaching: tuple[str, ...] = (), among: Sequence[str] | None = None) -> dict[str, NodeReport]:
         """Return {node: its report} for all nodes of the current and the next ring. reaching: nodes that each
-        reports on if it cannot reach them."""
-        nodes = self._cluster.view.nodes
+        reports on if it cannot reach them. among: ask these nodes only."""
+        nodes = self._cluster.view.nodes if among is None else among
         reports = await asyncio.gather(*(self._survey_node(node, AskStatus(reaching)) for node in nodes))
         return dict(zip(nodes, reports, strict=True))
 
@@ -154,4 +164,5 @@ class StatusSurvey:
             is_draining=status.is_draining, is_whole=status.is_whole, started_ms=status.started_ms,
             http=status.http, has_old_records=status.has_old_records, is_voting=status.is_voting, disk=status.disk,
             disk_problem=status.disk_problem,
+            transfers=tuple(RunningTransfer(*msgspec.structs.astuple(one)) for one in status.transfers),
         )  # fmt: skip

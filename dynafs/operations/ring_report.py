@@ -51,6 +51,7 @@ def member_statuses(view: RingView, reports: Mapping[str, NodeReport]) -> list[M
             report.version, report.clock_offset_ms, report.http, report.problem, dead_bytes=report.disk.dead_bytes,
             disk_bytes=space.total_bytes if space else None, free_bytes=space.free_bytes if space else None,
             index_free_bytes=space.index_free_bytes if space else None, saved_bytes=report.disk.saved_bytes,
+            transfers=list(report.transfers),
         ))  # fmt: skip
     return rows
 
@@ -157,8 +158,8 @@ def _node_problems(node: str, report: NodeReport, view: RingView, clock_skew_ms_
         found.append(f"{node} is being drained; `dynafs node resume {node}` puts it back into service")
     if report.disk_problem:
         found.append(report.disk_problem)
-    elif not report.is_whole:
-        found.append(f"{node} lost its disk and is being refilled: `dynafs jobs` there shows how far")
+    elif not report.is_whole or report.transfer_of("refill"):
+        found.append(f"{node} lost its disk and is being refilled: `dynafs ring status` shows how far")
     if report.version != view.version:
         found.append(f"{node} has version {report.version} of the ring, this node {view.version}")
     if abs(report.clock_offset_ms) > clock_skew_ms_max // 2:

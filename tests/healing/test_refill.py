@@ -1,11 +1,19 @@
 """The refill of a node that lost its disk."""
 
 import asyncio
+import os
+import re
 import shutil
 
+import pytest
 from aiohttp import ClientSession
 
+from dynafs.errors import PeerRefused
+from dynafs.wire.messages import PullRecords
 from tests.support.file_requests import get, put
+from tests.support.lost_nodes import FILES, QUICK, replace_disks, request, run, wait_for
+from tests.support.processes import ProcessCluster
+from tests.support.releases import release
 
 WITHIN_S = 5.0
 
@@ -40,3 +48,44 @@ async def test_node_that_lost_its_disk_refuses_reads_until_it_is_refilled(
     for name in ("n2", "n3"):
         assert await get(session, cluster.file_url("demo/f", name)) == (200, b"new")
     assert {"node.disk_lost", "node.refilled"} <= {event["event"] for event in events}
+
+
+async def test_commands_show_how_far_a_limited_refill_is(make_cluster, session: ClientSession) -> None:
+    """The ring is not in order until the chunks are back, though the node answers reads."""
+    cluster = make_cluster(timeouts={"request_s": 0.5, "reconnect_max_s": 0.1})
+    await cluster.start()
+    for number in range(40):
+        assert await put(session, cluster.file_url(f"demo/f{number}"), os.urandom(100_000)) == 201
+    await cluster.stop("n3")
+    shutil.rmtree(cluster.path / "n3")
+    await cluster.launch("n3")
+    cluster.nodes["n3"].services.jobs["refill"].limit(100_000)
+    progress = r"refill: [1-9]\d?% of the chunks, [\d.]+ KiB/s, about \d+ s left"
+    await wait_for(cluster, "ring status", f"n3, {progress}")
+    await wait_for(cluster, "jobs", progress, at="n3")
+    await cluster.wait_connected()
+    assert "n3 lost its disk and is being refilled" in await run(cluster, "ring check", code=1)
+    assert re.search(r"refill \w+ [^%]* none", await run(cluster, "jobs --limit refill=0", at="n3"))
+    await wait_for(cluster, "ring check", "all 3 nodes are up and agree")
+    await run(cluster, "census")
+
+
+async def test_pull_with_a_malformed_bit_map_is_rejected(cluster) -> None:
+    with pytest.raises(PeerRefused, match="leaves: must be empty, or have a bit for each"):
+        await cluster.nodes["n1"].services.cluster.call("n2", PullRecords(b"", 1, "g", b"\xff"))
+
+
+async def test_node_is_refilled_by_peers_of_the_last_release(tmp_path) -> None:
+    """They ignore the leaves of a pull, and tell neither sizes nor their load. Their anti-entropy does not run."""
+    slow = {"anti_entropy_interval_s": 3600.0, "anti_entropy_after_return_s": 3600.0}
+    cluster = ProcessCluster(tmp_path, timeouts=QUICK["timeouts"], healing=slow)
+    try:
+        await cluster.start(source=release("0b0fedb", tmp_path))
+        for path, body in FILES.items():
+            assert (await request(cluster, "n1", f"/v1/files/demo/{path}", "PUT", data=body))[0] == 201
+        await replace_disks(cluster, "n3")
+        await cluster.wait_ready("n3")
+        await wait_for(cluster, "jobs", "refill idle 1 ", at="n3")
+        await run(cluster, "census --deep", at="n3")
+    finally:
+        await cluster.kill(*cluster.processes)

@@ -1,11 +1,12 @@
 """The cluster in the console, while a node is away and while the ring is to change."""
 
+import os
 from collections.abc import Awaitable, Callable
 from typing import Any
 
 import pytest
 
-from tests.support.lost_nodes import run
+from tests.support.lost_nodes import request, run
 from tests.support.ports import free_port
 from tests.support.processes import ProcessCluster
 
@@ -121,3 +122,28 @@ async def test_address_that_leads_nowhere_leads_on(open_page: OpenPage, expect: 
     await expect(page.get_by_role("heading", name="There is nothing at /photos")).to_be_visible()
     await page.get_by_role("link", name="Go to files").click()
     await expect(page.get_by_role("heading", name="Files", exact=True)).to_be_visible()
+
+
+async def test_repair_shows_its_progress(
+    open_page: OpenPage, expect: Any, nodes: ProcessCluster, store: Any, token: str
+) -> None:
+    """A limit of one byte per second holds it."""
+    page = await open_page("/ui/nodes/n1")
+    await expect(page.get_by_role("button", name="Limit anti-entropy")).to_have_text("No limit")
+
+    async def order(action: str) -> None:
+        for name in ("n1", "n2"):
+            path, headers = f"/v1/jobs/anti-entropy/{action}", {"Authorization": f"Bearer {token}"}
+            assert (await request(nodes, name, path, "POST", headers=headers))[0] < 300
+
+    await order("limit?bytes_per_s_max=1")
+    await nodes.kill("n3")
+    try:
+        await store(page, "missed/large", os.urandom(100_000))
+        await nodes.start("n3")
+        await order("start")
+        await page.get_by_role("link", name="Cluster").first.click()
+        await expect(page.locator("section", has_text="Copying between nodes")).to_contain_text("% of the")
+    finally:
+        await order("limit?bytes_per_s_max=0")
+    await expect(page.get_by_text("Copying between nodes")).to_have_count(0)

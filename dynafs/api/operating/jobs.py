@@ -11,7 +11,7 @@ class JobStatus(Result, frozen=False):  # type: ignore[misc]
     begun: runs started. runs: runs that succeeded. failures: runs that ended with an error.
     items: things checked. mended: things repaired, moved or removed. queued: items left to do.
     last_error: of the current run, else of the last one; empty if that run had none.
-    bytes_per_s: current rate. bytes_per_s_max: its limit, null for a job that moves no file contents.
+    bytes_per_s: current rate. bytes_per_s_max: its limit, 2^40 for none, null for a job that moves no file contents.
     share: current share of its normal pace, above 0 up to 1; below 1 while clients have priority.
     phase: what it transfers now: "records", "chunks" or "hints"; else empty. progress: of that phase, 0 to 1.
     left_s: time that the phase still needs at its recent rate, null until that is known.
@@ -33,6 +33,17 @@ class JobStatus(Result, frozen=False):  # type: ignore[misc]
     phase: str = ""
     progress: Number | None = None
     left_s: Count | None = None
+
+
+class RunningTransfer(Result, frozen=True):
+    """A job that copies data between nodes now. The fields are those of JobStatus."""
+
+    job: str
+    phase: str
+    progress: Number
+    left_s: Count | None
+    bytes_per_s: Count
+    is_paused: bool
 
 
 class Jobs(Result, frozen=True):

@@ -10,6 +10,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
+from dynafs.api.operating.jobs import RunningTransfer
 from dynafs.api.result import Result, ResultWithKeys
 from dynafs.api.scalars import Copies, Count, CountsByCopies, Number, OffsetMs, UnixMs
 
@@ -48,6 +49,7 @@ class MemberStatus(Result, frozen=True):
     disk_bytes, free_bytes: of its file system; null if it is down or runs 0.1.0, whose `bytes` omit the index.
     index_free_bytes: of its separate index device, if it has one.
     saved_bytes: what its chunks would add to `bytes` without compression; null until it has counted them after a start.
+    transfers: its jobs that copy data now.
     """
 
     node: str
@@ -69,6 +71,7 @@ class MemberStatus(Result, frozen=True):
     free_bytes: Count | None = None
     index_free_bytes: Count | None = None
     saved_bytes: Count | None = None
+    transfers: list[RunningTransfer] = []
 
 
 class Capacity(Result, frozen=True):
@@ -182,12 +185,14 @@ class RingPlan(ResultWithKeys, frozen=True):
 
 class TransferProgress(Result, frozen=True):
     """A node that fetches data. partitions: how many it did not own before. done: how many it has, null when it does
-    not answer or nothing moves. pending: numbers of partitions that it lacks, the first 1024."""
+    not answer or nothing moves. pending: numbers of partitions that it lacks, the first 1024. transfer: how far
+    it is with fetching, null while it does not fetch."""
 
     node: str
     partitions: Count
     done: Count | None
     pending: list[Count]
+    transfer: RunningTransfer | None = None
 
 
 class RingTransfers(Result, frozen=True):

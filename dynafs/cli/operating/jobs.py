@@ -11,11 +11,12 @@ from rich.table import Table
 
 from dynafs.api.operating.jobs import Hints, Jobs, JobStatus
 from dynafs.cli.arguments import parse_mib_per_s
+from dynafs.cli.operating.progress import progress_in_words
 from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, fail, human_size, show, talk
 from dynafs.cli.terminal import out
 from dynafs.client import DynafsClient
-from dynafs.ring.names import excerpt, is_node_name
+from dynafs.ring.names import BYTES_PER_S_MAX, excerpt, is_node_name
 
 #: Pause between two looks at the hints.
 POLL_S = 0.5
@@ -160,9 +161,11 @@ def _print_table(rows: Iterable[JobStatus]) -> None:
         rate, limit = (f"{human_size(one)}/s" if one else "" for one in (job.bytes_per_s, job.bytes_per_s_max))
         table.add_row(
             job.name, state, str(job.runs), str(job.items), str(job.mended), str(job.queued),
-            rate, limit, f"{job.share:.0%}",
+            rate, "none" if job.bytes_per_s_max == BYTES_PER_S_MAX else limit, f"{job.share:.0%}",
         )  # fmt: skip
     out.print(table)
     for job in jobs:
+        if job.progress is not None:
+            out.say(f"{job.name}: {progress_in_words(job)}")
         if job.last_error:
             out.say(f"last error of {job.name}: {job.last_error}")

@@ -9,6 +9,7 @@ from rich.table import Table
 
 from dynafs.api.operating.placement import Places
 from dynafs.api.operating.ring import Capacity, MemberStatus, RingHistory, RingStatus
+from dynafs.cli.operating.progress import progress_in_words
 from dynafs.cli.operating.recovery import recover
 from dynafs.cli.operating.staging import add_staging_commands
 from dynafs.cli.operating.transition import add_transition_commands
@@ -50,6 +51,8 @@ def _print_status(found: RingStatus) -> None:
     for node in found.nodes:
         if node.is_draining:
             out.say(f"{node.node} is drained: dynafs node resume {node.node}")
+        for one in node.transfers:
+            out.say(f"{node.node}, {one.job}: {progress_in_words(one)}")
     for name, address in found.waiting.items():
         if not any(name in change.split() for change in found.staged):
             where = f" at {address}" if address else ""

@@ -6,7 +6,8 @@ from typing import Annotated
 import typer
 
 from dynafs.api.operating.nodes import Throttle
-from dynafs.api.operating.ring import RingTransfers
+from dynafs.api.operating.ring import RingTransfers, TransferProgress
+from dynafs.cli.operating.progress import progress_in_words
 from dynafs.cli.operating.staging import print_plan, print_summary
 from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption
 from dynafs.cli.output import EXIT_REFUSED, confirm, show, talk
@@ -109,12 +110,20 @@ async def _wait(client: DynafsClient, found: RingTransfers, *, is_quiet: bool) -
         while found.step != "stable":
             for row in found.nodes:
                 if row.node in bars:
-                    progress.update(bars[row.node], completed=row.done or 0)
+                    progress.update(bars[row.node], completed=_completed(row))
             await asyncio.sleep(POLL_S)
             found = await client.transfers()
         for bar in bars.values():
             progress.update(bar, completed=progress.tasks[bar].total)
     return found
+
+
+def _completed(row: TransferProgress) -> float:
+    """Return how many partitions' worth a node has: they count as done only at the end of a pull."""
+    done = row.done or 0
+    if row.transfer is None or row.transfer.phase != "chunks":
+        return done
+    return done + (row.partitions - done) * row.transfer.progress
 
 
 def _print_transfers(found: RingTransfers) -> None:
@@ -125,4 +134,5 @@ def _print_transfers(found: RingTransfers) -> None:
     if found.step == "moving":
         for row in found.nodes:
             done = "no response" if row.done is None else f"{row.done} done"
-            out.say(f"  {row.node}: {row.partitions} partitions, {done}")
+            fetching = f"; {progress_in_words(row.transfer)}" if row.transfer else ""
+            out.say(f"  {row.node}: {row.partitions} partitions, {done}{fetching}")

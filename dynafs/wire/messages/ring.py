@@ -1,6 +1,6 @@
 """Messages for consensus on the ring and for moving to the next one."""
 
-from typing import ClassVar
+from typing import Annotated, ClassVar
 
 import msgspec
 
@@ -92,6 +92,17 @@ class DiskStatus(msgspec.Struct, frozen=True, array_like=True):
     saved_bytes: Count | None = None
 
 
+class TransferStatus(msgspec.Struct, frozen=True, array_like=True):
+    """A job that copies data between nodes. progress: of its phase, 0 to 1. left_s: None if unknown."""
+
+    job: str
+    phase: str
+    progress: Annotated[float, msgspec.Meta(ge=0, le=1)]
+    left_s: Count | None
+    bytes_per_s: Count
+    is_paused: bool
+
+
 class NodeStatus(Message, frozen=True):
     """version, epoch: of the node's ring state. stored_bytes: of segments and, since wire version 5, the index.
 
@@ -120,6 +131,7 @@ class NodeStatus(Message, frozen=True):
     is_checked: bool = True
     reaped_ms: int | None = None
     is_full: bool = False
+    transfers: tuple[TransferStatus, ...] = ()
 
 
 class AskStatus(Question[NodeStatus], frozen=True):

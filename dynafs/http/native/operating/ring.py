@@ -148,10 +148,12 @@ class RingRoutes:
     async def _transfers(self) -> RingTransfers:
         view = self._services.cluster.view
         done = await self._services.rebalancer.progress(view) if view.state.step is Step.MOVING else {}
+        reports = await self._services.surveyor.ask(among=list(done))
         nodes = [
             TransferProgress(
                 node, len(wanted), len(set(wanted).intersection(done[node])) if node in done else None,
                 sorted(set(wanted) - set(done.get(node, ())))[:PENDING_MAX],
+                reports[node].transfer_of("ring") if node in reports else None,
             )
             for node in view.nodes if (wanted := view.state.gains(node))
         ]  # fmt: skip

@@ -2,12 +2,13 @@
 
 import { call } from "../api.js";
 import { h } from "../element.js";
-import { count, size } from "../format.js";
+import { count, duration, size } from "../format.js";
 import { icon } from "../icons.js";
 import { ask, noteFailure } from "../notes.js";
 
 /** What each job is for. @type {Record<string, string>} */
 const PURPOSES = {
+  refill: "Fetches everything back after the disk was lost",
   handoff: "Sends nodes the changes that they missed while they were down",
   lifecycle: "Deletes old files by the rules of their bucket",
   recount: "Finds the old versions of files again after a data loss",
@@ -21,13 +22,25 @@ const PURPOSES = {
   ring: "Fetches data when the ring changes",
 };
 const MIB = 1024 * 1024;
+/** The limit of a job that has none. */
+const UNLIMITED = 2 ** 40;
 
 /**
  * @typedef {object} Job
  * @property {string} name @property {string} state @property {boolean} is_paused @property {number} runs
  * @property {number} items @property {number} mended @property {number} queued @property {number} bytes_per_s
  * @property {number | null} bytes_per_s_max @property {string} last_error
+ * @property {string} phase @property {number | null} progress @property {number | null} left_s
+ *
+ * @typedef {Pick<Job, "phase" | "progress" | "left_s" | "bytes_per_s" | "is_paused">} Transfer
  */
+
+/** @param {Transfer} one @returns {string} like "41 % of the chunks, 80 MiB/s, about 3 min 10 s left" */
+export function progressInWords(one) {
+  const done = `${Math.floor(100 * (one.progress ?? 0))} % of the ${one.phase}`;
+  if (one.is_paused) return `${done}, paused`;
+  return [done, one.bytes_per_s && `${size(one.bytes_per_s)}/s`, one.left_s !== null && `about ${duration(one.left_s)} left`].filter(Boolean).join(", ");
+}
 
 /** @param {string} node @param {Job[]} jobs @param {() => Promise<void>} draw @returns {HTMLElement} */
 export function jobsSection(node, jobs, draw) {
@@ -53,7 +66,7 @@ function row(node, job, draw) {
     h(
       "div",
       { class: "actions" },
-      job.bytes_per_s_max !== null && h("button", { class: "plain", onclick: limit, "aria-label": `Limit ${job.name}` }, `Up to ${size(job.bytes_per_s_max)}/s`),
+      job.bytes_per_s_max !== null && h("button", { class: "plain", onclick: limit, "aria-label": `Limit ${job.name}` }, job.bytes_per_s_max === UNLIMITED ? "No limit" : `Up to ${size(job.bytes_per_s_max)}/s`),
       job.is_paused
         ? h("button", { onclick: () => order("resume"), "aria-label": `Resume ${job.name}` }, "Resume")
         : h("button", { class: "plain", onclick: () => order("pause"), "aria-label": `Pause ${job.name}` }, "Pause"),
@@ -64,6 +77,7 @@ function row(node, job, draw) {
 
 /** @param {Job} job @returns {string} */
 function stateInWords(job) {
+  if (job.phase) return [progressInWords(job), job.last_error].filter(Boolean).join("; ");
   if (job.last_error) return job.last_error;
   if (job.is_paused) return "Paused";
   if (job.state !== "busy") {
@@ -78,7 +92,7 @@ function stateInWords(job) {
 
 /** @param {Job} job @returns {Promise<{bytes_per_s_max: number} | null>} */
 function askLimit(job) {
-  const field = h("input", { type: "number", min: 0, max: 100_000, step: "any", value: Math.round(((job.bytes_per_s_max ?? 0) / MIB) * 10) / 10, required: true, autofocus: true });
+  const field = h("input", { type: "number", min: 0, max: 100_000, step: "any", value: Math.round((((job.bytes_per_s_max ?? 0) % UNLIMITED) / MIB) * 10) / 10, required: true, autofocus: true });
   const hint = h("span", { class: "soft" }, "0 gives the job its own limit back. It holds until the node restarts.");
   return ask({
     title: `Limit ${job.name}`, submit: "Set",

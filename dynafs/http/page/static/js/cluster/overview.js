@@ -8,6 +8,7 @@ import { noteFailure } from "../notes.js";
 import { follow, onceFor } from "../repeat.js";
 import { capacitySection } from "./capacity.js";
 import { censusReader, health } from "./health.js";
+import { progressInWords } from "./jobs.js";
 import { ringPicture } from "./ring.js";
 
 /** @typedef {import("./ring.js").NodeStatus} NodeStatus @typedef {import("./ring.js").Incoming} Incoming */
@@ -28,7 +29,7 @@ export function showCluster({ view, signal }) {
       status.hints ? call("GET", "/v1/hints", { signal }).then((found) => found.hints) : [],
       history(status.version, () => call("GET", "/v1/ring/history", { signal })),
     ]);
-    redraw(body, health(status, census), nodesSection(status, transfers), moving(status, transfers), capacitySection(status), hintsSection(hints), censusSection(census), historySection(rings));
+    redraw(body, health(status, census), nodesSection(status, transfers), moving(status, transfers), copying(status), capacitySection(status), hintsSection(hints), censusSection(census), historySection(rings));
   };
   follow(draw, { watch: "cluster" }, signal);
 }
@@ -87,6 +88,22 @@ function moving(status, incoming) {
   });
   const text = rows.length ? "New owners fetch their data. Files stay readable and writable." : "All data is in place. The nodes take the new ring into use.";
   return h("section", {}, h("h2", {}, "Moving to the next ring"), h("p", { class: "soft" }, text), h("ul", { class: "moving" }, rows));
+}
+
+/** @param {{nodes: NodeStatus[]}} status */
+function copying(status) {
+  const rows = status.nodes.flatMap(({ node, transfers = [] }) =>
+    transfers.map((one) =>
+      h(
+        "li",
+        {},
+        h("span", {}, `${node}, ${one.job}`),
+        h("progress", { value: one.progress ?? 0, max: 1, "aria-label": `Progress of ${one.job} on ${node}` }),
+        h("span", { class: "number soft" }, progressInWords(one)),
+      ),
+    ),
+  );
+  return rows.length ? h("section", {}, h("h2", {}, "Copying between nodes"), h("ul", { class: "moving" }, rows)) : null;
 }
 
 /** @param {{keeper: string, target: string, count: number, bytes: number, oldest_unix_ms: number}[]} hints */

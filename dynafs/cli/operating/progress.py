@@ -1,0 +1,23 @@
+"""How far a transfer is, in words."""
+
+from dynafs.api.operating.jobs import JobStatus, RunningTransfer
+from dynafs.cli.output import human_size
+
+
+def progress_in_words(one: JobStatus | RunningTransfer) -> str:
+    """Return something like "41% of the chunks, 80.0 MiB/s, about 3 min left"."""
+    parts = [f"{int(100 * (one.progress or 0))}% of the {one.phase}"]
+    if one.is_paused:
+        return f"{parts[0]}, paused"
+    if one.bytes_per_s:
+        parts.append(f"{human_size(one.bytes_per_s)}/s")
+    if one.left_s is not None:
+        parts.append(f"about {_duration(one.left_s)} left")
+    return ", ".join(parts)
+
+
+def _duration(seconds: int) -> str:
+    if seconds < 100:
+        return f"{seconds} s"
+    hours, minutes = divmod(round(seconds / 60), 60)
+    return f"{hours} h {minutes} min" if hours else f"{minutes} min"
