@@ -11,6 +11,8 @@ BIN = Path(sys.executable).parent
 #: The tools that have complete type annotations. New ones belong here.
 TYPED_TOOLS = (
     "tools/bench/garage_cluster.py",
+    "tools/bench/collection.py",
+    "tools/bench/job_runs.py",
     "tools/bench/minio_cluster.py",
     "tools/bench/mirror.py",
     "tools/bench/peers",

@@ -22,6 +22,11 @@ def cpu_s(pids: Iterable[int]) -> float:
     return total / TICKS_PER_S
 
 
+def read_bytes(pids: Iterable[int]) -> int:
+    """Return the bytes that these processes have read, from the page cache too."""
+    return sum(int(Path(f"/proc/{pid}/io").read_text().partition("rchar:")[2].split()[0]) for pid in pids)
+
+
 def peak_resident_bytes(pid: int) -> int:
     """Return the high-water mark of a process's resident memory."""
     return _status_bytes(pid, "VmHWM:")

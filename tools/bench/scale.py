@@ -2,7 +2,8 @@
 
 At each size the cluster is stopped, filled (`scale_fill`) and started. Then the three gateways list one bucket each at
 the same time. Single pages follow, then each job once on the first node, then PUTs of 4 KiB. Figures of jobs, starts
-and stops are single runs: compare sizes far apart, and processor time rather than duration.
+and stops are single runs: compare sizes far apart, and processor time rather than duration. A job that takes longer
+than JOB_S_MAX is paused, and its figures are extrapolated from the share of the keys that it has done.
 """
 
 import argparse
@@ -11,15 +12,15 @@ import statistics
 import sys
 import time
 import urllib.parse
-import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from itertools import pairwise
 from pathlib import Path
 from typing import NamedTuple
 
+from tools.bench.job_runs import NodeJob, send
 from tools.bench.machine import cpu_s, peak_resident_bytes, resident_bytes
 from tools.bench.runs import run_case
-from tools.bench.scale_fill import PREFIXES, fill
+from tools.bench.scale_fill import PREFIXES, fill, table_bytes
 from tools.bench.targets import Dynafs
 
 NODES = ("n1", "n2", "n3")
@@ -28,7 +29,9 @@ BUCKETS = ("scale-0", "scale-1", "scale-2")
 PAGE_ROWS = 1000
 #: Requests per single page.
 PAGE_ROUNDS = 100
-POLL_S = 0.02
+JOB_S_MAX = 30.0
+#: Figures whose growth from the first size to the last is reported per million keys.
+GROWING = ("disk MiB", "peak RSS MiB", "start s", "list s", "census s", "census CPU s", "walk s", "walk CPU s")
 
 #: {measure: figure}
 Figures = dict[str, float]
@@ -45,11 +48,16 @@ def measure_scale(arguments: argparse.Namespace, work: Path) -> dict[int, Figure
     """Return the figures of every size."""
     found: dict[int, Figures] = {}
     _found(work)
+    put_bytes = 0
     for before, size in pairwise([0, *arguments.scale]):
         began_s = time.monotonic()
         fill([work / node for node in NODES], list(BUCKETS), before, size, arguments.file_bytes)
         print(f"{size} keys: filled in {time.monotonic() - began_s:.0f} s", file=sys.stderr)
         found[size] = _measured(work, size, arguments.seconds)
+        # Without the files that the PUTs at smaller sizes have left.
+        with_puts_bytes = int(found[size]["disk MiB"] * 2**20)
+        found[size]["disk MiB"] -= put_bytes / 2**20
+        put_bytes += table_bytes(work / NODES[0]) - with_puts_bytes
         print(json.dumps(found[size]), file=sys.stderr)
     return found
 
@@ -60,7 +68,7 @@ def _found(work: Path) -> None:
     cluster.start()
     try:
         for bucket in BUCKETS:
-            _send(f"{cluster.urls[0]}/v1/buckets/{bucket}", "PUT")
+            send(f"{cluster.urls[0]}/v1/buckets/{bucket}", "PUT")
     finally:
         cluster.stop()
 
@@ -72,9 +80,14 @@ def _measured(work: Path, size: int, seconds: int) -> Figures:
     try:
         figures["start s"] = time.monotonic() - began_s
         pids = list(cluster.processes().values())
+        for url in cluster.urls:
+            # A walk that is due begins a few seconds after the start.
+            NodeJob(url, "walk", pids).order("pause")
+        figures["RSS at start MiB"] = max(resident_bytes(pid) for pid in pids) / 2**20
         figures |= _listing(cluster, pids, size)
         for job in ("census", "anti-entropy", "walk"):
-            figures |= _job(cluster.urls[0], job, pids)
+            figures |= NodeJob(cluster.urls[0], job, pids).run_once(size, JOB_S_MAX)
+        figures["disk MiB"] = table_bytes(work / NODES[0]) / 2**20
         put = run_case(cluster, "put_4k", seconds, f"scale-{size}", work)
         figures |= {"PUT/s": put.rate, "PUT CPU ms": put.cpu_ms, "PUT p50 ms": put.p50_ms, "PUT p99 ms": put.p99_ms}
         figures["PUT failed"] = put.failed
@@ -95,7 +108,7 @@ def _listing(cluster: Dynafs, pids: list[int], size: int) -> Figures:
     took_s, spent_s = time.monotonic() - began_s, cpu_s(pids) - before_s
     if (keys := sum(rows for rows, _ in walks)) != size:
         sys.exit(f"{size} keys were written, {keys} are listed")
-    figures = {"list keys/s": size / took_s, "list CPU us/key": 1e6 * spent_s / size}
+    figures = {"list s": took_s, "list keys/s": size / took_s, "list CPU us/key": 1e6 * spent_s / size}
     cursors = walks[0][1]
     for name, cursor in (("begin", cursors[0]), ("middle", cursors[len(cursors) // 2]), ("end", cursors[-1])):
         figures |= _page_ms(cluster.urls[0], f"page {name}", {"cursor": cursor} if cursor else {})
@@ -115,7 +128,7 @@ def _walk(url: str, bucket: str) -> tuple[int, list[str | None]]:
 
 def _page(url: str, bucket: str, query: dict[str, str]) -> _Page:
     asked = urllib.parse.urlencode({"limit": PAGE_ROWS, **query})
-    body = _send(f"{url}/v1/files/{bucket}?{asked}")
+    body = send(f"{url}/v1/files/{bucket}?{asked}")
     cursor = json.loads(b"{" + body[body.rindex(b'"cursor"') :])["cursor"]
     return _Page(body.count(b'"path":'), cursor)
 
@@ -130,30 +143,6 @@ def _page_ms(url: str, name: str, query: dict[str, str]) -> Figures:
     return {f"{name} p50 ms": statistics.median(took_ms), f"{name} p99 ms": p99_ms}
 
 
-def _job(url: str, name: str, pids: list[int]) -> Figures:
-    """Run a job once on one node."""
-    ended = _ended(url, name)
-    before_s, began_s = cpu_s(pids), time.monotonic()
-    _send(f"{url}/v1/jobs/{name}/start", "POST")
-    while _ended(url, name) == ended:
-        time.sleep(POLL_S)
-    return {f"{name} s": time.monotonic() - began_s, f"{name} CPU s": cpu_s(pids) - before_s}
-
-
-def _ended(url: str, name: str) -> int:
-    """Return the number of finished runs of a job; exit if one failed."""
-    jobs = json.loads(_send(f"{url}/v1/jobs"))["jobs"]
-    status = next(one for one in jobs if one["name"] == name)
-    if status["failures"] or status["last_error"]:
-        sys.exit(f"{name} failed: {status['last_error']}")
-    return status["runs"]
-
-
-def _send(url: str, method: str = "GET") -> bytes:
-    with urllib.request.urlopen(urllib.request.Request(url, method=method), timeout=120) as answer:
-        return answer.read()
-
-
 def scale_table(found: dict[int, Figures]) -> str:
     """Return a Markdown table with a row per measure, a column per size, and the ratio to the size before."""
     sizes = list(found)
@@ -165,4 +154,8 @@ def scale_table(found: dict[int, Figures]) -> str:
             now, then = found[size][measure], found[before][measure]
             cells += [f"{now:.2f}", f"{now / then:.2f}" if then else ""]
         lines.append(f"| {measure} | {' | '.join(cells)} |")
+    if len(sizes) > 1:
+        first, last, millions = found[sizes[0]], found[sizes[-1]], (sizes[-1] - sizes[0]) / 1e6
+        lines += ["", "| measure | per million keys |", "| --- | --- |"]
+        lines += [f"| {measure} | {(last[measure] - first[measure]) / millions:.2f} |" for measure in GROWING]
     return "\n".join(lines)
