@@ -15,8 +15,9 @@ Tested in the simulator against the contents of its disks, and with real nodes.
 """
 
 import asyncio
-from collections import deque
+from bisect import bisect_right
 from collections.abc import AsyncIterator
+from operator import itemgetter
 
 from dynafs.contents.files import FileReader
 from dynafs.errors import DynafsError, failure_code
@@ -24,16 +25,16 @@ from dynafs.files.version import Record
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.membership.cluster import Cluster
 from dynafs.operations.census_report import CensusReport, add
-from dynafs.operations.copy_count import CopyCount
+from dynafs.operations.copy_count import CopyCount, Held
 from dynafs.ports import Clock
 from dynafs.wire.messages import ScanRecords
 from dynafs.wire.messages.bulk import reply_rows
 from dynafs.wire.records import decode_record
 
 #: Records per request.
-PAGE_RECORDS = 256
+PAGE_RECORDS = 512
 #: Records counted before the event loop serves other tasks.
-TURN_RECORDS = 16
+TURN_RECORDS = 64
 
 
 class Census:
@@ -55,11 +56,12 @@ class Census:
         is_deep, self._is_next_deep = self._is_next_deep, False
         report = CensusReport(n, is_deep=is_deep, started_unix_ms=self._clock.wall_ms())
         count = CopyCount(self._cluster, self._files, report)
-        async for key, records in self._all_records(report):
-            await job.step()
-            await count.count_file(key, records)
-            job.status.items += 1
-            if not job.status.items % TURN_RECORDS:
+        async for files in self._all_records(report):
+            for start in range(0, len(files), TURN_RECORDS):
+                turn = files[start : start + TURN_RECORDS]
+                await job.step()
+                await count.count_files(turn)
+                job.status.items += len(turn)
                 await asyncio.sleep(0)
         await count.settle()
         for partition, owners in enumerate(self._cluster.ring.owners):
@@ -68,21 +70,22 @@ class Census:
         report.finished_unix_ms = self._clock.wall_ms()
         self.report = report
 
-    async def _all_records(self, report: CensusReport) -> AsyncIterator[tuple[bytes, dict[str, Record]]]:
-        """Yield every key with {node: its record}, in key order."""
+    async def _all_records(self, report: CensusReport) -> AsyncIterator[list[Held]]:
+        """Yield pages of keys with {node: its record}, in key order. Equal records are the same object."""
         scans = {node: _Scan(self._cluster, node) for node in [self._cluster.me, *self._cluster.others]}
         while True:
-            if empty := [scan for scan in scans.values() if scan.is_empty]:
-                await asyncio.gather(*(scan.fill() for scan in empty))
-                report.silent = {node: scan.problem for node, scan in scans.items() if scan.problem}
-            key = min((scan.rows[0][0] for scan in scans.values() if scan.rows), default=None)
-            if key is None:
-                return
-            records = {}
+            await asyncio.gather(*(scan.fill() for scan in scans.values() if scan.is_empty))
+            # Every node has sent all its records up to this key.
+            last = min((scan.rows[-1][0] for scan in scans.values() if scan.rows), default=None)
+            found: dict[bytes, dict[str, Record]] = {}
+            decoded: dict[bytes, Record] = {}
             for node, scan in scans.items():
-                if scan.rows and scan.rows[0][0] == key:
-                    records[node] = scan.rows.popleft()[1]
-            yield key, records
+                for key, record in scan.take(last or b"", decoded):
+                    found.setdefault(key, {})[node] = record
+            report.silent = {node: scan.problem for node, scan in scans.items() if scan.problem}
+            if last is None:
+                return
+            yield sorted(found.items(), key=itemgetter(0))
 
 
 class _Scan:
@@ -92,7 +95,7 @@ class _Scan:
     def __init__(self, cluster: Cluster, node: str) -> None:
         self._cluster, self._node = cluster, node
         self._after: bytes | None = b""
-        self.rows: deque[tuple[bytes, Record]] = deque()
+        self.rows: list[tuple[bytes, bytes]] = []
         self.problem = ""
 
     @property
@@ -106,9 +109,20 @@ class _Scan:
             assert self._after is not None
             try:
                 answer = await self._cluster.call(self._node, ScanRecords(self._after, PAGE_RECORDS), is_bulk=True)
-                rows = reply_rows(answer.body, "key and record")
-                self.rows = deque((key, decode_record(data)) for key, data in rows)
+                self.rows = reply_rows(answer.body, "key and record")
             except DynafsError as error:
                 self.problem = failure_code(error)
                 return
             self._after = answer.message.after
+
+    def take(self, last: bytes, decoded: dict[bytes, Record]) -> list[tuple[bytes, Record]]:
+        """Remove and return the rows up to a key. decoded: {bytes: record}, shared among the nodes, whose copies are
+        nearly always equal."""
+        count = bisect_right(self.rows, last, key=itemgetter(0))
+        rows, self.rows = self.rows[:count], self.rows[count:]
+        try:
+            decoded.update((data, decode_record(data)) for _, data in rows if data not in decoded)
+        except DynafsError as error:
+            self.rows, self.problem = [], failure_code(error)
+            return []
+        return [(key, decoded[data]) for key, data in rows]

@@ -44,7 +44,8 @@ class CensusReport(msgspec.Struct):
 
     def name(self, lack: MissingCopy) -> None:
         """List an entry, if it is among those with the fewest copies."""
-        self.lacking = sorted([*self.lacking, lack], key=lambda one: one.copies)[:NAMED_MAX]
+        if len(self.lacking) < NAMED_MAX or lack.copies < self.lacking[-1].copies:
+            self.lacking = sorted([*self.lacking, lack], key=lambda one: one.copies)[:NAMED_MAX]
 
 
 def add(counts: Counts, copies: int) -> None:

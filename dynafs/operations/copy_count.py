@@ -7,7 +7,7 @@ or a later one. A chunk with missing copies is left out if its version was repla
 """
 
 import asyncio
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from dynafs.contents.files import FileReader
@@ -27,10 +27,12 @@ from dynafs.wire.records import decode_record
 #: its copies are checked once more, but without long pauses.
 PAUSES_S = (0.0, 0.1, 0.3, 0.6, 1.0, 2.0)
 PAUSES_MAX_S = 12.0
-#: Entries checked together, and records read at the same time.
+#: Entries checked together, and files that nodes are asked about at the same time.
 UNSETTLED_MAX, READS_MAX = 1000, 16
 
 GOOD = ("current", "present")
+#: A key, and {node: its record}.
+Held = tuple[bytes, Mapping[str, Record]]
 
 
 @dataclass(slots=True)
@@ -66,20 +68,43 @@ class CopyCount:
         self._paused_s = 0.0
         self.imperfect: dict[int, set[str]] = {}
 
-    async def count_file(self, key: bytes, records: Mapping[str, Record]) -> None:
-        """Count the copies of a record and of its chunks. records: {node: its record}."""
+    async def count_files(self, files: Sequence[Held]) -> None:
+        """Count the copies of records and of their chunks."""
+        together: list[_Unsettled] = []
+        for key, records in files:
+            for manifest in self._count_record(key, records):
+                assert manifest.version is not None
+                assert manifest.version.manifest is not None
+                if self._report.is_deep or manifest.version.manifest.paged:
+                    # Several of these at once could take a node longer than a request may.
+                    await self._count_manifests([manifest])
+                else:
+                    together.append(manifest)
+        for start in range(0, len(together), READS_MAX):
+            await self._count_manifests(together[start : start + READS_MAX])
+        await self._settle_if_many()
+
+    def _count_record(self, key: bytes, records: Mapping[str, Record]) -> list[_Unsettled]:
+        """Count the copies of a record, and return the manifests of its versions."""
         merged = _merged(records.values())
         if not merged.versions:
-            return
+            return []
         place, silent = file_hash(key), self._report.silent
-        states = {
-            node: silent[node] if node in silent else _state(records.get(node), merged)
-            for node in self._cluster.owners(place)
-        }
-        self._count_or_keep(_Unsettled(key, "record", place, states, merged))
-        # A bucket's policy has no chunks.
-        for version in merged.files if not key.startswith(b"\0") else ():
-            await self._count_chunks(_Unsettled(key, "manifest", place, {}, merged, version))
+        owners = self._cluster.owners(place)
+        if not silent and all(records.get(node) is merged for node in owners):
+            self._add_record(key, merged, len(owners))
+        else:
+            states = {node: silent[node] if node in silent else _state(records.get(node), merged) for node in owners}
+            self._count_or_keep(_Unsettled(key, "record", place, states, merged))
+        if key.startswith(b"\0"):  # A bucket's policy has no chunks.
+            return []
+        return [_Unsettled(key, "manifest", place, {}, merged, one) for one in merged.files if one.manifest is not None]
+
+    async def _count_manifests(self, manifests: Sequence[_Unsettled]) -> None:
+        await asyncio.gather(*map(self._count_chunks, manifests))
+        await self._settle_if_many()
+
+    async def _settle_if_many(self) -> None:
         if len(self._unsettled) >= UNSETTLED_MAX:
             await self.settle()
 
@@ -119,11 +144,15 @@ class CopyCount:
             self._report.name(MissingCopy(shown(entry.key), entry.what, copies, lacking))
         if entry.version is not None:
             add(self._report.chunks, copies)
-        elif all(one.is_marker for one in entry.seen.files):
+        else:
+            self._add_record(entry.key, entry.seen, copies)
+
+    def _add_record(self, key: bytes, record: Record, copies: int) -> None:
+        if all(one.is_marker for one in record.files):
             self._report.deleted += 1
-        elif not entry.key.startswith(b"\0"):
+        elif not key.startswith(b"\0"):
             add(self._report.files, copies)
-            self._report.noncurrent += file_key(entry.key) != entry.key
+            self._report.noncurrent += file_key(key) != key
 
     async def _count_chunks(self, manifest: _Unsettled) -> None:
         """Count those chunks of a version that are not counted yet."""
@@ -135,8 +164,10 @@ class CopyCount:
                 if number <= manifest.counted:
                     continue
                 states: dict[bytes, dict[str, str]] = {chunk_id: {} for chunk_id in ids}
-                for node, some in by_owner(self._cluster, ids):
-                    for chunk_id, state in zip(some, await self._states(node, some, version), strict=True):
+                asked = list(by_owner(self._cluster, ids))
+                answers = await asyncio.gather(*(self._states(node, some, version) for node, some in asked))
+                for (node, some), answer in zip(asked, answers, strict=True):
+                    for chunk_id, state in zip(some, answer, strict=True):
                         states[chunk_id][node] = state
                 manifest.counted = number
                 for chunk_id, found in states.items():
@@ -212,7 +243,8 @@ def _update_states(entry: _Unsettled, records: Mapping[str, Record]) -> None:
 def _merged(records: Iterable[Record]) -> Record:
     merged = EMPTY
     for record in records:
-        merged = merged.merge(record)
+        if record is not merged:
+            merged = record if merged is EMPTY else merged.merge(record)
     return merged.resolved()
 
 

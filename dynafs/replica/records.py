@@ -22,7 +22,7 @@ from dynafs.replica.fence import Fence
 from dynafs.replica.hints import HintBook
 from dynafs.replica.promises import PromiseBook
 from dynafs.replica.stamps import StampSource
-from dynafs.storage.index.stored import stored_record
+from dynafs.storage.index.stored import decode_stored, stored_record
 from dynafs.wire.messages import (
     CompareRecords,
     ConfirmRecords,
@@ -36,7 +36,7 @@ from dynafs.wire.messages import (
     StoreWrites,
 )
 from dynafs.wire.messages.bulk import ROWS_MAX, checked_rows
-from dynafs.wire.records import decode_record, encode_context, encode_record, record_digest
+from dynafs.wire.records import decode_record, encode_context, encode_record, record_digest, without_inline
 
 #: The context of a smaller record always fits into the message head, which is cheaper than a separate body.
 CONTEXT_IN_HEAD_SIZE_BYTES_MAX = 32 << 10
@@ -237,7 +237,7 @@ class RecordService:
 
     async def _scan(self, request: ScanRecords) -> Answer[ScannedRecords]:
         page = await self._store.scan_records(request.after, min(request.limit, ROWS_MAX))
-        rows = [(key, _without_inline(stored_record(data))) for key, data in page.rows]
+        rows = [(key, decode_stored("record", without_inline, data)) for key, data in page.rows]
         return Answer(ScannedRecords(page.after), msgspec.msgpack.encode(rows))
 
 
@@ -265,11 +265,6 @@ def _refusal(incoming: Record, held: Record) -> NewerStored | None:
 async def _fail_after(stored: "asyncio.Future[None]", error: DynafsError) -> None:
     await stored
     raise error
-
-
-def _without_inline(record: Record) -> bytes:
-    slim = [msgspec.structs.replace(version, inline=None) for version in record.versions]
-    return encode_record(Record(record.context, tuple(slim)))
 
 
 def _done() -> "asyncio.Future[None]":

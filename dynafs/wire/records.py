@@ -61,7 +61,7 @@ _version_decoder = msgspec.msgpack.Decoder(Version)
 _change_decoder: msgspec.msgpack.Decoder[Add | Change] = msgspec.msgpack.Decoder(Add | Change)
 #: Positions of the fields that listing rows leave out, their replacement, and the kind of versions with a file.
 _CONTENTS = tuple(Version.__struct_fields__.index(name) for name in ("inline", "manifest"))
-_MANIFEST = Version.__struct_fields__.index("manifest")
+_INLINE, _MANIFEST = _CONTENTS
 _KIND, _FILE = Version.__struct_fields__.index("kind"), _encoder.encode(VersionKind.FILE)
 _NIL = msgspec.Raw(_encoder.encode(None))
 
@@ -123,6 +123,16 @@ def listing_row(data: bytes) -> bytes:
         for field in _CONTENTS:
             if field < len(version):
                 version[field] = _NIL
+    return wrap(RECORD_FORMAT, _encoder.encode((context, versions)))
+
+
+def without_inline(data: bytes) -> bytes:
+    """Return the record without inline bytes. The other fields are copied without decoding. Raises
+    RemoteProtocolError."""
+    context, versions = _decode(_raw_decoder, data)
+    for version in versions:
+        if len(version) > _INLINE:
+            version[_INLINE] = _NIL
     return wrap(RECORD_FORMAT, _encoder.encode((context, versions)))
 
 

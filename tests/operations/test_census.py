@@ -6,6 +6,7 @@ import random
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
+import pytest
 from aiohttp import ClientSession
 
 from dynafs.cli.operating.census import take_census
@@ -110,3 +111,28 @@ async def test_census_under_way_is_not_taken_for_the_one_asked_for(cluster, sess
         _, deep, _ = await asyncio.gather(*reports)
     assert deep.is_deep
     assert all(report.result().is_whole for report in reports)
+
+
+async def test_census_counts_alike_whatever_the_pages_of_the_nodes(
+    cluster, session: ClientSession, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The pages of a node that lacks some records end at other keys than those of the rest."""
+    monkeypatch.setattr("dynafs.operations.census.PAGE_RECORDS", 3)
+    monkeypatch.setattr("dynafs.operations.copy_count.PAUSES_S", [0.0])
+    monkeypatch.setattr("dynafs.operations.copy_count.READS_MAX", 2)
+
+    async def put(numbers: range) -> None:
+        for number in numbers:
+            contents = os.urandom(LARGE_SIZE_BYTES if number % 2 else 10)
+            async with session.put(cluster.file_url(f"still/{number:02}"), data=contents) as response:
+                assert response.status == 201
+
+    await put(range(0, 24, 3))
+    await cluster.stop("n3")
+    await put(range(1, 24, 3))
+    await put(range(1))
+    await cluster.start("n3")
+    report = await census(session, cluster.url())
+    assert (report["files"], report["chunks"]) == ({"3": 7, "2": 9}, {"3": 4, "2": 4})
+    records = {one["path"]: one["nodes"]["n3"] for one in report["lacking"] if one["what"] == "record"}
+    assert records == {"still/00": "stale"} | {f"still/{number:02}": "missing" for number in range(1, 24, 3)}

@@ -32,6 +32,7 @@ from dynafs.wire.records import (
     encode_version,
     listing_row,
     record_digest,
+    without_inline,
 )
 from dynafs.wire.segments import chunk_id_of, decode_entry_header, encode_entry_header, is_intact
 
@@ -115,6 +116,12 @@ def test_listing_row_is_the_record_without_contents(record: Record) -> None:
 def test_listing_row_of_what_is_no_record_shows_the_damage(data: bytes) -> None:
     """Bytes that are not a record are returned unchanged."""
     assert listing_row(data) == data
+
+
+@given(RECORDS.filter(lambda record: record.context))
+def test_scanned_record_lacks_only_inline_bytes(record: Record) -> None:
+    slim = tuple(msgspec.structs.replace(version, inline=None) for version in record.versions)
+    assert without_inline(encode_record(record)) == encode_record(Record(record.context, slim))
 
 
 def test_files_of_one_part_have_the_same_bytes_as_before_parts() -> None:
