@@ -91,7 +91,7 @@ class DiskGate:
             case messages.StoreRecord() if peer != self._me:
                 # The coordinator has loaded the record, and relies on its own node taking the write at once.
                 return self._store.load_record(request.key)
-            case messages.StatChunks():
+            case messages.StatChunks() | messages.ConfirmReferences():
                 return self._store.load_chunks(checked_ids(request.chunk_ids), request.upload_id)
         return None
 

@@ -5,8 +5,9 @@ write, as soon as a probe shows that the disk has room for that; until then, rea
 contents of its log when it opens, so everything visible afterwards is durable.
 
 rocksdict holds the interpreter lock in most calls, so one that waits for the disk stops every thread of the node. Rows
-are therefore read from memory only, or by a multi-get, which releases the lock; and a write that RocksDB would stall
-waits in Python. Iterators have no such form: each step holds the lock while it reads its blocks.
+are therefore read from memory only (RocksDB's cache, or the page cache while that serves every read), or by a
+multi-get, which releases the lock; and a write that RocksDB would stall waits in Python. Iterators have no such form:
+each step holds the lock while it reads its blocks.
 """
 
 import os
@@ -14,6 +15,7 @@ import threading
 import time
 from collections.abc import Generator, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, cast
 
@@ -26,6 +28,7 @@ from dynafs.storage.ballast import Ballast
 from dynafs.storage.directory import BALLAST_FILE
 from dynafs.storage.disk import FAMILIES, Batch, Index, NotCached, ScanTooLong
 from dynafs.storage.index.index_files import CURRENT_FILE, current_manifest, data_files
+from dynafs.storage.index.page_cache_watch import PageCacheWatch
 from dynafs.storage.index.rocks_options import index_options
 from dynafs.storage.os_errors import translate
 
@@ -66,6 +69,7 @@ class RocksIndex(Index):
         self._reopener: threading.Thread | None = None
         self._brief = ReadOptions()
         self._brief.set_max_skippable_internal_keys(BRIEF_MARKS_MAX)
+        self._page_cache = PageCacheWatch()
         self._at_once = WriteOptions()
         self._at_once.no_slowdown = True
         try:
@@ -117,7 +121,8 @@ class RocksIndex(Index):
         try:
             return self.get_cached(family, key)
         except NotCached:
-            return self._read(family, [key])[0]
+            value: bytes | None = self._read(family, [key], 1)[0]
+            return value
 
     def get_cached(self, family: str, key: bytes) -> bytes | None:
         """See `Index.get_cached`."""
@@ -128,23 +133,26 @@ class RocksIndex(Index):
             raise _closed() from None
         if may_exist and not value:
             # If a table's block index is not cached, RocksDB reports an empty value.
-            raise NotCached
+            if not self._page_cache.is_serving:
+                raise NotCached
+            value = self._read(family, key, 1)
         return value
 
     def load(self, family: str, keys: Sequence[bytes]) -> None:
         """See `Index.load`."""
         cold = [key for key in keys if not self.is_cached(family, key)]
         for start in range(0, len(cold), LOADED_ROWS_MAX):
-            self._read(family, cold[start : start + LOADED_ROWS_MAX])
+            some = cold[start : start + LOADED_ROWS_MAX]
+            self._read(family, some, len(some))
 
-    def _read(self, family: str, keys: list[bytes]) -> list[bytes | None]:
+    def _read(self, family: str, keys: bytes | list[bytes], rows: int) -> Any:
+        """Return the value of one key, holding the interpreter lock, or the values of a list, releasing it."""
         try:
-            values: list[bytes | None] = self._tables[family].get(keys)
+            return self._page_cache.observe(partial(self._tables[family].get, keys), rows)
         except KeyError:
             raise _closed() from None
         except Exception as error:
             raise self._failure(error, "read the index") from error
-        return values
 
     def scan(self, family: str, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
         """Yield (key, value) from `start` on, in key order. Send a key into the generator to skip to it. Raises

@@ -1,0 +1,46 @@
+"""Tells whether the page cache is serving all reads of the index.
+
+RocksDB's own cache is small, but most indexes fit into the page cache. A read from there costs a fraction of handing it
+to a thread. RocksDB cannot try a read without waiting, so the recent past has to tell.
+"""
+
+import resource
+import time
+from collections.abc import Callable
+from typing import TypeVar
+
+T = TypeVar("T")
+
+#: Rows in a row that must have come from the page cache.
+STREAK_ROWS = 512
+#: A streak ends after this time without a read, because pages may have been evicted since.
+IDLE_S_MAX = 1.0
+#: It also ends with a read this slow: not every file system reports its use of the device.
+SLOW_S = 0.05
+#: Linux only.
+_THREAD: int | None = getattr(resource, "RUSAGE_THREAD", None)
+
+
+class PageCacheWatch:
+    """Observes the reads that miss RocksDB's cache, in any thread."""
+
+    def __init__(self) -> None:
+        self._streak_rows, self._read_s = 0, 0.0
+
+    @property
+    def is_serving(self) -> bool:
+        """Whether the next read is very unlikely to need the device."""
+        return self._streak_rows >= STREAK_ROWS and time.monotonic() - self._read_s < IDLE_S_MAX
+
+    def observe(self, read: Callable[[], T], rows: int) -> T:
+        """Call a function that reads this many rows, and return its result."""
+        if _THREAD is None:
+            return read()
+        began_s, blocks, is_hit = time.monotonic(), resource.getrusage(_THREAD).ru_inblock, False
+        try:
+            result = read()
+            is_hit = resource.getrusage(_THREAD).ru_inblock == blocks and time.monotonic() - began_s < SLOW_S
+            return result
+        finally:
+            is_unbroken = is_hit and began_s - self._read_s < IDLE_S_MAX
+            self._streak_rows, self._read_s = self._streak_rows + rows if is_unbroken else 0, time.monotonic()
