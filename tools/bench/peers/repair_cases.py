@@ -4,7 +4,6 @@ dynafs is filled through its native API. That is the faster one, so the write ra
 """
 
 import asyncio
-import secrets
 import statistics
 import time
 from collections.abc import Sequence
@@ -23,10 +22,11 @@ from tools.bench.s3_targets import BUCKET
 
 LARGE, MEDIUM, SMALL = Load("PUT", MIB, 2), Load("PUT", 128 * KIB, 6), Load("PUT", KIB, 16)
 REPAIR_CASES = ("refill_1m", "refill_delayed", "refill_128k", "census", "refill_1k", "heal_1m", "refill_load")
-#: The clients of refill_load, at each of the two other nodes.
-CLIENT_GETS, CLIENT_PUTS, CLIENT_FILES = Load("GET", 4 * KIB, 2), Load("PUT", 4 * KIB, 2), 500
+#: The clients of refill_load, at each of the two other nodes. They overwrite a few files: new ones would add as many
+#: records to the refill as the machine can write, and its size would differ from run to run.
+CLIENT_GETS, CLIENT_PUTS, CLIENT_FILES = Load("GET", 4 * KIB, 2), Load("PUT", 4 * KIB, 2), 100
 #: Latency is measured in windows, of which the median counts.
-WINDOW_S, USUAL_WINDOWS, PUTS_PER_WINDOW = 2, 3, 8000
+WINDOW_S, USUAL_WINDOWS = 2, 3
 SETTLE_S_MAX = 5
 #: Files of a peer that are smaller than this hold metadata.
 SHARD_BYTES_MIN = 256 * KIB
@@ -158,7 +158,7 @@ async def _window(store: DynafsStore) -> tuple[Served, Served]:
     """Send GETs and PUTs at the same time, as fast as they are answered."""
     nodes = [node for node in store.cluster.names if node != WIPED]
     gets = [_urls(store, node, "read", range(CLIENT_FILES)) for node in nodes]
-    puts = [_urls(store, node, secrets.token_hex(4), range(PUTS_PER_WINDOW)) for node in nodes]
+    puts = [_urls(store, node, f"written-{node}", range(CLIENT_FILES)) for node in nodes]
     return await asyncio.gather(run_for(WINDOW_S, CLIENT_GETS, gets), run_for(WINDOW_S, CLIENT_PUTS, puts))
 
 
