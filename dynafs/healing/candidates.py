@@ -3,6 +3,7 @@
 from array import array
 from bisect import bisect_left, bisect_right
 
+from dynafs.files.manifest import CHUNK_ID_SIZE_BYTES
 from dynafs.ports import Reference
 
 _PREFIX_SIZE_BYTES = 8
@@ -16,6 +17,8 @@ class Candidates:
 
     def __init__(self) -> None:
         self._chunks, self._uploads, self._is_used = array("Q"), array("Q"), bytearray()
+        #: the first two bytes of the chunk ids
+        self._heads: set[tuple[int, int]] = set()
 
     def __len__(self) -> int:
         """Return the number of references."""
@@ -28,6 +31,12 @@ class Candidates:
         self._chunks.append(chunk)
         self._uploads.append(_prefix(reference.upload_id))
         self._is_used.append(False)
+        self._heads.add((reference.chunk_id[0], reference.chunk_id[1]))
+
+    def may_be_among(self, ids: bytes) -> bool:
+        """Return False if these concatenated ids certainly include no candidate. With few candidates, this rules out
+        nearly every manifest without a loop in Python."""
+        return not self._heads.isdisjoint(zip(ids[::CHUNK_ID_SIZE_BYTES], ids[1::CHUNK_ID_SIZE_BYTES], strict=False))
 
     def note_use(self, chunk_id: bytes) -> bool:
         """Note that a version lists a chunk; return whether that is a candidate."""

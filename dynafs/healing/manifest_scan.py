@@ -59,7 +59,9 @@ class ManifestScan:
         """Note the candidates that a version on any member lists. Raises DynafsError if the scan is incomplete."""
         missing, count = list[Reference](), 0
         async for row, ids in self._all_chunk_ids():
-            for chunk_id in ids:
+            if not (self._is_first or candidates.may_be_among(ids)):
+                continue
+            for chunk_id in split_ids(ids):
                 is_of_interest = candidates.note_use(chunk_id) or (
                     self._is_first and self._cluster.me in self._cluster.owners(chunk_id)
                 )
@@ -103,24 +105,24 @@ class ManifestScan:
     async def _ask(self, node: str, request: ScanManifests) -> Answer[ScannedManifests]:
         return await _retried(partial(self._cluster.call, node, request, is_bulk=True))
 
-    async def _all_chunk_ids(self) -> AsyncIterator[tuple[ManifestRow, tuple[bytes, ...]]]:
-        """Yield each version with the ids in its manifest, and again with those in each of its pages."""
+    async def _all_chunk_ids(self) -> AsyncIterator[tuple[ManifestRow, bytes]]:
+        """Yield each version with the concatenated ids in its manifest, and again with those in each of its pages."""
         async for rows in self._all_manifests():
             for row in rows:
-                yield row, (listed := row.manifest.listed())
-                for page_id in listed if row.manifest.paged else ():
+                yield row, row.manifest.ids
+                for page_id in row.manifest.listed() if row.manifest.paged else ():
                     yield row, await self._read_page(page_id)
 
-    async def _read_page(self, page_id: bytes) -> tuple[bytes, ...]:
+    async def _read_page(self, page_id: bytes) -> bytes:
         """Return the ids in a manifest page. A page of which no copy is left has none: one lost file must not stop
         collection for ever. Raises ChunkUnavailable if a node that may have it does not answer."""
         await self._job.step()
         try:
-            return split_ids(bytes(await _retried(partial(self._chunks.read_without_repair, page_id))))
+            return bytes(await _retried(partial(self._chunks.read_without_repair, page_id)))
         except ChunkUnavailable as error:
             holders = self._cluster.possible_holders(page_id)
             if all(error.failures.get(node) in HedgedChunkRead.LACKING for node in holders):
-                return ()
+                return b""
             raise
 
 
