@@ -30,7 +30,7 @@ from collections.abc import AsyncIterator, Awaitable, Iterable, Sequence
 
 from dynafs.config import HealingSettings
 from dynafs.coordinator.chunks import ReplicatedChunks
-from dynafs.errors import DynafsError
+from dynafs.errors import DynafsError, PeerUnreachable
 from dynafs.healing.candidates import Candidates
 from dynafs.healing.handoff import Handoff
 from dynafs.healing.manifest_scan import ManifestScan
@@ -149,7 +149,7 @@ class GarbageCollector:
         """Check references that are due: confirm those in use, return those found unused twice."""
         # Nothing could follow from a check during the grace.
         due = {one: at_s for one, at_s in due.items() if at_s is None or (may_expire and self._is_past_grace(at_s))}
-        if not due:
+        if not (due := self._answerable(due)):
             return []
         known = await self._uploads.find(((one.key, one.upload_id) for one in due), self._cluster.possible_holders)
         now_s, expired, in_use = self._clock.monotonic_s(), list[Reference](), list[Reference]()
@@ -169,6 +169,16 @@ class GarbageCollector:
             await self._gather([self._store.update_queue(entries)])
         await self._gather(self._keep(one, known) for one in in_use)
         return expired
+
+    def _answerable(self, due: dict[Reference, float | None]) -> dict[Reference, float | None]:
+        """Leave out references whose check needs a node that is down: each run would ask all others in vain."""
+        down = {node for node in self._cluster.view.nodes if not self._cluster.is_up(node)}
+        if not down:
+            return due
+        needed = {one: down.intersection(self._cluster.possible_holders(file_hash(one.key))) for one in due}
+        if awaited := set().union(*needed.values()):
+            self.job.note(PeerUnreachable(min(awaited), "collection waits for it"))
+        return {one: at_s for one, at_s in due.items() if not needed[one]}
 
     async def _remove_unused(self, candidates: Candidates, start: bytes, end: bytes, scans_took_s: float) -> bool:
         """Remove the candidates' chunks, unless a version lists them; return whether the scan was complete.

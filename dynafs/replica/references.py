@@ -26,6 +26,8 @@ from dynafs.wire.messages.references import ReleaseUploads
 
 #: Chunks per FindReferences request, and references returned for each.
 PAGE_CHUNKS, REFERENCES_MAX = 64, 16
+#: Uploads looked up before other requests get their turn.
+TURN_UPLOADS = 64
 
 
 def is_within(reference: Reference, now_ms: int, age_ms: float) -> bool:
@@ -90,7 +92,7 @@ class ReferenceService:
         await asyncio.gather(*(self._store.release_reference(*row) for row in rows))
         return Answer(Stored())
 
-    def find_uploads(self, request: FindUploads, body: bytes) -> Answer[Standing]:
+    async def find_uploads(self, request: FindUploads, body: bytes) -> Answer[Standing]:
         """Return which uploads still have a version on this node, durable or not yet. Raises
         ReplicaIncomplete."""
         self._fence.check_all_held()
@@ -100,7 +102,15 @@ class ReferenceService:
             # but also its repairs, which ask the same question.
             return Answer(Standing(list(range(len(rows)))))
         has = self._has_row if request.in_rows else self._has_version
-        return Answer(Standing([number for number, row in enumerate(rows) if has(*row)]))
+        standing: list[int] = []
+        for start in range(0, len(rows), TURN_UPLOADS):
+            # The records of a mass delete are scattered and no longer cached.
+            some = rows[start : start + TURN_UPLOADS]
+            loads = [] if request.in_rows else [self._store.load_record(key) for key, _ in some]
+            await asyncio.gather(asyncio.sleep(0), *(one for one in loads if one is not None))
+            standing += [number for number, row in enumerate(some, start) if has(*row)]
+        self._fence.check_all_held()
+        return Answer(Standing(standing))
 
     def _has_row(self, key: bytes, upload_id: bytes) -> bool:
         row_key = self._store.row_of_upload(upload_id)

@@ -257,6 +257,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     "commit-repeated": [(Committer, "serve", _commit_again)],
     "collected-on-silence": [
         (UploadLookup, "_ask", _count_silence_as_unused),
+        (GarbageCollector, "_answerable", lambda _, due: due),
         (ManifestScan, "note_uses", _trust_references),
     ],
     "last-reference-alone": [(ManifestScan, "note_uses", _trust_references)],
