@@ -3,9 +3,9 @@
 
     tools/dev bench-collect [--chunks 1000000] [--shares 0.001,0.15] [--against REV]
 
-One node is filled through its store, with files of ten tiny chunks. Its jobs then run one at a time. Collection runs
-twice a second and has a grace of 2 s. Figures include the requests that watch a job, about 2 % of a core. "Rows" are
-what a job counts as its items; "read" is what the process reads from files, so not from the index's cache.
+One node is filled through its store, with files of ten tiny, incompressible chunks. Its jobs then run one at a time.
+Collection runs twice a second and has a grace of 2 s. Figures include the requests that watch a job, twenty a second.
+"Rows" are what a job counts as its items; "read" is what the process reads from files, so not from the index's cache.
 """
 
 import argparse
@@ -17,6 +17,8 @@ import tempfile
 import time
 from collections.abc import Iterator
 from pathlib import Path
+
+from blake3 import blake3
 
 from dynafs.causality import Stamp
 from dynafs.causality.stamp import hybrid_time
@@ -49,7 +51,7 @@ Figures = dict[str, float]
 
 def _writes(store: LocalStore, number: int, since_ms: int) -> Iterator["asyncio.Future[None]"]:
     key, upload_id = FileName(BUCKET, path_of(number)).key, chunk_id_of(b"%d" % number)[:16]
-    bodies = [(b"%d.%d" % (number, part)).ljust(CHUNK_SIZE_BYTES) for part in range(FILE_CHUNKS)]
+    bodies = [blake3(b"%d.%d" % (number, part)).digest(CHUNK_SIZE_BYTES) for part in range(FILE_CHUNKS)]
     ids = [chunk_id_of(body) for body in bodies]
     for chunk_id, body in zip(ids, bodies, strict=True):
         yield store.put_chunk(chunk_id, upload_id, key, body, is_verified=True)
