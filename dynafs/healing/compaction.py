@@ -81,10 +81,16 @@ class Compactor:
             while start is not None:
                 await job.step()
                 start = await self._store.compact_records(start)
+        await self._compress_some(job, [usage for usage in promising if usage.number not in removed])
+
+    async def _compress_some(self, job: Job, promising: list[SegmentUsage]) -> None:
+        """Work through these segments for one turn, and request another run for the rest."""
         loop = asyncio.get_running_loop()
         until_s = loop.time() + COMPRESSION_TURN_S
         for usage in promising:
-            if usage.number not in removed and await _noting(job, self._compress(job, usage)) and loop.time() > until_s:
+            if self._store.reached_mark() == "reserve":
+                return
+            if await _noting(job, self._compress(job, usage)) and loop.time() > until_s:
                 job.run_soon()
                 return
 
@@ -126,14 +132,12 @@ class Compactor:
     async def _compress(self, job: Job, usage: SegmentUsage) -> bool:
         """Sample a segment, and rewrite it if that is worth it; return whether it is settled."""
         await job.step()
-        if self._store.reached_mark() == "reserve":
-            return False
         saving_bytes = usage.saving_bytes
         if usage.sampled_bytes < usage.size_bytes:
             saving_bytes = await self._store.sample_segment(usage.number, usage.size_bytes)
         if saving_bytes < SAVING_SHARE_MIN * usage.size_bytes:
             return True
-        if self._store.is_segment_shared(usage.number):
+        if await self._store.is_segment_shared(usage.number):
             # The backup keeps the old file, so the disk would hold both forms.
             return False
         await self._store.seal_segment(usage.number)

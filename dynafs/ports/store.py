@@ -254,7 +254,7 @@ class Segments(Protocol):
         """Return all live chunks of a sealed segment, None if only a scan of the index can find them."""
         ...
 
-    def is_segment_shared(self, segment: int) -> bool:
+    async def is_segment_shared(self, segment: int) -> bool:
         """Return whether a segment's file has a second name, so that removing it frees nothing."""
         ...
 

@@ -164,9 +164,9 @@ class SegmentTable:
         rows = self._index.scan("quarantine", b"")
         return {decode_quarantined(value).segment for _, value in rows}
 
-    def is_segment_shared(self, segment: int) -> bool:
+    async def is_segment_shared(self, segment: int) -> bool:
         """Return whether a segment's file has a second name, so that removing it frees nothing. Raises StoreError."""
-        return self._files.is_shared(segment)
+        return await self._disk.read(self._files.is_shared, segment)
 
     def seal_segment(self, segment: int) -> asyncio.Future[None]:
         """Stop appending to a segment."""

@@ -10,6 +10,7 @@ import msgspec
 import pytest
 
 from dynafs.errors import ChunkCorrupt
+from dynafs.healing import compaction
 from dynafs.storage import segment_table
 from dynafs.storage.posix_disk import PosixFile
 from dynafs.storage.segments import PREALLOCATED_SIZE_BYTES
@@ -155,6 +156,28 @@ async def test_quiet_node_compresses_without_leaving_small_or_preallocated_files
     finally:
         await job.close()
     await check(store, bodies)
+
+
+async def test_old_data_is_compressed_in_turns(posix_box, monkeypatch) -> None:
+    monkeypatch.setattr(compaction, "COMPRESSION_TURN_S", 0.0)
+    for _ in range(3):
+        await put(posix_box.open(), [text(MIB)])
+        await posix_box.close()
+    store = posix_box.open()
+    job = compactor_of(store).job
+    job.run_now()
+    try:
+        await until(lambda: job.status.mended == 3)
+    finally:
+        await job.close()
+    assert job.status.begun >= 3
+
+
+async def test_nothing_is_compressed_above_the_reserve_mark(posix_box, configure) -> None:
+    await put(posix_box.open(), [text(MIB)])
+    await posix_box.close()
+    configure(soft_mark=1e-9, hard_mark=1e-9, reserve_mark=1e-9)
+    assert (await run_compaction(posix_box.open())).items == 0
 
 
 async def test_segment_that_a_backup_shares_waits_until_the_backup_is_gone(posix_box, tmp_path) -> None:
