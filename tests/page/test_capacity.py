@@ -20,5 +20,6 @@ async def test_capacity_fits_on_a_phone(open_page, expect):
 async def test_node_shows_its_index_device(open_page, expect):
     page = await open_page("/ui/nodes/n2")
     await expect(page.locator("dl.facts")).to_contain_text(re.compile(r"Free on the index device[\d.]+ .iB"))
+    await expect(page.locator("dl.facts")).to_contain_text("Saved")
     await page.goto("/ui/nodes/n1")
     await expect(page.locator("dl.facts")).not_to_contain_text("index device")
