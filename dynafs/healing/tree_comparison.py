@@ -1,6 +1,5 @@
 """Tree comparison: finds the leaves that differ at another node, and reads the entries of leaves."""
 
-import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
@@ -136,7 +135,8 @@ class TreeReader:
                 on_error(node, error)
                 return {}
 
-        for node, found in zip(numbers_of, await asyncio.gather(*map(read_peer, numbers_of)), strict=True):
+        theirs = await gather_bounded(map(read_peer, numbers_of), len(numbers_of))
+        for node, found in zip(numbers_of, theirs, strict=True):
             for number, rows in found.items():
                 leaves[number].theirs[node] = rows
         return leaves

@@ -91,7 +91,10 @@ async def gather_bounded(work: Iterable[Awaitable[T]], at_once: int) -> list[T]:
         for number, one in numbered:
             results[number] = await one
 
-    workers = [asyncio.create_task(run()) for _ in range(at_once)]
+    # Workers are part of the calling task, and are listed under its name.
+    caller = asyncio.current_task()
+    name = None if caller is None else caller.get_name()
+    workers = [asyncio.create_task(run(), name=name) for _ in range(at_once)]
     try:
         await asyncio.gather(*workers)
     finally:

@@ -11,7 +11,8 @@ def leftovers(world: World, name: str) -> str:
     """Return the unfinished work of a node, empty if there is none."""
     node = world.nodes[name]
     assert node.life is not None
-    tasks = (name_of(task) for task in node.life.tasks)
+    # The workers of a job have its name, and wait with it while it is paused.
+    tasks = (name_of(task) for task in node.life.tasks if not task.get_name().startswith("job "))
     found = {
         "tasks": sorted(name for name in tasks if not name.startswith(FOR_EVER)),
         "calls": node.peers.open_count,
