@@ -59,6 +59,7 @@ class BulkRefill:
         due = self._due
         if not due:
             return
+        job.progress.begin("records", 1)
         try:
             await self._store.put_fact(DUE_FACT, b"1")
             await self._meet_peers()
@@ -93,7 +94,7 @@ class BulkRefill:
             leaves = range(partition * span, (partition + 1) * span)
             leaves_of.setdefault(nodes[partition % len(nodes)], []).extend(leaves)
         counts = await gather_bounded((self._estimate(job, *one) for one in leaves_of.items()), SOURCES_MAX)
-        job.progress.begin("records", sum(counts))
+        job.progress.begin("records", max(sum(counts), 1))
         await gather_bounded((self._copy(job, *one) for one in leaves_of.items()), SOURCES_MAX)
 
     async def _estimate(self, job: Job, node: str, leaves: list[int]) -> float:

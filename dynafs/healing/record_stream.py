@@ -1,7 +1,7 @@
 """Record streams: a node with a new disk copies a peer's records in key order, which is how both indexes store them."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
 
 import msgspec
@@ -19,8 +19,10 @@ from dynafs.storage.index.scans import PAGE_SIZE_BYTES_MAX
 from dynafs.wire.messages import PulledRecords, PullRecords
 from dynafs.wire.messages.bulk import reply_rows
 
-#: Records that a peer looks at for one request. Fewer while clients are slow: a page is merged without a break.
+#: Records that a peer looks at for one request. Fewer while clients are slow.
 PAGE_RECORDS = 2048
+#: Records merged before client requests get their turn.
+SLICE_RECORDS = 64
 
 _Writes = list["asyncio.Future[None]"]
 
@@ -81,23 +83,30 @@ class RecordStream:
         answer = await self._cluster.call(node, PullRecords(after, limit, self._disk.generation, leaves), is_bulk=True)
         if on_reply is not None:
             await on_reply(node, answer.message)
-        rows, refusal = reply_rows(answer.body, "key and record"), None
+        rows = reply_rows(answer.body, "key and record")
+        for start in range(0, len(rows), SLICE_RECORDS):
+            await self._merge_slice(node, rows[start : start + SLICE_RECORDS], writes)
+        if job is not None:
+            job.count_moved(len(answer.body))
+            job.progress.advance(len(rows))
+            job.status.mended += len(rows)
+        return answer.message.after
+
+    async def _merge_slice(self, node: str, rows: Sequence[tuple[bytes, bytes]], writes: _Writes) -> None:
+        await asyncio.sleep(0)
+        # Else a cold index would hold up the event loop once for each record.
+        loadings = [self._store.load_record(key) for key, _ in rows]
+        await asyncio.gather(*(one for one in loadings if one is not None))
+        refusal = None
         for key, data in rows:
-            if data == self._store.read_record(key):
-                continue
             try:
-                if (write := merge_pulled(self._merge, node, key, data)) is not None:
+                if data != self._store.read_record(key) and (write := merge_pulled(self._merge, node, key, data)):
                     writes.append(write)
             except DynafsError as error:
                 # The others are still tried: each one that a promise blocks starts its decision.
                 refusal = error
         if refusal is not None:
             raise refusal
-        if job is not None:
-            job.count_moved(len(answer.body))
-            job.progress.advance(len(rows))
-            job.status.mended += len(rows)
-        return answer.message.after
 
     async def serve(self, peer: str, request: PullRecords) -> Answer[PulledRecords]:
         """Return the next records of the partitions that the peer owns. Raises RequestInvalid, StoreError."""

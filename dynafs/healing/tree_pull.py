@@ -5,7 +5,6 @@ the sources share the load; if one does not deliver, the next is asked. Records 
 they are stored. A partition is complete for a source when nothing that it listed is missing here, durably.
 """
 
-import asyncio
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import NamedTuple
@@ -14,6 +13,7 @@ from dynafs.errors import ChunkMissing, DynafsError, Promised, RingChanged
 from dynafs.healing.transfer import Merge, OfferedChunk, Transfers, offered_chunks, pull_record
 from dynafs.healing.tree_comparison import Rows, TreeReader, place_of
 from dynafs.jobs.job import Job
+from dynafs.jobs.tasks import gather_bounded
 from dynafs.jobs.window import Move
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Store
@@ -48,6 +48,8 @@ class TreePull:
         self._failed = {node: set() for node in sources}
         for kind in kinds:
             asked = {node: partitions for node, partitions in sources.items() if node not in self.errors}
+            # The comparison is the start of the phase.
+            self._job.progress.begin(kind, sum(map(len, asked.values())))
             differing = await self._trees.differing_at(kind, asked, self._give_up)
             await self._trees.in_batches(kind, differing, self._pull_leaves)
         return {
@@ -74,7 +76,7 @@ class TreePull:
         while holders:
             turns = _take_turns(holders)
             take = self._take_records if kind == "records" else self._take_chunks
-            outcomes = await asyncio.gather(*(take(node, entries, part) for node, entries in turns.items()))
+            outcomes = await gather_bounded((take(node, entries, part) for node, entries in turns.items()), len(turns))
             for node, outcome in zip(turns, outcomes, strict=True):
                 for entry, is_done in outcome.items():
                     if is_done:

@@ -8,7 +8,7 @@ from dynafs.sim.environment.caps import CAPS
 from dynafs.sim.environment.network import NetworkConditions
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.ring import change, settled
-from dynafs.sim.scenarios.stage import LARGE, Stage, expect, resume_jobs, scenario, stop_jobs
+from dynafs.sim.scenarios.stage import LARGE, SMALL, Stage, expect, resume_jobs, scenario, stop_jobs
 from dynafs.wire.messages import ReadPulled
 
 OTHER_HEALERS = ("anti-entropy", "walk", "handoff", "scrub", "collection")
@@ -52,6 +52,29 @@ async def distant_node_is_refilled_in_batches(stage: Stage) -> None:
     await _begin_refill(stage)
     within_s = len(chunks) * 2 * DISTANT.delay_s / 10
     await _until(lambda: _chunks(stage, "n3") == chunks, "fewer than ten chunks arrive per round trip", within_s)
+    resume_jobs(stage)
+
+
+@scenario(WorldOptions(nodes=4, network=DISTANT))
+async def distant_hints_and_walks_share_round_trips(stage: Stage) -> None:
+    """Handoff and the walk work on many files at once."""
+    world, count, round_trip_s = stage.world, 100, 2 * DISTANT.delay_s
+    stop_jobs(stage, *OTHER_HEALERS)
+    world.kill("n4")
+    await asyncio.sleep(1.0)
+    for first in range(0, count, 10):
+        await asyncio.gather(*(stage.put("n1", f"f{one}", f"v{one}", 2 * SMALL) for one in range(first, first + 10)))
+    world.start("n4")
+    stop_jobs(stage, *OTHER_HEALERS)
+    await world.wait_connected()
+    await asyncio.sleep(5.0)
+    hints, jobs = world.nodes["n1"].platter.index.tables["hints"], world.nodes["n1"].services.jobs
+    within_s, runs = len(hints) * round_trip_s / 3, jobs["walk"].status.runs
+    expect(hints, "n1 stores no hints")
+    jobs["handoff"].run_now()
+    await _until(lambda: not hints, "hints are delivered one after the other", within_s)
+    jobs["walk"].run_now()
+    await _until(lambda: jobs["walk"].status.runs > runs, "files are confirmed one after the other", 15 * round_trip_s)
     resume_jobs(stage)
 
 
