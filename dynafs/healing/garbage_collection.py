@@ -86,7 +86,10 @@ class GarbageCollector:
     async def _collect(self, job: Job) -> None:
         dropped_before = job.status.mended
         if self._sweep.is_due():
-            await self._gather([self._sweep.run()])
+            try:
+                await self._sweep.run()
+            except DynafsError as error:
+                job.note(error)
         # A second check frees nothing without a scan, so both wait for the end of the pause.
         may_expire = job.is_requested or self._is_rested()
         candidates, start, end, scans_took_s = Candidates(), b"", b"", 0.0
