@@ -6,9 +6,10 @@ take the memory, miss their deadlines on a slow link, and keep clients waiting.
 Rule: jobs hand in batches of moves, and each move starts as soon as it fits into the window. Requests that start
 together leave in one write and share a sync at the receiver, so batches need no messages of their own and work with
 peers of every version. The window starts small, doubles with each round of quick moves, and halves with each round of
-slow ones (slow start: Jacobson 1988). While clients are slow, it shrinks with the square of the throttle's share, and
-each move is followed by a pause: short bursts delay a request less than long ones of the same average rate. One move
-always fits, so repair never starves.
+slow ones (slow start: Jacobson 1988). The payload has such a limit of its own: many quick small moves say nothing about
+the bandwidth of a link. While clients are slow, the window shrinks with the square of the throttle's share, and each
+move is followed by a pause: short bursts delay a request less than long ones of the same average rate. One move always
+fits, so repair never starves.
 """
 
 import asyncio
@@ -47,6 +48,34 @@ class Move(NamedTuple):
     progress: float = 0.0
 
 
+class _Claim(NamedTuple):
+    """What a move holds. weight_bytes: its memory, or the least that any move counts as. payload_bytes: its known
+    size."""
+
+    weight_bytes: int
+    payload_bytes: int
+
+
+class _Limit:
+    """A limit on bytes in flight that follows how quickly they are moved."""
+
+    def __init__(self) -> None:
+        self.size_bytes, self.held_bytes = WINDOW_BYTES_MIN, 0
+
+    def has_room(self, more_bytes: int, size_bytes_max: float = math.inf) -> bool:
+        """Return whether this many bytes more may be in flight."""
+        total_bytes = self.held_bytes + more_bytes
+        return not more_bytes or not self.held_bytes or total_bytes <= min(self.size_bytes, size_bytes_max)
+
+    def adapt(self, moved_bytes: int, *, is_quick: bool) -> None:
+        """Grow or shrink after a move that is still held."""
+        if not is_quick:
+            self.size_bytes = max(self.size_bytes - moved_bytes // 2, WINDOW_BYTES_MIN)
+        elif self.size_bytes < 4 * self.held_bytes:
+            # A limit that is far from being reached has not been put to the test.
+            self.size_bytes = min(self.size_bytes + moved_bytes, WINDOW_BYTES_MAX)
+
+
 class Window:
     """Runs the moves of all jobs of one node, in the order in which they come."""
 
@@ -56,10 +85,14 @@ class Window:
         self._share, self._slow_s, self._loop = share, SLOW_SHARE * timeout_s, asyncio.get_running_loop()
         #: every move counts as this much at least, which limits their number
         self._weight_bytes_min = WINDOW_BYTES_MAX // max(min(MOVES_MAX, calls_max // 4), 1)
-        self._size_bytes, self._used_s = WINDOW_BYTES_MIN, -math.inf
-        self.held_bytes = 0
-        #: (weight, resolved when it is held)
-        self._waiting: deque[tuple[int, asyncio.Future[None]]] = deque()
+        self._weights, self._payload, self._used_s = _Limit(), _Limit(), -math.inf
+        #: (claim, resolved when it is held)
+        self._waiting: deque[tuple[_Claim, asyncio.Future[None]]] = deque()
+
+    @property
+    def held_bytes(self) -> int:
+        """The weight of all moves in flight."""
+        return self._weights.held_bytes
 
     @property
     def share(self) -> float:
@@ -72,25 +105,28 @@ class Window:
         tasks: list[asyncio.Task[bool]] = []
         try:
             for move in moves:
-                weight = await self._enter(job, move.size_bytes, move.memory_bytes)
-                tasks.append(asyncio.create_task(self._move(job, move, weight)))
-                tasks[-1].add_done_callback(partial(self._leave, weight))
+                claim = await self._enter(job, move.size_bytes, move.memory_bytes)
+                tasks.append(asyncio.create_task(self._move(job, move, claim)))
+                tasks[-1].add_done_callback(partial(self._leave, claim))
             return [number for number, task in enumerate(tasks) if not await task]
         finally:
             for task in tasks:
                 task.cancel()
 
     async def call(self, job: Job | None, work: Callable[[], Awaitable[T]], memory_bytes: int = 0) -> T:
-        """Carry out a single move and return its result. job: None if no operator may pause or limit it."""
-        weight = await self._enter(job, 0, memory_bytes)
+        """Carry out a single move and return its result. job: None for work that clients wait for, which neither an
+        operator nor other moves may delay; the caller bounds it."""
+        if job is None:
+            return await work()
+        claim = await self._enter(job, 0, memory_bytes)
         try:
-            return await self._timed(job, work, weight)
+            return await self._timed(job, work, claim)
         finally:
-            self._leave(weight)
+            self._leave(claim)
 
-    async def _move(self, job: Job, move: Move, weight: int) -> bool:
+    async def _move(self, job: Job, move: Move, claim: _Claim) -> bool:
         try:
-            job.count_moved(await self._timed(job, move.work, weight), admitted_bytes=move.size_bytes)
+            job.count_moved(await self._timed(job, move.work, claim), admitted_bytes=move.size_bytes)
         except DynafsError as error:
             job.note(error)
             return False
@@ -98,50 +134,53 @@ class Window:
             job.progress.advance(move.progress)
         return True
 
-    async def _timed(self, job: Job | None, work: Callable[[], Awaitable[T]], weight: int) -> T:
+    async def _timed(self, job: Job, work: Callable[[], Awaitable[T]], claim: _Claim) -> T:
         began_s = self._loop.time()
         try:
             result = await work()
         finally:
             took_s = self._loop.time() - began_s
-            change = weight if took_s < self._slow_s else -weight // 2
-            self._size_bytes = min(max(self._size_bytes + change, WINDOW_BYTES_MIN), WINDOW_BYTES_MAX)
-        share = self._share() if job is None else job.use_share(self._share())
+            self._weights.adapt(claim.weight_bytes, is_quick=took_s < self._slow_s)
+            self._payload.adapt(claim.payload_bytes, is_quick=took_s < self._slow_s)
+        share = job.use_share(self._share())
         if share < 1:
             await asyncio.sleep(min(took_s / share - took_s, STEP_PAUSE_S_MAX))
         return result
 
-    async def _enter(self, job: Job | None, size_bytes: int, memory_bytes: int) -> int:
-        """Wait for room in the window; return how much is held."""
-        if job is not None:
-            # First, so that a paused or limited job holds nothing that others need.
-            await job.admit(size_bytes)
+    async def _enter(self, job: Job, size_bytes: int, memory_bytes: int) -> _Claim:
+        """Wait for room in the window; return what is held."""
+        # First, so that a paused or limited job holds nothing that others need.
+        await job.admit(size_bytes)
         if not self.held_bytes and self._loop.time() - self._used_s > IDLE_S:
-            self._size_bytes = WINDOW_BYTES_MIN
-        weight, entered = max(size_bytes, memory_bytes, self._weight_bytes_min), self._loop.create_future()
-        self._waiting.append((weight, entered))
+            self._weights.size_bytes = self._payload.size_bytes = WINDOW_BYTES_MIN
+        claim = _Claim(max(size_bytes, memory_bytes, self._weight_bytes_min), size_bytes)
+        entered = self._loop.create_future()
+        self._waiting.append((claim, entered))
         self._let_in()
         try:
             await entered
         except asyncio.CancelledError:
-            self._leave(0 if entered.cancelled() else weight)
+            self._leave(_Claim(0, 0) if entered.cancelled() else claim)
             raise
-        return weight
+        return claim
 
-    def _leave(self, weight: int, _task: object = None) -> None:
-        self.held_bytes -= weight
+    def _leave(self, claim: _Claim, _task: object = None) -> None:
+        self._weights.held_bytes -= claim.weight_bytes
+        self._payload.held_bytes -= claim.payload_bytes
         self._used_s = self._loop.time()
         self._let_in()
 
     def _let_in(self) -> None:
         if not self._waiting:
             return
-        room_bytes = min(self._size_bytes, max(WINDOW_BYTES_MAX * self._share() ** 2, WINDOW_BYTES_MIN))
+        weight_bytes_max = max(WINDOW_BYTES_MAX * self._share() ** 2, WINDOW_BYTES_MIN)
         while self._waiting:
-            weight, entered = self._waiting[0]
+            (weight_bytes, payload_bytes), entered = self._waiting[0]
             if not entered.cancelled():
-                if self.held_bytes and self.held_bytes + weight > room_bytes:
+                has_room = self._weights.has_room(weight_bytes, weight_bytes_max)
+                if not has_room or not self._payload.has_room(payload_bytes):
                     return
-                self.held_bytes += weight
+                self._weights.held_bytes += weight_bytes
+                self._payload.held_bytes += payload_bytes
                 entered.set_result(None)
             self._waiting.popleft()

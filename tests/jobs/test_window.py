@@ -114,3 +114,28 @@ def test_cancelled_batches_leave_the_window_empty() -> None:
         assert link.window.held_bytes == 0
 
     run_virtually(main())
+
+
+def test_quick_small_moves_do_not_open_the_window_for_large_ones() -> None:
+    """Every pull copies records before chunks."""
+
+    async def main() -> None:
+        link = Link(bytes_per_s=2 * MIB)
+        assert await link.send(2000, 100) == []
+        assert await link.send(100, MIB // 2) == []
+
+    run_virtually(main())
+
+
+def test_work_without_a_job_waits_for_no_other_move() -> None:
+    """A node answers no reads until such work is done, page after page."""
+
+    async def main() -> None:
+        link = Link(share=1 / 16)
+        batches = [asyncio.create_task(link.send(100, MIB)) for _ in range(16)]
+        for _ in range(10):
+            await link.window.call(None, lambda: asyncio.sleep(0.02), 8 * MIB)
+        assert link.loop.time() == pytest.approx(10 * 0.02, rel=0.01)
+        await asyncio.gather(*batches)
+
+    run_virtually(main())
