@@ -24,7 +24,7 @@ from collections.abc import Awaitable
 
 from dynafs.errors import DynafsError
 from dynafs.files.name import SYSTEM_PATH_SIZE_BYTES_MAX
-from dynafs.healing.segment_usage import segment_usage
+from dynafs.healing.segment_usage import count_chunks, segment_usage
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
@@ -140,12 +140,14 @@ class Compactor:
         if await self._store.is_segment_shared(usage.number):
             # The backup keeps the old file, so the disk would hold both forms.
             return False
-        await self._store.seal_segment(usage.number)
         return await self._rewrite(job, usage, (await self._live_chunks(job, usage.number)).chunks)
 
     async def _live_chunks(self, job: Job, segment: int) -> LiveChunks:
-        """Return the live chunks of a sealed segment: by its headers, or by the whole index if those are damaged."""
+        """Seal a segment and return its live chunks: by its headers, or by the whole index if those are damaged."""
         await job.step()
+        # Like any write, this reopens an index that has failed. Later, that would void the list.
+        await self._store.seal_segment(segment)
+        await count_chunks(self._store, job)
         if (live := await self._store.live_chunks(segment)) is not None:
             return live
         chunks, after = list[StoredChunk](), b""

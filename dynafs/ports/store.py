@@ -271,11 +271,13 @@ class Segments(Protocol):
         ...
 
     def truncate_segment(self, segment: int, end: int) -> Future[None]:
-        """Free a sealed segment from an offset on, after the chunks there have been moved."""
+        """Free a sealed segment from an offset on, after the chunks there have been moved. Fails like
+        `remove_segment`."""
         ...
 
     def remove_segment(self, segment: int) -> Future[None]:
-        """Remove a sealed segment after all its chunks have been moved."""
+        """Remove a sealed segment after all its chunks have been moved. Fails with StoreFailed if the index was
+        reopened since the last call of `live_chunks`."""
         ...
 
 

@@ -112,17 +112,22 @@ class DropReference(ChunkWrite):
 
 
 @dataclass(slots=True)
-class RemoveSegment(ChunkWrite):
-    """Remove a segment without live data."""
+class FreeSegment(ChunkWrite):
+    """Free bytes of a segment that were found unused in one opening of the index. Fails in a later one."""
 
     number: int
+    opening: int
 
 
 @dataclass(slots=True)
-class TruncateSegment(ChunkWrite):
+class RemoveSegment(FreeSegment):
+    """Remove a segment without live data."""
+
+
+@dataclass(slots=True)
+class TruncateSegment(FreeSegment):
     """Free the end of a segment, which has no live data after `end`."""
 
-    number: int
     end: int
 
 
@@ -180,7 +185,7 @@ class ChunkBatch:
         self.samples: dict[int, Sample | None] = {}
         self.must_sync = False
         self.trees = TreeWrites(index, sums.take())
-        self.removed: list[int] = []
+        self.removed: list[RemoveSegment] = []
         self.truncated: list[TruncateSegment] = []
         self.sealed: list[int] = []
         self._gone: set[bytes] = set()
@@ -222,7 +227,7 @@ class ChunkBatch:
             case RemoveSegment():
                 self.writes.delete("node", indexed_key(write.number))
                 self.note_sample(write.number, None)
-                self.removed.append(write.number)
+                self.removed.append(write)
             case TruncateSegment():
                 self.truncated.append(write)
             case SealSegment():

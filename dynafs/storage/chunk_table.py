@@ -1,11 +1,11 @@
 """The chunks of one node, stored in segments, and the references to them."""
 
 import asyncio
-from collections.abc import Callable, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from itertools import islice
 
-from dynafs.errors import ChunkCorrupt, ChunkMissing, DynafsError, StoreError, StoreFull
+from dynafs.errors import ChunkCorrupt, ChunkMissing, DynafsError, StoreError, StoreFailed, StoreFull
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.ports import Body, Hint, QueueEntry, Reference, StoredChunk
@@ -16,12 +16,14 @@ from dynafs.storage.chunk_batch import (
     Confirm,
     DropReference,
     EditQueue,
+    FreeSegment,
     Move,
     MoveChunks,
     PutChunk,
     Quarantine,
     Recount,
     Release,
+    RemoveSegment,
     TruncateSegment,
 )
 from dynafs.storage.chunk_checksums import ChunkChecksums
@@ -168,14 +170,27 @@ class ChunkTable:
         self._sums.put_back(batch.trees.applied())
         self._progress.check_in_place()
         self._progress.has_changed = True
+        # Free these bytes only now that no durable index row refers to them.
         for cut in batch.truncated:
             self._truncate(cut)
-        for number in batch.removed:
-            # Remove files only now that no durable index row refers to them.
-            self._segments.remove(number)
+        for removal in batch.removed:
+            self._remove(removal)
+
+    @contextmanager
+    def _still_unused(self, write: FreeSegment) -> Iterator[None]:
+        """A reopened index may point into the segment again: it can regain rows, and recovery adds others."""
+        with self._index.kept_open():
+            if write.opening != self._index.opening:
+                raise StoreFailed(f"the index was reopened while segment {write.number} was rewritten")
+            yield
+
+    def _remove(self, removal: RemoveSegment) -> None:
+        with self._still_unused(removal):
+            self._segments.remove(removal.number)
 
     def _truncate(self, cut: TruncateSegment) -> None:
-        size_bytes = self._segments.truncate(cut.number, cut.end)
+        with self._still_unused(cut):
+            size_bytes = self._segments.truncate(cut.number, cut.end)
         # Otherwise the next start would take the segment for one that has lost its end.
         writes = self._index.batch()
         writes.put("node", indexed_key(cut.number), b"%d" % size_bytes)

@@ -5,7 +5,7 @@
 
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Generator, Sequence
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 from typing import NamedTuple, Protocol, TypeVar
 
@@ -208,6 +208,10 @@ class Index(ABC):
     @abstractmethod
     def sync(self) -> None:
         """Make all applied batches durable. After a crash without it, only a prefix of them remains, in order."""
+
+    def kept_open(self) -> AbstractContextManager[object]:
+        """Return a context in which `opening` does not change. It must not write to the index. Raises StoreFailed."""
+        return nullcontext()
 
     @abstractmethod
     def close(self) -> None:

@@ -51,6 +51,8 @@ class SegmentTable:
         self._loop = asyncio.get_running_loop()
         self._ledger = SegmentLedger(disk.index)
         self._samples = stored_samples(disk.index)
+        #: the opening of the index in which live chunks were last listed
+        self._listed_in = disk.index.opening
         #: runs while the node is not quiet; whether a chunk was put since it was started
         self._timer: asyncio.TimerHandle | None = None
         self._has_puts = False
@@ -144,8 +146,9 @@ class SegmentTable:
         """Return all live chunks of a sealed segment, None if only a scan of the index can find them.
 
         A chunk that is missed here would be lost. So the headers must lead from the start of the file to its end, and
-        to as many chunks as the ledger has.
+        to as many chunks as the ledger has. Either way, the list is valid until the index is reopened.
         """
+        self._listed_in = self._index.opening
         for _ in range(LISTINGS_MAX):
             expected = self._ledger.chunks_in(segment)
             found = await self._disk.read(follow_headers, self._index, self._disk.segments, segment)
@@ -190,11 +193,11 @@ class SegmentTable:
 
     def truncate_segment(self, segment: int, end: int) -> asyncio.Future[None]:
         """Free a sealed segment from an offset on, after the chunks there have been moved."""
-        return self._submit(TruncateSegment(b"", self._loop.create_future(), segment, end))
+        return self._submit(TruncateSegment(b"", self._loop.create_future(), segment, self._listed_in, end))
 
     def remove_segment(self, segment: int) -> asyncio.Future[None]:
         """Remove a sealed segment after all its chunks have been moved."""
-        return self._submit(RemoveSegment(b"", self._loop.create_future(), segment))
+        return self._submit(RemoveSegment(b"", self._loop.create_future(), segment, self._listed_in))
 
     def close(self) -> None:
         """Stop watching for a pause."""

@@ -247,17 +247,24 @@ class RocksIndex(Index):
     @contextmanager
     def _writing(self, doing: str) -> Iterator[None]:
         """Keep the index open during a write, and note a failure of RocksDB."""
+        with self.kept_open():
+            try:
+                yield
+            except StoreFailed:
+                raise
+            except Exception as error:
+                self._is_broken = True
+                raise self._failure(error, doing) from error
+
+    @contextmanager
+    def kept_open(self) -> Iterator[None]:
+        """See `Index.kept_open`."""
         with self._gate:
             if not self._tables:
                 raise _closed()
             self._writers += 1
         try:
             yield
-        except StoreFailed:
-            raise
-        except Exception as error:
-            self._is_broken = True
-            raise self._failure(error, doing) from error
         finally:
             with self._gate:
                 self._writers -= 1

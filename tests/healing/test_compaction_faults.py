@@ -1,0 +1,93 @@
+"""Compaction loses no chunk when the disk or the index fails in the middle of it."""
+
+import os
+
+import pytest
+
+from dynafs.errors import StoreError, StoreFailed
+from dynafs.wire.segments import chunk_id_of
+from tests.support.compression import run_compaction, text
+
+KIB, MIB = 1 << 10, 1 << 20
+
+
+async def put(store, *bodies):
+    for body in bodies:
+        await store.put_chunk(chunk_id_of(body), b"u" * 16, b"b\0p", body)
+    return bodies
+
+
+async def check(store, *bodies) -> None:
+    for body in bodies:
+        assert await store.read_chunk(chunk_id_of(body)) == body
+
+
+async def drop(store, body) -> None:
+    await store.drop_reference(store.reference_of(chunk_id_of(body)))
+
+
+def before_next_call(monkeypatch, owner, name, action) -> None:
+    """Run an action once, before the next call of a method."""
+    method = getattr(owner, name)
+
+    def patched(*arguments):
+        monkeypatch.setattr(owner, name, method)
+        action()
+        return method(*arguments)
+
+    monkeypatch.setattr(owner, name, patched)
+
+
+def fail_index(index) -> None:
+    """Fail a write of the index, as another thread could at any time. The next write reopens the index."""
+    with pytest.raises(StoreError), index._writing("write the index"):
+        raise OSError
+
+
+def refuse() -> None:
+    raise StoreFailed("the batch fails after its chunks were appended")
+
+
+async def test_index_that_is_reopened_just_before_a_segment_is_removed(posix_box, monkeypatch) -> None:
+    """Recovery then indexes the whole segment again, which points the moved chunks back at it."""
+    store, index = posix_box.open(), posix_box.rows.index
+    bodies = await put(store, text(600 * KIB), text(600 * KIB))
+    before_next_call(monkeypatch, index, "sync", lambda: fail_index(index))
+    await run_compaction(store)
+    await check(store, *bodies)
+    await run_compaction(store)
+    assert 1 not in store.segment_sizes()
+    await check(store, *bodies)
+
+
+@pytest.mark.parametrize("step", ["truncate_segment", "remove_segment"])
+async def test_index_that_is_reopened_after_a_segment_was_listed(posix_box, monkeypatch, step) -> None:
+    """Recovery finds the entry of a failed write at the end of the segment, and prefers it to the confirmed one."""
+    store, index = posix_box.open(), posix_box.rows.index
+    kept, dead = await put(store, os.urandom(KIB), os.urandom(500 * KIB))
+    retried = os.urandom(KIB)
+    before_next_call(monkeypatch, index, "apply", refuse)
+    with pytest.raises(StoreFailed):
+        await put(store, retried)
+    await store.seal_segment(1)
+    await put(store, retried)
+    await drop(store, dead)
+    if step == "truncate_segment":
+        monkeypatch.setattr(store, "reached_mark", lambda: "soft")
+    before_next_call(monkeypatch, store, step, lambda: fail_index(index))
+    await run_compaction(store)
+    await check(store, kept, retried)
+    await run_compaction(store)
+    assert 1 not in store.segment_sizes()
+    await check(store, kept, retried)
+
+
+async def test_index_that_has_failed_before_does_not_hold_up_compaction(posix_box) -> None:
+    """On a full disk, it may have failed before every run."""
+    store = posix_box.open()
+    kept, dead = await put(store, os.urandom(KIB), os.urandom(MIB))
+    await store.seal_segment(1)
+    await drop(store, dead)
+    fail_index(posix_box.rows.index)
+    assert (await run_compaction(store)).mended == 1
+    await check(store, kept)
