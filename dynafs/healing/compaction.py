@@ -1,8 +1,9 @@
 """Compaction: rewrites segments that are mostly dead or that compress well, and removes the old files.
 
 Rule: a segment with less than half of its bytes live is sealed. Its live chunks are read, verified, appended to a
-segment for moved chunks, synced and read back, a batch at a time. The old file is removed once no durable index entry
-points to it. A corrupt copy stays where it is, and its segment with it, until a good copy has replaced it.
+segment for moved chunks, synced, read back and only then indexed, a batch at a time. The old file is removed once no
+durable index entry points to it. A corrupt copy stays where it is, and its segment with it, until a good copy has
+replaced it.
 
 With compression, chunks are compressed as they move, and a segment is also rewritten if a sample shows that this saves
 a quarter of it. The open segment is included once no new chunk arrives. What it held joins the other moved chunks, so

@@ -208,6 +208,9 @@ class ChunkTable:
         if is_synced:
             writer.sync()
         for (chunk_id, entry), place in zip(entries.items(), places, strict=True):
+            # Before the index changes: from then on, the original is dead space.
+            if is_moved and self._segments.read(place) != entry.body:
+                raise StoreFailed(f"a chunk that was copied to segment {place.segment} reads back wrong")
             batch.places[chunk_id] = ChunkPlace(*place[:3], entry.plain_size_bytes)
             batch.writes.put_chunk(chunk_id, batch.places[chunk_id])
             batch.writes.delete("quarantine", chunk_id)

@@ -61,14 +61,3 @@ def _proven_frame(body: bytearray) -> bytes | None:
     # All owners compress the same chunk with the same code, so a fault in it would destroy every copy.
     frame = compress(body)
     return frame if frame is not None and decompress(frame, len(body)) == body else None
-
-
-def read_back(index: Index, files: SegmentFiles, moves: Sequence[Move]) -> Damaged:
-    """Compare the new copies with what was written. Raises StoreError."""
-    damaged = []
-    for move in moves:
-        # The chunk may have been removed in the meantime, and stored again in another form.
-        place = index.chunk(move.chunk_id)
-        if place is not None and place.plain_size_bytes == move.plain_size_bytes and files.read(place) != move.body:
-            damaged.append((move.chunk_id, place))
-    return damaged

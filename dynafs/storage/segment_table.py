@@ -20,7 +20,7 @@ from dynafs.storage.directory import COMPRESSED_CHUNKS_FORMAT
 from dynafs.storage.disk import ChunkPlace, Disk, decode_quarantined
 from dynafs.storage.progress import DiskProgress
 from dynafs.storage.segment_ledger import NOTHING, Live, PlaceChange, SegmentLedger
-from dynafs.storage.segment_rewrite import follow_headers, prepare_moves, read_back
+from dynafs.storage.segment_rewrite import follow_headers, prepare_moves
 from dynafs.storage.segment_samples import Sample, extend_sample, stored_samples
 from dynafs.storage.segments import SegmentFiles
 
@@ -186,8 +186,6 @@ class SegmentTable:
             await self._progress.raise_format(COMPRESSED_CHUNKS_FORMAT)
         if moves:
             await self._submit(MoveChunks(b"", self._loop.create_future(), moves))
-            damaged = await self._disk.read(read_back, self._index, self._files, moves)
-            errors += [self._quarantine(*one) for one in damaged]
         if errors:
             raise errors[0]
 

@@ -5,6 +5,7 @@ import os
 import pytest
 
 from dynafs.errors import StoreError, StoreFailed
+from dynafs.storage.posix_disk import PosixFile
 from dynafs.wire.segments import chunk_id_of
 from tests.support.compression import run_compaction, text
 
@@ -91,3 +92,18 @@ async def test_index_that_has_failed_before_does_not_hold_up_compaction(posix_bo
     fail_index(posix_box.rows.index)
     assert (await run_compaction(store)).mended == 1
     await check(store, kept)
+
+
+async def test_original_stays_in_use_if_its_copy_reads_back_wrong(posix_box, monkeypatch) -> None:
+    store, write = posix_box.open(), PosixFile.write
+    bodies = await put(store, text(MIB))
+
+    def garbled(self, buffers, offset):
+        return write(self, [*buffers[:-1], memoryview(bytes(len(buffers[-1])))], offset)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(PosixFile, "write", garbled)
+        assert (await run_compaction(store)).last_error
+    await run_compaction(store)
+    await check(store, *bodies)
+    assert 1 not in store.segment_sizes()
