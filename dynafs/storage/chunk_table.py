@@ -34,6 +34,7 @@ from dynafs.storage.index.merkle import SUMS_MAX
 from dynafs.storage.index.reference_queue import scan_queue
 from dynafs.storage.index.row_codecs import decode_reference, encode_reference
 from dynafs.storage.index.scans import references_to, scan_chunks, scan_references
+from dynafs.storage.index.stored import decode_stored
 from dynafs.storage.progress import DiskProgress
 from dynafs.storage.recovery import indexed_key
 from dynafs.storage.segment_samples import Sample
@@ -47,6 +48,9 @@ log = get_logger()
 
 #: A bad sector can block a thread for many seconds. After a slow read, a quarantined copy is left alone for a while.
 REREAD_SLOW_S, REREAD_PAUSE_S = 1.0, 10.0
+#: In `node`: the highest segment number as of the last removal. Numbers are not used twice, because an index that is
+#: restored from before the removal would take the start of the new segment for indexed.
+LAST_SEGMENT_KEY = b"last_segment"
 
 
 class ChunkTable:
@@ -67,7 +71,8 @@ class ChunkTable:
         self._wall_ms, self._is_synced = wall_ms, is_synced
         self._progress = progress
         self._loop = asyncio.get_running_loop()
-        self._segments = SegmentFiles(disk.segments, segment_size_bytes_max)
+        last_number = decode_stored("last segment", int, disk.index.get("node", LAST_SEGMENT_KEY) or b"0")
+        self._segments = SegmentFiles(disk.segments, segment_size_bytes_max, last_number)
         self._sums = CachedRows[int](disk.index, SUMS_MAX)
         self._checksums = ChunkChecksums()
         #: quarantined chunks that are not to be read now
@@ -161,6 +166,8 @@ class ChunkTable:
         except StoreFull:
             self._disk.make_room(sum(moved), was_refused=True)
             raise
+        if batch.removed:
+            batch.writes.put("node", LAST_SEGMENT_KEY, b"%d" % self._segments.last_number)
         batch.settle_trees()
         changed = batch.changed_places()
         self._index.apply(batch.writes)

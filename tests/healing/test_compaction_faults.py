@@ -1,6 +1,7 @@
 """Compaction loses no chunk when the disk or the index fails in the middle of it."""
 
 import os
+import shutil
 
 import pytest
 
@@ -107,3 +108,19 @@ async def test_original_stays_in_use_if_its_copy_reads_back_wrong(posix_box, mon
     await run_compaction(store)
     await check(store, *bodies)
     assert 1 not in store.segment_sizes()
+
+
+async def test_older_index_finds_chunks_that_have_moved_since(posix_box, tmp_path) -> None:
+    """It would skip the start of a segment that had the number of a removed one."""
+    store = posix_box.open()
+    kept, dead, newest = await put(store, os.urandom(KIB), os.urandom(MIB), os.urandom(MIB))
+    await posix_box.close()
+    shutil.copytree(posix_box.path / "index", tmp_path / "older")
+    for body in (newest, dead):
+        store = posix_box.open()
+        await drop(store, body)
+        assert (await run_compaction(store)).mended == 1
+        await posix_box.close()
+    shutil.rmtree(posix_box.path / "index")
+    shutil.copytree(tmp_path / "older", posix_box.path / "index")
+    await check(posix_box.open(), kept)
