@@ -1,7 +1,7 @@
 """One node's disk, as its users need it: one interface for each kind of data, and `Store` for all of them."""
 
 from asyncio import Future
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Protocol
 
 from dynafs.ports.progress import Progress
@@ -27,6 +27,10 @@ class Records(Protocol):
     def load_record(self, key: bytes) -> Future[None] | None:
         """Return a future after which a record and its promise can be read without the disk, None if they can now.
         Without this, reads are just as correct, but the event loop may have to wait for them."""
+        ...
+
+    def load_records(self, keys: Iterable[bytes]) -> Future[None] | None:
+        """Like `load_record`, with one future for all."""
         ...
 
     def read_record(self, key: bytes) -> bytes:

@@ -17,9 +17,10 @@ from dynafs.membership import DiskHistory
 from dynafs.membership.disk_history import DECIDED_DEADLINES
 from dynafs.ports import Answer, Body, Membership, Peers, RequestHandler, Store, Storing
 from dynafs.ports.peers import R
+from dynafs.replica.rows import keys_of
 from dynafs.wire import messages
 from dynafs.wire.messages import Question, Request
-from dynafs.wire.messages.bulk import checked_ids
+from dynafs.wire.messages.bulk import checked_ids, checked_rows
 from dynafs.wire.messages.operations import ReportRequest
 from dynafs.wire.messages.positions import ReportPosition
 
@@ -78,12 +79,12 @@ class DiskGate:
         self, peer: str, request: Request, body: bytes | bytearray
     ) -> Answer[Any] | Storing | Awaitable[Answer[Any]]:
         """Answer a request of a peer or of this node. Raises DynafsError."""
-        loading = self._load(peer, request)
+        loading = self._load(peer, request, body)
         if loading is None:
             return self._handle_now(peer, request, body)
         return self._handle_loaded(loading, peer, request, body)
 
-    def _load(self, peer: str, request: Request) -> "asyncio.Future[None] | None":
+    def _load(self, peer: str, request: Request, body: bytes | bytearray) -> "asyncio.Future[None] | None":
         """Start loading the rows that a request will read, if they are not cached."""
         match request:
             case messages.ReadRecord() | messages.PrepareRecord():
@@ -93,6 +94,12 @@ class DiskGate:
                 return self._store.load_record(request.key)
             case messages.StatChunks() | messages.ConfirmReferences():
                 return self._store.load_chunks(checked_ids(request.chunk_ids), request.upload_id)
+            case messages.ConfirmRecords() | messages.CompareRecords() | messages.ReapRecords():
+                return self._store.load_records(key for key, _ in checked_rows(bytes(body), "key and digest"))
+            case messages.StoreWrites() if peer != self._me:
+                return self._store.load_records(key for key, _ in checked_rows(bytes(body), "key and record"))
+            case messages.ReadRows():
+                return self._store.load_records(keys_of(request, bytes(body)))
         return None
 
     async def _handle_loaded(

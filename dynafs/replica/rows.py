@@ -67,8 +67,7 @@ class RowService:
         RingOutdated, RingBehind, StoreCorrupt."""
         self._fence.check_all_held()
         self._fence.check(request.ring_version)
-        paths = _items("paths", _paths_decoder, body)
-        held = [self._store.read_record(FileName(request.bucket, path).key) for path in paths]
+        held = map(self._store.read_record, keys_of(request, body))
         rows = [encode_record(_without_contents(stored_record(data))) for data in held]
         return Answer(RowsReply(), msgspec.msgpack.encode(rows))
 
@@ -83,6 +82,11 @@ class RowService:
             raise RequestInvalid("body", f"a byte for each of {COUNTED_SLICES} slices is needed")
         usages = await self._store.count_files(request.buckets, slices)
         return Answer(FileCounts([(files, size_bytes) for files, size_bytes in usages]))
+
+
+def keys_of(request: ReadRows, body: bytes) -> list[bytes]:
+    """Return the keys of the files that a request names. Raises RequestInvalid."""
+    return [FileName(request.bucket, path).key for path in _items("paths", _paths_decoder, body)]
 
 
 def _items(what: str, decoder: msgspec.msgpack.Decoder[list[T]], body: bytes) -> list[T]:

@@ -1,7 +1,7 @@
 """The records, hints and facts of one node, which are stored only in the index."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -125,6 +125,14 @@ class RecordTable:
 
     def load_record(self, key: bytes) -> asyncio.Future[None] | None:
         """Return a future after which a record and its promise can be read without the disk, None if they can now."""
+        rows = self._rows_to_load(key)
+        return self._loader.load(rows) if rows else None
+
+    def load_records(self, keys: Iterable[bytes]) -> asyncio.Future[None] | None:
+        """Like `load_record`, with one future for all."""
+        return self._loader.load(row for key in keys for row in self._rows_to_load(key))
+
+    def _rows_to_load(self, key: bytes) -> list[Row]:
         rows: list[Row] = []
         if key not in self._durable and self._found.get(key) is None:
             try:
@@ -134,7 +142,7 @@ class RecordTable:
                 rows.append(("records", key))
         if self._promised and bucket_of(key) in self._promised and self._found_promises.get(key) is None:
             rows.append(("node", PROMISE + key))
-        return self._loader.load(rows) if rows else None
+        return rows
 
     def read_record(self, key: bytes) -> bytes:
         """Return the durable record bytes, empty if there are none."""

@@ -64,6 +64,7 @@ class LocalStore:
     def _bind_records(self, records: RecordTable) -> None:
         """Bind the table's methods for the ports Records, Hints and Facts, which avoids a call per request."""
         self.load_record = records.load_record
+        self.load_records = records.load_records
         self.read_record = records.read_record
         self.latest_record = records.latest_record
         self.put_record = records.put_record

@@ -92,8 +92,9 @@ async def test_node_answers_while_a_request_waits_for_its_rows(tmp_path: Path, l
             await disk.until_held()
             assert (await send("GET", f"{cluster.url('n1')}/healthz"))[0] == 200
             assert await send("GET", f"{here}/1") == (200, small)
-            if method == "GET" or url.startswith(peer):
+            if method == "GET" or url.startswith(cluster.url("n2")):
                 await request
+                assert await send("GET", f"{here}/1") == (200, small)
         return await request
 
     assert await while_held("GET", f"{here}/2") == (200, small)
@@ -101,7 +102,10 @@ async def test_node_answers_while_a_request_waits_for_its_rows(tmp_path: Path, l
     assert (await while_held("PUT", f"{here}/3", data=b"new"))[0] == 201
     assert (await while_held("PUT", f"{here}/4", data=b"new", headers={"If-None-Match": "*"}))[0] == 412
     assert (await while_held("PUT", f"{peer}/5", data=b"new"))[0] == 201
+    deletes = {"files": [{"path": "6"}, {"path": "7"}]}
+    assert (await while_held("POST", f"{cluster.url('n2')}/v1/deletes/demo", json=deletes))[0] == 200
     await cluster.kill("n2")
+    assert (await send("GET", f"{here}/7"))[0] == 404
     assert await send("GET", f"{here}/5") == (200, b"new")
 
 
