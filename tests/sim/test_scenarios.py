@@ -74,6 +74,7 @@ FOUND_BY = {
     "hint-removed-before-ack": "hints-bring-back-what-was-missed",
     "batch-done-before-durable": "power-fails-when-a-pull-is-reported",
     "failed-move-counted": "disk-fills-up-during-a-pull",
+    "dead-reference-outlasts-scan": "stray-chunk-with-a-dead-reference",
     "one-source-asked": "source-dies-during-a-pull",
     "clients-of-sources-ignored": "refill-gives-way-to-clients-of-a-source",
     "older-version-acked": "coordinator-is-behind",

@@ -157,6 +157,22 @@ async def contents_used_again_while_a_node_is_away(stage: Stage) -> None:
     resume_jobs(stage)
 
 
+@scenario(WorldOptions(nodes=4, network=NetworkConditions(delay_s=0.05)))
+async def stray_chunk_with_a_dead_reference(stage: Stage) -> None:
+    """A node that does not own a living chunk has it for a dead upload. It gets rid of it, although handoff removes the
+    reference that a scan restores before the pause after that scan is over."""
+    await stage.put("n1", "f", "v", MIDDLE)
+    await asyncio.sleep(1.0)
+    nodes = stage.world.nodes
+    chunk_id = min(nodes["n1"].platter.index.tables["chunks"])
+    (stray,) = (nodes[name].store for name in stage.world.names if name not in stage.world.owners(chunk_id))
+    dead = bytes(16)
+    await stray.put_chunk(chunk_id, dead, FileName("demo", "gone").key, await nodes["n1"].store.read_chunk(chunk_id))
+    await stray.release_reference(chunk_id, dead)
+    await asyncio.sleep(3 * FREED_S)
+    expect(stray.chunk_state(chunk_id) == "missing", "the scan and handoff undo each other's work")
+
+
 async def _restart(stage: Stage, healing: HealingSettings) -> None:
     stage.world.healing = healing
     for name in stage.world.running:

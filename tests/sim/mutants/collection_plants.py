@@ -34,7 +34,18 @@ def _trust_any_note(self, entry):
     return garbage_collection._NOTE.unpack(entry.note)[2] if entry.note else None
 
 
+async def _keep_dead_references_of_used_chunks(self, *arguments):
+    """Leave them to the next second check."""
+    drop_all = self._drop_all
+    self._drop_all = lambda expired, keeps_last: drop_all([] if keeps_last else expired, keeps_last=keeps_last)
+    try:
+        return await _remove_unused(self, *arguments)
+    finally:
+        del self._drop_all
+
+
 COLLECTION_PLANTS = {
+    "dead-reference-outlasts-scan": [(GarbageCollector, "_remove_unused", _keep_dead_references_of_used_chunks)],
     "swept-in-every-run": [(ReferenceSweep, "is_due", _sweep_always)],
     "queue-trusted-at-start": [(ReferenceSweep, "is_due", _trust_the_queue_at_start)],
     "release-not-queued": [(chunk_batch, "enqueue", _queue_nothing)],
