@@ -18,7 +18,6 @@ Tested in the simulator: all owners must agree within a bounded time after every
 """
 
 from collections.abc import Callable
-from functools import partial
 
 from dynafs.causality.stamp import hybrid_time
 from dynafs.config import HealingSettings
@@ -80,13 +79,19 @@ class AntiEntropy:
             # After a lost disk this node refuses writes for a while. A delete that it misses keeps its chunks stored.
             job.run_soon(self._after_return_s)
         self._exchange.begin()
-        postpone = partial(job.run_soon, REFILL_DELAYS * self._after_return_s)
         for kind in TREE_KINDS:
             if self._is_refilling(kind):
-                postpone()
+                self._leave_out(self._cluster.me)
                 continue
-            differing = await self._trees.differing_at(kind, self._shared(), lambda _, error: job.note(error), postpone)
+            differing = await self._trees.differing_at(
+                kind, self._shared(), lambda _, error: job.note(error), self._leave_out
+            )
             await self._trees.in_batches(kind, differing, self._exchange.repair)
+
+    def _leave_out(self, node: str) -> None:
+        """Do without a node that refills its disk, and come back to it soon."""
+        self._exchange.refilling.add(node)
+        self.job.run_soon(REFILL_DELAYS * self._after_return_s)
 
     def _shared(self) -> dict[str, list[int]]:
         """Return {peer that is up: partitions that both own}."""

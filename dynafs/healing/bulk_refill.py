@@ -41,24 +41,26 @@ class BulkRefill:
         self._cluster, self._store, self._disk, self._transfers, self._merge = cluster, store, disk, transfers, merge
         self.job = jobs.add("refill", self._run, None, UNLIMITED)
         self.records = RecordStream(cluster, store, disk, transfers.window, merge)
-        #: kinds of trees that are yet to be fetched
-        self._due: list[str] = []
+        self._is_due = False
+        #: kinds of trees that the current run has yet to fetch
+        self._kinds: list[str] = []
         disk.observe(self._schedule)
         if store.fact(DUE_FACT) or (disk.is_lost and disk.must_refill):
             self._schedule()
 
     def _schedule(self) -> None:
-        self._due = list(TREE_KINDS)
+        self._is_due = True
         self.job.run_soon()
 
     def is_fetching(self, kind: str) -> bool:
-        """Return whether records or chunks are being fetched, or will be soon."""
-        return kind in self._due and not self.job.status.is_paused
+        """Return whether the current run fetches records or chunks, or has yet to. A run that waits for the end of this
+        one does not count: that may take days."""
+        return kind in self._kinds and not self.job.status.is_paused
 
     async def _run(self, job: Job) -> None:
-        due = self._due
-        if not due:
+        if not self._is_due:
             return
+        self._is_due, self._kinds = False, list(TREE_KINDS)
         job.progress.begin("records", 1)
         try:
             await self._store.put_fact(DUE_FACT, b"1")
@@ -66,11 +68,11 @@ class BulkRefill:
             # A disk that went back in time has most of its records, and must get rid of deleted ones first.
             if self._disk.must_refill and not self._disk.is_rolled_back and not self._disk.is_unchecked_copy:
                 await self._fetch_records(job)
-            due.remove("records")
+            self._kinds.remove("records")
             await self._fetch_chunks(job)
             await self._store.put_fact(DUE_FACT, b"")
         finally:
-            due.clear()
+            self._kinds.clear()
 
     async def _meet_peers(self) -> None:
         """Wait a moment for all sources, and learn from them which partitions this node owns."""

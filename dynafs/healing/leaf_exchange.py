@@ -36,10 +36,13 @@ class LeafExchange:
         self._uploads = UploadLookup(cluster, job.note)
         #: {upload: whether a version of it exists}
         self._is_live: dict[Upload, bool] = {}
+        #: peers that refill their disks, and so send nothing
+        self.refilling: set[str] = set()
 
     def begin(self) -> None:
         """Clear what was cached in an earlier run."""
         self._is_live.clear()
+        self.refilling.clear()
 
     async def repair(self, kind: str, differing: Mapping[int, Sequence[str]]) -> None:
         """Repair differing leaves, here and at peers. Failures are noted; the next run finds the rest again.
@@ -117,8 +120,9 @@ class LeafExchange:
         self._job.progress.advance(0 if sends else len(leaves))
 
     def _is_sender(self, chunk_id: bytes, lacking: Sequence[str]) -> bool:
-        """Return whether this node is the first owner that is up and has the chunk."""
-        able = (node for node in self._cluster.owners(chunk_id) if self._cluster.is_up(node) and node not in lacking)
+        """Return whether this node is the first owner that is up, has the chunk and does not refill its disk."""
+        unable = self.refilling.union(lacking)
+        able = (node for node in self._cluster.owners(chunk_id) if self._cluster.is_up(node) and node not in unable)
         return next(able, None) == self._cluster.me
 
     async def _send_chunk(self, node: str, chunk_id: bytes, page: Sequence[Reference]) -> int:

@@ -1,6 +1,6 @@
 """Tree comparison: finds the leaves that differ at another node, and reads the entries of leaves."""
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import chain
@@ -19,6 +19,8 @@ from dynafs.wire.messages.bulk import ROWS_MAX, reply_rows
 
 #: Ranges of leaves per comparison.
 PAGE_RANGES = ROWS_MAX
+#: Entries of one node that a batch should have in memory. Leaves grow with the amount of data.
+BATCH_ROWS = 4096
 #: Room in the window for a page of sums or entries.
 LISTING_BYTES = 512 << 10
 
@@ -26,6 +28,8 @@ LISTING_BYTES = 512 << 10
 Rows = dict[bytes, bytes]
 #: Called with a peer that has not answered, and the reason.
 OnError = Callable[[str, DynafsError], None]
+#: Called with a peer that refills the kind of tree in question.
+OnRefilling = Callable[[str], None]
 
 
 @dataclass(slots=True)
@@ -48,13 +52,15 @@ class TreeReader:
         """job: None if no operator may pause the work. ring_version: the oldest that peers must have, 0 for any."""
         self._job, self._cluster, self._store, self._window = job, cluster, store, window
         self._ring_version = ring_version
+        #: entries of a leaf on the fullest node in the last batch, None before the first
+        self._leaf_rows: float | None = None
 
     async def differing_at(
         self,
         kind: str,
         peers: Mapping[str, Sequence[int]],
         on_error: OnError,
-        on_refilling: Callable[[], None] | None = None,
+        on_refilling: OnRefilling | None = None,
     ) -> dict[int, list[str]]:
         """Compare {peer: partitions}; return {leaf: peers where it differs}."""
 
@@ -72,7 +78,7 @@ class TreeReader:
         return differing
 
     async def differing(
-        self, kind: str, node: str, partitions: Sequence[int], on_refilling: Callable[[], None] | None = None
+        self, kind: str, node: str, partitions: Sequence[int], on_refilling: OnRefilling | None = None
     ) -> list[int]:
         """Return the leaves of these partitions that differ at a peer, ascending. Raises DynafsError.
 
@@ -87,7 +93,7 @@ class TreeReader:
         return firsts
 
     async def _differing(
-        self, kind: str, node: str, firsts: Sequence[int], span: int, on_refilling: Callable[[], None] | None
+        self, kind: str, node: str, firsts: Sequence[int], span: int, on_refilling: OnRefilling | None
     ) -> list[int]:
         async def compare(some: Sequence[int]) -> list[int]:
             sums = await self._store.tree_sums(kind, some, span)
@@ -97,7 +103,7 @@ class TreeReader:
             if self._job is not None:
                 self._job.status.items += len(some)
             if reply.is_refilling and on_refilling is not None:
-                on_refilling()
+                on_refilling(node)
                 return []
             return [some[row] for row in reply.rows if 0 <= row < len(some)]
 
@@ -111,13 +117,23 @@ class TreeReader:
         differing: Mapping[int, Sequence[str]],
         work: Callable[[str, Mapping[int, Sequence[str]]], Awaitable[None]],
     ) -> None:
-        """Work on differing leaves, LEAVES_MAX in each batch. The work advances the job's progress by one per leaf."""
+        """Work on differing leaves, in batches. The work reads them with `read_all`, and advances the job's progress by
+        one per leaf."""
         leaves = sorted(differing)
         if self._job is not None:
             self._job.progress.begin(kind, len(leaves))
-        starts = range(0, len(leaves), LEAVES_MAX)
-        batches = ({leaf: differing[leaf] for leaf in leaves[start : start + LEAVES_MAX]} for start in starts)
-        await gather_bounded((work(kind, batch) for batch in batches), min(len(starts), BATCHES_MAX))
+        self._leaf_rows = None
+        batches = ({leaf: differing[leaf] for leaf in some} for some in self._batches(leaves))
+        await gather_bounded((work(kind, batch) for batch in batches), min(len(leaves), BATCHES_MAX))
+
+    def _batches(self, leaves: Sequence[int]) -> Iterator[Sequence[int]]:
+        """Yield as many leaves as have about BATCH_ROWS entries: hashes fill all leaves evenly."""
+        start = 0
+        while start < len(leaves):
+            wanted = LEAVES_MAX / BATCHES_MAX if self._leaf_rows is None else BATCH_ROWS / max(self._leaf_rows, 1)
+            count = min(max(int(wanted), 1), LEAVES_MAX)
+            yield leaves[start : start + count]
+            start += count
 
     async def read_all(self, kind: str, differing: Mapping[int, Sequence[str]], on_error: OnError) -> dict[int, Leaf]:
         """Return the entries of {leaf: peers}, at most LEAVES_MAX leaves. Raises StoreError."""
@@ -139,6 +155,7 @@ class TreeReader:
         for node, found in zip(numbers_of, theirs, strict=True):
             for number, rows in found.items():
                 leaves[number].theirs[node] = rows
+        self._leaf_rows = max(sum(map(len, found.values())) / len(found) for found in (own, *theirs) if found)
         return leaves
 
     async def read(self, kind: str, node: str, leaves: Sequence[int]) -> dict[int, Rows]:

@@ -10,7 +10,9 @@ from aiohttp import ClientSession
 
 from dynafs.errors import PeerRefused
 from dynafs.files import FileName
-from dynafs.ring import LEAF_COUNT
+from dynafs.healing import tree_comparison
+from dynafs.healing.tree_comparison import TreeReader
+from dynafs.ring import LEAF_COUNT, file_hash, leaf_of
 from dynafs.wire.messages import CompareTrees, ReadLeaves
 from tests.support.file_requests import put, stored_time
 
@@ -96,3 +98,24 @@ async def test_missed_and_lost_copies_are_restored_without_reads(make_cluster, s
     for path in ("before", "while"):
         assert stored_time(cluster, "n3", path) == stored_time(cluster, "n1", path) == stored_time(cluster, "n2", path)
     assert cluster.nodes["n3"].services.jobs["refill"].status.mended > 0
+
+
+async def test_batches_shrink_as_leaves_fill_up(cluster, session: ClientSession, monkeypatch) -> None:
+    """Else the memory of a repair would grow with the number of files."""
+    monkeypatch.setattr(tree_comparison, "BATCH_ROWS", 3)
+    monkeypatch.setattr(tree_comparison, "BATCHES_MAX", 16)
+    paths = [f"f{number}" for number in range(120)]
+    assert set(await asyncio.gather(*(put(session, cluster.file_url(f"demo/{one}?w=3"), b"x") for one in paths))) == {
+        201
+    }
+    differing = {leaf_of(file_hash(FileName("demo", one).key)): ["n2"] for one in paths}
+    node, sizes = cluster.nodes["n1"], []
+    trees = TreeReader(None, node.services.cluster, node.store, node.services.window)
+
+    async def work(kind: str, batch: dict) -> None:
+        leaves = await trees.read_all(kind, batch, lambda _, error: pytest.fail(error.message))
+        sizes.append(sum(len(one.theirs["n2"]) for one in leaves.values()))
+
+    await trees.in_batches("records", differing, work)
+    assert sum(sizes) == len(paths)
+    assert max(sizes) <= 8

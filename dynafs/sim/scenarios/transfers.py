@@ -144,6 +144,53 @@ async def refill_gives_way_to_clients_of_a_source(stage: Stage) -> None:
     resume_jobs(stage)
 
 
+@scenario(faults=("lost_disk",))
+async def disk_is_rolled_back_during_its_refill(stage: Stage) -> None:
+    """The node resumes its slow refill, and then learns of the rollback. Its reads do not wait for the chunks."""
+    chunks, world = await _fill(stage), stage.world
+    world.kill("n3")
+    world.nodes["n3"].replace_disk()
+    world.start("n3")
+    stop_jobs(stage, *OTHER_HEALERS)
+    world.nodes["n3"].services.jobs["refill"].limit(256)
+    await world.wait_connected()
+    snapshot = world.nodes["n3"].platter.snapshot()
+    await asyncio.sleep(5.0)
+    world.kill("n3")
+    world.nodes["n3"].platter = snapshot
+    world.start("n3")
+    stop_jobs(stage, *OTHER_HEALERS)
+    services = world.nodes["n3"].services
+    services.jobs["refill"].limit(256)
+    await _until(lambda: services.disk.is_rolled_back, "the rollback is not noticed")
+    await _until(lambda: services.disk.is_complete, "reads wait for the refill of chunks", 30.0)
+    services.jobs["refill"].limit(None)
+    await _until(lambda: _chunks(stage, "n3") == chunks, "the refill does not end")
+    resume_jobs(stage)
+
+
+@scenario(faults=("lost_disk",))
+async def last_copies_spread_during_a_slow_refill(stage: Stage) -> None:
+    """n2 has missed writes, and n3 loses them. n1 sends them to n2, even where n3 comes first among the owners."""
+    world = stage.world
+    await _fill(stage, 1)
+    world.kill("n2")
+    await asyncio.sleep(1.0)
+    for number in range(3):
+        expect(await stage.put("n1", f"g{number}", f"w{number}", LARGE), "two owners of three cannot write")
+    world.kill("n3")
+    world.nodes["n3"].replace_disk()
+    world.start("n2", "n3")
+    stop_jobs(stage, "walk", "handoff")
+    job = world.nodes["n3"].services.jobs["refill"]
+    await _until(lambda: job.status.phase == "chunks", "the refill does not begin")
+    job.limit(1)
+    world.nodes["n1"].services.jobs["anti-entropy"].resume()
+    await _until(lambda: _chunks(stage, "n2") == _chunks(stage, "n1"), "last copies wait for another node's refill")
+    job.limit(None)
+    resume_jobs(stage)
+
+
 def _has_pulled(stage: Stage) -> bool:
     """Return whether n4 reports any partition as pulled."""
     services = stage.world.nodes["n4"].services
