@@ -1,6 +1,7 @@
 """Listings compared with a model: random files, deletes, prefixes, delimiters and page sizes, after one node was
 down."""
 
+import itertools
 import random
 
 import pytest
@@ -66,6 +67,17 @@ async def test_listing_equals_the_model(cluster, session: ClientSession, rng: ra
         delimiter, limit = rng.choice(["", "/", "a"]), rng.choice([1, 2, 7, 1000])
         found = await list_all(session, cluster, rng.choice(cluster.names), prefix, delimiter, limit)
         assert found == expected(list(alive), prefix, delimiter), (prefix, delimiter, limit)
+
+
+async def test_listing_of_equal_replicas_equals_the_model(cluster, session: ClientSession, rng: random.Random) -> None:
+    """Pages that all nodes send alike are not merged, and end and continue at the same places."""
+    paths = list({"".join(rng.choices(ALPHABET, k=rng.randint(1, 4))): None for _ in range(25)})
+    for path in ["a/a", "a/b", "b/a", *paths]:
+        async with session.put(cluster.file_url("demo/") + path, data=b"", params={"w": "3"}) as response:
+            assert response.status == 201
+    for prefix, delimiter, limit in itertools.product(["", "a"], ["", "/"], [1, 3, 1000]):
+        found = await list_all(session, cluster, "n1", prefix, delimiter, limit)
+        assert found == expected(list({"a/a", "a/b", "b/a", *paths}), prefix, delimiter), (prefix, delimiter, limit)
 
 
 async def test_listing_matches_the_metadata_of_each_file(cluster, session: ClientSession) -> None:
