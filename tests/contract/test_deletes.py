@@ -54,9 +54,10 @@ async def test_several_batches_reach_every_owner(deployment, api) -> None:
     else:
         reply = await admin.s3.delete_objects(Bucket=bucket, Delete={"Objects": [{"Key": path} for path in paths]})
         assert [one["Key"] for one in reply["Deleted"]] == paths
-    for node in deployment.cluster.nodes.values():
-        while len((await node.store.list_records(bucket, "", "", b"", 1000, is_live=True)).records) > 1:
-            await asyncio.sleep(0.01)
+    async with asyncio.timeout(20):
+        for node in deployment.cluster.nodes.values():
+            while len((await node.store.list_records(bucket, "", "", b"", 1000, is_live=True)).records) > 1:
+                await asyncio.sleep(0.01)
     assert await listed(deployment, bucket) == ["kept"]
 
 

@@ -26,8 +26,9 @@ async def test_fallback_keeps_the_tombstones_for_an_owner_that_is_down(make_clus
     async def hinted() -> set[bytes]:
         return {hint.key for node in cluster.nodes.values() for hint in await node.store.scan_hints("n4", None, 100)}
 
-    while await hinted() != missed:
-        await asyncio.sleep(0.01)
+    async with asyncio.timeout(20):
+        while await hinted() != missed:
+            await asyncio.sleep(0.01)
 
 
 async def test_each_file_reports_a_lost_quorum(cluster) -> None:
