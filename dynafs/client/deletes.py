@@ -1,8 +1,10 @@
 """Deleting many files: with few requests, or one by one at a node of a release without that route."""
 
 import asyncio
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from itertools import starmap
 
+import msgspec
 from msgspec import UNSET
 
 from dynafs.api import headers as fields
@@ -20,7 +22,15 @@ from dynafs.client.requests.connection import Connection, encoded
 from dynafs.client.requests.urls import quoted, quoted_name
 from dynafs.client.terms import write_terms
 from dynafs.client.versions import version_query
-from dynafs.errors import AnswerUnexpected, DynafsError, NotFound, RequestInvalid, ServerRefused, ServerUnreachable
+from dynafs.errors import (
+    AnswerUnexpected,
+    DynafsError,
+    NotFound,
+    RateLimited,
+    RequestInvalid,
+    ServerRefused,
+    ServerUnreachable,
+)
 from dynafs.files import FileName
 
 #: Single deletes in flight at an older node.
@@ -47,7 +57,7 @@ class DeleteCalls(Connection):
             raise RequestInvalid("files", "give a list of paths, not one path")
         results: list[DeleteResult] = []
         has_route = True
-        for some in list(_in_requests(FileToDelete(one) if isinstance(one, str) else one for one in files)):
+        for some in list(_in_requests(starmap(_entry, enumerate(files)))):
             found = await self._delete_together(bucket, some) if has_route else None
             has_route = found is not None
             for result in found or await self._delete_singly(bucket, some):
@@ -100,6 +110,20 @@ class DeleteCalls(Connection):
             return DeleteResult(file.path, error.status, error=detail, evidence=evidence)
 
 
+def _entry(number: int, file: str | FileToDelete) -> FileToDelete:
+    """Return an entry of a request. Raises RequestInvalid: a single delete would take a None as no version or condition
+    at all."""
+    if isinstance(file, str):
+        return FileToDelete(file)
+    if not isinstance(file, FileToDelete):
+        raise RequestInvalid(f"files[{number}]", f"give a str or a FileToDelete, not {type(file).__name__}")
+    given = {name: value for name, value in msgspec.structs.asdict(file).items() if value is not UNSET}
+    try:
+        return msgspec.convert(given, FileToDelete)
+    except msgspec.ValidationError as error:
+        raise RequestInvalid(f"files[{number}]", str(error)) from None
+
+
 def _in_requests(files: Iterable[FileToDelete]) -> Iterator[list[FileToDelete]]:
     """Yield as many entries at a time as a request may have. Raises NameInvalid."""
     some: list[FileToDelete] = []
@@ -132,31 +156,39 @@ async def delete_all(
     """Delete files with distinct paths, each as `delete_with_retries` does, and pass its last error or None to
     `on_end`, which may raise it to stop. Raises AnswerUnexpected."""
     for start in range(0, len(paths), DELETES_MAX):
-        errors = await _attempt(client, bucket, paths[start : start + DELETES_MAX])
+        maybe_gone: set[str] = set()
+        errors = await _attempt(client, bucket, paths[start : start + DELETES_MAX], maybe_gone)
         pauses_s = iter(retries.PAUSES_S)
         while errors:
             pause_s, again = next(pauses_s, None), []
             for path, error in errors.items():
                 if pause_s is not None and error is not None and is_temporary(error):
                     again.append(path)
+                    if not _is_refusal(error, RateLimited):
+                        maybe_gone.add(path)
                 else:
                     on_end(path, error)
             if pause_s is None or not again:
                 break
             await asyncio.sleep(pause_s)
-            errors = await _attempt(client, bucket, again, is_retry=True)
-            if None in errors.values():
+            errors = await _attempt(client, bucket, again, maybe_gone)
+            if any(error is None or _is_refusal(error, NotFound) for error in errors.values()):
                 pauses_s = iter(retries.PAUSES_S)  # under a rate limit, each attempt deletes only some
 
 
+def _is_refusal(error: DynafsError, kind: type[DynafsError]) -> bool:
+    return isinstance(error, ServerRefused) and error.remote_code == kind.code
+
+
 async def _attempt(
-    client: DeleteCalls, bucket: str, paths: Sequence[str], *, is_retry: bool = False
+    client: DeleteCalls, bucket: str, paths: Sequence[str], maybe_gone: Container[str]
 ) -> dict[str, DynafsError | None]:
-    """Return {path: its error}. The error of a whole request is that of each file without an outcome."""
+    """Return {path: its error}. The error of a whole request is that of each file without an outcome. maybe_gone:
+    paths that an earlier attempt may have deleted, so that a missing file is a success."""
     errors: dict[str, DynafsError | None] = {}
 
     def note(result: DeleteResult) -> None:
-        is_gone = is_retry and result.error is not None and result.error.code == NotFound.code
+        is_gone = result.path in maybe_gone and result.error is not None and result.error.code == NotFound.code
         errors[result.path] = None if is_gone else refusal_of(result)
 
     try:

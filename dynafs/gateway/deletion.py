@@ -6,7 +6,7 @@ from typing import NamedTuple, Protocol
 
 from dynafs.catalog.buckets import Buckets
 from dynafs.coordinator.batch_delete import Batch, BatchDeleter
-from dynafs.errors import DynafsError
+from dynafs.errors import DynafsError, OutcomeUnknown
 from dynafs.files import FileName, Version
 from dynafs.files.history.changes import Purge
 from dynafs.gateway.files import FileGateway
@@ -42,6 +42,10 @@ class Entry(Protocol):
         ...
 
 
+#: {key: an entry that is admitted and has not ended, and what it asks for}
+_Left = dict[bytes, tuple[Entry, Write | Removal]]
+
+
 class DeletionGateway:
     """Gives each entry the outcome that `FileGateway.delete` or `change` would. Plain deletes share their messages."""
 
@@ -63,14 +67,17 @@ class DeletionGateway:
         for some in _in_turns(entries):
             admitted = await gather_bounded(map(_admit, some), min(len(some), DELETES_AT_ONCE))
             left = {wanted.name.key: (entry, wanted) for entry, wanted in zip(some, admitted, strict=True) if wanted}
-            await self._delete_batches(bucket, left, quorum)
-            singles = (self._delete_one(entry, wanted, override) for entry, wanted in left.values())
-            await gather_bounded(singles, min(len(left), DELETES_AT_ONCE))
+            try:
+                await self._delete_batches(bucket, left, quorum)
+                singles = (self._delete_one(key, left, override) for key in list(left))
+                await gather_bounded(singles, min(len(left), DELETES_AT_ONCE))
+            finally:
+                # Only after an interruption. The audit log has no other record of which files may be gone.
+                for entry, _ in left.values():
+                    entry.end(OutcomeUnknown())
         return quorum.is_available
 
-    async def _delete_batches(
-        self, bucket: str, left: dict[bytes, tuple[Entry, Write | Removal]], quorum: QuorumPolicy
-    ) -> None:
+    async def _delete_batches(self, bucket: str, left: _Left, quorum: QuorumPolicy) -> None:
         """End those entries that batches can delete, and take them out of `left`."""
         versioning = self._buckets.cached_versioning(bucket)
         if versioning is not None and versioning.is_versioned:
@@ -84,13 +91,14 @@ class DeletionGateway:
         largest = max((len(batch.keys) for batch in batches), default=1)
         await gather_bounded(map(delete, batches), min(len(batches), DELETES_AT_ONCE, BATCHED_FILES_MAX // largest))
 
-    async def _delete_one(self, entry: Entry, wanted: Write | Removal, override: QuorumOverride) -> None:
+    async def _delete_one(self, key: bytes, left: _Left, override: QuorumOverride) -> None:
+        """End one entry, and take it out of `left`."""
+        outcome: Version | DynafsError
         try:
-            version = await self.delete(wanted, override)
+            outcome = await self.delete(left[key][1], override)
         except DynafsError as error:
-            entry.end(error)
-        else:
-            entry.end(version)
+            outcome = error
+        left.pop(key)[0].end(outcome)
 
 
 def _in_turns(entries: Sequence[Entry]) -> list[list[Entry]]:

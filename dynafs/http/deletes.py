@@ -2,12 +2,18 @@
 
 from aiohttp import web
 
+from dynafs.errors import RateLimited
 from dynafs.http.access.audit import DETAILS, PATH_SIZE_MAX
 
 
 def note_failed(request: web.BaseRequest, path: str, code: str) -> None:
-    """Name an entry that has failed: a delete that lost its quorum may still take effect."""
-    request.setdefault(DETAILS, {}).setdefault("failed", {})[path[:PATH_SIZE_MAX]] = code
+    """Name an entry that has failed: a delete that lost its quorum may still take effect. Entries above a rate limit
+    are only counted, since clients send them again and again, which would push other lines out of the log."""
+    details = request.setdefault(DETAILS, {})
+    if code == RateLimited.code:
+        details[code] = details.get(code, 0) + 1
+    else:
+        details.setdefault("failed", {})[path[:PATH_SIZE_MAX]] = code
 
 
 def note_purged(request: web.BaseRequest, path: str, version_id: str, *, bypasses: bool) -> None:

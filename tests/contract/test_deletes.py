@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+from pathlib import Path
 
 import pytest
 
@@ -9,7 +10,8 @@ from dynafs.api.deletes import DELETES_MAX, DELETES_SIZE_BYTES_MAX
 from dynafs.client import FileToDelete
 from dynafs.client.deletes import delete_all, refusal_of
 from dynafs.client.requests import retries
-from dynafs.errors import RequestInvalid, ServerRefused
+from dynafs.coordinator.batch_delete import BatchDeleter
+from dynafs.errors import RequestInvalid, ServerRefused, ServerUnreachable
 from dynafs.http.access import rate_limits
 from tests.contract.deployment import deploy
 from tests.contract.policies import bucket_policy, on_path, statement
@@ -85,6 +87,46 @@ async def test_conditions(deployment) -> None:
     results = await deployment.admin.client.delete_many(bucket, [*files, FileToDelete("other", if_match="a b")])
     assert outcomes(results) == [(204, ""), (412, "precondition_failed"), (400, "request_invalid")]
     assert (results[1].evidence["etag"], await listed(deployment, bucket)) == (other.etag, ["other"])
+
+
+@pytest.mark.parametrize("if_match", ['"{}"', '0", "{}', 'W/"{}"'])
+async def test_if_match_is_one_etag_without_quotes(deployment, if_match) -> None:
+    bucket = await deployment.bucket()
+    [stored] = await store(deployment, bucket, "a")
+    [result] = await deployment.admin.client.delete_many(
+        bucket, [FileToDelete("a", if_match=if_match.format(stored.etag))]
+    )
+    assert (result.status, await listed(deployment, bucket)) == (400, ["a"])
+    assert result.error.message.startswith("if_match: give one ETag without quotes")
+
+
+@pytest.mark.parametrize(
+    "wrong", [FileToDelete("b", None), FileToDelete("b", if_match=None), Path("b"), 1], ids=range(4)
+)
+async def test_client_refuses_a_malformed_entry_before_its_first_request(deployment, wrong) -> None:
+    bucket = await deployment.bucket()
+    await store(deployment, bucket, "a")
+    with pytest.raises(RequestInvalid, match=rf"files\[{DELETES_MAX}\]"):
+        await deployment.admin.client.delete_many(bucket, ["a"] * DELETES_MAX + [wrong])
+    assert await listed(deployment, bucket) == ["a"]
+
+
+async def test_interrupted_request_names_the_deletes_that_may_take_effect(deployment, monkeypatch) -> None:
+    """A node that stops cancels its requests."""
+    bucket = await deployment.bucket()
+    await store(deployment, bucket, "a", "b")
+    delete = BatchDeleter.delete
+
+    async def interrupted(deleter, batch):
+        await delete(deleter, batch)
+        raise asyncio.CancelledError
+
+    monkeypatch.setattr(BatchDeleter, "delete", interrupted)
+    with pytest.raises(ServerUnreachable):
+        await deployment.admin.client.delete_many(bucket, ["a", "b", ""])
+    line = (await deployment.audit_lines(bucket))[-1]
+    assert line["details"] == {"failed": {"": "name_invalid", "a": "outcome_unknown", "b": "outcome_unknown"}}
+    assert await listed(deployment, bucket) == []
 
 
 async def test_versions_and_locks(deployment) -> None:
@@ -198,6 +240,11 @@ async def test_each_file_counts_for_the_rate_limit(tmp_path, monkeypatch) -> Non
         assert outcomes(results) == [(204, "")] * 11 + [(429, "rate_limited")] * 39
         now_s[0] += 1
         ended = {}
-        await delete_all(user.client, bucket, paths[11:40], ended.__setitem__, is_temporary)
+        await delete_all(user.client, bucket, [*paths[11:40], "missing"], ended.__setitem__, is_temporary)
+        # fsspec learns from the 404 that a name is a folder, whose marker it has to delete.
+        assert ended.pop("missing").status == 404
         assert ended == dict.fromkeys(paths[11:40])
         assert await listed(deployment, bucket) == paths[40:]
+        now_s[0] += 10
+        line = next(one for one in await deployment.audit_lines(bucket) if "deletes" in one["path"])
+        assert (len(line["deleted"]), line["details"]) == (11, {"rate_limited": 39})

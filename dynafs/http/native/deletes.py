@@ -1,5 +1,7 @@
 """Deleting many files with one request. Each entry is treated as a DELETE of its own."""
 
+import re
+
 from aiohttp import web
 from msgspec import UNSET
 from multidict import CIMultiDict
@@ -28,6 +30,8 @@ from dynafs.services import Services
 from dynafs.wire.session_token import OwnWrite
 
 _Call = Call[str, QuorumQuery, FilesToDelete]
+#: What may stand between the quotes of an entity tag (RFC 9110 section 8.8.3).
+_ETAG = re.compile(r"[!#-~]*")
 
 
 class DeleteRoutes:
@@ -75,6 +79,8 @@ class _Entry:
         await access.require(
             Action.DELETE_FILE if version_id is None else Action.DELETE_VERSION, call.target, self.path
         )
+        if wanted.if_match is not UNSET and not _ETAG.fullmatch(wanted.if_match):
+            raise RequestInvalid("if_match", "give one ETag without quotes, such as 0123abcd")
         name, condition = FileName.parse(call.target, self.path), write_condition_of(fields)
         if version_id is None:
             if wanted.bypass_governance:
