@@ -96,7 +96,8 @@ class Handoff:
             await self._readdress(hint)
         else:
             is_sent = self._cluster.is_up(hint.target) and await self._send(hint)
-            if not is_sent and not self._is_old(hint):
+            # The move may have waited for long, and the hint of a later write may count for its quorum.
+            if not is_sent and not (self._is_old(hint) and self._hints.is_current(hint)):
                 return 0
             # At once, or it could be the hint of a newer write of the same record.
             await self._store.remove_hint(hint)

@@ -99,8 +99,8 @@ class Hints(Protocol):
         """Remove a hint."""
         ...
 
-    def has_hint(self, hint: Hint) -> bool:
-        """Return whether a hint for the same target and item exists, durable or not."""
+    def stored_hint(self, hint: Hint) -> Hint | None:
+        """Return the hint for the same target and item, durable or not; None if there is none."""
         ...
 
     async def scan_hints(self, target: str, after: Hint | None, limit: int) -> list[Hint]:

@@ -78,7 +78,11 @@ class HintBook:
 
     def has_hint(self, hint: Hint, owners: Iterable[str]) -> bool:
         """Return whether a hint about the same record or chunk is stored for one of the owners, or is being written."""
-        return hint[1:4] in self._pending or any(self._store.has_hint(hint._replace(target=node)) for node in owners)
+        return hint[1:4] in self._pending or any(self._store.stored_hint(hint._replace(target=node)) for node in owners)
+
+    def is_current(self, hint: Hint) -> bool:
+        """Return whether no write has replaced a hint since it was read, or is about to."""
+        return hint[1:4] not in self._pending and self._store.stored_hint(hint) == hint
 
     async def has_hints_for(self, is_target: Callable[[str], bool]) -> bool:
         """Return whether there is a hint for any node that satisfies the predicate."""

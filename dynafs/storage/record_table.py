@@ -18,7 +18,7 @@ from dynafs.storage.index.cached_rows import CachedRows
 from dynafs.storage.index.listing_rows import add_listing_row
 from dynafs.storage.index.marker_rows import MarkerWrites
 from dynafs.storage.index.merkle import RECORDS, SUMS_MAX, TreeWrites, load_digests
-from dynafs.storage.index.row_codecs import encode_hint, hint_row
+from dynafs.storage.index.row_codecs import decode_hint, encode_hint, hint_row
 from dynafs.storage.index.row_uploads import row_of_upload
 from dynafs.storage.index.scans import (
     PROMISE,
@@ -272,9 +272,10 @@ class RecordTable:
         """Remove a hint."""
         return self._put_value("hints", hint_row(hint), b"")
 
-    def has_hint(self, hint: Hint) -> bool:
-        """Return whether a hint for the same target and item exists, durable or not."""
-        return self._index.get("hints", hint_row(hint)) is not None
+    def stored_hint(self, hint: Hint) -> Hint | None:
+        """Return the hint for the same target and item, durable or not; None if there is none."""
+        value = self._index.get("hints", row := hint_row(hint))
+        return None if value is None else decode_stored("hint", lambda data: decode_hint(row, data), value)
 
     async def scan_hints(self, target: str, after: Hint | None, limit: int) -> list[Hint]:
         """Return up to `limit` hints for a node, after one of them."""

@@ -77,7 +77,7 @@ class LocalStore:
         self.count_files = records.count_files
         self.put_hint = records.put_hint
         self.remove_hint = records.remove_hint
-        self.has_hint = records.has_hint
+        self.stored_hint = records.stored_hint
         self.scan_hints = records.scan_hints
         self.hint_targets = records.hint_targets
         self.fact = records.fact

@@ -191,6 +191,32 @@ async def last_copies_spread_during_a_slow_refill(stage: Stage) -> None:
     resume_jobs(stage)
 
 
+@scenario(WorldOptions(nodes=4))
+async def old_hint_is_renewed_while_handoff_waits(stage: Stage) -> None:
+    """Handoff has read a hint that is too old, and a write replaces it. That copy may count for a quorum: it stays."""
+    world, (writer, _, away), fallback = stage.world, stage.owners("f"), stage.gateway("f")
+    stop_jobs(stage, *OTHER_HEALERS)
+    world.kill(away)
+    await asyncio.sleep(1.0)
+    expect(await stage.put(writer, "f", "old"), "two owners of three cannot write")
+    await asyncio.sleep(world.healing.hint_age_s + 1)
+    job, tables = world.nodes[fallback].services.jobs["handoff"], world.nodes[fallback].platter.index.tables
+    job.run_now()
+    while job.status.state != "busy":  # noqa: ASYNC110  pauses it before its first read has ended
+        await asyncio.sleep(0)
+    job.pause()
+    await asyncio.sleep(1.0)
+    expect(await stage.put(writer, "f", "new"), "two owners of three cannot write")
+    await asyncio.sleep(1.0)
+    job.resume()
+    await asyncio.sleep(1.0)
+    expect(tables["hints"] and tables["records"], "a new hint was dropped as too old")
+    await asyncio.sleep(world.healing.hint_age_s + 2 * world.healing.handoff_interval_s)
+    expect(not tables["hints"] and not tables["records"], "an old hint stays")
+    world.start(away)
+    resume_jobs(stage)
+
+
 def _has_pulled(stage: Stage) -> bool:
     """Return whether n4 reports any partition as pulled."""
     services = stage.world.nodes["n4"].services
