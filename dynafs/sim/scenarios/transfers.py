@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Callable
 
+from dynafs.files import FileName
 from dynafs.ring.change import Change
 from dynafs.sim.environment.caps import CAPS
 from dynafs.sim.environment.network import NetworkConditions
@@ -210,9 +211,10 @@ async def old_hint_is_renewed_while_handoff_waits(stage: Stage) -> None:
     await asyncio.sleep(1.0)
     job.resume()
     await asyncio.sleep(1.0)
-    expect(tables["hints"] and tables["records"], "a new hint was dropped as too old")
+    key = FileName("demo", "f").key
+    expect(tables["hints"] and key in tables["records"], "a new hint was dropped as too old")
     await asyncio.sleep(world.healing.hint_age_s + 2 * world.healing.handoff_interval_s)
-    expect(not tables["hints"] and not tables["records"], "an old hint stays")
+    expect(not tables["hints"] and key not in tables["records"], "an old hint stays")
     world.start(away)
     resume_jobs(stage)
 
