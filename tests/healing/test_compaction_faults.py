@@ -5,10 +5,11 @@ import shutil
 
 import pytest
 
-from dynafs.errors import StoreError, StoreFailed
+from dynafs.errors import StoreFailed
 from dynafs.storage.posix_disk import PosixFile
 from dynafs.wire.segments import chunk_id_of
 from tests.support.compression import run_compaction, text
+from tests.support.store_rows import fail_index
 
 KIB, MIB = 1 << 10, 1 << 20
 
@@ -38,12 +39,6 @@ def before_next_call(monkeypatch, owner, name, action) -> None:
         return method(*arguments)
 
     monkeypatch.setattr(owner, name, patched)
-
-
-def fail_index(index) -> None:
-    """Fail a write of the index, as another thread could at any time. The next write reopens the index."""
-    with pytest.raises(StoreError), index._writing("write the index"):
-        raise OSError
 
 
 def refuse() -> None:

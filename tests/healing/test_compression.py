@@ -113,7 +113,7 @@ async def test_later_runs_do_not_scan_the_index_and_sync_once_for_many_chunks(po
     store = posix_box.open()
     await run_compaction(store)
     bodies = await put(store, [text(8 * KIB) for _ in range(200)])
-    index, families = store._index, []
+    index, families = posix_box.rows.index, []
     scan = index.scan
     index.scan = lambda family, start: (families.append(family), scan(family, start))[1]
     file_calls.clear()

@@ -15,6 +15,7 @@ from rocksdict import BlockBasedOptions, Options, Rdict
 from dynafs.errors import StoreFailed
 from dynafs.storage.disk import FAMILIES, NotCached
 from dynafs.storage.index.rocks_index import RocksIndex
+from tests.support.store_rows import rocks_family, table_files
 
 KIB = 1 << 10
 WATCH = "dynafs.storage.index.page_cache_watch"
@@ -53,7 +54,9 @@ def test_cache_never_answers_with_an_old_row(
     misses, levels = 0, set()
     for _ in range(5):
         with closing(RocksIndex(path, cache_size_bytes, 1024 * KIB)) as index:
-            index._tables["chunks"].set_options({"max_bytes_for_level_base": "256K", "target_file_size_base": "128K"})
+            rocks_family(index, "chunks").set_options(
+                {"max_bytes_for_level_base": "256K", "target_file_size_base": "128K"}
+            )
             for _ in range(5):
                 for key in rng.sample(keys, 400):
                     try:
@@ -64,7 +67,7 @@ def test_cache_never_answers_with_an_old_row(
                 rows = {key: rng.choice([None, b"", rng.randbytes(100), b"x"]) for key in rng.sample(keys, 3000)}
                 write(index, rows)
                 latest |= rows
-                levels |= {table["level"] for table in index._db.live_files()}
+                levels |= {table["level"] for table in table_files(index)}
     assert misses > 1000
     assert len(levels) > 2
 
@@ -105,7 +108,7 @@ def test_rows_need_no_thread_while_the_page_cache_has_them(
     keys = [rng.randbytes(32) for _ in range(700)]
     with closing(RocksIndex(tmp_path / "index", 256 * KIB, 32_768 * KIB)) as index:
         write(index, {key: rng.randbytes(5000) for key in keys})
-        index._tables["chunks"].flush()
+        rocks_family(index, "chunks").flush()
         (table,) = (tmp_path / "index").glob("*.sst")
         table.read_bytes()
         assert not index.is_cached("chunks", keys[0])
@@ -124,7 +127,7 @@ def test_open_tables_keep_next_to_nothing_outside_the_cache(tmp_path: Path, rng:
     """Their filters alone have 10 bits for each row."""
     with closing(RocksIndex(tmp_path / "index", 64 * KIB, 32_768 * KIB)) as index:
         write(index, {rng.randbytes(32): b"place" for _ in range(100_000)})
-        table = index._tables["chunks"]
+        table = rocks_family(index, "chunks")
         table.flush()
         assert table.property_int_value("rocksdb.estimate-table-readers-mem") < 16 * KIB
 
@@ -134,7 +137,7 @@ async def test_rows_that_wait_for_the_disk_are_limited(posix_box, monkeypatch: p
     store, keys = posix_box.open(), [b"b\0%d" % number for number in range(4)]
     await asyncio.gather(*(store.put_record(key, key * 2000) for key in keys))
     index, is_released = posix_box.rows.index, threading.Event()
-    index._tables["records"].flush()
+    rocks_family(index, "records").flush()
     load = index.load
     monkeypatch.setattr(index, "load", lambda *arguments: is_released.wait(10) and load(*arguments))
     monkeypatch.setattr("dynafs.storage.row_loader.WAITING_ROWS_MAX", 2)

@@ -3,11 +3,30 @@
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+import pytest
+
+from dynafs.errors import StoreError
 from dynafs.storage import LocalStore
 from dynafs.storage.disk import Batch, Index
 from dynafs.storage.index.rocks_index import RocksIndex
 
 TREE_FAMILIES = ("by_partition", "trees")
+
+
+def rocks_family(index: RocksIndex, family: str) -> Any:
+    """Return RocksDB's own handle of a family, to flush, tune or measure it."""
+    return index._tables[family]
+
+
+def table_files(index: RocksIndex) -> list[dict[str, Any]]:
+    """Return the files of an index, as RocksDB describes them."""
+    return index._db.live_files()
+
+
+def fail_index(index: RocksIndex) -> None:
+    """Fail a write of the index, as another thread could at any time. The next write reopens the index."""
+    with pytest.raises(StoreError), index._writing("write the index"):
+        raise OSError
 
 
 class StoreRows:
@@ -23,7 +42,7 @@ class StoreRows:
     def tables(self) -> list[dict[str, Any]]:
         """Return the files of a real index, as RocksDB describes them."""
         assert isinstance(self.index, RocksIndex)
-        return self.index._db.live_files()
+        return table_files(self.index)
 
     def put(self, family: str, rows: Mapping[bytes, bytes]) -> None:
         batch = self.index.batch()
