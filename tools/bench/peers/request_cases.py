@@ -75,6 +75,7 @@ class _Client:
     def __init__(self, store: Store, options: Options) -> None:
         self.store, self._options = store, options
         self._written: set[str] = set()
+        self._warmed: set[Load] = set()
 
     async def turn(self, case: str) -> Sample:
         if case in LOADS:
@@ -104,6 +105,10 @@ class _Client:
             folders = [f"put-{secrets.token_hex(4)}" for _ in store.urls]
             keys = [[f"{folder}/{number}" for number in range(count)] for folder in folders]
         urls = [[store.url(load.method, f"/{key}", node) for key in own] for node, own in enumerate(keys)]
+        if load.method == "GET" and load not in self._warmed:
+            # Otherwise the first turns would measure the disk for one store, and the page cache for another.
+            await run_for(2 * seconds, load, urls)
+            self._warmed.add(load)
         before_s = cpu_s(store.pids())
         served = await run_for(seconds, load, urls)
         cpu_ms = 1000 * (cpu_s(store.pids()) - before_s) / max(served.requests, 1)
