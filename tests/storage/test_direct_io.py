@@ -49,8 +49,8 @@ def check_appends(path: Path, rng: random.Random) -> None:
     segments, expected = segments_in(path), b""
     for sizes in APPENDS:
         bodies = [rng.randbytes(size) for size in sizes]
-        places = segments.append([(b"head", body) for body in bodies])
-        segments.sync()
+        places = segments.new.append([(b"head", body) for body in bodies])
+        segments.new.sync()
         assert [segments.read(place) == body for place, body in zip(places, bodies, strict=True)] == [True] * len(sizes)
         expected += b"".join(b"head" + body for body in bodies)
     segments.close()
@@ -79,7 +79,7 @@ def test_file_system_that_needs_another_alignment(tmp_path: Path, rng: random.Ra
 def test_large_body_bypasses_the_page_cache(mounted: Path) -> None:
     """Unsynced pages could not have been dropped."""
     segments = segments_in(mounted)
-    (small,), (large,) = (segments.append([(b"head", bytes(size))]) for size in (BODY_SIZE_BYTES_MIN - 1, 4 * MIB))
+    (small,), (large,) = (segments.new.append([(b"head", bytes(size))]) for size in (BODY_SIZE_BYTES_MIN - 1, 4 * MIB))
     assert segments.read(small, cached_only=True) is not None
     assert segments.read(ChunkPlace(large.segment, large.offset + 3 * MIB, 100), cached_only=True) is None
     segments.close()
@@ -93,8 +93,8 @@ def test_full_disk_refuses_an_append_and_keeps_the_earlier_ones(mounted: Path, r
 
     def append(count: int) -> None:
         for _ in range(count):
-            (place,) = segments.append([(b"head", body := rng.randbytes(MIB))])
-            segments.sync()
+            (place,) = segments.new.append([(b"head", body := rng.randbytes(MIB))])
+            segments.new.sync()
             stored[place] = body
 
     with pytest.raises(StoreFull):
