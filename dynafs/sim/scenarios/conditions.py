@@ -163,7 +163,7 @@ async def promise_lost_with_the_disk(stage: Stage) -> None:
     world.kill(second)
     world.nodes[second].replace_disk()
     world.start(second)
-    stop_jobs(stage, "anti-entropy", "walk", "handoff")
+    stop_jobs(stage, "anti-entropy", "walk", "handoff", "refill")
     await upload
     world.network.heal()
     await world.wait_connected()

@@ -53,7 +53,7 @@ async def trees_repair_old_versions(stage: Stage) -> None:
     stage.world.kill("n2")
     stage.world.nodes["n2"].replace_disk()
     stage.world.start()
-    stop_jobs(stage, "walk", "collection")
+    stop_jobs(stage, "walk", "collection", "refill")
     await wait_for(Converged(), CONVERGE_MAX_S, stage.world, stage.history)
     resume_jobs(stage)
 
