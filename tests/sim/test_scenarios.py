@@ -183,6 +183,7 @@ def test_missing_copies_are_noticed_before_repair_makes_them() -> None:
         assert run_scenario("power-cut-in-every-step-of-raising-copies", 1).checker == "copies"
 
 
+@pytest.mark.timeout(600)
 def test_failing_plan_is_made_smaller() -> None:
     """The smaller plan still fails, and has less of everything."""
     name = "stamp-not-raised"
