@@ -1,6 +1,6 @@
 """dynafs beside MinIO and Garage, three nodes each: requests through S3, disk use and repair.
 
-    tools/dev bench --peers --json peers.json                every row; about 15 minutes and 25 GiB of disk
+    tools/dev bench --peers --json peers.json                every row; up to 30 minutes and 25 GiB of disk
     tools/dev bench --peers --cases put_1m,delete            some cases, or groups of them: requests, disk, repair
     tools/dev bench --peers --cases repair --only dynafs --against HEAD~3        before and after, without peers
     tools/dev bench --peers --load peers.json --write tables.md --chart chart.svg      from saved results

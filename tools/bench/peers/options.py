@@ -17,7 +17,7 @@ class Options:
     page_files: int = _option(1000, "entries of a listing, and files of a DeleteObjects; at most 1000")
     disk_mib: int = _option(256, "data of each disk case")
     rest_seconds: int = _option(15, "disk use is at rest when it has not changed for this long")
-    # A wiped node waits 15 s before it counts as refilled, so clients have to write for much longer than that.
+    # A wiped node waits 12 s before it counts as refilled, so clients have to write for much longer than that.
     refill_mib: int = _option(6144, "data in files of 1 MiB to refill; a third of that in files of 128 KiB")
     heal_mib: int = _option(1024, "data in files of 1 MiB for heal_1m and refill_load")
     small_files: int = _option(200_000, "files of 1 KiB to count and to refill")
