@@ -61,7 +61,7 @@ def test_job_reports_its_rate_and_slows_down_for_clients() -> None:
         assert 900 <= job.status.bytes_per_s <= 1100
         assert job.status.share == 1.0
         latency_s = 0.1
-        await asyncio.sleep(40)
+        await asyncio.sleep(12)
         assert 0 < job.status.bytes_per_s <= 100
         assert job.status.share == round(SHARE_MIN, 3)
         latency_s = 0.003
