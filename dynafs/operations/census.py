@@ -23,11 +23,12 @@ from dynafs.contents.files import FileReader
 from dynafs.errors import DynafsError, failure_code
 from dynafs.files.version import Record
 from dynafs.jobs.job import Job, JobRegistry
+from dynafs.jobs.tasks import note_failure
 from dynafs.membership.cluster import Cluster
 from dynafs.operations.census_report import CensusReport, add
 from dynafs.operations.copy_count import CopyCount, Held
-from dynafs.ports import Clock
-from dynafs.wire.messages import ScanRecords
+from dynafs.ports import Answer, Clock
+from dynafs.wire.messages import ScannedRecords, ScanRecords
 from dynafs.wire.messages.bulk import reply_rows
 from dynafs.wire.records import decode_record
 
@@ -94,26 +95,33 @@ class _Scan:
 
     def __init__(self, cluster: Cluster, node: str) -> None:
         self._cluster, self._node = cluster, node
-        self._after: bytes | None = b""
+        #: the next page, None after the last one. The node reads it while the current one is counted.
+        self._next: asyncio.Future[Answer[ScannedRecords]] | None = self._request(b"")
         self.rows: list[tuple[bytes, bytes]] = []
         self.problem = ""
 
     @property
     def is_empty(self) -> bool:
         """Whether all rows are used up and another page may follow."""
-        return not self.rows and self._after is not None and not self.problem
+        return not self.rows and self._next is not None and not self.problem
+
+    def _request(self, after: bytes) -> "asyncio.Future[Answer[ScannedRecords]]":
+        page = self._cluster.call(self._node, ScanRecords(after, PAGE_RECORDS), is_bulk=True)
+        # A scan that ends early never awaits it.
+        page.add_done_callback(note_failure)
+        return page
 
     async def fill(self) -> None:
         """Read the next page that has rows, if there is one."""
         while self.is_empty:
-            assert self._after is not None
+            assert self._next is not None
             try:
-                answer = await self._cluster.call(self._node, ScanRecords(self._after, PAGE_RECORDS), is_bulk=True)
+                answer = await self._next
                 self.rows = reply_rows(answer.body, "key and record")
             except DynafsError as error:
                 self.problem = failure_code(error)
                 return
-            self._after = answer.message.after
+            self._next = None if answer.message.after is None else self._request(answer.message.after)
 
     def take(self, last: bytes, decoded: dict[bytes, Record]) -> list[tuple[bytes, Record]]:
         """Remove and return the rows up to a key. decoded: {bytes: record}, shared among the nodes, whose copies are
