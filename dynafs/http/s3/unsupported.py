@@ -87,7 +87,7 @@ def check_supported(request: S3Request, operation: str, subresource: str) -> Non
         _check_write_query(request.query, operation, subresource)
     for name in filter(_ANY_RULE.fullmatch, map(str.lower, request.headers)):
         for pattern, operations, instead in _RULES:
-            applies = re.fullmatch(pattern, name) and (not operations or operation in operations)
+            applies = (not operations or operation in operations) and re.fullmatch(pattern, name)
             if applies and not _is_redundant(name, request):
                 raise NotSupported(f"{name} is not supported by {operation}; {instead}", field=name)
 
