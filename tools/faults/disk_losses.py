@@ -17,6 +17,8 @@ LOAD_SCRIPT = Path(__file__).parent.parent / "bench" / "load.lua"
 KEYS = 500
 #: Time limit for the refill of a disk.
 REFILL_MAX_S = 240.0
+#: Latency is measured in windows, of which the median counts. The usual one has this many before and after the refill.
+WINDOW_S, USUAL_WINDOWS = 5, 3
 
 
 async def wipe(stage: Stage) -> None:
@@ -49,24 +51,28 @@ async def refill(stage: Stage) -> None:
             await client.put(f"wrk/key-{number}", 4096, cluster.names)
         await asyncio.gather(*(client.put(f"demo/large{number}", 8 * MIB, cluster.names) for number in range(120)))
         await wrk(cluster, "GET", 4)
-        before = {method: await wrk(cluster, method, 10) for method in ("GET", "PUT")}
+        usual = [await _window(cluster) for _ in range(USUAL_WINDOWS)]
         size = cluster.size_bytes("n2")
         await cluster.kill("n2")
         cluster.wipe("n2")
         # Without load, all chunks can be back before the node is ready.
         await cluster.launch("n2")
-        during: dict[str, list[float]] = {"GET": [], "PUT": []}
-        began = time.monotonic()
+        during, began = list[dict[str, float]](), time.monotonic()
         while cluster.size_bytes("n2") < 0.95 * size and time.monotonic() - began < REFILL_MAX_S:
-            for method, found_ms in during.items():
-                if cluster.size_bytes("n2") < 0.95 * size:
-                    found_ms.append(await wrk(cluster, method, 5))
-        print_step(f"{size / MIB:.0f} MiB were back after {time.monotonic() - began:.0f} s of load")
-        for method, found_ms in during.items():
-            ratio = statistics.median(found_ms) / before[method]
-            shown = ", ".join(f"{one:.1f}" for one in found_ms)
-            check(f"p99 of {method}: {before[method]:.1f} ms before, {shown} ms meanwhile: {ratio:.2f}x", ratio < 1.5)
+            during.append(await _window(cluster))
+        back = min(cluster.size_bytes("n2"), size)
+        print_step(f"{back / MIB:.0f} of {size / MIB:.0f} MiB were back after {time.monotonic() - began:.0f} s of load")
         await until_whole(client, 240)
+        usual += [await _window(cluster) for _ in range(USUAL_WINDOWS)]
+        for method in ("GET", "PUT"):
+            usual_ms, during_ms = ([round(one[method], 1) for one in windows] for windows in (usual, during))
+            ratio = statistics.median(during_ms) / statistics.median(usual_ms)
+            check(f"p99 of {method}: usually {usual_ms} ms, meanwhile {during_ms} ms: {ratio:.2f}x", ratio < 1.5)
+
+
+async def _window(cluster: ProcessCluster) -> dict[str, float]:
+    """Return {method: its 99th percentile in milliseconds}."""
+    return {method: await wrk(cluster, method, WINDOW_S) for method in ("GET", "PUT")}
 
 
 async def wrk(cluster: ProcessCluster, method: str, seconds: int) -> float:

@@ -25,8 +25,8 @@ REPAIR_CASES = ("refill_1m", "refill_delayed", "refill_128k", "census", "refill_
 #: The clients of refill_load, at each of the two other nodes. They overwrite a few files: new ones would add as many
 #: records to the refill as the machine can write, and its size would differ from run to run.
 CLIENT_GETS, CLIENT_PUTS, CLIENT_FILES = Load("GET", 4 * KIB, 2), Load("PUT", 4 * KIB, 2), 100
-#: Latency is measured in windows, of which the median counts.
-WINDOW_S, USUAL_WINDOWS = 2, 3
+#: Latency is measured in windows, of which the median counts. The usual one has this many before and after the refill.
+WINDOW_S, USUAL_WINDOWS = 2, 4
 SETTLE_S_MAX = 5
 #: Files of a peer that are smaller than this hold metadata.
 SHARD_BYTES_MIN = 256 * KIB
@@ -122,13 +122,15 @@ async def _refill_delayed(filled: _Filled) -> Sample:
 
 
 async def _refill_under_load(filled: _Filled) -> Sample:
-    """Compare the latency of small requests while chunks are copied with that before the loss."""
+    """Compare the latency of small requests while chunks are copied with that before and afterwards."""
     store, options = filled.store, filled.options
     await write_once(CLIENT_PUTS, [_urls(store, "n1", "read", range(CLIENT_FILES))], options.limit_seconds)
     usual = [await _window(store) for _ in range(USUAL_WINDOWS)]
     async with refilling(store, filled.files, filled.chunk_bytes) as refill:
         during, rate = await _windows_during(refill, store, options)
         await refill.complete(options.limit_seconds)
+    await store.settle(SETTLE_S_MAX)
+    usual += [await _window(store) for _ in range(USUAL_WINDOWS)]
     sample = {"refill_rate": rate, "failed": sum(one.failed for window in usual + during for one in window)}
     for prefix, windows in (("usual_", usual), ("", during)):
         for method, served in zip(("get", "put"), zip(*windows, strict=True), strict=True):
