@@ -57,17 +57,22 @@ async def refill(stage: Stage) -> None:
         cluster.wipe("n2")
         # Without load, all chunks can be back before the node is ready.
         await cluster.launch("n2")
-        during, began = list[dict[str, float]](), time.monotonic()
+        during: dict[str, list[float]] = {"GET": [], "PUT": []}
+        began = time.monotonic()
         while cluster.size_bytes("n2") < 0.95 * size and time.monotonic() - began < REFILL_MAX_S:
-            during.append(await _window(cluster))
+            for method, found_ms in during.items():
+                if cluster.size_bytes("n2") < 0.95 * size:
+                    found_ms.append(await wrk(cluster, method, WINDOW_S))
+        check("the refill lasted for a window of each method", all(during.values()))
         back = min(cluster.size_bytes("n2"), size)
         print_step(f"{back / MIB:.0f} of {size / MIB:.0f} MiB were back after {time.monotonic() - began:.0f} s of load")
         await until_whole(client, 240)
         usual += [await _window(cluster) for _ in range(USUAL_WINDOWS)]
-        for method in ("GET", "PUT"):
-            usual_ms, during_ms = ([round(one[method], 1) for one in windows] for windows in (usual, during))
-            ratio = statistics.median(during_ms) / statistics.median(usual_ms)
-            check(f"p99 of {method}: usually {usual_ms} ms, meanwhile {during_ms} ms: {ratio:.2f}x", ratio < 1.5)
+        for method, found_ms in during.items():
+            usual_ms = statistics.median(one[method] for one in usual)
+            ratio = statistics.median(found_ms) / usual_ms
+            shown = ", ".join(f"{one:.1f}" for one in found_ms)
+            check(f"p99 of {method}: usually {usual_ms:.1f} ms, {shown} ms meanwhile: {ratio:.2f}x", ratio < 1.5)
 
 
 async def _window(cluster: ProcessCluster) -> dict[str, float]:
