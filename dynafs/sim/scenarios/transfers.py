@@ -126,7 +126,7 @@ async def refill_resumes_after_a_power_cut(stage: Stage) -> None:
 @scenario(WorldOptions(network=DISTANT), faults=("lost_disk",))
 async def refill_gives_way_to_clients_of_a_source(stage: Stage) -> None:
     """Only n1 has clients, and they become slow. The refill of n3 falls to its smallest share, and still ends."""
-    chunks, latency_s = await _fill(stage, 12), 0.002
+    chunks, latency_s = await _fill(stage, 30), 0.002
 
     async def serve() -> None:
         while True:
