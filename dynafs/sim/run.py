@@ -232,12 +232,28 @@ async def clear_up(world: World, history: History) -> None:
     if history.versioned:
         await wait_for(RowsAccounted(), CONVERGE_MAX_S, world, history)
         await _skip_tombstone_grace(world)
-    await wait_for(NothingWasted(), COLLECT_MAX_S, world, history)
+    await _wait_collected(world, history)
     # While tombstones are being reaped, owners may differ.
     if history.versioned or world.options.seed % TOMBSTONES_EVERY == 0:
         await wait_for(TombstonesGone(), REAP_MAX_S, world, history)
     await read_all_versions(world, history)
     await _wait_quiet(world)
+
+
+async def _wait_collected(world: World, history: History) -> None:
+    """Wait until all garbage is removed. With a cap on DEAD_MAX, every few chunks take a scan of all records, so the
+    time limit is extended for as long as the number of chunks falls."""
+    while True:
+        before = _stored_chunks(world)
+        try:
+            return await wait_for(NothingWasted(), COLLECT_MAX_S, world, history)
+        except PromiseBroken:
+            if "DEAD_MAX" not in world.options.caps or _stored_chunks(world) >= before:
+                raise
+
+
+def _stored_chunks(world: World) -> int:
+    return sum(len(node.platter.index.tables["chunks"]) for node in world.nodes.values())
 
 
 async def _skip_tombstone_grace(world: World) -> None:
