@@ -7,6 +7,7 @@ Rule: at every interval, and soon after a peer comes up, a node compares the roo
 each other owner, then the branches and leaves under roots that differ, then the entries of those leaves, many leaves
 per request and several requests at a time. Records are merged in both directions. A chunk that another owner lacks is
 sent by the first owner that has it, if a version still uses it. A node that refills its disk is left alone meanwhile.
+Between comparisons it is only asked whether it has finished: a refill can take a day, and comparisons delay clients.
 If a leaf differs but its entries are equal, the tree is wrong and its branch is recomputed. From time to time all
 branches are recomputed, and every record is compared with its tree.
 
@@ -17,7 +18,9 @@ updates need none.
 Tested in the simulator: all owners must agree within a bounded time after every fault, before any read.
 """
 
+import math
 from collections.abc import Callable
+from functools import partial
 
 from dynafs.causality.stamp import hybrid_time
 from dynafs.config import HealingSettings
@@ -37,7 +40,7 @@ log = get_logger()
 
 #: Records per page when trees are rebuilt.
 PAGE_RECORDS = 256
-#: While a node refills, runs follow each other within this many times `anti_entropy_after_return_s`.
+#: A node that refills is asked again within this many times `anti_entropy_after_return_s`.
 REFILL_DELAYS = 5
 
 
@@ -60,6 +63,10 @@ class AntiEntropy:
         self._is_refilling = is_refilling
         self._cluster, self._store, self._disk, self._clock = cluster, store, disk, clock
         self._after_return_s = settings.anti_entropy_after_return_s
+        self._interval_s = settings.anti_entropy_interval_s
+        #: {kind: nodes that the last comparison left out}, and the time at which the next one is due in any case
+        self._left_out: dict[str, set[str]] = {}
+        self._due_s = -math.inf
         self._rebuild_interval_s = settings.tree_rebuild_interval_s
         self._rebuild_due_s = clock.monotonic_s() + self._rebuild_interval_s
         self.job = jobs.add("anti-entropy", self._run, settings.anti_entropy_interval_s, UNLIMITED)
@@ -68,28 +75,53 @@ class AntiEntropy:
 
     def on_peer_up(self) -> None:
         """Run soon: the peer may have missed writes."""
-        self.job.run_soon(self.job.jittered(self._after_return_s))
+        self._compare_soon(self.job.jittered(self._after_return_s))
+
+    def _compare_soon(self, within_s: float) -> None:
+        self._due_s = -math.inf
+        self.job.run_soon(within_s)
 
     async def _run(self, job: Job) -> None:
         """Compare all shared partitions once. Failures are noted and retried in the next run."""
+        if await self._may_wait(job):
+            return
+        self._left_out, self._due_s = {}, self._clock.monotonic_s() + self._interval_s
         if self._clock.monotonic_s() >= self._rebuild_due_s:
             await self._rebuild(job)
             self._rebuild_due_s = self._clock.monotonic_s() + self._rebuild_interval_s
         if hybrid_time(self._clock.wall_ms()) < self._disk.lost_before:
             # After a lost disk this node refuses writes for a while. A delete that it misses keeps its chunks stored.
-            job.run_soon(self._after_return_s)
+            self._compare_soon(self._after_return_s)
         self._exchange.begin()
         for kind in TREE_KINDS:
             if self._is_refilling(kind):
-                self._leave_out(self._cluster.me)
+                self._leave_out(kind, self._cluster.me)
                 continue
             differing = await self._trees.differing_at(
-                kind, self._shared(), lambda _, error: job.note(error), self._leave_out
+                kind, self._shared(), lambda _, error: job.note(error), partial(self._leave_out, kind)
             )
             await self._trees.in_batches(kind, differing, self._exchange.repair)
 
-    def _leave_out(self, node: str) -> None:
+    async def _may_wait(self, job: Job) -> bool:
+        """Return whether this run is only due to refills, and all of them go on."""
+        if not self._left_out or job.is_requested or self._clock.monotonic_s() >= self._due_s:
+            return False
+        for kind, nodes in self._left_out.items():
+            if await self._refilling_among(job, kind, nodes) != nodes:
+                return False
+        job.run_soon(REFILL_DELAYS * self._after_return_s)
+        return True
+
+    async def _refilling_among(self, job: Job, kind: str, nodes: set[str]) -> set[str]:
+        """Return those nodes that still refill a kind of tree. A peer tells in its reply about any partition."""
+        found = {self._cluster.me} & nodes if self._is_refilling(kind) else set()
+        asked = {node: partitions[:1] for node, partitions in self._shared().items() if node in nodes}
+        await self._trees.differing_at(kind, asked, lambda _, error: job.note(error), found.add)
+        return found
+
+    def _leave_out(self, kind: str, node: str) -> None:
         """Do without a node that refills its disk, and come back to it soon."""
+        self._left_out.setdefault(kind, set()).add(node)
         self._exchange.refilling.add(node)
         self.job.run_soon(REFILL_DELAYS * self._after_return_s)
 

@@ -77,6 +77,8 @@ FOUND_BY = {
     "dead-reference-outlasts-scan": "stray-chunk-with-a-dead-reference",
     "one-source-asked": "source-dies-during-a-pull",
     "clients-of-sources-ignored": "refill-gives-way-to-clients-of-a-source",
+    "trees-compared-throughout-refill": "anti-entropy-rests-during-a-slow-refill",
+    "end-of-refill-missed": "anti-entropy-rests-during-a-slow-refill",
     "older-version-acked": "coordinator-is-behind",
     "replaced-version-denied": "slow-write-is-read-and-replaced",
     "promise-taken-for-newer": "slow-blind-write",

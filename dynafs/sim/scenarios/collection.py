@@ -5,13 +5,22 @@ from collections.abc import Generator
 
 import msgspec
 
-from dynafs.config import HealingSettings
 from dynafs.files import FileName
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.network import NetworkConditions
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.world import CHUNK_SIZE_BYTES, HEALING, SEGMENT_SIZE_BYTES
-from dynafs.sim.scenarios.stage import LARGE, MIDDLE, Stage, chunk_count, expect, resume_jobs, scenario, stop_jobs
+from dynafs.sim.scenarios.stage import (
+    LARGE,
+    MIDDLE,
+    Stage,
+    chunk_count,
+    expect,
+    restart_with,
+    resume_jobs,
+    scenario,
+    stop_jobs,
+)
 from dynafs.wire.records import decode_record
 
 #: No reference grows old during a scenario, so only releases lead to collection.
@@ -173,17 +182,9 @@ async def stray_chunk_with_a_dead_reference(stage: Stage) -> None:
     expect(stray.chunk_state(chunk_id) == "missing", "the scan and handoff undo each other's work")
 
 
-async def _restart(stage: Stage, healing: HealingSettings) -> None:
-    stage.world.healing = healing
-    for name in stage.world.running:
-        stage.world.kill(name)
-    stage.world.start()
-    await stage.world.wait_connected()
-
-
 async def _store_and_delete(stage: Stage, count: int) -> int:
     """Store one file that stays, and others that are deleted at once. Return the number of chunks that must stay."""
-    await _restart(stage, AGELESS)
+    await restart_with(stage, AGELESS)
     expect(await stage.put("n1", "kept", "kept", MIDDLE), "a write fails")
     await asyncio.sleep(1.0)
     kept, paths = chunk_count(stage), [f"f{number}" for number in range(count)]
@@ -200,7 +201,7 @@ async def _store_and_delete(stage: Stage, count: int) -> int:
 async def work_of_collection_follows_deletes(stage: Stage) -> None:
     """After its first run, the collector of an idle node reads no references. A deleted file is freed all the same, and
     then the node is idle again."""
-    await _restart(stage, AGELESS)
+    await restart_with(stage, AGELESS)
     for number in range(8):
         expect(await stage.put("n1", f"f{number}", f"v{number}", MIDDLE), "a write fails")
     await asyncio.sleep(2 * HEALING.collection_interval_s)
@@ -233,7 +234,7 @@ async def more_deletes_than_every_cap(stage: Stage) -> None:
     expect(await stage.put("n1", "small", "small"), "a write fails")
     await asyncio.sleep(HEALING.collection_grace_s * (1 + world.options.seed % 9) / 10)
     world.cut_power(*world.names[: world.options.seed % 4])
-    await _restart(stage, AGELESS)
+    await restart_with(stage, AGELESS)
     await asyncio.sleep(0.9 * HEALING.collection_grace_s)
     expect(chunk_count(stage) == stored, "chunks were removed less than a grace after a start")
     await asyncio.sleep(FREED_S - 0.9 * HEALING.collection_grace_s)
@@ -248,6 +249,6 @@ async def releases_of_an_older_version(stage: Stage) -> None:
     for node in stage.world.nodes.values():
         queued = await node.store.scan_queue(b"", 100)
         await node.store.update_queue([entry._replace(note=None) for entry in queued])
-    await _restart(stage, AGELESS)
+    await restart_with(stage, AGELESS)
     await asyncio.sleep(FREED_S)
     expect(chunk_count(stage) == kept, f"{chunk_count(stage) - kept} chunks are left of deleted files")

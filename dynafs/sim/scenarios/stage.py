@@ -4,6 +4,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
+from dynafs.config import HealingSettings
 from dynafs.files import FileName
 from dynafs.ring import file_hash
 from dynafs.sim.checks.history import History
@@ -111,3 +112,12 @@ def resume_jobs(stage: Stage) -> None:
     for node in stage.world.running:
         for job in stage.world.nodes[node].services.jobs.by_name.values():
             job.resume()
+
+
+async def restart_with(stage: Stage, healing: HealingSettings) -> None:
+    """Restart all nodes with other settings."""
+    stage.world.healing = healing
+    for name in stage.world.running:
+        stage.world.kill(name)
+    stage.world.start()
+    await stage.world.wait_connected()

@@ -3,13 +3,15 @@
 import asyncio
 from collections.abc import Callable
 
+from msgspec.structs import replace
+
 from dynafs.files import FileName
 from dynafs.ring.change import Change
 from dynafs.sim.environment.caps import CAPS
 from dynafs.sim.environment.network import NetworkConditions
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.ring import change, settled
-from dynafs.sim.scenarios.stage import LARGE, SMALL, Stage, expect, resume_jobs, scenario, stop_jobs
+from dynafs.sim.scenarios.stage import LARGE, SMALL, Stage, expect, restart_with, resume_jobs, scenario, stop_jobs
 from dynafs.wire.messages import ReadPulled
 
 OTHER_HEALERS = ("anti-entropy", "walk", "handoff", "scrub", "collection")
@@ -190,6 +192,32 @@ async def last_copies_spread_during_a_slow_refill(stage: Stage) -> None:
     await _until(lambda: _chunks(stage, "n2") == _chunks(stage, "n1"), "last copies wait for another node's refill")
     job.limit(None)
     resume_jobs(stage)
+
+
+@scenario(faults=("lost_disk",))
+async def anti_entropy_rests_during_a_slow_refill(stage: Stage) -> None:
+    """Its interval is long. It compares nothing while the refill goes on, and takes over soon when that is paused."""
+    world, usual = stage.world, stage.world.healing
+    await restart_with(stage, replace(usual, anti_entropy_interval_s=3600.0))
+    chunks = await _fill(stage)
+    world.kill("n3")
+    world.nodes["n3"].replace_disk()
+    world.start("n3")
+    stop_jobs(stage, "walk", "handoff")
+    refill, jobs = world.nodes["n3"].services.jobs["refill"], world.nodes["n1"].services.jobs
+    await _until(lambda: refill.status.phase == "chunks", "the refill does not begin")
+    refill.limit(1)
+    for node in world.nodes.values():
+        node.services.jobs["anti-entropy"].resume()
+    await asyncio.sleep(40.0)
+    status = jobs["anti-entropy"].status
+    runs, items = status.runs, status.items
+    await asyncio.sleep(100.0)
+    expect(status.items - items <= status.runs - runs + 1, f"trees are compared again and again: {status}")
+    expect(_chunks(stage, "n3") != chunks, "the limit does not hold the refill back")
+    refill.pause()
+    await _until(lambda: _chunks(stage, "n3") == chunks, "anti-entropy waits for its interval", 30.0)
+    await restart_with(stage, usual)
 
 
 @scenario(WorldOptions(nodes=4))

@@ -3,6 +3,7 @@
 import asyncio
 
 from dynafs.healing import tree_pull
+from dynafs.healing.anti_entropy import AntiEntropy
 from dynafs.jobs.cluster_throttle import ClusterThrottle
 from dynafs.jobs.window import Window
 
@@ -34,9 +35,21 @@ def _ask_no_peers(self):
     """Give way to this node's clients only."""
 
 
+async def _never_wait(self, job):
+    """Compare all trees whenever a refilling node is asked again."""
+    return False
+
+
+async def _all_still_refill(self, job, kind, nodes):
+    """Miss the end of a refill."""
+    return nodes
+
+
 TRANSFER_PLANTS = {
     "batch-done-before-durable": [(Window, "run", _run_without_waiting)],
     "failed-move-counted": [(Window, "run", _run_without_failures)],
     "one-source-asked": [(tree_pull, "_take_turns", _ask_one_source)],
     "clients-of-sources-ignored": [(ClusterThrottle, "_ask_peers", _ask_no_peers)],
+    "trees-compared-throughout-refill": [(AntiEntropy, "_may_wait", _never_wait)],
+    "end-of-refill-missed": [(AntiEntropy, "_refilling_among", _all_still_refill)],
 }
