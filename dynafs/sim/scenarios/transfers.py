@@ -138,10 +138,12 @@ async def refill_gives_way_to_clients_of_a_source(stage: Stage) -> None:
     clients = asyncio.create_task(serve())
     await asyncio.sleep(10.0)
     await _begin_refill(stage)
-    latency_s = 0.02
+    job, latency_s = stage.world.nodes["n3"].services.jobs["refill"], 0.02
+    # Else it could end before any throttle has had enough samples.
+    job.limit(4096)
     await asyncio.sleep(5.0)
-    status = stage.world.nodes["n3"].services.jobs["refill"].status
-    expect(status.state == "busy" and status.share < 0.1, f"the refill ignores slow clients: {status}")
+    expect(job.status.state == "busy" and job.status.share < 0.1, f"the refill ignores slow clients: {job.status}")
+    job.limit(None)
     await _until(lambda: _chunks(stage, "n3") == chunks, "the refill starves")
     clients.cancel()
     resume_jobs(stage)
