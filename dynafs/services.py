@@ -321,9 +321,7 @@ class Services:
         )  # fmt: skip
         self.reaper = TombstoneReaper(self.cluster, store, self.disk, self._promises, clock, healing.tombstone_grace_s)
         transfers, is_refilling = self._transfers, self._bulk_refill.is_fetching
-        self.anti_entropy = AntiEntropy(
-            self.cluster, store, self.disk, self._merge, transfers, is_refilling, clock, jobs, healing
-        )
+        self.anti_entropy = AntiEntropy(self.cluster, store, self._merge, transfers, is_refilling, clock, jobs, healing)
         self.histories = HistoryRepair(self.buckets, self.lister, self.records, self.committer, store, jobs)
         self.walker = RecordWalk(
             self.cluster, store, self.handoff, self.reaper, self.files, transfers, clock, jobs, healing.walk_interval_s,

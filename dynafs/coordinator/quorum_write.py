@@ -12,6 +12,7 @@ from dynafs.errors import (
     ChunkMismatch,
     ClockSkewed,
     NewerStored,
+    PeerRefused,
     PeerTimeout,
     Promised,
     Replaced,
@@ -44,6 +45,9 @@ class QuorumWriter:
 
     For each owner that fails, a live fallback stores the write with a hint for that owner. In a sloppy quorum,
     fallbacks count like owners.
+
+    An owner that has just lost its disk refuses to be counted (`replica.promises`). It gets a plain copy if the write
+    succeeds without it: anti-entropy would find the same records later, at many times the cost.
     """
 
     def __init__(
@@ -64,6 +68,7 @@ class QuorumWriter:
         self.decided: asyncio.Future[None] = cluster.loop.create_future()
         self._open: dict[str, None] = {}
         self._hints_open = 0
+        self._uncounted: tuple[str, ...] = ()
         self.is_settled = False
         cluster.deadlines.add(self)
 
@@ -99,6 +104,8 @@ class QuorumWriter:
         if future.cancelled():
             self._fail(node, "cancelled")
         elif (error := future.exception()) is not None:
+            if _is_promise_assumed(error):
+                self._uncounted += (node,)
             self._fail(node, failure_code(error))
         else:
             self.fold.add_ack(node)
@@ -137,11 +144,26 @@ class QuorumWriter:
     def _check(self) -> None:
         if not self.decided.done() and self.fold.verdict is not Verdict.PENDING:
             self.decided.set_result(None)
+        if self._uncounted and self.fold.verdict is Verdict.MET:
+            self._copy_to_uncounted()
         if self.fold.is_settled and not self._hints_open:
             self.is_settled, self._body = True, b""
             if self._on_settled is not None:
                 settled, self._on_settled = self._on_settled, None
                 settled()
+
+    def _copy_to_uncounted(self) -> None:
+        nodes, self._uncounted = self._uncounted, ()
+        copy = StoreRecord(self._request.key) if isinstance(self._request, StoreRecord) else StoreWrites(ring_version=0)
+        for node in nodes:
+            send_copy(self._cluster, node, copy, self._body).add_done_callback(note_failure)
+
+
+def _is_promise_assumed(error: BaseException) -> bool:
+    """Return whether an owner has refused a record because its lost disk may have held a promise."""
+    if isinstance(error, PeerRefused):
+        return error.remote_code == Promised.code and error.remote.get("is_assumed") is True
+    return isinstance(error, Promised) and error.is_assumed
 
 
 def _as_hint(request: StoreRequest, owner: str, *, is_counted: bool) -> StoreRequest:

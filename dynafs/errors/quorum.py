@@ -59,9 +59,11 @@ class Promised(DynafsError):
     code = "promised"
     retryable = True
 
-    def __init__(self, promised: int) -> None:
-        super().__init__("this owner has promised a conditional write to store nothing older", promised=promised)
-        self.promised = promised
+    def __init__(self, promised: int, *, is_assumed: bool = False) -> None:
+        """is_assumed: the owner knows of no such promise, but may have lost one with its disk."""
+        message = "this owner has promised a conditional write to store nothing older"
+        super().__init__(message, promised=promised, is_assumed=is_assumed)
+        self.promised, self.is_assumed = promised, is_assumed
 
 
 class NewerStored(DynafsError):

@@ -22,13 +22,11 @@ import math
 from collections.abc import Callable
 from functools import partial
 
-from dynafs.causality.stamp import hybrid_time
 from dynafs.config import HealingSettings
 from dynafs.healing.leaf_exchange import LeafExchange
 from dynafs.healing.transfer import Merge, Transfers
 from dynafs.healing.tree_comparison import TreeReader
 from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
-from dynafs.membership import DiskHistory
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
 from dynafs.ports import Clock, Store
@@ -51,7 +49,6 @@ class AntiEntropy:
         self,
         cluster: Cluster,
         store: Store,
-        disk: DiskHistory,
         merge: Merge,
         transfers: Transfers,
         is_refilling: Callable[[str], bool],
@@ -61,7 +58,7 @@ class AntiEntropy:
     ) -> None:
         """merge: merges a peer's record into the local one. is_refilling: see `TreeService`."""
         self._is_refilling = is_refilling
-        self._cluster, self._store, self._disk, self._clock = cluster, store, disk, clock
+        self._cluster, self._store, self._clock = cluster, store, clock
         self._after_return_s = settings.anti_entropy_after_return_s
         self._interval_s = settings.anti_entropy_interval_s
         #: {kind: nodes that the last comparison left out}, and the time at which the next one is due in any case
@@ -75,11 +72,8 @@ class AntiEntropy:
 
     def on_peer_up(self) -> None:
         """Run soon: the peer may have missed writes."""
-        self._compare_soon(self.job.jittered(self._after_return_s))
-
-    def _compare_soon(self, within_s: float) -> None:
         self._due_s = -math.inf
-        self.job.run_soon(within_s)
+        self.job.run_soon(self.job.jittered(self._after_return_s))
 
     async def _run(self, job: Job) -> None:
         """Compare all shared partitions once. Failures are noted and retried in the next run."""
@@ -89,9 +83,6 @@ class AntiEntropy:
         if self._clock.monotonic_s() >= self._rebuild_due_s:
             await self._rebuild(job)
             self._rebuild_due_s = self._clock.monotonic_s() + self._rebuild_interval_s
-        if hybrid_time(self._clock.wall_ms()) < self._disk.lost_before:
-            # After a lost disk this node refuses writes for a while. A delete that it misses keeps its chunks stored.
-            self._compare_soon(self._after_return_s)
         self._exchange.begin()
         for kind in TREE_KINDS:
             if self._is_refilling(kind):

@@ -7,7 +7,7 @@ Rule: the coordinator prepares a stamp. An owner that holds or has promised noth
 nothing below it for a coordinator, and to copy nothing below it from another owner. A version with a lineage refuses
 everything below it in the same way; it moves to new owners with the record, while promises stay. A node that lost its
 disk refuses every stamp that may be as old as what it promised or held, until clocks have passed that time. It still
-copies such versions from other owners.
+copies such versions from other owners, and from a coordinator that has reached its quorum without it.
 
 Tested by the model in `tests/model`, by the simulator, and by `tests/replica`.
 """
@@ -66,7 +66,7 @@ class PromiseBook:
         stamp, newest = incoming.newest.stamp, held.newest
         promised = self.of(key)
         if stamp < promised or stamp.time < self._disk.lost_before:
-            raise Promised(max(promised.time, self._disk.lost_before))
+            raise Promised(max(promised.time, self._disk.lost_before), is_assumed=stamp >= promised)
         if newest is not None and stamp < newest.stamp and (is_accept or newest.lineage is not None):
             raise Promised(newest.stamp.time)
 

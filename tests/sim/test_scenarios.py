@@ -79,6 +79,7 @@ FOUND_BY = {
     "clients-of-sources-ignored": "refill-gives-way-to-clients-of-a-source",
     "trees-compared-throughout-refill": "anti-entropy-rests-during-a-slow-refill",
     "end-of-refill-missed": "anti-entropy-rests-during-a-slow-refill",
+    "wiped-owner-left-behind": "wiped-node-keeps-up-with-writes",
     "older-version-acked": "coordinator-is-behind",
     "replaced-version-denied": "slow-write-is-read-and-replaced",
     "promise-taken-for-newer": "slow-blind-write",

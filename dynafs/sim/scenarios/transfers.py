@@ -5,8 +5,11 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
+from dynafs.causality.stamp import hybrid_time
 from dynafs.files import FileName
 from dynafs.ring.change import Change
+from dynafs.sim.client import Target
+from dynafs.sim.deleting import delete_many
 from dynafs.sim.environment.caps import CAPS
 from dynafs.sim.environment.network import NetworkConditions
 from dynafs.sim.environment.options import WorldOptions
@@ -220,6 +223,26 @@ async def anti_entropy_rests_during_a_slow_refill(stage: Stage) -> None:
     refill.pause()
     await _until(lambda: _chunks(stage, "n3") == chunks, "anti-entropy waits for its interval", 30.0)
     await restart_with(stage, usual)
+
+
+@scenario(faults=("lost_disk",))
+async def wiped_node_keeps_up_with_writes(stage: Stage) -> None:
+    """It counts for no write yet, but gets each of them without a read or a job."""
+    await _fill(stage)
+    await _begin_refill(stage)
+    own, other = stage.world.nodes["n3"], stage.world.nodes["n1"]
+    await _until(lambda: own.services.disk.is_complete, "the refill does not end")
+    targets = [Target("demo", f"f{number}") for number in range(7)]
+    done = [await stage.put(node, path, f"new {path}") for node, path in (("n1", "f0"), ("n3", "f1"), ("n2", "f6"))]
+    done += [await stage.get("n1", "f2"), await stage.client.put("n1", targets[2], "swapped", SMALL, is_swap=True)]
+    done += [await stage.client.delete("n2", targets[3]), *await delete_many(stage.client, "n1", targets[4:6])]
+    expect(all(done), f"two owners of three cannot write: {done}")
+    await asyncio.sleep(1.0)
+    expect(hybrid_time(own.clock.wall_ms()) < own.services.disk.lost_before, "the node counts again too early")
+    for one in targets:
+        key = one.file.key
+        expect(own.store.read_record(key) == other.store.read_record(key), f"the wiped node has missed {one.name}")
+    resume_jobs(stage)
 
 
 @scenario(WorldOptions(nodes=4))

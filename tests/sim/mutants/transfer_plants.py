@@ -2,6 +2,7 @@
 
 import asyncio
 
+from dynafs.coordinator import quorum_write
 from dynafs.healing import tree_pull
 from dynafs.healing.anti_entropy import AntiEntropy
 from dynafs.jobs.cluster_throttle import ClusterThrottle
@@ -45,6 +46,11 @@ async def _all_still_refill(self, job, kind, nodes):
     return nodes
 
 
+def _take_for_real(error):
+    """Send no copy to an owner that has lost its promises."""
+    return False
+
+
 TRANSFER_PLANTS = {
     "batch-done-before-durable": [(Window, "run", _run_without_waiting)],
     "failed-move-counted": [(Window, "run", _run_without_failures)],
@@ -52,4 +58,5 @@ TRANSFER_PLANTS = {
     "clients-of-sources-ignored": [(ClusterThrottle, "_ask_peers", _ask_no_peers)],
     "trees-compared-throughout-refill": [(AntiEntropy, "_may_wait", _never_wait)],
     "end-of-refill-missed": [(AntiEntropy, "_refilling_among", _all_still_refill)],
+    "wiped-owner-left-behind": [(quorum_write, "_is_promise_assumed", _take_for_real)],
 }
