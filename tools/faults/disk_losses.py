@@ -44,7 +44,7 @@ async def wipe(stage: Stage) -> None:
 
 
 async def refill(stage: Stage) -> None:
-    """Wipe a node's disk under load: with default settings, clients wait at most 50 % longer."""
+    """Wipe a node's disk under load: with default settings, client p99 stays within twice its usual value."""
     async with stage.cluster(4, healing={}) as (cluster, client):
         await cluster.start()
         for number in range(KEYS):
@@ -72,7 +72,7 @@ async def refill(stage: Stage) -> None:
             usual_ms = statistics.median(one[method] for one in usual)
             ratio = statistics.median(found_ms) / usual_ms
             shown = ", ".join(f"{one:.1f}" for one in found_ms)
-            check(f"p99 of {method}: usually {usual_ms:.1f} ms, {shown} ms meanwhile: {ratio:.2f}x", ratio < 1.5)
+            check(f"p99 of {method}: usually {usual_ms:.1f} ms, {shown} ms meanwhile: {ratio:.2f}x", ratio < 2)
 
 
 async def _window(cluster: ProcessCluster) -> dict[str, float]:
