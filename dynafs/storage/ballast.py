@@ -4,7 +4,8 @@ Problem: it takes space to free space. A delete writes a tombstone, compaction c
 into tables whenever it opens. Watermarks keep this node from using the last byte, but not other programs.
 
 Rule: the file shrinks by what such a write needs, and grows back when there is room. Until then the node accepts no new
-contents. A running node never gives up the part that its next start needs.
+contents. A running node never gives up the part that its next start needs. Another program may take whatever is lent,
+so compaction of the index first tries without the part that moving a chunk needs: that frees far more.
 
 Alternatives: deleting the whole file at once would hand its space to the program that is filling the disk.
 """
@@ -50,8 +51,7 @@ class Ballast:
 
     def before_write(self, size_bytes: int) -> None:
         """Make room for a write of the index, and reserve the space to replay it."""
-        # RocksDB fills new memtables while it flushes the full ones.
-        self._unflushed_bytes = min(self._unflushed_bytes + size_bytes, 2 * self.write_buffer_size_bytes)
+        self._add_unflushed(size_bytes)
         if (now_s := time.monotonic()) >= self._check_at_s:
             self._check_at_s = now_s + CHECK_EVERY_S
             self.make_room(size_bytes)
@@ -71,12 +71,15 @@ class Ballast:
             elif time.monotonic() >= self._grow_at_s:
                 self._grow(spare_bytes)
 
-    @contextmanager
-    def lent(self, *, is_start: bool = False) -> Iterator[None]:
+    def lent(self, *, is_start: bool = False) -> AbstractContextManager[None]:
         """Release the space for an operation of unknown size, then take back what it has left."""
+        return self._loan(0 if is_start else self._start_bytes)
+
+    @contextmanager
+    def _loan(self, kept_bytes: int) -> Iterator[None]:
         with self._lock, suppress(OSError):
             self._loans += 1
-            self._shrink_to(0 if is_start else self._start_bytes)
+            self._shrink_to(kept_bytes)
         try:
             yield
         finally:
@@ -84,14 +87,28 @@ class Ballast:
                 self._loans, self._grow_at_s = self._loans - 1, 0.0
                 self.make_room()
 
-    def lent_if_needed(self) -> AbstractContextManager[None]:
-        """Like `lent`, unless the disk has more free space than the file could add: a loan stops uploads."""
-        with self._lock:
-            return self.lent() if self.is_short or self._free_bytes() < self._size_bytes() else nullcontext()
+    def lent_if_needed(self, *, was_refused: bool = False) -> AbstractContextManager[None]:
+        """Like `lent`, unless the disk has more free space than the file could add: a loan stops uploads.
 
-    def note_flushed(self) -> None:
-        """Note that RocksDB's log is empty."""
-        self._unflushed_bytes = 0
+        was_refused: a write of the index has failed for lack of space. Until then, room for moving a chunk is kept.
+        """
+        with self._lock:
+            is_needed = self.is_short or self._free_bytes() < self._size_bytes()
+            return self._loan(self._start_bytes * (1 if was_refused else 2)) if is_needed else nullcontext()
+
+    @contextmanager
+    def flushing(self) -> Iterator[None]:
+        """Note that RocksDB's log is being emptied. Writes in the meantime still count."""
+        before_bytes, self._unflushed_bytes = self._unflushed_bytes, 0
+        try:
+            yield
+        except BaseException:
+            self._add_unflushed(before_bytes)
+            raise
+
+    def _add_unflushed(self, size_bytes: int) -> None:
+        # RocksDB fills new memtables while it flushes the full ones.
+        self._unflushed_bytes = min(self._unflushed_bytes + size_bytes, 2 * self.write_buffer_size_bytes)
 
     @property
     def opening_bytes(self) -> int:

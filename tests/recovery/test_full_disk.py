@@ -4,10 +4,11 @@ import asyncio
 import os
 import shutil
 import subprocess
-from contextlib import suppress
+from contextlib import closing, suppress
 
 import pytest
 
+from dynafs.storage.ballast import Ballast
 from tests.cli.in_process import dynafs
 from tests.support.compression import text
 from tests.support.file_requests import put
@@ -94,6 +95,17 @@ async def test_disk_filled_by_another_program_stops_starts_reads_and_deletes(dis
         await until_writable(cluster, session, files)
 
 
+def test_program_that_fills_the_disk_during_an_index_compaction_leaves_room_to_move_a_chunk(disk) -> None:
+    with closing(Ballast(disk / "ballast", 1 << 20)) as ballast:
+        ballast.before_write(2 << 20)
+        fill(disk)
+        with ballast.lent_if_needed(), ballast.flushing():
+            assert shutil.disk_usage(disk).free >= 6 << 20
+            fill(disk)
+        ballast.make_room(1 << 20)
+        assert shutil.disk_usage(disk).free >= 1 << 20
+
+
 async def test_space_of_small_files_is_freed(disk, session) -> None:
     """They are in the index, not in segments."""
     async with running(disk, healing=HEALING) as cluster:
@@ -112,7 +124,10 @@ async def test_reads_and_restarts_outlast_a_program_that_takes_all_released_spac
             await asyncio.sleep(0.03)
             status = (await session.delete(f"{cluster.url('n1')}/v1/files/demo/{files.popitem()[0]}")).status
         assert status == 507
-        await session.delete(f"{cluster.url('n1')}/v1/files/demo/{files.popitem()[0]}")
+        for _ in range(20):
+            fill(disk)
+            status = (await session.delete(f"{cluster.url('n1')}/v1/files/demo/{files.popitem()[0]}")).status
+            assert status in (204, 507), "the cause is still a full disk while the index waits to be reopened"
         await read_back(cluster, files)
         fill(disk)
         assert await cluster.stop() == {"n1": 0}

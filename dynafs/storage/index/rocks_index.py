@@ -21,7 +21,7 @@ from typing import Any, cast
 
 from rocksdict import Checkpoint, Rdict, ReadOptions, WriteBatch, WriteOptions
 
-from dynafs.errors import StoreError, StoreFailed
+from dynafs.errors import StoreError, StoreFailed, StoreFull
 from dynafs.observe.events import get_logger
 from dynafs.observe.supervision import report_failure, reporting
 from dynafs.storage.ballast import Ballast
@@ -64,6 +64,8 @@ class RocksIndex(Index):
         self._gate = threading.Condition()
         self._writers = 0
         self._is_broken, self._is_closed, self._retry_at_s = False, False, 0.0
+        #: whether the last failure to write or reopen was for lack of space
+        self._was_full = False
         #: {family: rows removed since its last flush}
         self._removals = dict.fromkeys(FAMILIES, 0)
         self._reopener: threading.Thread | None = None
@@ -88,13 +90,13 @@ class RocksIndex(Index):
         )
         try:
             self._path.mkdir(mode=0o700, exist_ok=True)
-            self._db = Rdict(str(self._path), options, column_families=families)
+            with self.ballast.flushing():
+                self._db = Rdict(str(self._path), options, column_families=families)
         except Exception as error:
             raise self._failure(error, "open the index") from error
         self._tables = {name: self._db.get_column_family(name) for name in FAMILIES}
         self._handles = {name: self._db.get_column_family_handle(name) for name in FAMILIES}
         self.opening += 1
-        self.ballast.note_flushed()
 
     @property
     def state(self) -> str:
@@ -180,7 +182,7 @@ class RocksIndex(Index):
             raise _closed() from None
 
     def batch(self) -> "RocksBatch":
-        """Return an empty batch of writes. Raises StoreFailed while the disk accepts none."""
+        """Return an empty batch of writes. Raises StoreError while the disk accepts none."""
         self._reopen_if_broken()
         return RocksBatch(self.opening)
 
@@ -230,11 +232,12 @@ class RocksIndex(Index):
     def compact(self, family: str, start: bytes) -> bytes | None:
         """See `Index.compact`. One table at a time, which limits the space that it takes."""
         self._reopen_if_broken()
-        with self._writing("compact the index"), self.ballast.lent_if_needed():
+        with self._writing("compact the index"), self.ballast.lent_if_needed(was_refused=self._was_full):
             if not start:
                 # The log contains the old rows too, and is only removed when all families are flushed.
-                for table in self._tables.values():
-                    table.flush()
+                with self.ballast.flushing():
+                    for table in self._tables.values():
+                        table.flush()
             end = min((one["end_key"] for one in self._db.live_files() if one["end_key"] > start), default=None)
             self._tables[family].compact_range(start, end)
         return end
@@ -253,8 +256,9 @@ class RocksIndex(Index):
             except StoreFailed:
                 raise
             except Exception as error:
-                self._is_broken = True
-                raise self._failure(error, doing) from error
+                failure = self._failure(error, doing)
+                self._is_broken, self._was_full = True, isinstance(failure, StoreFull)
+                raise failure from error
 
     @contextmanager
     def kept_open(self) -> Iterator[None]:
@@ -278,11 +282,16 @@ class RocksIndex(Index):
             if not self._is_broken:
                 return
             if time.monotonic() < self._retry_at_s:
-                raise StoreFailed("a write to the index has failed; the index will be reopened soon")
+                cause = StoreFull if self._was_full else StoreFailed
+                raise cause("a write to the index has failed; the index will be reopened soon")
             self._retry_at_s = time.monotonic() + REOPEN_EVERY_S
-            with self.ballast.lent():
-                _probe(self._path.with_name("probe"), self.ballast.opening_bytes)
-                self._reopen()
+            try:
+                with self.ballast.lent():
+                    _probe(self._path.with_name("probe"), self.ballast.opening_bytes)
+                    self._reopen()
+            except StoreError as error:
+                self._was_full = isinstance(error, StoreFull)
+                raise
         log.info("store.mended", opening=self.opening)
 
     def _reopen(self) -> None:
