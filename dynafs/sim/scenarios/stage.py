@@ -5,13 +5,14 @@ from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from dynafs.config import HealingSettings
+from dynafs.errors import DynafsError
 from dynafs.files import FileName
 from dynafs.ring import file_hash
 from dynafs.sim.checks.history import History
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.world import World
-from dynafs.sim.errors import PromiseBroken
+from dynafs.sim.errors import PromiseBroken, SimulationError
 from dynafs.sim.run import Outcome, run_script
 
 SMALL, MIDDLE, LARGE = 200, 4_000, 12_000
@@ -81,7 +82,12 @@ def run_scenario(name: str, seed: int, show: Callable[[str], None] | None = None
     found = SCENARIOS[name]
 
     async def script(world: World, history: History) -> None:
-        await found.script(Stage(world, history))
+        try:
+            await found.script(Stage(world, history))
+        except SimulationError:
+            raise
+        except DynafsError as error:
+            raise PromiseBroken("scenario", f"a step failed with {error.code}: {error.message}") from error
 
     return run_script(replace(found.options, seed=seed), script, list(found.faults), show)
 
