@@ -8,11 +8,11 @@ from typing import Any, NamedTuple
 import msgspec
 
 from dynafs.coordinator.copies import StoreRequest, send_copy
+from dynafs.coordinator.rounds import promise_in
 from dynafs.errors import (
     ChunkMismatch,
     ClockSkewed,
     NewerStored,
-    PeerRefused,
     PeerTimeout,
     Promised,
     Replaced,
@@ -104,7 +104,7 @@ class QuorumWriter:
         if future.cancelled():
             self._fail(node, "cancelled")
         elif (error := future.exception()) is not None:
-            if _is_promise_assumed(error):
+            if promise_in(error).is_assumed:
                 self._uncounted += (node,)
             self._fail(node, failure_code(error))
         else:
@@ -157,13 +157,6 @@ class QuorumWriter:
         copy = StoreRecord(self._request.key) if isinstance(self._request, StoreRecord) else StoreWrites(ring_version=0)
         for node in nodes:
             send_copy(self._cluster, node, copy, self._body).add_done_callback(note_failure)
-
-
-def _is_promise_assumed(error: BaseException) -> bool:
-    """Return whether an owner has refused a record because its lost disk may have held a promise."""
-    if isinstance(error, PeerRefused):
-        return error.remote_code == Promised.code and error.remote.get("is_assumed") is True
-    return isinstance(error, Promised) and error.is_assumed
 
 
 def _as_hint(request: StoreRequest, owner: str, *, is_counted: bool) -> StoreRequest:

@@ -81,9 +81,13 @@ async def pause_before(attempt: int, took_s: float, clock: Clock) -> None:
 
 def promised_time(error: BaseException) -> int:
     """Return the hybrid time that an owner has promised to others, 0 if it failed for another reason."""
+    return promise_in(error).promised
+
+
+def promise_in(error: BaseException) -> Promised:
+    """Return the promise for which this node or a peer has refused a write. Its time is 0 after any other error."""
     if isinstance(error, Promised):
-        return error.promised
-    if isinstance(error, PeerRefused) and error.remote_code == Promised.code:
-        promised = error.remote.get("promised")
-        return promised if isinstance(promised, int) and promised > 0 else 0
-    return 0
+        return error
+    remote = error.remote if isinstance(error, PeerRefused) and error.remote_code == Promised.code else {}
+    promised = remote.get("promised")
+    return Promised(max(promised, 0) if isinstance(promised, int) else 0, is_assumed=remote.get("is_assumed") is True)

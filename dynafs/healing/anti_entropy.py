@@ -91,7 +91,8 @@ class AntiEntropy:
             differing = await self._trees.differing_at(
                 kind, self._shared(), lambda _, error: job.note(error), partial(self._leave_out, kind)
             )
-            await self._trees.in_batches(kind, differing, self._exchange.repair)
+            repair = partial(self._exchange.repair, refilling=self._left_out.get(kind, ()))
+            await self._trees.in_batches(kind, differing, repair)
 
     async def _may_wait(self, job: Job) -> bool:
         """Return whether this run is only due to refills, and all of them go on."""
@@ -113,7 +114,6 @@ class AntiEntropy:
     def _leave_out(self, kind: str, node: str) -> None:
         """Do without a node that refills its disk, and come back to it soon."""
         self._left_out.setdefault(kind, set()).add(node)
-        self._exchange.refilling.add(node)
         self.job.run_soon(REFILL_DELAYS * self._after_return_s)
 
     def _shared(self) -> dict[str, list[int]]:

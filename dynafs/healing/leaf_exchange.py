@@ -36,22 +36,23 @@ class LeafExchange:
         self._uploads = UploadLookup(cluster, job.note)
         #: {upload: whether a version of it exists}
         self._is_live: dict[Upload, bool] = {}
-        #: peers that refill their disks, and so send nothing
-        self.refilling: set[str] = set()
 
     def begin(self) -> None:
         """Clear what was cached in an earlier run."""
         self._is_live.clear()
-        self.refilling.clear()
 
-    async def repair(self, kind: str, differing: Mapping[int, Sequence[str]]) -> None:
+    async def repair(self, kind: str, differing: Mapping[int, Sequence[str]], refilling: Collection[str] = ()) -> None:
         """Repair differing leaves, here and at peers. Failures are noted; the next run finds the rest again.
 
-        differing: {leaf: peers where it differs}, at most LEAVES_MAX leaves.
+        differing: {leaf: peers where it differs}, at most LEAVES_MAX leaves. refilling: peers that refill their disks,
+        and so send nothing.
         """
         leaves = await self._trees.read_all(kind, differing, lambda _, error: self._job.note(error))
         await self._recount(kind, leaves)
-        await (self._repair_records if kind == "records" else self._repair_chunks)(leaves.values())
+        if kind == "records":
+            await self._repair_records(leaves.values())
+        else:
+            await self._repair_chunks(leaves.values(), refilling)
 
     async def _recount(self, kind: str, leaves: Mapping[int, Leaf]) -> None:
         """Recompute the branches of leaves that differ although their entries are equal: one of the trees is wrong."""
@@ -100,12 +101,12 @@ class LeafExchange:
             metrics.records_repaired.inc()
         return len(data)
 
-    async def _repair_chunks(self, leaves: Collection[Leaf]) -> None:
+    async def _repair_chunks(self, leaves: Collection[Leaf], refilling: Collection[str]) -> None:
         lacks: dict[bytes, list[str]] = {}
         for leaf in leaves:
             for chunk_id in leaf.own:
                 lacking = [node for node, rows in leaf.theirs.items() if chunk_id not in rows]
-                if lacking and self._is_sender(chunk_id, lacking):
+                if lacking and self._is_sender(chunk_id, {*lacking, *refilling}):
                     lacks[chunk_id] = lacking
         first_pages: dict[bytes, list[Reference]] = {}
         references = await self._store.references_to(list(lacks), PAGE_REFERENCES) if lacks else []
@@ -119,9 +120,8 @@ class LeafExchange:
         await self._window.run(self._job, moves)
         self._job.progress.advance(0 if sends else len(leaves))
 
-    def _is_sender(self, chunk_id: bytes, lacking: Sequence[str]) -> bool:
-        """Return whether this node is the first owner that is up, has the chunk and does not refill its disk."""
-        unable = self.refilling.union(lacking)
+    def _is_sender(self, chunk_id: bytes, unable: Collection[str]) -> bool:
+        """Return whether this node is the first owner that is up and able to send the chunk."""
         able = (node for node in self._cluster.owners(chunk_id) if self._cluster.is_up(node) and node not in unable)
         return next(able, None) == self._cluster.me
 

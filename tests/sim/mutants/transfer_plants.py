@@ -3,6 +3,7 @@
 import asyncio
 
 from dynafs.coordinator import quorum_write
+from dynafs.errors import Promised
 from dynafs.healing import tree_pull
 from dynafs.healing.anti_entropy import AntiEntropy
 from dynafs.jobs.cluster_throttle import ClusterThrottle
@@ -48,7 +49,7 @@ async def _all_still_refill(self, job, kind, nodes):
 
 def _take_for_real(error):
     """Send no copy to an owner that has lost its promises."""
-    return False
+    return Promised(0)
 
 
 TRANSFER_PLANTS = {
@@ -58,5 +59,5 @@ TRANSFER_PLANTS = {
     "clients-of-sources-ignored": [(ClusterThrottle, "_ask_peers", _ask_no_peers)],
     "trees-compared-throughout-refill": [(AntiEntropy, "_may_wait", _never_wait)],
     "end-of-refill-missed": [(AntiEntropy, "_refilling_among", _all_still_refill)],
-    "wiped-owner-left-behind": [(quorum_write, "_is_promise_assumed", _take_for_real)],
+    "wiped-owner-left-behind": [(quorum_write, "promise_in", _take_for_real)],
 }
