@@ -79,7 +79,7 @@ class RecordStream:
         on_reply: Callable[[str, PulledRecords], Awaitable[None]] | None,
     ) -> bytes | None:
         """Merge a page and add its writes; return where the next one begins."""
-        limit = max(int(PAGE_RECORDS * self._window.share), 1)
+        limit = self._window.page_rows(PAGE_RECORDS)
         answer = await self._cluster.call(node, PullRecords(after, limit, self._disk.generation, leaves), is_bulk=True)
         if on_reply is not None:
             await on_reply(node, answer.message)

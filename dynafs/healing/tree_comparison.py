@@ -1,5 +1,6 @@
 """Tree comparison: finds the leaves that differ at another node, and reads the entries of leaves."""
 
+import math
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
@@ -10,15 +11,17 @@ import msgspec
 from dynafs.errors import DynafsError
 from dynafs.jobs.job import Job
 from dynafs.jobs.tasks import gather_bounded
-from dynafs.jobs.window import BATCHES_MAX, Window
+from dynafs.jobs.window import BATCHES_MAX, PAGE_ROWS_MIN, Window
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Store
 from dynafs.ring import BRANCH_LEAVES, file_hash, leaf_of, leaves_per_partition
 from dynafs.wire.messages import LEAVES_MAX, CompareTrees, ReadLeaves
 from dynafs.wire.messages.bulk import ROWS_MAX, reply_rows
 
-#: Ranges of leaves per comparison.
+#: Ranges of leaves per comparison. Fewer while clients are slow.
 PAGE_RANGES = ROWS_MAX
+#: Leaves per range after that of a partition. In a sparse tree, the step between spares two thirds of the sums.
+FINER_SPANS = BRANCH_LEAVES, BRANCH_LEAVES // 8, 1
 #: Entries of one node that a batch should have in memory. Leaves grow with the amount of data.
 BATCH_ROWS = 4096
 #: Room in the window for a page of sums or entries.
@@ -86,7 +89,7 @@ class TreeReader:
         """
         span = leaves_per_partition(self._cluster.view.partition_count)
         firsts = await self._differing(kind, node, [one * span for one in partitions], span, on_refilling)
-        for finer in (BRANCH_LEAVES, 1):
+        for finer in FINER_SPANS:
             if finer < span and firsts:
                 inner = [leaf for first in firsts for leaf in range(first, first + span, finer)]
                 firsts, span = await self._differing(kind, node, inner, finer, on_refilling), finer
@@ -107,9 +110,16 @@ class TreeReader:
                 return []
             return [some[row] for row in reply.rows if 0 <= row < len(some)]
 
-        pages = [firsts[start : start + PAGE_RANGES] for start in range(0, len(firsts), PAGE_RANGES)]
-        calls = (self._window.call(self._job, partial(compare, some), LISTING_BYTES) for some in pages)
-        return list(chain.from_iterable(await gather_bounded(calls, min(len(pages), BATCHES_MAX))))
+        calls = (self._window.call(self._job, partial(compare, some), LISTING_BYTES) for some in self._pages(firsts))
+        at_once = min(math.ceil(len(firsts) / PAGE_ROWS_MIN), BATCHES_MAX)
+        return list(chain.from_iterable(await gather_bounded(calls, at_once)))
+
+    def _pages(self, firsts: Sequence[int]) -> Iterator[Sequence[int]]:
+        start = 0
+        while start < len(firsts):
+            count = self._window.page_rows(PAGE_RANGES)
+            yield firsts[start : start + count]
+            start += count
 
     async def in_batches(
         self,

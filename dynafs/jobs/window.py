@@ -7,9 +7,9 @@ Rule: jobs hand in batches of moves, and each move starts as soon as it fits int
 together leave in one write and share a sync at the receiver, so batches need no messages of their own and work with
 peers of every version. The window starts small, doubles with each round of quick moves, and halves with each round of
 slow ones (slow start: Jacobson 1988). The payload has such a limit of its own: many quick small moves say nothing about
-the bandwidth of a link. While clients are slow, the window shrinks with the square of the throttle's share, and each
-move is followed by a pause: short bursts delay a request less than long ones of the same average rate. One move always
-fits, so repair never starves.
+the bandwidth of a link. While clients are slow, the window and the pages of records and tree sums shrink with the
+square of the throttle's share, and each move is followed by a pause: short bursts delay a request less than long ones
+of the same average rate. One move always fits, so repair never starves.
 """
 
 import asyncio
@@ -27,6 +27,8 @@ T = TypeVar("T")
 #: Limits of the window, in bytes and in moves.
 WINDOW_BYTES_MIN, WINDOW_BYTES_MAX = 1 << 20, 32 << 20
 MOVES_MAX = 256
+#: Rows of the smallest page. A shorter one would cost little less than the request for it.
+PAGE_ROWS_MIN = 128
 #: Batches that a job works on at the same time, so that the window stays full while the next ones are listed.
 BATCHES_MAX = 8
 #: Part of the request timeout above which a move counts as slow.
@@ -94,10 +96,12 @@ class Window:
         """The weight of all moves in flight."""
         return self._weights.held_bytes
 
-    @property
-    def share(self) -> float:
-        """The share of their full pace that moves may use now."""
-        return self._share()
+    def page_rows(self, rows_max: int) -> int:
+        """Return how many rows to ask for now. A page keeps its node from clients for as long as it is read."""
+        return min(max(int(self._shrunk(rows_max)), PAGE_ROWS_MIN), rows_max)
+
+    def _shrunk(self, size: int) -> float:
+        return size * self._share() ** 2
 
     async def run(self, job: Job, moves: Iterable[Move]) -> list[int]:
         """Carry out a batch; return when all its moves have ended, with the indexes of those that failed. The job notes
@@ -173,7 +177,7 @@ class Window:
     def _let_in(self) -> None:
         if not self._waiting:
             return
-        weight_bytes_max = max(WINDOW_BYTES_MAX * self._share() ** 2, WINDOW_BYTES_MIN)
+        weight_bytes_max = self._shrunk(WINDOW_BYTES_MAX)
         while self._waiting:
             (weight_bytes, payload_bytes), entered = self._waiting[0]
             if not entered.cancelled():

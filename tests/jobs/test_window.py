@@ -67,10 +67,11 @@ def test_moves_meet_their_deadlines_on_a_slow_link() -> None:
     run_virtually(main())
 
 
-def test_smallest_share_leaves_one_chunk_at_a_time_with_pauses() -> None:
+@pytest.mark.parametrize("size_bytes", [100, MIB])
+def test_smallest_share_leaves_one_move_at_a_time_with_pauses(size_bytes: int) -> None:
     async def main() -> None:
         link = Link(share=1 / 16)
-        await link.send(10, MIB)
+        await link.send(10, size_bytes)
         assert link.peak == 1
         assert link.loop.time() == pytest.approx(10 * 16 * 0.02, rel=0.01)
 
@@ -137,5 +138,15 @@ def test_work_without_a_job_waits_for_no_other_move() -> None:
             await link.window.call(None, lambda: asyncio.sleep(0.02), 8 * MIB)
         assert link.loop.time() == pytest.approx(10 * 0.02, rel=0.01)
         await asyncio.gather(*batches)
+
+    run_virtually(main())
+
+
+@pytest.mark.parametrize(
+    ("share", "rows_max", "rows"), [(1, 2048, 2048), (1 / 2, 2048, 512), (1 / 16, 2048, 128), (1 / 16, 3, 3)]
+)
+def test_pages_are_short_while_clients_are_slow(share: float, rows_max: int, rows: int) -> None:
+    async def main() -> None:
+        assert Link(share=share).window.page_rows(rows_max) == rows
 
     run_virtually(main())

@@ -11,7 +11,7 @@ from dynafs.wire.records import record_digest
 from dynafs.wire.segments import chunk_id_of
 
 UPLOADS = (b"u" * 16, b"v" * 16)
-SPANS = (LEAF_COUNT, 1024, BRANCH_LEAVES, 1)
+SPANS = (LEAF_COUNT, 1024, BRANCH_LEAVES, 8, 1)
 
 
 async def change_at_random(store, rng: random.Random, steps: int) -> None:
