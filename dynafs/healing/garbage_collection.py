@@ -154,7 +154,7 @@ class GarbageCollector:
         due = {one: at_s for one, at_s in due.items() if at_s is None or (may_expire and self._is_past_grace(at_s))}
         if not (due := self._answerable(due)):
             return []
-        known = await self._uploads.find(((one.key, one.upload_id) for one in due), self._cluster.possible_holders)
+        known = await self._look_up(due)
         now_s, expired, in_use = self._clock.monotonic_s(), list[Reference](), list[Reference]()
         notes: dict[Reference, bytes] = {}
         for one, first_check_s in due.items():
@@ -170,8 +170,24 @@ class GarbageCollector:
         if notes:
             entries = [QueueEntry(one.chunk_id + one.upload_id, one, note) for one, note in notes.items()]
             await self._gather([self._store.update_queue(entries)])
-        await self._gather(self._keep(one, known) for one in in_use)
+        settled = [one for one in in_use if self._is_settled(one, known)]
+        await self._gather(map(self._keep, settled))
+        await self._recheck(settled)
         return expired
+
+    async def _recheck(self, confirmed: Sequence[Reference]) -> None:
+        """Release references again whose files were deleted during the check.
+
+        The confirmation may have undone their release, and they would stay until they are old. A release is sent only
+        after an owner has dropped the version, so a lookup that starts after the confirmation shows it.
+        """
+        known = await self._look_up(confirmed)
+        unsettled = (one for one in confirmed if not self._is_settled(one, known))
+        await self._gather(self._store.release_reference(one.chunk_id, one.upload_id) for one in unsettled)
+
+    async def _look_up(self, references: Iterable[Reference]) -> Found:
+        uploads = ((one.key, one.upload_id) for one in references)
+        return await self._uploads.find(uploads, self._cluster.possible_holders)
 
     def _answerable(self, due: dict[Reference, float | None]) -> dict[Reference, float | None]:
         """Leave out references whose check needs a node that is down: each run would ask all others in vain."""
@@ -213,16 +229,14 @@ class GarbageCollector:
         Unused references become due at once. Uploads under way are safe: their references are never as old as the
         grace.
         """
-        known = await self._uploads.find(
-            ((one.key, one.upload_id) for one in misplaced), self._cluster.possible_holders
-        )
-        now_ms = self._clock.wall_ms()
+        known = await self._look_up(misplaced)
+        now_ms, grace_ms = self._clock.wall_ms(), 1000 * self._grace_s
         for one in misplaced:
             upload = one.key, one.upload_id
             try:
-                if known.holders[upload] or upload in known.unsure:
-                    await self._keep(one, known)
-                elif not is_within(one, now_ms, 1000 * self._grace_s):
+                if self._is_settled(one, known):
+                    await self._keep(one)
+                elif not (known.holders[upload] or upload in known.unsure or is_within(one, now_ms, grace_ms)):
                     await self._store.release_reference(one.chunk_id, one.upload_id)
             except DynafsError as error:
                 self.job.note(error)
@@ -247,15 +261,14 @@ class GarbageCollector:
             elif outcome is not None:
                 raise outcome
 
-    async def _keep(self, reference: Reference, known: Found) -> None:
-        """Confirm a reference if all owners hold the version.
-
-        Otherwise a write or delete is under way: check again soon.
-        """
+    def _is_settled(self, reference: Reference, known: Found) -> bool:
+        """Return whether all owners hold the version. If only some do, a write or delete is under way."""
         upload = reference.key, reference.upload_id
         owners, holders = self._cluster.owners(file_hash(reference.key)), known.holders[upload]
         # A row has as many owners as its head, but other ones.
-        is_settled = len(holders) >= len(owners) if upload in known.in_rows else set(owners) <= set(holders)
-        if is_settled:
-            await self._store.confirm_reference(reference.chunk_id, reference.upload_id, reference.key)
-            await self._handoff.hint_chunk(reference)
+        return len(holders) >= len(owners) if upload in known.in_rows else set(owners) <= set(holders)
+
+    async def _keep(self, reference: Reference) -> None:
+        """Confirm a reference, and hint its chunk if other nodes own it."""
+        await self._store.confirm_reference(reference.chunk_id, reference.upload_id, reference.key)
+        await self._handoff.hint_chunk(reference)

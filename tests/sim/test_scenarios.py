@@ -28,6 +28,7 @@ FOUND_BY = {
     "release-not-queued": "work-of-collection-follows-deletes",
     "one-scan-per-run": "more-deletes-than-every-cap",
     "check-outlives-its-process": "more-deletes-than-every-cap",
+    "check-undoes-release": "delete-overtakes-a-check",
     "queue-trusted-at-start": "releases-of-an-older-version",
     "client-context-trusted": "client-claims-what-it-never-read",
     "hash-not-verified": "bit-rot-on-one-copy",

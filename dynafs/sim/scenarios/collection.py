@@ -252,3 +252,23 @@ async def releases_of_an_older_version(stage: Stage) -> None:
     await restart_with(stage, AGELESS)
     await asyncio.sleep(FREED_S)
     expect(chunk_count(stage) == kept, f"{chunk_count(stage) - kept} chunks are left of deleted files")
+
+
+@scenario()
+async def delete_overtakes_a_check(stage: Stage) -> None:
+    """A collector checks the references of a living file, and one owner's answer is slow. The file is deleted and its
+    references are released before that answer arrives. Its chunks are freed all the same."""
+    await restart_with(stage, AGELESS)
+    expect(await stage.put("n1", "f", "v", MIDDLE), "a write fails")
+    await asyncio.sleep(1.0)
+    world, (first, slow, checking) = stage.world, stage.owners("f")
+    node = world.nodes[checking]
+    # As a manifest scan leaves the references that it restores.
+    references = await node.store.scan_references(b"", 100)
+    await asyncio.gather(*(node.store.release_reference(one.chunk_id, one.upload_id) for one in references))
+    world.network.clogged[slow, checking] = asyncio.get_running_loop().time() + 0.5
+    node.services.collector.job.run_now()
+    await asyncio.sleep(0.1)
+    expect(await stage.client.delete(first, Target("demo", "f")), "a delete fails")
+    await asyncio.sleep(2 * FREED_S)
+    expect(chunk_count(stage) == 0, f"{chunk_count(stage)} chunks are left of a deleted file")

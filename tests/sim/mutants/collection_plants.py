@@ -44,7 +44,12 @@ async def _keep_dead_references_of_used_chunks(self, *arguments):
         del self._drop_all
 
 
+async def _trust_the_first_lookup(self, confirmed):
+    """Leave references confirmed whose releases arrived during the check."""
+
+
 COLLECTION_PLANTS = {
+    "check-undoes-release": [(GarbageCollector, "_recheck", _trust_the_first_lookup)],
     "dead-reference-outlasts-scan": [(GarbageCollector, "_remove_unused", _keep_dead_references_of_used_chunks)],
     "swept-in-every-run": [(ReferenceSweep, "is_due", _sweep_always)],
     "queue-trusted-at-start": [(ReferenceSweep, "is_due", _trust_the_queue_at_start)],
