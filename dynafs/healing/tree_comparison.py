@@ -110,16 +110,10 @@ class TreeReader:
                 return []
             return [some[row] for row in reply.rows if 0 <= row < len(some)]
 
-        calls = (self._window.call(self._job, partial(compare, some), LISTING_BYTES) for some in self._pages(firsts))
+        pages = _slices(firsts, partial(self._window.page_rows, PAGE_RANGES))
+        calls = (self._window.call(self._job, partial(compare, some), LISTING_BYTES) for some in pages)
         at_once = min(math.ceil(len(firsts) / PAGE_ROWS_MIN), BATCHES_MAX)
         return list(chain.from_iterable(await gather_bounded(calls, at_once)))
-
-    def _pages(self, firsts: Sequence[int]) -> Iterator[Sequence[int]]:
-        start = 0
-        while start < len(firsts):
-            count = self._window.page_rows(PAGE_RANGES)
-            yield firsts[start : start + count]
-            start += count
 
     async def in_batches(
         self,
@@ -133,17 +127,13 @@ class TreeReader:
         if self._job is not None:
             self._job.progress.begin(kind, len(leaves))
         self._leaf_rows = None
-        batches = ({leaf: differing[leaf] for leaf in some} for some in self._batches(leaves))
+        batches = ({leaf: differing[leaf] for leaf in some} for some in _slices(leaves, self._batch_leaves))
         await gather_bounded((work(kind, batch) for batch in batches), min(len(leaves), BATCHES_MAX))
 
-    def _batches(self, leaves: Sequence[int]) -> Iterator[Sequence[int]]:
-        """Yield as many leaves as have about BATCH_ROWS entries: hashes fill all leaves evenly."""
-        start = 0
-        while start < len(leaves):
-            wanted = LEAVES_MAX / BATCHES_MAX if self._leaf_rows is None else BATCH_ROWS / max(self._leaf_rows, 1)
-            count = min(max(int(wanted), 1), LEAVES_MAX)
-            yield leaves[start : start + count]
-            start += count
+    def _batch_leaves(self) -> int:
+        """Return how many leaves have about BATCH_ROWS entries: hashes fill all leaves evenly."""
+        wanted = LEAVES_MAX / BATCHES_MAX if self._leaf_rows is None else BATCH_ROWS / max(self._leaf_rows, 1)
+        return min(max(int(wanted), 1), LEAVES_MAX)
 
     async def read_all(self, kind: str, differing: Mapping[int, Sequence[str]], on_error: OnError) -> dict[int, Leaf]:
         """Return the entries of {leaf: peers}, at most LEAVES_MAX leaves. Raises StoreError."""
@@ -190,6 +180,15 @@ class TreeReader:
         )
         page = reply_rows(answer.body, "item and digest")
         return page, answer.message.is_end or not page
+
+
+def _slices(leaves: Sequence[int], next_size: Callable[[], int]) -> Iterator[Sequence[int]]:
+    """Yield consecutive slices. Each is sized when it is needed, by what the earlier ones have shown."""
+    start = 0
+    while start < len(leaves):
+        size = next_size()
+        yield leaves[start : start + size]
+        start += size
 
 
 def _sort_into(found: Mapping[int, Rows], kind: str, page: Sequence[tuple[bytes, bytes]]) -> tuple[list[int], bytes]:
