@@ -126,7 +126,7 @@ async def add_references(store: Store, references: Iterable[Reference]) -> None:
     writes = []
     for one in references:
         if store.reference(one.chunk_id, one.upload_id) is None:
-            writes.append(store.confirm_reference(one.chunk_id, one.upload_id, one.key))
+            writes.append(store.confirm_reference(one.chunk_id, one.upload_id, one.key, keeps_release=True))
         if one.is_released:
             writes.append(store.release_reference(one.chunk_id, one.upload_id))
     await asyncio.gather(*writes)

@@ -196,8 +196,11 @@ class References(Protocol):
         """Return the reference of one upload, None if there is none."""
         ...
 
-    def confirm_reference(self, chunk_id: bytes, upload_id: bytes, key: bytes) -> Future[None]:
-        """Create a reference or renew its time. Fails with ChunkMissing if the chunk is not stored here."""
+    def confirm_reference(
+        self, chunk_id: bytes, upload_id: bytes, key: bytes, *, keeps_release: bool = False
+    ) -> Future[None]:
+        """Create a reference or renew its time; with keeps_release, a released one stays released. Fails with
+        ChunkMissing if the chunk is not stored here."""
         ...
 
     def release_reference(self, chunk_id: bytes, upload_id: bytes) -> Future[None]:

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Sequence
+from functools import partial
 
 import msgspec
 
@@ -61,8 +62,10 @@ class ReferenceService:
         check_key(request.key)
         ids = checked_ids(request.chunk_ids)
         states = [self._store.chunk_state(chunk_id) for chunk_id in ids]
+        # A repair must not undo a release that overtook it: the space would stay taken until the reference is old.
+        confirm = partial(self._store.confirm_reference, keeps_release=not request.is_upload)
         stale = {
-            number: self._fence.track(self._store.confirm_reference(chunk_id, request.upload_id, request.key))
+            number: self._fence.track(confirm(chunk_id, request.upload_id, request.key))
             for number, (chunk_id, state) in enumerate(zip(ids, states, strict=True))
             if state == "present" and (request.is_upload or self._needs_renewal(chunk_id, request.upload_id))
         }
@@ -76,7 +79,6 @@ class ReferenceService:
 
     def _needs_renewal(self, chunk_id: bytes, upload_id: bytes) -> bool:
         held = self._store.reference(chunk_id, upload_id)
-        # A repair must not undo a release that overtook it: the space would stay taken until the reference is old.
         return held is None or not (held.is_released or is_within(held, self._clock.wall_ms(), self._fresh_ms))
 
     async def release(self, request: ReleaseReferences) -> Answer[Stored]:

@@ -81,10 +81,12 @@ class Quarantine(ChunkWrite):
 
 @dataclass(slots=True)
 class Confirm(ChunkWrite):
-    """Create a reference or renew its time. Fails with ChunkMissing if the chunk is not stored here."""
+    """Create a reference or renew its time, unless keeps_release and it is released. Fails with ChunkMissing if the
+    chunk is not stored here."""
 
     upload_id: bytes
     key: bytes
+    keeps_release: bool = False
 
 
 @dataclass(slots=True)
@@ -296,11 +298,16 @@ class ChunkBatch:
         return changed[upload_id] if upload_id in changed else self._index.get("references", chunk_id + upload_id)
 
     def _confirm(self, write: Confirm) -> None:
-        if self._has(write.chunk_id):
-            self._refer(write.chunk_id, write.upload_id, write.key, self._wall_ms())
-            self.must_sync = True
-        else:
+        if not self._has(write.chunk_id):
             write.error = ChunkMissing(f"this node has no copy of chunk {write.chunk_id.hex()}")
+            return
+        if not (write.keeps_release and self._is_released(write.chunk_id, write.upload_id)):
+            self._refer(write.chunk_id, write.upload_id, write.key, self._wall_ms())
+        self.must_sync = True
+
+    def _is_released(self, chunk_id: bytes, upload_id: bytes) -> bool:
+        value = self._reference(chunk_id, upload_id)
+        return value is not None and decode_reference(chunk_id + upload_id, value).is_released
 
     def _release(self, write: Release) -> None:
         value = self._reference(write.chunk_id, write.upload_id)

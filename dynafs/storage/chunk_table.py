@@ -108,9 +108,12 @@ class ChunkTable:
         self.segments.note_put()
         return self._submit(write)
 
-    def confirm_reference(self, chunk_id: bytes, upload_id: bytes, key: bytes) -> asyncio.Future[None]:
-        """Create a reference or renew its time. Fails with ChunkMissing if the chunk is not stored here."""
-        return self._submit(Confirm(chunk_id, self._loop.create_future(), upload_id, key))
+    def confirm_reference(
+        self, chunk_id: bytes, upload_id: bytes, key: bytes, *, keeps_release: bool = False
+    ) -> asyncio.Future[None]:
+        """Create a reference or renew its time; with keeps_release, a released one stays released. Fails with
+        ChunkMissing if the chunk is not stored here."""
+        return self._submit(Confirm(chunk_id, self._loop.create_future(), upload_id, key, keeps_release))
 
     def release_reference(self, chunk_id: bytes, upload_id: bytes) -> asyncio.Future[None]:
         """Mark a reference to be checked soon, if it exists."""

@@ -5,7 +5,10 @@ import os
 
 from aiohttp import ClientSession
 
+from dynafs.healing.transfer import add_references
 from dynafs.node import Node
+from dynafs.storage.index.row_codecs import encode_reference
+from dynafs.wire.messages import ConfirmReferences, ReleaseReferences
 from dynafs.wire.segments import chunk_id_of
 from tests.support.file_requests import get, put
 from tests.support.processes import ProcessCluster
@@ -35,6 +38,27 @@ async def test_overwrites_and_deletes_free_their_space(make_cluster, session: Cl
         while any(segment_bytes(cluster, name) >= 9 * MIB for name in cluster.names):
             await asyncio.sleep(0.05)
     assert await get(session, url) == (200, kept)
+
+
+async def stored_reference(cluster, session: ClientSession):
+    body = os.urandom(100_000)
+    assert await put(session, cluster.file_url("demo/file?w=3"), body) == 201
+    cluster.nodes["n1"].services.collector.job.pause()
+    return cluster.nodes["n1"].store.reference_of(chunk_id_of(body))
+
+
+async def test_repair_does_not_undo_a_release_in_flight(cluster, session: ClientSession) -> None:
+    node, (chunk_id, upload_id, key, _) = cluster.nodes["n1"], await stored_reference(cluster, session)
+    cluster.rows("n1").put("references", {chunk_id + upload_id: encode_reference(key, since_ms=1)})
+    requests = ReleaseReferences(chunk_id, upload_id), ConfirmReferences(chunk_id, upload_id, key)
+    await asyncio.gather(*(node.services.cluster.call("n1", one) for one in requests))
+    assert node.store.reference(chunk_id, upload_id).is_released
+
+
+async def test_reference_stays_released_when_two_sources_offer_it(cluster, session: ClientSession) -> None:
+    store, offered = cluster.nodes["n1"].store, (await stored_reference(cluster, session))._replace(upload_id=bytes(16))
+    await asyncio.gather(add_references(store, [offered._replace(since_ms=0)]), add_references(store, [offered]))
+    assert store.reference(offered.chunk_id, offered.upload_id).is_released
 
 
 async def delete(session: ClientSession, url: str) -> None:
