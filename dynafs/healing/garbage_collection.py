@@ -176,10 +176,10 @@ class GarbageCollector:
         return expired
 
     async def _recheck(self, confirmed: Sequence[Reference]) -> None:
-        """Release references again whose files were deleted during the check.
+        """Release confirmed references again, unless all owners still answer that they hold the version.
 
-        The confirmation may have undone their release, and they would stay until they are old. A release is sent only
-        after an owner has dropped the version, so a lookup that starts after the confirmation shows it.
+        A confirmation undoes a release that arrived during the check, and the chunk would stay until the reference is
+        old. A release is sent only after an owner has dropped the version, which a later lookup shows.
         """
         known = await self._look_up(confirmed)
         unsettled = (one for one in confirmed if not self._is_settled(one, known))

@@ -79,6 +79,7 @@ class ReferenceService:
 
     def _needs_renewal(self, chunk_id: bytes, upload_id: bytes) -> bool:
         held = self._store.reference(chunk_id, upload_id)
+        # The store would keep a released reference as it is, but only after a sync.
         return held is None or not (held.is_released or is_within(held, self._clock.wall_ms(), self._fresh_ms))
 
     async def release(self, request: ReleaseReferences) -> Answer[Stored]:

@@ -81,8 +81,8 @@ class Quarantine(ChunkWrite):
 
 @dataclass(slots=True)
 class Confirm(ChunkWrite):
-    """Create a reference or renew its time, unless keeps_release and it is released. Fails with ChunkMissing if the
-    chunk is not stored here."""
+    """Create a reference or renew its time; with keeps_release, a released one stays released. Fails with ChunkMissing
+    if the chunk is not stored here."""
 
     upload_id: bytes
     key: bytes
@@ -293,33 +293,30 @@ class ChunkBatch:
         self._references.setdefault(chunk_id, {})[upload_id] = value
         self.writes.put("references", chunk_id + upload_id, value)
 
-    def _reference(self, chunk_id: bytes, upload_id: bytes) -> bytes | None:
-        changed = self._references.get(chunk_id, {})
-        return changed[upload_id] if upload_id in changed else self._index.get("references", chunk_id + upload_id)
+    def _reference(self, chunk_id: bytes, upload_id: bytes) -> Reference | None:
+        row, changed = chunk_id + upload_id, self._references.get(chunk_id, {})
+        value = changed[upload_id] if upload_id in changed else self._index.get("references", row)
+        return None if value is None else decode_reference(row, value)
 
     def _confirm(self, write: Confirm) -> None:
         if not self._has(write.chunk_id):
             write.error = ChunkMissing(f"this node has no copy of chunk {write.chunk_id.hex()}")
             return
-        if not (write.keeps_release and self._is_released(write.chunk_id, write.upload_id)):
+        held = self._reference(write.chunk_id, write.upload_id) if write.keeps_release else None
+        if held is None or not held.is_released:
             self._refer(write.chunk_id, write.upload_id, write.key, self._wall_ms())
         self.must_sync = True
 
-    def _is_released(self, chunk_id: bytes, upload_id: bytes) -> bool:
-        value = self._reference(chunk_id, upload_id)
-        return value is not None and decode_reference(chunk_id + upload_id, value).is_released
-
     def _release(self, write: Release) -> None:
-        value = self._reference(write.chunk_id, write.upload_id)
-        row = write.chunk_id + write.upload_id
-        if value is not None and not (reference := decode_reference(row, value)).is_released:
-            self._refer(write.chunk_id, write.upload_id, reference.key, 0)
-            enqueue(self.writes, row)
+        held = self._reference(write.chunk_id, write.upload_id)
+        if held is not None and not held.is_released:
+            self._refer(write.chunk_id, write.upload_id, held.key, 0)
+            enqueue(self.writes, write.chunk_id + write.upload_id)
 
     def _drop(self, write: DropReference) -> None:
         chunk_id, upload_id = write.chunk_id, write.upload_id
-        row, value = chunk_id + upload_id, self._reference(chunk_id, upload_id)
-        if value is None or decode_reference(row, value) != decode_reference(row, write.value):
+        row = chunk_id + upload_id
+        if self._reference(chunk_id, upload_id) != decode_reference(row, write.value):
             return
         is_last = self._is_last(chunk_id, upload_id)
         if is_last and write.keeps_last:

@@ -37,12 +37,12 @@ def enqueue_missing(index: Index, batch: Batch, references: Iterable[Reference])
 
 
 def update_entries(
-    batch: Batch, entries: Iterable[QueueEntry], value_of: Callable[[bytes, bytes], bytes | None]
+    batch: Batch, entries: Iterable[QueueEntry], current: Callable[[bytes, bytes], Reference | None]
 ) -> None:
     """Store the notes of entries, and remove those without one. An entry whose reference has changed is left alone: it
-    may have been released again. value_of: returns the current value of a chunk's reference from an upload."""
+    may have been released again. current: returns a chunk's reference from an upload as it is now."""
     for row, reference, note in entries:
-        if _decoded(row, value_of(row[:CHUNK_ID_SIZE_BYTES], row[CHUNK_ID_SIZE_BYTES:])) != reference:
+        if current(row[:CHUNK_ID_SIZE_BYTES], row[CHUNK_ID_SIZE_BYTES:]) != reference:
             continue
         if note is None:
             dequeue(batch, row)
