@@ -178,6 +178,8 @@ async def test_signals_leave_nothing(here: Path, number: signal.Signals, code: i
         process = await asyncio.create_subprocess_exec(
             sys.executable, "-m", "dynafs", "get", "demo/x", str(here / "x"), "--url", other,
             stderr=asyncio.subprocess.PIPE,
+            # Under nohup the command would inherit that the signal is ignored, and respect it.
+            preexec_fn=lambda: signal.signal(number, signal.SIG_DFL),
         )  # fmt: skip
         async with asyncio.timeout(30):
             while not (drafts := list(here.iterdir())) or drafts[0].stat().st_size == 0:
