@@ -1,0 +1,36 @@
+"""The services that all APIs call."""
+
+from dynafs.catalog.point_in_time import PastReader
+from dynafs.config import Settings
+from dynafs.contents.own_writes import OwnWriteReader
+from dynafs.gateway import Authorizer, FileGateway, MultipartGateway
+from dynafs.gateway.deletion import DeletionGateway
+from dynafs.gateway.history import HistoryGateway
+from dynafs.gateway.planner import Planner
+from dynafs.provisioning.catalog import Catalog
+from dynafs.provisioning.provisioner import Provisioner
+from dynafs.services.ground import Ground
+from dynafs.services.requests import RequestServices
+
+
+class GatewayServices(RequestServices):
+    """Files, their history, multipart uploads, authorization and provisioning."""
+
+    def __init__(self, settings: Settings, ground: Ground) -> None:
+        super().__init__(settings, ground)
+        planner = Planner(self.bucket_writes, self.records, self.clock, self._ground.chunk_size_bytes)
+        own_writes = OwnWriteReader(self.cluster, self.records)
+        self.gateway = FileGateway(self.buckets, planner, self.uploader, self.assembly, own_writes, self.lister)
+        self.deletion = DeletionGateway(self.buckets, self.gateway, self.committer.batch_deleter)
+        past = PastReader(self.lister, self.versions)
+        self.history = HistoryGateway(
+            self.buckets, self.bucket_settings, self.versions, past, self.gateway, self.clock, self._owner_clocks
+        )
+        self.multipart = MultipartGateway(planner, self.uploads, self.open_uploads, self.clock)
+        self.authorizer = Authorizer(self.bucket_access, self.bucket_policies, self.gateway, self.clock)
+        self.authorize = self.authorizer.authorize
+        catalog = Catalog(
+            self.cluster, self.clock, self.gateway, self.buckets, self.bucket_settings, self.quotas, self.public_access,
+            self.bucket_deleter, self.access_keys, self.versioning, self.bucket_policies,
+        )  # fmt: skip
+        self.provisioner = Provisioner(catalog, self.authorize)

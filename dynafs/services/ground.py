@@ -1,0 +1,92 @@
+"""What a node's services stand on."""
+
+from collections.abc import Callable, Mapping
+from typing import NamedTuple, Protocol
+
+from dynafs.causality import HybridClock
+from dynafs.config import Settings
+from dynafs.jobs.cluster_throttle import ClusterThrottle
+from dynafs.jobs.job import JobRegistry
+from dynafs.jobs.throttle import Throttle
+from dynafs.jobs.window import Window
+from dynafs.membership import Calls, DiskHistory, Gossip, Liveness, RingConsensus, RingRegister, SelfStatus
+from dynafs.membership.cluster import Cluster
+from dynafs.membership.peer_keys import PeerKeys
+from dynafs.membership.rollback_watch import RollbackWatch
+from dynafs.peers.dispatcher import Dispatcher
+from dynafs.ports import Clock, Peers, Store
+from dynafs.replica.chunks import ChunkService
+from dynafs.replica.disk_gate import DiskGate
+from dynafs.replica.fence import Fence
+from dynafs.replica.hints import HintBook
+from dynafs.replica.stamps import StampSource
+from dynafs.ring import Ring
+
+
+class Ground(NamedTuple):
+    """What the services need from their surroundings. gossip: None if the node does not gossip. connect: opens
+    connections to {node: HOST:PORT} outside the ring. chunk_size_bytes: overrides that of every bucket, so that the
+    simulator's small files have many chunks."""
+
+    clock: Clock
+    store: Store
+    peers: Peers
+    disk: DiskHistory
+    register: RingRegister
+    membership: Liveness
+    status: SelfStatus
+    keys: PeerKeys
+    gossip: Gossip | None = None
+    connect: Callable[[Mapping[str, str]], None] = lambda _: None
+    chunk_size_bytes: int | None = None
+
+
+class _PeerService(Protocol):
+    def register(self, dispatcher: Dispatcher, /) -> None: ...
+
+
+class GroundServices:
+    """What calls peers, guards local data and runs background jobs."""
+
+    def __init__(self, settings: Settings, ground: Ground) -> None:
+        self.settings, self._ground = settings, ground
+        self.register, self.status, self.disk = ground.register, ground.status, ground.disk
+        self._store, self.clock = ground.store, ground.clock
+        name, store, clock = settings.node.name, ground.store, ground.clock
+        self.dispatcher = Dispatcher()
+        self.gate = DiskGate(
+            name, store, self.disk, ground.peers, ground.membership, self.dispatcher.handle,
+            lambda peer: self.rollbacks.wait_checked(peer),  # noqa: PLW0108  created below
+            settings.timeouts.request_s,
+        )  # fmt: skip
+        calls = Calls(name, self.gate, self.gate.handle, settings.timeouts.request_s)
+        self.consensus = RingConsensus(name, self.register, calls.call, clock)
+        self.cluster = Cluster(calls, self.register, self.consensus, ground.membership)
+        self.throttle = Throttle(clock.monotonic_s)
+        self.jobs = JobRegistry(clock, self.throttle)
+        self._cluster_throttle = ClusterThrottle(self.cluster, self.throttle)
+        self.window = Window(self._cluster_throttle.share, settings.timeouts.request_s, settings.limits.peer_calls_max)
+        self.fence = Fence(name, self.register, self.disk)
+        hybrid = HybridClock(f"{name}-{self.disk.generation}", store.clock_ceiling())
+        self.stamps = StampSource(hybrid, clock, store, settings.cluster.max_clock_skew_ms)
+        self.disk.observe(lambda: setattr(hybrid, "actor", f"{name}-{self.disk.generation}"))
+        self.rollbacks: RollbackWatch = RollbackWatch(self.cluster, store, self.disk, clock, self.stamps.highest_time)
+        hints_size_bytes_max, status = settings.healing.hints_size_bytes_max, self.jobs.status("handoff")
+        self._hints = HintBook(self.cluster, store, clock, hints_size_bytes_max, status)
+        self.chunk_service = ChunkService(store, self.fence, self._hints)
+        self._serve(self.register, self.chunk_service, self._hints, self.rollbacks.positions, self._cluster_throttle)
+
+    def _serve(self, *services: _PeerService) -> None:
+        for service in services:
+            service.register(self.dispatcher)
+
+    @property
+    def ring(self) -> Ring:
+        """The current ring; during a ring change, the one that it leads to."""
+        return self.cluster.ring
+
+    @property
+    def addresses(self) -> dict[str, str]:
+        """{node: HOST:PORT for its peers}, from the settings, else from the ring."""
+        node, listed = self.settings.node, {member.node: member.address for member in self.settings.cluster.members}
+        return self.cluster.view.addresses | listed | ({node.name: node.advertise} if node.advertise else {})

@@ -1,0 +1,88 @@
+"""The services that keep a node's own copies."""
+
+from functools import partial
+
+from dynafs.config import Settings
+from dynafs.expiry.leftovers import LeftoverKeeper
+from dynafs.expiry.lifecycle import LifecycleKeeper
+from dynafs.healing.anti_entropy import AntiEntropy
+from dynafs.healing.bulk_refill import BulkRefill
+from dynafs.healing.compaction import Compactor
+from dynafs.healing.garbage_collection import GarbageCollector
+from dynafs.healing.handoff import Handoff
+from dynafs.healing.histories import HistoryRepair
+from dynafs.healing.record_walk import RecordWalk
+from dynafs.healing.refill import Refill
+from dynafs.healing.scrub import Scrubber
+from dynafs.healing.tombstones import TombstoneReaper
+from dynafs.healing.transfer import Transfers
+from dynafs.healing.tree_comparison import TreeReader
+from dynafs.healing.zombies import ZombieSweep
+from dynafs.membership.founding import Founding
+from dynafs.replica.manifests import ManifestService
+from dynafs.replica.records import Origin, RecordService
+from dynafs.replica.references import ReferenceService
+from dynafs.replica.rows import RowService
+from dynafs.replica.trees import TreeService
+from dynafs.services.gateway import GatewayServices
+from dynafs.services.ground import Ground
+
+
+class HealingServices(GatewayServices):
+    """What answers peers, and the jobs that repair and clean."""
+
+    def __init__(self, settings: Settings, ground: Ground) -> None:
+        super().__init__(settings, ground)
+        self._compose_replica()
+        self._compose_healing()
+        self._serve(
+            self.record_service, self._rows, self._manifests, self._reference_service, self._trees, self.refill,
+            self.reaper,
+        )  # fmt: skip
+
+    def _compose_replica(self) -> None:
+        """Create what answers peers."""
+        store, clock, healing, fence = self._store, self.clock, self.settings.healing, self.fence
+        self.record_service = RecordService(
+            store, self.stamps, fence, self._hints, self._promises, self.references.on_replaced,
+            self._promised.free_later, healing.tombstone_grace_s,
+        )  # fmt: skip
+        self._rows = RowService(store, fence, self.settings.limits.listing_rows_max)
+        self._manifests = ManifestService(store, fence, self._hints)
+        self._reference_service = ReferenceService(
+            store, clock, fence, healing.reference_age_s,
+            partial(self.jobs.run_soon, "collection", healing.collection_grace_s / 10),
+        )  # fmt: skip
+        #: merges a record that other owners already have into the local one
+        self._merge = partial(self.record_service.merge_record, is_old=True)
+        founding = Founding(self.cluster, self.register, self.settings)
+        zombies = ZombieSweep(self.cluster, store, self.disk, clock, healing.tombstone_grace_s)
+        merge = partial(self._merge, origin=Origin.REFILL)
+        self._transfers = Transfers(self.cluster, store, self.chunks, self.window)
+        bulk = self._bulk_refill = BulkRefill(self.cluster, store, self.disk, self._transfers, merge, self.jobs)
+        self._trees = TreeService(store, fence, self._promises, bulk.is_fetching)
+        trees = TreeReader(None, self.cluster, store, self.window)
+        self.refill = Refill(
+            self.cluster, trees, self.disk, self.consensus, self.rollbacks.note_loss, zombies, bulk, founding
+        )
+
+    def _compose_healing(self) -> None:
+        """Create the background repair and cleaning jobs."""
+        healing, clock, store, jobs = self.settings.healing, self.clock, self._store, self.jobs
+        self.handoff = Handoff(self.cluster, store, self._hints, self.window, clock, jobs, healing)
+        self.expiry = LeftoverKeeper(self.cluster, self.lister, self.files, self.committer, jobs, self.own_quorum)
+        self.lifecycle = LifecycleKeeper(
+            self.cluster, store, self.lister, self.buckets, self.bucket_settings, self.files, self.uploads,
+            self.committer, jobs, self.own_quorum, self.versions,
+        )  # fmt: skip
+        self.reaper = TombstoneReaper(self.cluster, store, self.disk, self._promises, clock, healing.tombstone_grace_s)
+        transfers, is_refilling = self._transfers, self._bulk_refill.is_fetching
+        self.anti_entropy = AntiEntropy(self.cluster, store, self._merge, transfers, is_refilling, clock, jobs, healing)
+        self.histories = HistoryRepair(self.buckets, self.lister, self.records, self.committer, store, jobs)
+        self.walker = RecordWalk(
+            self.cluster, store, self.handoff, self.reaper, self.files, transfers, clock, jobs, healing.walk_interval_s,
+            self.histories,
+        )  # fmt: skip
+        self.scrubber = Scrubber(store, self.chunks, jobs, healing.scrub_period_s)
+        self.collector = GarbageCollector(self.cluster, store, self.chunks, self.handoff, clock, jobs, healing)
+        self.compactor = Compactor(store, jobs, healing.compaction_interval_s)

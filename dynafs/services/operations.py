@@ -1,0 +1,102 @@
+"""The services that operators use, and those that follow ring changes."""
+
+from dynafs.config import Settings
+from dynafs.membership.peer_watch import PeerWatch
+from dynafs.membership.secret_change import SecretChange
+from dynafs.observe import metrics
+from dynafs.observe.activity import ActivityLog
+from dynafs.observe.recent_entries import RecentEntries
+from dynafs.operations.census import Census
+from dynafs.operations.changes import Changes
+from dynafs.operations.copies import CopyInspector
+from dynafs.operations.explain import Explainer
+from dynafs.operations.health_metrics import HealthMetrics
+from dynafs.operations.join_tokens import JoinTokens
+from dynafs.operations.maintenance import Maintenance
+from dynafs.operations.newcomers import Newcomers
+from dynafs.operations.node_reports import ActivitySurvey, AuditSurvey, KeyUsage, NodeJobs
+from dynafs.operations.node_status import StatusSurvey
+from dynafs.operations.node_trust import NodeTrust
+from dynafs.operations.restart_check import RestartChecks
+from dynafs.operations.ring_recovery import RingRecovery
+from dynafs.rebalance.partition_pull import PartitionPull
+from dynafs.rebalance.policy_survey import PolicySurvey
+from dynafs.rebalance.promise_settlement import PromiseSettlement
+from dynafs.rebalance.rebalancer import Rebalancer
+from dynafs.ring.transition import RingState, Step
+from dynafs.services.ground import Ground
+from dynafs.services.healing import HealingServices
+
+
+class OperationServices(HealingServices):
+    """Status, census, maintenance, joins and rebalancing."""
+
+    def __init__(self, settings: Settings, ground: Ground) -> None:
+        super().__init__(settings, ground)
+        self._compose_operations()
+        self._serve(
+            self.rebalancer, self.surveyor, self.maintenance, self.activity, self.node_jobs, self.audit, self.key_usage,
+            self.restart_checks,
+        )  # fmt: skip
+        self.register.observe(self._on_ring_learned)
+
+    def _compose_operations(self) -> None:
+        """Create what operators use, and what follows ring changes."""
+        store, clock, jobs = self._store, self.clock, self.jobs
+        self.inspector = CopyInspector(self.cluster)
+        self.explainer = Explainer(self.cluster, self.buckets, self.files, self.inspector)
+        self.census = Census(self.cluster, self.files, clock, jobs)
+        policies = self.policies = PolicySurvey(self.lister, self.buckets)
+        puller = PartitionPull(jobs, self.cluster, store, self._merge, self._transfers)
+        promises = PromiseSettlement(self.cluster, store, self._promises, self._decider, self.buckets.quorum_of)
+        self.rebalancer = Rebalancer(
+            self.cluster, self.register, self.consensus, policies, puller, promises, jobs, self._ground.keys,
+            self.histories.request,
+        )  # fmt: skip
+        self.surveyor = StatusSurvey(
+            self.cluster, store, clock, self.status, self.disk, self.register, lambda: self.compactor.dead_bytes,
+            jobs.transfers,
+        )  # fmt: skip
+        self.maintenance = Maintenance(
+            self.cluster, self.status, self.surveyor, policies, self._hints, self.inspector, jobs
+        )
+        self.activity = ActivitySurvey(self.cluster, ActivityLog(metrics.http, clock.wall_ms))
+        self.audit, self.key_usage = AuditSurvey(self.cluster, RecentEntries()), KeyUsage(self.cluster, clock)
+        self.restart_checks = RestartChecks(self.cluster, self.status)
+        self.health_metrics = HealthMetrics(self.cluster, self._store, self.disk, jobs, clock)
+        self.node_jobs = NodeJobs(self.cluster, jobs)
+        keys = self._ground.keys
+        self.trust = NodeTrust(
+            self.cluster.me, self.consensus, keys, clock, self.cluster.is_up, jobs, self.settings.timeouts
+        )
+        self.secret_change = SecretChange(
+            lambda: [node for node in self.cluster.others if node not in keys.with_secret], self._use_new_secret
+        )
+        self.newcomers = Newcomers(self.cluster, self._ground.gossip, jobs)
+        self.join_tokens = JoinTokens(
+            self.settings, self.cluster, store, clock, self.newcomers, self.trust, lambda: self.addresses,
+            lambda: self.disk.generation,
+        )  # fmt: skip
+        self.recovery = RingRecovery(
+            self.cluster, self.register, self.consensus, self.disk, self.surveyor, policies, self.newcomers, self.trust,
+            self._ground.connect,
+        )  # fmt: skip
+        self.changes = Changes(
+            self.cluster, self.surveyor, self.inspector, self.newcomers, self.census, self.node_jobs, self.activity.log,
+            self.usage,
+        )  # fmt: skip
+        wake = (self.handoff.on_peer_up, self.anti_entropy.on_peer_up, self.rebalancer.on_peer_up)
+        self.watch = PeerWatch(self.cluster, wake)
+
+    def _on_ring_learned(self, before: RingState, state: RingState) -> None:
+        self.rebalancer.job.run_soon()
+        is_other_ring = before.step is not Step.STABLE or before.ring.epoch != state.ring.epoch
+        if state.step is Step.STABLE and is_other_ring:
+            # Send data to its new owners.
+            for worker in (self.walker, self.collector, self.anti_entropy):
+                worker.job.run_soon()
+
+    async def _use_new_secret(self) -> None:
+        if self._ground.gossip is not None:
+            await self._ground.gossip.use_new_secret()
+        await self.access_keys.seal_again()

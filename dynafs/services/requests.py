@@ -1,0 +1,140 @@
+"""The services that carry out clients' requests at a quorum."""
+
+from dynafs.access import SecretSealer
+from dynafs.admission.budget import ByteBudget
+from dynafs.catalog.access_keys import AccessKeys
+from dynafs.catalog.acls import BucketAcls
+from dynafs.catalog.bucket_access import BucketAccess
+from dynafs.catalog.bucket_deletion import BucketDeleter
+from dynafs.catalog.bucket_settings import BucketSettings
+from dynafs.catalog.bucket_writes import BucketWrites
+from dynafs.catalog.buckets import Buckets
+from dynafs.catalog.commit_modes import CommitModes
+from dynafs.catalog.listing import ListingReader
+from dynafs.catalog.policies import BucketPolicies
+from dynafs.catalog.policy_support import PolicySupport
+from dynafs.catalog.public_access import PublicAccess
+from dynafs.catalog.quotas import Quotas
+from dynafs.catalog.usage import UsageReader
+from dynafs.catalog.versioning import VersioningSwitch
+from dynafs.catalog.versions import VersionLister
+from dynafs.config import Settings
+from dynafs.contents.assembly import AssemblyServices
+from dynafs.contents.chunker import ChunkerServices
+from dynafs.contents.files import FileReader
+from dynafs.contents.outcomes import Outcomes
+from dynafs.contents.publish import Publisher
+from dynafs.contents.references import ReferenceNotifier
+from dynafs.contents.upload import Uploader
+from dynafs.coordinator.blind_write import BlindWriter
+from dynafs.coordinator.chunks import ReplicatedChunks
+from dynafs.coordinator.commit import Committer
+from dynafs.coordinator.decision import Decider
+from dynafs.coordinator.history.clocks import OwnerClocks
+from dynafs.coordinator.history.head_goal import HeadServices
+from dynafs.coordinator.history.rows import Rows
+from dynafs.coordinator.history.writer import HistoryWriter
+from dynafs.coordinator.promised_records import PromisedRecords
+from dynafs.coordinator.records import ReplicatedRecords
+from dynafs.multipart.open_uploads import OpenUploads
+from dynafs.multipart.upload_sessions import UploadSessions
+from dynafs.replica.promises import PromiseBook
+from dynafs.services.ground import Ground, GroundServices
+from dynafs.timing.latency import HedgeDelay
+from dynafs.wire.context_token import ContextTokens, token_key
+from dynafs.wire.records import RUNS_SINCE
+
+
+class RequestServices(GroundServices):
+    """Records, chunks, buckets, keys and uploads."""
+
+    def __init__(self, settings: Settings, ground: Ground) -> None:
+        super().__init__(settings, ground)
+        self._compose_requests()
+        self._compose_switch()
+        self._serve(self.committer, self.bucket_writes)
+        self.register.observe(self.bucket_writes.on_ring_learned)
+
+    def _compose_requests(self) -> None:
+        """Create what serves clients' requests."""
+        settings, cluster, limits = self.settings, self.settings.cluster, self.settings.limits
+        store, clock, wait_s = self._store, self.clock, self.settings.limits.admission_timeout_s
+        hedge_min_s = settings.timeouts.hedge_min_ms / 1000
+        self._promises = PromiseBook(store, self.disk)
+        decider = self._decider = Decider(self.cluster, self.stamps, clock, self._promises)
+        self.records = ReplicatedRecords(self.cluster, HedgeDelay(hedge_min_s), self.throttle, decider)
+        self.chunks = ReplicatedChunks(self.cluster, store, self.chunk_service, HedgeDelay(hedge_min_s))
+        self.lister = ListingReader(self.cluster, self.records, limits.listing_rows_max)
+        self.committer = self._make_committer()
+        self.context_tokens = ContextTokens(token_key(cluster.secret, cluster.id))
+        self.buckets = Buckets(self.cluster, self.records, self.committer, cluster.n, settings.bucket_policy, clock)
+        self.bucket_writes = BucketWrites(self.cluster, self.buckets, self.committer.gate)
+        self._promised = PromisedRecords(decider, self.buckets.quorum_of, settings.timeouts.request_s)
+        self.seats = ByteBudget("upload seat", limits.upload_seat_bytes, wait_s)
+        self.sending = ByteBudget("upload send", limits.upload_send_bytes, wait_s)
+        self.downloads = ByteBudget("download", limits.download_bytes, wait_s)
+        self.files = FileReader(self.records, self.committer, self.chunks, self.downloads, limits.download_chunks_ahead)
+        self.references = ReferenceNotifier(self.cluster, self.files, self.chunks)
+        renew_after_s = settings.healing.collection_grace_s / 2
+        chunker = ChunkerServices(
+            self.chunks, self.references, clock, self.sending,
+            cluster.inline_limit_bytes, limits.upload_chunks_in_flight, renew_after_s,
+        )  # fmt: skip
+        #: quorum of the cluster's own records
+        self.own_quorum = self.buckets.own_quorum
+        self.outcomes = Outcomes(
+            self.records, self.committer, self.buckets.quorum_of, clock, self.own_quorum, settings.timeouts.request_s
+        )
+        self.usage = UsageReader(self.cluster)
+        self.bucket_settings = BucketSettings(self.buckets, self.records, self.committer, clock, self.own_quorum)
+        self.quotas = Quotas(self.cluster, self.records, self.bucket_settings, self.usage, self.buckets)
+        publisher = Publisher(self.committer, self.files, self.outcomes, self.quotas, clock)
+        self.uploader = Uploader(self.committer, publisher, self.seats, chunker)
+        self.versions = VersionLister(self.lister)
+        self._compose_access()
+        self.assembly = AssemblyServices(
+            self.files, self.chunks, self.references, self.committer, publisher, self.outcomes, self.quotas, clock,
+            cluster.inline_limit_bytes, self._is_updated, renew_after_s,
+        )  # fmt: skip
+        self.uploads = UploadSessions(self.cluster, self.assembly, self.uploader, self.lister, self.own_quorum)
+        self.open_uploads = OpenUploads(self.lister, self.own_quorum)
+        self.bucket_deleter = BucketDeleter(
+            self.cluster, self.buckets, self.committer, self.lister, self.public_access, clock, self.own_quorum,
+            self.uploads.end_all,
+        )  # fmt: skip
+
+    def _compose_access(self) -> None:
+        """Create what stores keys, ACLs and policies."""
+        cluster, clock, buckets, settings = self.settings.cluster, self.clock, self.buckets, self.bucket_settings
+        support = PolicySupport(self.cluster, self.consensus)
+        self.access_keys = AccessKeys(
+            self.records, self.committer, self.lister, clock, self.own_quorum,
+            SecretSealer(cluster.secret, [cluster.secret_previous] if cluster.secret_previous else []), support,
+        )  # fmt: skip
+        self.public_access = PublicAccess(self.access_keys, buckets, clock, settings)
+        self.bucket_access = BucketAccess(self.access_keys, buckets, clock)
+        self.bucket_acls = BucketAcls(settings, self.public_access, support)
+        self.bucket_policies = BucketPolicies(self.cluster, support, buckets, settings, self.public_access, clock)
+
+    def _make_committer(self) -> Committer:
+        settings, cluster, store, decider = self.settings, self.cluster, self._store, self._decider
+        blind = BlindWriter(cluster, store, self.stamps, decider, may_skip_read=settings.node.one_round_writes)
+        clocks = self._owner_clocks = OwnerClocks(cluster, self.clock, settings.cluster.max_clock_skew_ms)
+        clocks.register(self.dispatcher)
+        rows = Rows(self.records, decider, self.lister.next_row)
+        history = HistoryWriter(self.records, store, decider, HeadServices(rows, clocks, cluster.timeout_s))
+        return Committer(cluster, self.records, store, self.stamps, self.clock, self.throttle, decider, blind, history)
+
+    def _compose_switch(self) -> None:
+        """Create what changes how buckets keep history."""
+        cluster, buckets, settings = self.cluster, self.buckets, self.bucket_settings
+        modes = CommitModes(cluster, buckets, settings, self.committer.gate, self.stamps, self.register, self.disk)
+        modes.register(self.dispatcher)
+        self.versioning = VersioningSwitch(
+            cluster, self.consensus, buckets, settings, modes, self.clock, self.settings.cluster.max_clock_skew_ms
+        )
+
+    def _is_updated(self) -> bool:
+        """Return whether no member of the ring announces a wire version from before manifests had runs."""
+        members, nodes = self._ground.gossip.members if self._ground.gossip is not None else {}, self.cluster.view.nodes
+        return not any(0 < one.wire_version < RUNS_SINCE for node, one in members.items() if node in nodes)

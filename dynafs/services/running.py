@@ -1,0 +1,79 @@
+"""Starting and stopping a node's services, and whether they can serve."""
+
+from collections.abc import Collection
+
+from dynafs.errors import StoreFull
+from dynafs.services.operations import OperationServices
+
+
+class Services(OperationServices):
+    """All services of one node, wired together over the ports."""
+
+    def start(self) -> None:
+        """Start background work; peers can be called now."""
+        if self.cluster.view.reading_ring.n > 1:
+            self.gate.hold_own_reads()
+        self.rollbacks.start()
+        self.refill.start()
+        self.watch.start()
+        self.jobs.start()
+        if self.disk.is_complete:
+            self.walker.resume(self.settings.healing.anti_entropy_after_return_s)
+        if not self.cluster.is_member:
+            # What it holds from when it was a member belongs to others, and is in the way of joining again.
+            self.walker.job.run_soon()
+        if self.settings.cluster.secret_previous:
+            self.secret_change.start()
+
+    def has_quorum(self, without: Collection[str] = ()) -> bool:
+        """Return whether this node can serve the cluster's default R and W: it may answer reads, has asked its peers
+        for the current ring, and enough owners of every partition are up. without: nodes that do not count."""
+        if not self.disk.is_serving or not self.rebalancer.has_asked or self.register.refusal is not None:
+            return False
+        view = self.cluster.view
+        up = {node for node in (self.cluster.me, *self.disk.checked_by) if self.cluster.is_up(node)} - set(without)
+        return all(len(up & owners) >= self.own_quorum.at(len(owners)).needed for owners in view.owner_sets)
+
+    def readiness(self) -> str:
+        """Return "ready" if this node should get requests, else the reason why not."""
+        if self.register.refusal is not None:
+            return "shut out"
+        if self.disk.progress.failure:
+            return "no disk"
+        if not self.disk.is_complete:
+            return "refilling"
+        if self.maintenance.is_draining:
+            return "draining"
+        if not self.has_quorum():
+            return "no quorum"
+        return "starting" if self.status.is_starting else "ready"
+
+    def has_room(self) -> bool:
+        """Whether this node's disk takes new contents."""
+        try:
+            self._store.check_room()
+        except StoreFull:
+            return False
+        return True
+
+    def plain_bytes(self) -> int:
+        """Return what this node's segments and index would take without compression."""
+        return self.surveyor.plain_bytes()
+
+    @property
+    def repair_count(self) -> int:
+        """Number of running repairs of records and chunks."""
+        return self.records.repairs.count + self.chunks.repairs.count
+
+    async def close(self) -> None:
+        """Stop background work and wait for running repairs."""
+        await self.secret_change.close()
+        await self.watch.close()
+        await self.jobs.close()
+        await self.refill.close()
+        await self._promised.tasks.cancel()
+        await self.records.repairs.close()
+        await self.chunks.repairs.close()
+        await self.references.work.close()
+        await self.uploads.cleanups.close()
+        await self.rollbacks.close()
