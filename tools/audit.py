@@ -1,6 +1,6 @@
-"""`tools/dev audit`: look for known vulnerabilities in the exact versions that the lock files install.
+"""`tools/dev lock audit`: look for known vulnerabilities in the exact versions that the lock files install.
 
-    tools/dev audit [pip-audit arguments]      exit code 1 when there is one, or a package could not be checked
+    tools/dev lock audit [pip-audit arguments]      exit code 1 when there is one, or a package could not be checked
 
 pip-audit asks PyPI about each of these packages. It runs in an environment of its own, which uv makes and keeps.
 Mirrors of PyPI often have the packages, but no vulnerabilities: then the audit fails, rather than finding none.

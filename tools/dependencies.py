@@ -1,4 +1,4 @@
-"""`tools/dev test-dependencies`: smoke-test the ends of what pyproject.toml allows, which the lock files never reach.
+"""`tools/dev stress dependencies`: smoke-test the ends of what pyproject.toml allows, which the lock files never reach.
 
     lowest    the lowest version of each direct dependency, on the oldest supported Python
     newest    the newest version of everything, on the newest supported Python
@@ -66,7 +66,7 @@ def main() -> int:
             try:
                 python = install(name, Path(folder) / name)
             except (Missing, subprocess.CalledProcessError) as error:
-                print(f"test-dependencies: {error}", file=sys.stderr)
+                print(f"stress dependencies: {error}", file=sys.stderr)
                 return 2
             if subprocess.run([python, "-m", "pytest", *chosen.tests], cwd=ROOT, check=False).returncode:
                 failed.append(name)

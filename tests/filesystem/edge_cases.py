@@ -1,6 +1,6 @@
 """The hundred tests of patterns in the suites of fsspec, which take half a minute.
 
-They are mostly about code of fsspec, so the test suite leaves them out. `tools/dev test-clients dynafs-fsspec` runs
+They are mostly about code of fsspec, so the test suite leaves them out. `tools/dev stress clients dynafs-fsspec` runs
 them.
 """
 

@@ -1,4 +1,4 @@
-"""The example that needs no data tool does what the page says. `tools/dev test-clients` runs the others."""
+"""The example that needs no data tool does what the page says. `tools/dev stress clients` runs the others."""
 
 import re
 from pathlib import Path

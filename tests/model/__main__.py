@@ -1,4 +1,4 @@
-"""Run the model: `tools/dev model --minutes 5`, `--plant NAME` to break a rule, `--seed N` for one history."""
+"""Run the model: `tools/dev sim model --minutes 5`, `--plant NAME` to break a rule, `--seed N` for one history."""
 
 import argparse
 import sys
@@ -13,7 +13,7 @@ from tests.model.run import Run
 
 def main() -> int:
     """Run seeds until the time is over or a history breaks the register. Return the exit code."""
-    parser = argparse.ArgumentParser(prog="tools/dev model", description="Check the record protocol's model.")
+    parser = argparse.ArgumentParser(prog="tools/dev sim model", description="Check the record protocol's model.")
     parser.add_argument("--minutes", type=float, default=1.0, help="how long to search")
     parser.add_argument("--first", type=int, default=0, metavar="SEED", help="the first seed")
     parser.add_argument("--seed", type=int, help="run this seed only and show its history")

@@ -6,7 +6,7 @@ from dynafs.sim.checks.linearizability import is_linearizable
 from tests.model.owner import PLANTS, planted
 from tests.model.run import Run
 
-#: {plant: a seed that finds it}, from `tools/dev model --plant NAME`
+#: {plant: a seed that finds it}, from `tools/dev sim model --plant NAME`
 FOUND_BY = {
     "absorb": 587,
     "background-ignores-promise": 326025,
@@ -36,15 +36,15 @@ OF_COPIES = ("last-step-by-new-r", "numbers-fixed-at-start", "old-numbers-kept",
 
 @pytest.mark.parametrize("is_moving", [False, True], ids=["one ring", "ring changes"])
 def test_no_history_breaks_the_register(is_moving: bool, effort: int) -> None:
-    """Some order explains what the clients of each run saw. `tools/dev model --minutes 10` runs more."""
+    """Some order explains what the clients of each run saw. `tools/dev sim model --minutes 10` runs more."""
     for seed in range(500 * effort):
         history = Run(seed, is_moving=is_moving).history()
-        assert is_linearizable(history), f"tools/dev model --seed {seed}{' --ring' * is_moving}"
+        assert is_linearizable(history), f"tools/dev sim model --seed {seed}{' --ring' * is_moving}"
 
 
 def test_no_history_breaks_the_register_while_n_is_raised() -> None:
     for seed in range(1000):
-        assert is_linearizable(Run(seed, is_raising=True).history()), f"tools/dev model --seed {seed} --copies"
+        assert is_linearizable(Run(seed, is_raising=True).history()), f"tools/dev sim model --seed {seed} --copies"
 
 
 @pytest.mark.parametrize("plant", PLANTS)

@@ -1,4 +1,4 @@
-"""The files in configs/ match the product. `tools/dev test-deploy` runs them with the real programs."""
+"""The files in configs/ match the product. `tools/dev stress deploy` runs them with the real programs."""
 
 import os
 import re

@@ -1,4 +1,4 @@
-"""Behaviour that sets the lower bounds in pyproject.toml. `tools/dev test-dependencies` runs it on those versions."""
+"""Behaviour that sets the lower bounds in pyproject.toml. `tools/dev stress dependencies` runs it on those versions."""
 
 import asyncio
 import subprocess

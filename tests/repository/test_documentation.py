@@ -7,6 +7,7 @@ import pytest
 import typer
 
 from dynafs.cli.main import app
+from tests.repository.test_dev import listed_commands
 from tools.reference.pages import PAGES, ROOT
 
 FILES = [*ROOT.glob("*.md"), *(ROOT / ".github").rglob("*.md"), *(ROOT / "dynafs").rglob("*.md")]
@@ -44,15 +45,27 @@ def _anchors(path: Path) -> set[str]:
     return {re.sub(r"[^\w\- ]", "", one.lower()).replace(" ", "-") for one in headings}
 
 
+@pytest.fixture(scope="module")
+def dynafs_command():
+    """The tree of the `dynafs` command, which is slow to build."""
+    return typer.main.get_command(app)
+
+
+@pytest.fixture(scope="module")
+def dev_commands():
+    """What the help of `tools/dev` offers."""
+    return listed_commands()
+
+
 @pytest.mark.parametrize("path", [path for path in FILES if path.name != "CHANGELOG.md"], ids=lambda path: path.name)
-def test_commands_of_the_documentation_exist(path: Path) -> None:
+def test_commands_of_the_documentation_exist(path: Path, dynafs_command, dev_commands) -> None:
     """Every `dynafs` and `tools/dev` command line that a reader may copy is one that exists. The changelog has older
     ones."""
     text = path.read_text()
-    tool = (ROOT / "tools/dev").read_text()
-    assert [name for name in re.findall(r"tools/dev ([a-z][a-z-]+)", text) if f'"{name}"' not in tool] == []
+    for line in re.findall(r"tools/dev\s+((?:(?:stress|bench)\s+(?!NAME|--help))?[a-z-]+)", text):
+        assert " ".join(line.split()) in {*dev_commands, "--help"}, f"tools/dev {line}"
     for line in re.findall(r"(?:^    |`)(?:\.venv/bin/)?dynafs ([a-z][^`\n]*)", text, re.MULTILINE):
-        command = typer.main.get_command(app)
+        command = dynafs_command
         for word in line.split():
             if not getattr(command, "commands", None):
                 break

@@ -1,4 +1,4 @@
-"""The parts of `tools/dev bench --peers` whose mistakes would go unnoticed and change its figures."""
+"""The parts of `tools/dev bench peers` whose mistakes would go unnoticed and change its figures."""
 
 import shutil
 import zlib

@@ -1,4 +1,4 @@
-"""Four clients that people use, each with another library for S3. `tools/dev test-clients` tests more of them."""
+"""Four clients that people use, each with another library for S3. `tools/dev stress clients` tests more of them."""
 
 import asyncio
 import sys

@@ -1,4 +1,4 @@
-"""`tools/dev test-upgrade`: the choice of a commit, the commits that it rejects, and the detection of a lost write."""
+"""`tools/dev stress upgrade`: the choice of a commit, the commits that it rejects, and detecting a lost write."""
 
 import asyncio
 import subprocess

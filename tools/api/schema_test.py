@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Check three real nodes against their own /openapi.json, with requests that schemathesis makes from it.
 
-    tools/dev test-api [--examples 30] [--seed 1] [OPTION ...]
+    tools/dev stress api [--examples 30] [--seed 1] [OPTION ...]
 
 Requests that fit the schema must be accepted, others rejected, and methods that a path does not have answered with 405;
 responses must have the documented status, type and structure. Further options go to `schemathesis run`.

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """What many chunks cost an idle node, and what it costs to free some of them.
 
-    tools/dev bench-collect [--chunks 1000000] [--shares 0.001,0.15] [--against REV]
+    tools/dev bench collect [--chunks 1000000] [--shares 0.001,0.15] [--against REV]
 
 One node is filled through its store, with files of ten tiny, incompressible chunks. Its jobs then run one at a time.
 Collection runs twice a second and has a grace of 2 s. Figures include the requests that watch a job, twenty a second.

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The cost of a small PUT in clusters of different sizes, through any node and through owners of the file.
 
-    tools/dev bench-growth [--nodes 3,6,12] [--rounds 2] [--seconds 4] [--connections-per-node 6]
+    tools/dev bench growth [--nodes 3,6,12] [--rounds 2] [--seconds 4] [--connections-per-node 6]
 
 The load comes from the Python client in two processes, with the same number of connections per node. Only the
 processor time of the nodes counts. In a cluster with more nodes than copies, a node that is no owner of a file forwards

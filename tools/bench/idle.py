@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The cost of an idle node with many peers: processor time, file descriptors, memory.
 
-    tools/dev bench-idle [--peers 199] [--seconds 60] [--partitions 4096] [--profile FILE]
+    tools/dev bench idle [--peers 199] [--seconds 60] [--partitions 4096] [--profile FILE]
 
 Runs one real node, and simulated peers (`quiet_peers.py`) that connect, gossip and call as idle nodes do. Exits with 1
 if the node exceeds a limit.

@@ -4,7 +4,7 @@
 Runs three nodes in this process, over loopback sockets and a temporary directory. Tombstones are written directly into
 every store, the files behind them by HTTP.
 
-tools/dev bench-list [--tombstones 100000] [--files 1000] [--rounds 20] [--port 5180] [--data DIR]
+tools/dev bench list [--tombstones 100000] [--files 1000] [--rounds 20] [--port 5180] [--data DIR]
 """
 
 import argparse

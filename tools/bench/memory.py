@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Peak resident memory of each node while many large files are uploaded at once through one node.
 
-    tools/dev test-memory [--uploads 64] [--size-mib 256] [--limit-mib 400]
+    tools/dev stress memory [--uploads 64] [--size-mib 256] [--limit-mib 400]
 
 Every upload has different contents. Exits with 1 if a node's peak is above the limit or an upload fails.
 """

@@ -4,7 +4,7 @@
 small, large: rate and CPU time, in turns with `rclone copy --metadata` at the same parallelism. Needs rclone.
 memory: peak memory of a first pass, and of a second one that finds nothing to do.
 
-tools/dev bench-mirror [--cases small,large,memory] [--files 20000] [--memory-files 20000,200000] [--rounds 3]
+tools/dev bench mirror [--cases small,large,memory] [--files 20000] [--memory-files 20000,200000] [--rounds 3]
 """
 
 import argparse

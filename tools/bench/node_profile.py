@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A profile of a node in one case of the benchmark: the functions with the most samples, thread by thread.
 
-    tools/dev profile put_4k [--seconds 5] [--nodes 3] [--node n1] [--gil] [--raw FILE]
+    tools/dev bench profile put_4k [--seconds 5] [--nodes 3] [--node n1] [--gil] [--raw FILE]
 
 Samples come from py-spy (PyPI, installed if it is missing; it reads the process's memory, so it may need root).
 """

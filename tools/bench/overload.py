@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The throughput of an overloaded cluster: goodput, and the share of hedged reads.
 
-    tools/dev bench-overload [--cases get_4k,put_4k] [--nodes 3] [--rounds 3] [--seconds 5]
+    tools/dev bench overload [--cases get_4k,put_4k] [--nodes 3] [--rounds 3] [--seconds 5]
 
 The load is closed: every connection has one request at a time. The number of connections is raised until the rate stops
 rising; then four times as many connections send requests. Exits with 1 if goodput falls more than 15 % below the peak,

@@ -4,7 +4,7 @@
 Two buckets with the same files, one with the policy, are read in turns through both APIs. Every statement is about
 GetObject for everyone. Four match the files, and three of those have conditions: on address, user agent and time.
 
-tools/dev bench-policies [--rounds 9] [--seconds 3]
+tools/dev bench policies [--rounds 9] [--seconds 3]
 """
 
 import argparse

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The cost of a large ring: placing it, planning changes, its encoding, looking up owners. No node is started.
 
-tools/dev bench-ring [--nodes 200] [--partitions 4096] [--rounds 3]
+tools/dev bench ring [--nodes 200] [--partitions 4096] [--rounds 3]
 """
 
 import argparse

@@ -6,7 +6,7 @@ history: latency of S3 requests for a file with 10 versions and for one with man
 restore: files per second and the nodes' memory, after two thirds of the files were overwritten and one third deleted.
 overwrite: 4 KiB overwrites through S3 in a versioned bucket, in turns with MinIO. Needs wrk, ip and unshare.
 
-tools/dev bench-versions [--cases history,restore,overwrite] [--versions 100000] [--files 10000] [--rounds 3]
+tools/dev bench versions [--cases history,restore,overwrite] [--versions 100000] [--files 10000] [--rounds 3]
 """
 
 import argparse

@@ -1,6 +1,6 @@
-"""`tools/dev test-clients`: real S3 clients against a local cluster.
+"""`tools/dev stress clients`: real S3 clients against a local cluster.
 
-    tools/dev test-clients [NAME ...] [--only http|https|other|own]
+    tools/dev stress clients [NAME ...] [--only http|https|other|own]
 
 http, https     each client stores, lists, reads, copies and deletes the same files, and runs the commands of its page
                 in dynafs/docs/clients

@@ -1,4 +1,4 @@
-"""`tools/dev test-deploy [PART ...]`: check the files in configs/ with the real programs.
+"""`tools/dev stress deploy [PART ...]`: check the files in configs/ with the real programs.
 
 rules        promtool fires every alert on synthetic series
 monitoring   Prometheus evaluates all queries against a cluster whose nodes are then killed

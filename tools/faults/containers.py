@@ -3,7 +3,7 @@
 may not do, kill -9 of a container's process, `docker stop`, two more containers that join, and one that is recreated at
 another address.
 
-    tools/dev test-containers [--keep] [--local-base]
+    tools/dev stress containers [--keep] [--local-base]
 
 Needs root on Debian; installs docker.io, docker-compose, mmdebstrap and iptables if they are missing. Runs a private
 docker daemon with its own data, separate from any other daemon. If the image registry cannot be reached, a base image
@@ -92,7 +92,7 @@ class Docker:
 
 def install() -> None:
     if os.geteuid():
-        sys.exit("tools/dev test-containers must run as root: it starts its own docker daemon")
+        sys.exit("tools/dev stress containers must run as root: it starts its own docker daemon")
     missing = [package for command, package in PACKAGES.items() if shutil.which(command) is None]
     if missing:
         print_step(f"installing {' '.join(missing)}")

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Break real nodes in every way possible on this machine, and check that nothing is lost and all copies are repaired.
 
-    tools/dev test-faults [--seed S] [--keep DIR] [--files N] [--overwrites N] [NAME ...]
+    tools/dev stress faults [--seed S] [--keep DIR] [--files N] [--overwrites N] [NAME ...]
 
 Names: kill wipe refill rot full power clocks slow space. All of them take under 15 minutes. `full` and `power` need
 root (they mount their own file systems), `clocks` needs gcc, `refill` needs wrk. A check that cannot run here fails,

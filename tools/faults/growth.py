@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Change the ring of real nodes under load, and check that no client notices.
 
-    tools/dev test-growth [--seed S] [--files N] [--keep DIR]
+    tools/dev stress growth [--seed S] [--files N] [--keep DIR]
 
 Three nodes become five, then eight; one is replaced, and one is killed and started again during a change; then nodes
 leave until four are left. Clients write and read a few files all the time through every node. No request may fail

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Let clients race through three real nodes that are killed, stopped and cut off meanwhile.
 
-    tools/dev races [--races 1000] [--clients 64] [--increments 10000] [--writers 16] [--histories 200] [--seed S]
-                    [--keep DIR] [--calm]
+    tools/dev stress races [--races 1000] [--clients 64] [--increments 10000] [--writers 16] [--histories 200]
+                           [--seed S] [--keep DIR] [--calm]
 
 locks       clients create the same file if it is absent: one of them gets it, and all agree whose it is. Every fourth
             sends an Idempotency-Key, and repeats its request until it gets a result.

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Let boto3 clients race for a lock through three nodes, one of which is killed and restarted at a time.
 
-    tools/dev test-locks [--races 1000] [--clients 64] [--seed S] [--keep DIR] [--calm]
+    tools/dev stress locks [--races 1000] [--clients 64] [--seed S] [--keep DIR] [--calm]
 
 The lock is an object that all clients put with `If-None-Match: *`. One of them gets it, all agree whose it is, and the
 owner deletes it with `If-Match`. One of five answers is lost on its way: boto3 repeats such requests, and must not be

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Open thousands of useless connections to real nodes, and check that other clients are not affected.
 
-    tools/dev test-strangers [KIND ...] [--connections N] [--seconds S] [--keep DIR]
+    tools/dev stress strangers [KIND ...] [--connections N] [--seconds S] [--keep DIR]
 
 Well-behaved clients write and read files of 4 KiB: first alone, then together with each kind of strangers, then with
 all of them at once:

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Send a large folder, cut it off in the middle, let it go on, and compare every byte.
 
-    tools/dev test-transfers [--files 5000] [--size-mib 2048] [--by put,page] [--path DIR]
+    tools/dev stress transfers [--files 5000] [--size-mib 2048] [--by put,page] [--path DIR]
 
 put: `dynafs put -r`; the command and the node that it talks to are killed. page: the folder is dropped on the console:
 the node is killed, and the page loaded again. Needs seven times the size on the disk, and Chromium for the page.

@@ -1,6 +1,6 @@
 """Let a key that may write overwrite and delete all files while a node is killed, then restore them with one command.
 
-    tools/dev test-undo [--files 10000] [--seed S] [--keep DIR]
+    tools/dev stress undo [--files 10000] [--seed S] [--keep DIR]
 
 A third of the files are older than the bucket's versioning, and one in twenty has several chunks. During the restore,
 the node that the command was pointed at is killed, too. Contents, ETags, headers, metadata and tags are compared.

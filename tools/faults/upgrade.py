@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Upgrade a real cluster under load, node by node, from an older commit to this checkout.
 
-    tools/dev test-upgrade [REV] [--seed S] [--seconds S] [--failures-max N] [--keep DIR]
+    tools/dev stress upgrade [REV] [--seed S] [--seconds S] [--failures-max N] [--keep DIR]
 
 REV is any commit whose wire version works together with this checkout's. By default it is the latest tag before HEAD;
 without tags, the commit at which this branch left main; on main, the commit before HEAD.
@@ -182,7 +182,7 @@ def main() -> int:
         asyncio.run(test(cluster, source, old.wire, chosen))
         _check_key_changes(cluster, old.wire, new.wire)
     except (Incompatible, UnknownRevision) as error:
-        print(f"test-upgrade: {error}", file=sys.stderr)
+        print(f"stress upgrade: {error}", file=sys.stderr)
         return 2
     finally:
         if not chosen.keep:

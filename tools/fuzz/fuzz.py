@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Send three real nodes input that no client and no peer should send, and check that nothing breaks.
 
-    tools/dev fuzz [--minutes 2] [--seed S] [--keep DIR] [TARGET ...]
+    tools/dev stress fuzz [--minutes 2] [--seed S] [--keep DIR] [TARGET ...]
 
 Targets: http (requests), forms, staging (JSON of operators), strangers (the peers' port without the secret), peers
 (with it), settings (files a node starts with). Each target runs for some seconds, again and again. After every turn the

@@ -1,1 +1,1 @@
-"""`tools/dev test-minio`: moves a real MinIO to dynafs and compares the two."""
+"""`tools/dev stress minio`: moves a real MinIO to dynafs and compares the two."""

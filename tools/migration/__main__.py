@@ -1,4 +1,4 @@
-"""`tools/dev test-minio`: moves a real MinIO by the commands of from-minio.md, then compares data and permissions.
+"""`tools/dev stress minio`: moves a real MinIO by the commands of from-minio.md, then compares data and permissions.
 
 MinIO and mc are installed from conda-forge unless they are on PATH. Both stores listen on loopback.
 """

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Take the pictures of the console that the documentation shows, from a real cluster.
 
-    tools/dev screenshots                  write dynafs/docs/images
-    tools/dev screenshots --review DIR     every view in both colour schemes, wide and narrow, to look at
+    tools/dev docs screenshots                  write dynafs/docs/images
+    tools/dev docs screenshots --review DIR     every view in both colour schemes, wide and narrow, to look at
 
 Needs Chromium on this machine.
 """

@@ -3,5 +3,5 @@
 The archive is translated here into a spec, which a node validates as a whole and applies idempotently, so nodes know
 nothing of MinIO. Where no exact translation exists, an Allow shrinks and a Deny grows, and the report says so.
 
-`tools/dev test-minio` compares the result with a real MinIO.
+`tools/dev stress minio` compares the result with a real MinIO.
 """

@@ -15,7 +15,7 @@ requests that only look like S3.
 Alternatives: no maintained library verifies signatures of all kinds that clients use. A gateway process in front of the
 native API would parse and hash every body twice.
 
-Tested with boto3 against real nodes, over HTTP and HTTPS; `tools/dev test-clients` runs other clients.
+Tested with boto3 against real nodes, over HTTP and HTTPS; `tools/dev stress clients` runs other clients.
 """
 
 from dynafs.http.s3.server import S3Server, S3Surroundings

@@ -1,9 +1,9 @@
 """dynafs beside MinIO and Garage, three nodes each: requests through S3, disk use and repair.
 
-    tools/dev bench --peers --json peers.json                every row; up to 30 minutes and 25 GiB of disk
-    tools/dev bench --peers --cases put_1m,delete            some cases, or groups of them: requests, disk, repair
-    tools/dev bench --peers --cases repair --only dynafs --against HEAD~3        before and after, without peers
-    tools/dev bench --peers --load peers.json --write tables.md --chart chart.svg      from saved results
+    tools/dev bench peers --json peers.json                every row; up to 30 minutes and 25 GiB of disk
+    tools/dev bench peers --cases put_1m,delete            some cases, or groups of them: requests, disk, repair
+    tools/dev bench peers --cases repair --only dynafs --against HEAD~3        before and after, without peers
+    tools/dev bench peers --load peers.json --write tables.md --chart chart.svg      from saved results
 
 Needs wrk, and for MinIO ip, unshare and permission to create user namespaces. MinIO and Garage are taken from PATH, or
 installed from conda-forge with micromamba. Exits with 1 if a case ended in an error or a request to dynafs failed; the
@@ -76,7 +76,7 @@ def _measure(arguments: argparse.Namespace) -> Results:
     if not is_optimised_build():
         print(SLOW_PYTHON, file=sys.stderr)
     options = Options(**{option.name: getattr(arguments, option.name) for option in fields(Options)})
-    command = f"`tools/dev bench {shlex.join(sys.argv[1:])}` at commit {git('describe', '--always', '--dirty')}"
+    command = f"`tools/dev bench peers {shlex.join(sys.argv[2:])}` at commit {git('describe', '--always', '--dirty')}"
     results, began_s = Results([command, heading(), *map(_version, programs)]), time.monotonic()
     arguments.data.mkdir(parents=True, exist_ok=True)
     try:
@@ -113,7 +113,7 @@ def _version(program: str) -> str:
 
 def _arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
-        "tools/dev bench", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+        "tools/dev bench peers", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     add, systems, names = parser.add_argument, (DYNAFS, *PEERS), (*GROUPS, *CASES)
     add("--peers", action="store_true", help="this comparison")

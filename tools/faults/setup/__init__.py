@@ -1,1 +1,1 @@
-"""`tools/dev test-setup`: from one node to three copies, by the commands of the manual."""
+"""`tools/dev stress setup`: from one node to three copies, by the commands of the manual."""

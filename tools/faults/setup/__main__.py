@@ -1,6 +1,6 @@
 """Grow one node to three copies under S3 load, then destroy the first disk and replace it.
 
-    tools/dev test-setup [hosts] [release] [dev] [--keep DIR]
+    tools/dev stress setup [hosts] [release] [dev] [--keep DIR]
 
     hosts     three hosts in network namespaces
     release   the same, from a one-node directory of the previous release
