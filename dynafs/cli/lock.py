@@ -9,9 +9,9 @@ from typing import Annotated
 
 import typer
 
+from dynafs.cli.connection import Connection, connected_without_json
 from dynafs.cli.ending import EXIT_SIGNAL
-from dynafs.cli.options import DEFAULT_URL, CaOption, TokenOption, UrlOption
-from dynafs.cli.output import complain, message_of, split_target, talk
+from dynafs.cli.output import complain, message_of, split_target
 from dynafs.client import DynafsClient
 from dynafs.client.lock import Lock
 from dynafs.errors import DynafsError
@@ -22,13 +22,12 @@ def add_lock_command(app: typer.Typer) -> None:
     app.command()(lock)
 
 
+@connected_without_json
 def lock(
+    connection: Connection,
     name: Annotated[str, typer.Argument(metavar="BUCKET/PATH", help="The lock: a file that exists while it is held.")],
     command: Annotated[list[str], typer.Argument(metavar="-- COMMAND", help="The command and its arguments.")],
     wait: Annotated[bool, typer.Option("--wait", help="Wait while another client holds the lock.")] = False,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
 ) -> None:
     """Run a command while no other client holds the same lock; exit with its exit code.
 
@@ -47,7 +46,7 @@ def lock(
             except DynafsError as error:
                 complain(f"{name} stays locked for some seconds: {message_of(error)}")
 
-    raise typer.Exit(talk(url, token, ca, work, is_bulk=True))
+    raise typer.Exit(connection.talk(work, is_bulk=True))
 
 
 async def _run(command: list[str], held: Lock, name: str) -> int:

@@ -1,13 +1,11 @@
-"""How commands talk to a node and end: results, errors on standard error, exit codes."""
+"""How commands end: results, errors on standard error, exit codes."""
 
-import asyncio
-from collections.abc import Callable, Coroutine, Sequence
-from typing import Any, NoReturn, TypeVar
+from collections.abc import Callable, Sequence
+from typing import NoReturn, TypeVar
 
 import typer
 
 from dynafs.cli.terminal import err, print_json
-from dynafs.client import DynafsClient
 from dynafs.client.requests.failures import CODE_OF_OTHERS
 from dynafs.errors import (
     AnswerUnexpected,
@@ -57,73 +55,6 @@ def confirm(question: str) -> None:
             err.say("")
             fail("standard input has no answer; in scripts, add --yes", EXIT_USAGE)
         raise
-
-
-def talk(
-    url: str,
-    token: str,
-    ca: str,
-    work: Callable[[DynafsClient], Coroutine[Any, Any, T]],
-    *,
-    as_json: bool = False,
-    is_bulk: bool = False,
-) -> T:
-    """Run `work` with a client; turn errors into messages and exit codes.
-
-    All requests go to the node at `url`: a command makes few, and its errors concern the address that was given.
-    is_bulk: it makes many; then those for files go to owners of the files, also when the node at `url` is away.
-    """
-
-    async def run() -> T:
-        async with DynafsClient(url, token, ca=ca, is_ring_aware=is_bulk) as client:
-            return await work(client)
-
-    try:
-        return asyncio.run(run())
-    except (DynafsError, OSError) as error:
-        if isinstance(error, BrokenPipeError):
-            raise
-        if as_json:
-            print_json(error_json(error))
-        fail(message_of(error), exit_code(error), details_of(error))
-
-
-def talk_of_each(
-    url: str,
-    token: str,
-    ca: str,
-    things: Sequence[str],
-    work: Callable[[DynafsClient, str], Coroutine[Any, Any, object]],
-    *,
-    as_json: bool = False,
-) -> None:
-    """Run `work` for each thing, even if it fails for some; then exit with the worst exit code. as_json: print a list
-    with the result or error of each."""
-
-    async def run() -> tuple[int, list[object]]:
-        worst, results = 0, list[object]()
-        async with DynafsClient(url, token, ca=ca, is_ring_aware=False) as client:
-            for thing in things:
-                try:
-                    results.append(await work(client, thing))
-                except BrokenPipeError:
-                    raise
-                except typer.Exit as ended:
-                    worst = max(worst, ended.exit_code)
-                except (DynafsError, OSError) as error:
-                    worst = max(worst, exit_code(error))
-                    results.append(error_json(error))
-                    complain(of_thing(thing, message_of(error)), details_of(error))
-        return worst, results
-
-    try:
-        worst, results = asyncio.run(run())
-    except DynafsError as error:
-        fail(message_of(error), exit_code(error))
-    if as_json:
-        print_json(results)
-    if worst:
-        raise typer.Exit(worst)
 
 
 def show(found: T, render: Callable[[T], object], *, as_json: bool) -> None:

@@ -5,10 +5,10 @@ from typing import Annotated
 
 import typer
 
+from dynafs.cli.connection import Connection, connected
 from dynafs.cli.files.bulk import Action, Outcome, Step, run_steps
 from dynafs.cli.files.folders import RecursiveOption, files_at, finish
-from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption
-from dynafs.cli.output import EXIT_USAGE, fail, split_target, talk
+from dynafs.cli.output import EXIT_USAGE, fail, split_target
 from dynafs.client import DynafsClient
 from dynafs.client.requests.retries import asks_for_patience, with_retries
 from dynafs.files import FileName
@@ -25,14 +25,9 @@ def add_copy_commands(app: typer.Typer) -> None:
         app.command()(command)
 
 
+@connected
 def cp(
-    sources: SourcesArgument,
-    target: TargetArgument,
-    recursive: RecursiveOption = False,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
+    connection: Connection, sources: SourcesArgument, target: TargetArgument, recursive: RecursiveOption = False
 ) -> None:
     """Copy files within the cluster. Contents are not sent: both files refer to the same chunks."""
 
@@ -40,17 +35,12 @@ def cp(
         names = await _new_names(client, sources, target, is_recursive=recursive)
         return await run_steps("copy", [Step(str(name), 0, _copy(client, name, to)) for to, name in names.items()])
 
-    finish(talk(url, token, ca, work, as_json=as_json), "copied", as_json=as_json)
+    finish(connection.talk(work), "copied", as_json=connection.as_json)
 
 
+@connected
 def mv(
-    sources: SourcesArgument,
-    target: TargetArgument,
-    recursive: RecursiveOption = False,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
+    connection: Connection, sources: SourcesArgument, target: TargetArgument, recursive: RecursiveOption = False
 ) -> None:
     """Move or rename files within the cluster. Contents are not sent. A file that changes meanwhile stays."""
 
@@ -58,7 +48,7 @@ def mv(
         names = await _new_names(client, sources, target, is_recursive=recursive)
         return await run_steps("move", [Step(str(name), 0, _move(client, name, to)) for to, name in names.items()])
 
-    finish(talk(url, token, ca, work, as_json=as_json), "moved", as_json=as_json)
+    finish(connection.talk(work), "moved", as_json=connection.as_json)
 
 
 def _copy(client: DynafsClient, name: FileName, to: FileName) -> Action:

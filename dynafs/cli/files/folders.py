@@ -8,9 +8,9 @@ import typer
 
 from dynafs.api.buckets import Bucket
 from dynafs.api.files import ListedFile
+from dynafs.cli.connection import Connection, connected
 from dynafs.cli.files.bulk import Outcome
-from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption
-from dynafs.cli.output import human_size, show, talk
+from dynafs.cli.output import human_size
 from dynafs.cli.terminal import out, print_json
 from dynafs.client import DynafsClient
 from dynafs.client.folders import list_permitted
@@ -58,15 +58,13 @@ def finish(outcome: Outcome, done: str, *, as_json: bool) -> None:
         raise typer.Exit(outcome.code)
 
 
+@connected
 def du(
+    connection: Connection,
     target: Annotated[str, typer.Argument(metavar="BUCKET[/PREFIX]", help="Default: all buckets.")] = "",
     summary: Annotated[
         bool, typer.Option("--summary", "-s", help="Show only the whole, which takes one request for a bucket.")
     ] = False,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Show how much is in each bucket, or in each folder of one.
 
@@ -89,7 +87,7 @@ def du(
             parts.setdefault(f"{name.path[:cut]}{first}{slash}", []).append(file.size_bytes)
         return [_sum(f"{target.partition('/')[0]}/{name}", sizes) for name, sizes in parts.items()]
 
-    show(talk(url, token, ca, work, as_json=as_json), _print_usage, as_json=as_json)
+    connection.report(work, _print_usage)
 
 
 async def _usage_of(client: DynafsClient, bucket: Bucket) -> Usage:
@@ -111,16 +109,11 @@ def _print_usage(found: list[Usage]) -> None:
         out.say(f"{human_size(one.size_bytes):>12}  {one.files:>9,} files  {one.name}")
 
 
-def tree(
-    target: FolderArgument,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
-) -> None:
+@connected
+def tree(connection: Connection, target: FolderArgument) -> None:
     """Show the folders and files below a bucket or folder."""
-    found = talk(url, token, ca, lambda client: files_at(client, target), as_json=as_json)
-    show([*found.values()], lambda _: _print_tree(found), as_json=as_json)
+    found = connection.talk(lambda client: files_at(client, target))
+    connection.show([*found.values()], lambda _: _print_tree(found))
 
 
 def _print_tree(found: dict[FileName, ListedFile]) -> None:

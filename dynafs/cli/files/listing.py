@@ -11,10 +11,10 @@ from dynafs.api.files import FileMetadata, ListedFile
 from dynafs.api.outcomes import Outcome
 from dynafs.api.times import iso_time
 from dynafs.api.versions import VersionEntry
+from dynafs.cli.connection import Connection, connected
 from dynafs.cli.history.locks import locks_of
 from dynafs.cli.history.options import AtOption, Gaps, VersionIdOption, understood
-from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption
-from dynafs.cli.output import EXIT_USAGE, fail, human_size, show, split_target, talk
+from dynafs.cli.output import EXIT_USAGE, fail, human_size, split_target
 from dynafs.cli.terminal import err, out, print_json, print_null
 from dynafs.client import DynafsClient, Prefix
 from dynafs.client.folders import list_permitted
@@ -28,7 +28,9 @@ def add_file_commands(app: typer.Typer) -> None:
         app.command()(command)
 
 
+@connected
 def ls(
+    connection: Connection,
     target: Annotated[
         str, typer.Argument(metavar="BUCKET[/PREFIX]", help="Files to list; without it, all buckets.")
     ] = "",
@@ -38,10 +40,7 @@ def ls(
     null: Annotated[
         bool, typer.Option("--null", "-0", help="Print only BUCKET/PATH, each followed by a NUL character.")
     ] = False,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
+    *,
     versions: Annotated[bool, typer.Option("--versions", help="List all versions and delete markers.")] = False,
     at: AtOption = None,
 ) -> None:
@@ -49,7 +48,7 @@ def ls(
 
     Control characters in names are escaped, for example as \\n. Scripts get exact names with --json or --null.
     """
-    if null and as_json:
+    if null and connection.as_json:
         fail("--null and --json: use one of them", EXIT_USAGE)
     bucket, _, prefix = target.partition("/")
     delimiter, gaps = "" if recursive else "/", Gaps()
@@ -62,7 +61,7 @@ def ls(
         async def history(client: DynafsClient) -> list[VersionEntry | Prefix]:
             return await list_permitted(lambda start: client.list_versions(bucket, start, delimiter), prefix)
 
-        show(talk(url, token, ca, history, as_json=as_json), _print_versions, as_json=as_json)
+        connection.report(history, _print_versions)
         return
     at = understood(at)
 
@@ -73,10 +72,10 @@ def ls(
             lambda start: client.list(bucket, start, delimiter, at=at, on_page=gaps.note), prefix
         )
 
-    rows = talk(url, token, ca, work, as_json=as_json)
+    rows = connection.talk(work)
     for path in gaps.unavailable:
         err.warn(f"{path}: {gaps.REASON}")
-    if as_json:
+    if connection.as_json:
         print_json(rows)
     elif null:
         print_null(_name_of(row) if isinstance(row, Bucket) else f"{bucket}/{_name_of(row)}" for row in rows)
@@ -115,15 +114,8 @@ def _size_of(row: ListedFile | Prefix | Bucket) -> str:
     return f"{row.siblings + 1} versions" if row.siblings else human_size(row.size_bytes)
 
 
-def stat(
-    target: Target,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
-    version_id: VersionIdOption = None,
-    at: AtOption = None,
-) -> None:
+@connected
+def stat(connection: Connection, target: Target, *, version_id: VersionIdOption = None, at: AtOption = None) -> None:
     """Show a file's version, metadata, and where its data is stored."""
     bucket, path = split_target(target)
     at = understood(at, version_id)
@@ -136,18 +128,16 @@ def stat(
             chunks = chunks + more.chunks
         return msgspec.structs.replace(found, chunks=chunks, next=None)
 
-    show(talk(url, token, ca, work, as_json=as_json), _print_stat, as_json=as_json)
+    connection.report(work, _print_stat)
 
 
+@connected
 def outcome(
+    connection: Connection,
     key: Annotated[str, typer.Argument(metavar="KEY", help="The --request-key or Idempotency-Key of the write.")],
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Show what became of a write that failed or was cut off: done, not done, or unknown."""
-    show(talk(url, token, ca, lambda client: client.outcome(key), as_json=as_json), _print_outcome, as_json=as_json)
+    connection.report(lambda client: client.outcome(key), _print_outcome)
 
 
 def _print_outcome(found: Outcome) -> None:

@@ -1,20 +1,20 @@
 """`dynafs rm`: files, folders and versions."""
 
 import sys
-from collections.abc import Callable
 from dataclasses import asdict
 from functools import partial
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 
+from dynafs.cli.connection import Connection, connected
 from dynafs.cli.files.bulk import run_deletes
 from dynafs.cli.files.folders import RecursiveOption, files_at, finish
 from dynafs.cli.history.options import BypassOption, VersionIdOption
 from dynafs.cli.history.purge import Purge, amount_of, print_purges, purge_json
 from dynafs.cli.operating.transition import YesOption
-from dynafs.cli.options import DEFAULT_URL, CaOption, IfMatchOption, JsonOption, TokenOption, UrlOption
-from dynafs.cli.output import EXIT_USAGE, confirm, fail, human_size, show, split_target, talk, talk_of_each
+from dynafs.cli.options import IfMatchOption
+from dynafs.cli.output import EXIT_USAGE, confirm, fail, human_size, split_target
 from dynafs.cli.terminal import out
 from dynafs.client import DynafsClient
 from dynafs.client.terms import write_terms
@@ -22,19 +22,15 @@ from dynafs.errors import PreconditionFailed
 from dynafs.files import FileName
 from dynafs.files.conditions import names_etag, unmarked
 
-#: `talk` with the command's connection options.
-_Talk = Callable[..., Any]
 
-
+@connected
 def rm(
+    connection: Connection,
     targets: Annotated[list[str], typer.Argument(metavar="BUCKET/PATH", help="Files to delete.")],
     recursive: RecursiveOption = False,
     yes: YesOption = False,
     if_match: IfMatchOption = None,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
+    *,
     dry_run: Annotated[bool, typer.Option("--dry-run", "-n", help="Only list what would be deleted.")] = False,
     version_id: VersionIdOption = None,
     all_versions: Annotated[
@@ -61,7 +57,7 @@ def rm(
         name = FileName(*split_target(target))
         if dry_run:
             await _check_deletion(client, name, if_match)
-            if not as_json:
+            if not connection.as_json:
                 out.say(f"delete   {name}")
             return asdict(name)
         if version_id is None:
@@ -69,38 +65,37 @@ def rm(
         await client.purge(name.bucket, name.path, version_id, bypass_governance=bypass_governance)
         return {**asdict(name), "version_id": version_id}
 
-    run = partial(talk, url, token, ca, as_json=as_json)
     if all_versions or (is_purge and dry_run):
-        _purge(run, Purge(targets, version_id, recursive, bypass_governance), yes=yes, dry_run=dry_run, as_json=as_json)
+        _purge(connection, Purge(targets, version_id, recursive, bypass_governance), yes=yes, dry_run=dry_run)
     elif recursive:
-        _delete_folders(run, targets, yes=yes, dry_run=dry_run, as_json=as_json)
+        _delete_folders(connection, targets, yes=yes, dry_run=dry_run)
     else:
-        talk_of_each(url, token, ca, targets, work, as_json=as_json)
+        connection.talk_of_each(targets, work)
 
 
-def _purge(run: _Talk, purge: Purge, *, yes: bool, dry_run: bool, as_json: bool) -> None:
-    found = run(purge.find)
+def _purge(connection: Connection, purge: Purge, *, yes: bool, dry_run: bool) -> None:
+    found = connection.talk(purge.find)
     if dry_run:
-        show([purge_json(*one) for one in found.items()], lambda _: print_purges(found), as_json=as_json)
+        connection.show([purge_json(*one) for one in found.items()], lambda _: print_purges(found))
         return
     if found and not yes:
         confirm(f"Remove {amount_of(found)} in {', '.join(map(repr, purge.targets))}? This cannot be undone.")
-    finish(run(partial(purge.run, found), is_bulk=True), "purged", as_json=as_json)
+    finish(connection.talk(partial(purge.run, found), is_bulk=True), "purged", as_json=connection.as_json)
 
 
-def _delete_folders(run: _Talk, targets: list[str], *, yes: bool, dry_run: bool, as_json: bool) -> None:
+def _delete_folders(connection: Connection, targets: list[str], *, yes: bool, dry_run: bool) -> None:
     async def find(client: DynafsClient) -> dict[FileName, int]:
         return {name: file.size_bytes for one in targets for name, file in (await files_at(client, one)).items()}
 
-    found = run(find)
+    found = connection.talk(find)
     if dry_run:
-        show([asdict(name) for name in found], lambda _: _print_deletions(found), as_json=as_json)
+        connection.show([asdict(name) for name in found], lambda _: _print_deletions(found))
         return
     if not yes and sys.stdin.isatty():
         what = f"{len(found)} files ({human_size(sum(found.values()))}) in {', '.join(map(repr, targets))}"
         confirm(f"Delete {what}?")
     delete = partial(run_deletes, files={str(name): name for name in found})
-    finish(run(delete, is_bulk=True), "deleted", as_json=as_json)
+    finish(connection.talk(delete, is_bulk=True), "deleted", as_json=connection.as_json)
 
 
 async def _check_deletion(client: DynafsClient, name: FileName, if_match: str | None) -> None:

@@ -5,12 +5,12 @@ from typing import Annotated
 
 import typer
 
+from dynafs.cli.connection import Connection, connected
 from dynafs.cli.files.directions import download_tree, upload_tree
 from dynafs.cli.files.local_tree import scan
 from dynafs.cli.files.mirror import Report, Wish, show_report
 from dynafs.cli.files.recursive import folder_of
-from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption
-from dynafs.cli.output import EXIT_USAGE, fail, talk
+from dynafs.cli.output import EXIT_USAGE, fail
 from dynafs.client import DynafsClient
 from dynafs.config.user_files import expand_home
 
@@ -20,7 +20,9 @@ def add_sync_command(app: typer.Typer) -> None:
     app.command()(sync)
 
 
+@connected
 def sync(
+    connection: Connection,
     source: Annotated[
         str, typer.Argument(metavar="SOURCE", help="A local folder, or BUCKET/PREFIX. ./NAME is always local.")
     ],
@@ -29,10 +31,6 @@ def sync(
     dry_run: Annotated[
         bool, typer.Option("--dry-run", "-n", help="Only list what would be deleted, replaced and added.")
     ] = False,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Make TARGET equal to SOURCE. Only files that differ in size or checksum are transferred.
 
@@ -50,8 +48,8 @@ def sync(
             fail(f"{source} has no files; to delete everything: dynafs rm -r {target}", EXIT_USAGE)
         return await upload_tree(client, local, folder_of(target), ("",), [Path(source)], wish)
 
-    report, code = talk(url, token, ca, work, as_json=as_json, is_bulk=True)
-    show_report(report, code, as_json=as_json)
+    report, code = connection.talk(work, is_bulk=True)
+    show_report(report, code, as_json=connection.as_json)
 
 
 def _is_local(source: str, target: str) -> bool:

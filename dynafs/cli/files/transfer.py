@@ -11,12 +11,13 @@ import msgspec
 import typer
 
 from dynafs.api.files import StoredFile
+from dynafs.cli.connection import Connection, connected, connected_without_json
 from dynafs.cli.files.mirror import show_report
 from dynafs.cli.files.recursive import get_folder, put_folders
 from dynafs.cli.files.upload import upload_file
 from dynafs.cli.history.options import AtOption, VersionIdOption, understood
-from dynafs.cli.options import DEFAULT_URL, CaOption, IfMatchOption, JsonOption, TokenOption, UrlOption
-from dynafs.cli.output import EXIT_USAGE, fail, human_size, message_of, split_target, talk, talk_of_each
+from dynafs.cli.options import IfMatchOption
+from dynafs.cli.output import EXIT_USAGE, fail, human_size, message_of, split_target
 from dynafs.cli.terminal import out, print_json, transfer_bar
 from dynafs.client import DynafsClient, LocalSource, RemoteFile, open_source, open_standard_input
 from dynafs.client.destination import local_path, open_destination
@@ -61,7 +62,9 @@ def add_transfer_commands(app: typer.Typer) -> None:
     app.command()(cat)
 
 
+@connected
 def put(
+    connection: Connection,
     sources: FilesArgument,
     target: Annotated[
         str, typer.Argument(metavar="BUCKET/PATH", help="Name in the cluster. If it ends in /, files keep their names.")
@@ -87,10 +90,6 @@ def put(
             help="Repeat an upload safely: with the same key, it takes effect once a day.",
         ),
     ] = None,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Upload files. A bucket is created by its first file.
 
@@ -106,20 +105,20 @@ def put(
         if terms != Terms():
             fail("leave out -r, or --w, --context, --if-match, --if-absent and --request-key", EXIT_USAGE)
         work_on_all = partial(put_folders, sources=sources, target=target)
-        show_report(*talk(url, token, ca, work_on_all, as_json=as_json, is_bulk=True), as_json=as_json)
+        show_report(*connection.talk(work_on_all, is_bulk=True), as_json=connection.as_json)
         return
 
     async def work(client: DynafsClient, source: str) -> StoredFile:
         stored = await _put_one(client, source, target, terms)
-        if not as_json:
+        if not connection.as_json:
             _print_stored(stored)
         return stored
 
     if len(sources) > 1:
-        talk_of_each(url, token, ca, sources, work, as_json=as_json)
+        connection.talk_of_each(sources, work)
         return
-    stored = talk(url, token, ca, lambda client: work(client, sources[0]), as_json=as_json)
-    if as_json:
+    stored = connection.talk(lambda client: work(client, sources[0]))
+    if connection.as_json:
         print_json(stored)
 
 
@@ -167,7 +166,9 @@ def _remote_name(source: str, opened: LocalSource, target: str) -> tuple[str, st
     return split_target(target)
 
 
+@connected
 def get(
+    connection: Connection,
     target: Annotated[str, typer.Argument(metavar="BUCKET/PATH", help="A file in the cluster.")],
     destination: Annotated[
         str | None,
@@ -180,10 +181,7 @@ def get(
         str,
         typer.Option("--version", metavar="VERSION", help="One of several concurrent versions.", show_default=False),
     ] = "",
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
+    *,
     version_id: VersionIdOption = None,
     at: AtOption = None,
 ) -> None:
@@ -194,10 +192,10 @@ def get(
         if version or version_id is not None or destination == "-":
             fail("-r downloads to a folder: leave out --version and --version-id, and name no stream", EXIT_USAGE)
         work_on_all = partial(get_folder, source=target, destination=destination, at=at)
-        show_report(*talk(url, token, ca, work_on_all, as_json=as_json, is_bulk=True), as_json=as_json)
+        show_report(*connection.talk(work_on_all, is_bulk=True), as_json=connection.as_json)
         return
     bucket, path = split_target(target)
-    if destination == "-" and as_json:
+    if destination == "-" and connection.as_json:
         fail("--json: standard output gets the contents of the file; name a local FILE", EXIT_USAGE)
     local: Path | None = None
     if destination != "-":
@@ -216,8 +214,8 @@ def get(
                     bar.advance(task, len(piece))
         return file
 
-    file = talk(url, token, ca, work, as_json=as_json)
-    if as_json:
+    file = connection.talk(work)
+    if connection.as_json:
         print_json(
             Download(
                 bucket, path, file.version, file.size_bytes, file.etag, file.content_type, str(local), file.version_id
@@ -225,11 +223,11 @@ def get(
         )
 
 
+@connected_without_json
 def cat(
+    connection: Connection,
     targets: Annotated[list[str], typer.Argument(metavar="BUCKET/PATH", help="Files in the cluster.")],
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
+    *,
     version_id: VersionIdOption = None,
     at: AtOption = None,
 ) -> None:
@@ -242,4 +240,4 @@ def cat(
             async for piece in file.pieces():
                 opened.write(piece)
 
-    talk_of_each(url, token, ca, targets, work)
+    connection.talk_of_each(targets, work)

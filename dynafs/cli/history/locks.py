@@ -7,11 +7,11 @@ import typer
 from dynafs.api.files import FileMetadata
 from dynafs.api.times import future_ms, iso_time
 from dynafs.api.versions import VersionEntry
+from dynafs.cli.connection import Connection, connected
 from dynafs.cli.history.options import BypassOption, VersionIdOption
 from dynafs.cli.history.versioning import chosen_mode
 from dynafs.cli.operating.transition import YesOption
-from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption
-from dynafs.cli.output import EXIT_USAGE, confirm, fail, split_target, talk
+from dynafs.cli.output import EXIT_USAGE, confirm, fail, split_target
 from dynafs.cli.terminal import out, print_json
 from dynafs.client import DynafsClient
 from dynafs.client.versions import now_ms
@@ -21,7 +21,9 @@ from dynafs.files.history.ids import NULL_ID
 FileArgument = Annotated[str, typer.Argument(metavar="BUCKET/PATH", help="A file in a bucket with Object Lock.")]
 
 
+@connected
 def retention(
+    connection: Connection,
     target: FileArgument,
     governance: Annotated[
         str | None,
@@ -34,10 +36,6 @@ def retention(
     version_id: VersionIdOption = None,
     bypass_governance: BypassOption = False,
     yes: YesOption = False,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Show or set until when a version cannot be removed.
 
@@ -61,17 +59,15 @@ def retention(
             await client.clear_retention(bucket, path, version_id=one, bypass_governance=bypass_governance)
         return await client.stat(bucket, path, version_id=one)
 
-    _print_locks(talk(url, token, ca, work, as_json=as_json), as_json=as_json)
+    _print_locks(connection.talk(work), as_json=connection.as_json)
 
 
+@connected
 def legal_hold(
+    connection: Connection,
     target: FileArgument,
     switch: Annotated[str | None, typer.Argument(metavar="on|off", help="Lifting takes the right admin.")] = None,
     version_id: VersionIdOption = None,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Show, place or lift a legal hold, which keeps a version indefinitely."""
     bucket, path = split_target(target)
@@ -84,7 +80,7 @@ def legal_hold(
             await client.set_legal_hold(bucket, path, is_on=switch == "on", version_id=one)
         return await client.stat(bucket, path, version_id=one)
 
-    _print_locks(talk(url, token, ca, work, as_json=as_json), as_json=as_json)
+    _print_locks(connection.talk(work), as_json=connection.as_json)
 
 
 async def _pinned(client: DynafsClient, bucket: str, path: str, version_id: str | None) -> str:

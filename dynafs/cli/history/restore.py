@@ -11,9 +11,10 @@ import typer
 
 from dynafs.api.times import iso_time
 from dynafs.api.versions import RestoreChange, RestoreProgress, RestoreReport
+from dynafs.cli.connection import Connection, connected
 from dynafs.cli.history.options import AtOption, Gaps, VersionIdOption, understood
-from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption, given_connection
-from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, complain, fail, show, split_target, talk
+from dynafs.cli.options import given_connection
+from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, complain, fail, split_target
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
 from dynafs.errors import BucketStateInvalid, NotFound
@@ -24,16 +25,14 @@ _VERBS = {"restored": "restore", "deleted": "delete"}
 _REASONS = {"unavailable": Gaps.REASON, "conflict": "it was written during the restore"}
 
 
+@connected
 def restore(
+    connection: Connection,
     context: typer.Context,
     target: Annotated[str, typer.Argument(metavar="BUCKET[/PATH]", help="A bucket, a folder or a file.")],
     at: AtOption = None,
     version_id: VersionIdOption = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", "-n", help="Only list what would change.")] = False,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Bring a bucket, folder or file back to what it was at an earlier time.
 
@@ -44,12 +43,14 @@ def restore(
     if version_id is not None:
         one = partial(_restore_version, target=target, version_id=version_id, is_dry_run=dry_run)
         line = f"{target} {'would be ' if dry_run else ''}restored from version {version_id}"
-        show(talk(url, token, ca, one, as_json=as_json), lambda _: out.say(line), as_json=as_json)
+        connection.report(one, lambda _: out.say(line))
         return
     bucket, _, path = target.partition("/")
     if absolute is None or not bucket:
         fail("name a bucket and a time, as in: dynafs restore BUCKET --at 2h", EXIT_USAGE)
-    narrator = _Narrator(shlex.join(["dynafs", *given_connection(context), "restore", target]), as_json=as_json)
+    narrator = _Narrator(
+        shlex.join(["dynafs", *given_connection(context), "restore", target]), as_json=connection.as_json
+    )
 
     async def work(client: DynafsClient) -> RestoreReport:
         # A dry run prints its lines instead: under a spinner, standard output would be redirected to the terminal.
@@ -62,8 +63,8 @@ def restore(
             raise NotFound("file or folder", target)
         return report
 
-    report = talk(url, token, ca, work, as_json=as_json, is_bulk=True)
-    show(report | {"changes": narrator.changes}, lambda _: narrator.end(report), as_json=as_json)
+    report = connection.talk(work, is_bulk=True)
+    connection.show(report | {"changes": narrator.changes}, lambda _: narrator.end(report))
     if not report.is_complete:
         raise typer.Exit(EXIT_REFUSED)
 

@@ -7,9 +7,9 @@ import typer
 from msgspec import UNSET, UnsetType
 
 from dynafs.api.versions import BucketVersioning
+from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.transition import YesOption
-from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption
-from dynafs.cli.output import EXIT_USAGE, confirm, fail, show, talk
+from dynafs.cli.output import EXIT_USAGE, confirm, fail
 from dynafs.cli.terminal import out
 from dynafs.files.versioning import RETENTION_DAYS_MAX, DefaultRetention, RetentionMode
 
@@ -21,7 +21,9 @@ _STATUS: dict[str | None, Literal["enabled", "suspended"] | UnsetType] = {
 }  # fmt: skip
 
 
+@connected
 def versioning(
+    connection: Connection,
     bucket: BucketArgument,
     switch: Annotated[
         str | None, typer.Argument(metavar="on|suspend", help="Without it, versioning stays as it is.")
@@ -30,10 +32,6 @@ def versioning(
         str | None,
         typer.Option("--keep", metavar="PERIOD", help="Keep replaced and deleted versions for 30d, 8w, 1y or forever."),
     ] = None,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Show or change whether a bucket keeps old versions of its files.
 
@@ -43,16 +41,15 @@ def versioning(
         fail(f"{switch!r}: use on or suspend; versioning cannot be turned off", EXIT_USAGE)
     days = UNSET if keep is None else None if keep == "forever" else _days(keep)
     if switch is None and keep is None:
-        found = talk(url, token, ca, lambda client: client.versioning(bucket), as_json=as_json)
+        found = connection.talk(lambda client: client.versioning(bucket))
     else:
-        found = talk(
-            url, token, ca, lambda client: client.set_versioning(bucket, _STATUS[switch], keep_days=days),
-            as_json=as_json,
-        )  # fmt: skip
-    show(found, _print_versioning, as_json=as_json)
+        found = connection.talk(lambda client: client.set_versioning(bucket, _STATUS[switch], keep_days=days))
+    connection.show(found, _print_versioning)
 
 
+@connected
 def object_lock(
+    connection: Connection,
     bucket: BucketArgument,
     switch: Annotated[str | None, typer.Argument(metavar="on", help="Turn Object Lock on, for good.")] = None,
     governance: Annotated[
@@ -64,10 +61,6 @@ def object_lock(
     ] = None,
     no_default: Annotated[bool, typer.Option("--no-default", help="Stop locking new versions.")] = False,
     yes: YesOption = False,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Show or turn on Object Lock, which protects versions from removal.
 
@@ -78,7 +71,7 @@ def object_lock(
         fail(f"{switch!r}: use on; Object Lock cannot be turned off, but --no-default stops new locks", EXIT_USAGE)
     chosen = chosen_mode(governance, compliance, "--no-default", is_cleared=no_default)
     default = None if chosen is None else _default_retention(*chosen)
-    found = talk(url, token, ca, lambda client: client.versioning(bucket), as_json=as_json)
+    found = connection.talk(lambda client: client.versioning(bucket))
     if default is not None or no_default or (switch and not found.object_lock):
         if not (switch or found.object_lock):
             fail(f"Object Lock is off in {bucket}; add `on` after the bucket's name", EXIT_USAGE)
@@ -87,8 +80,8 @@ def object_lock(
                 confirm(f"Nobody, not even an operator, can remove a new version in {bucket} for {compliance}. Go on?")
             elif not found.object_lock:
                 confirm(f"Object Lock and versioning stay on in {bucket} for good. Go on?")
-        found = talk(url, token, ca, lambda client: client.set_object_lock(bucket, default), as_json=as_json)
-    show(found, _print_versioning, as_json=as_json)
+        found = connection.talk(lambda client: client.set_object_lock(bucket, default))
+    connection.show(found, _print_versioning)
 
 
 def chosen_mode(

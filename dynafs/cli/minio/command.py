@@ -7,10 +7,10 @@ import msgspec
 import typer
 
 from dynafs.api.spec import SPEC_SIZE_BYTES_MAX, Spec
+from dynafs.cli.connection import Connection, connected
 from dynafs.cli.minio.archive import ArchiveInvalid, read_archive
 from dynafs.cli.minio.keys import KeyImport
-from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption
-from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, fail, message_of, show, talk
+from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, fail, message_of
 from dynafs.cli.terminal import out
 from dynafs.config.user_files import user_path
 
@@ -26,7 +26,9 @@ class Report(msgspec.Struct, frozen=True):
     notes: dict[str, list[str]]
 
 
+@connected
 def import_minio(
+    connection: Connection,
     path: Annotated[
         Path, typer.Argument(metavar="ARCHIVE", parser=user_path, help="Written by `mc admin cluster iam export`.")
     ],
@@ -34,10 +36,6 @@ def import_minio(
         str, typer.Option("--root-user", metavar="NAME", help="MinIO's root user, to import its service accounts.")
     ] = "",
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only validate, and show the report.")] = False,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Import MinIO's users and service accounts, with their secrets and policies.
 
@@ -49,12 +47,12 @@ def import_minio(
         fail(f"{path}: {error}", EXIT_USAGE)
     except OSError as error:
         fail(message_of(error), EXIT_USAGE)
-    existing = {key.id: key.name for key in talk(url, token, ca, lambda client: client.keys(), as_json=as_json)}
+    existing = {key.id: key.name for key in connection.talk(lambda client: client.keys())}
     wanted = KeyImport(archive, existing, root_user)
     spec = Spec(access_keys=wanted.keys)
     if len(msgspec.json.encode(spec)) > SPEC_SIZE_BYTES_MAX:
         fail(f"{path}: the keys and their policies exceed {SPEC_SIZE_BYTES_MAX >> 20} MiB together", EXIT_USAGE)
-    outcome = talk(url, token, ca, lambda client: client.apply_spec(spec, dry_run=dry_run), as_json=as_json)
+    outcome = connection.talk(lambda client: client.apply_spec(spec, dry_run=dry_run))
     for warning in outcome.warnings:
         wanted.notes.setdefault(f"key {warning.at[1]}", set()).add(warning.message)
     changed = {str(one.at[1]) for one in outcome.changes}
@@ -66,7 +64,7 @@ def import_minio(
         skipped=wanted.skipped,
         notes={subject: sorted(notes) for subject, notes in sorted(wanted.notes.items())},
     )
-    show(report, _print_report, as_json=as_json)
+    connection.show(report, _print_report)
     if report.skipped:
         raise typer.Exit(EXIT_REFUSED)
 

@@ -7,7 +7,6 @@ import signal
 import sys
 from contextlib import suppress
 from functools import partial
-from pathlib import Path
 
 import uvloop
 
@@ -27,11 +26,6 @@ from dynafs.observe.events import configure_logs, get_logger
 from dynafs.observe.lossy_stream import ignore_stderr_failures
 from dynafs.runtime import serve as serve_node
 from dynafs.services import Services
-
-
-def run_node(config: Path, *, is_insecure: bool) -> None:
-    """Run a node from a settings file; see `run_launch`."""
-    run_launch(Launch(config, is_insecure=is_insecure))
 
 
 def run_launch(launch: Launch) -> None:

@@ -8,8 +8,8 @@ from msgspec import UNSET
 
 from dynafs.api.buckets import Bucket, NewBucket
 from dynafs.cli.arguments import parse_size_bytes
-from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption
-from dynafs.cli.output import human_size, show, talk, talk_of_each
+from dynafs.cli.connection import Connection, connected
+from dynafs.cli.output import human_size
 from dynafs.cli.terminal import out
 from dynafs.client import DynafsClient
 
@@ -20,7 +20,9 @@ def add_bucket_commands(app: typer.Typer) -> None:
         app.command()(command)
 
 
+@connected
 def mb(
+    connection: Connection,
     bucket: Annotated[str, typer.Argument(metavar="BUCKET", help="Name of the new bucket.")],
     r: Annotated[int | None, typer.Option("--r", metavar="COUNT", help="Owners that a read asks.")] = None,
     w: Annotated[int | None, typer.Option("--w", metavar="COUNT", help="Owners that must confirm a write.")] = None,
@@ -33,10 +35,6 @@ def mb(
     keep_both: Annotated[
         bool, typer.Option("--keep-both", help="Keep both of two concurrent writes; implies --available.")
     ] = False,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Make a bucket with a policy of its own, which never changes. `put` makes buckets with the cluster's defaults."""
     policy = NewBucket(
@@ -46,16 +44,14 @@ def mb(
         consistency="available" if available or keep_both else UNSET,
         conflict="keep-both" if keep_both else UNSET,
     )
-    found = talk(url, token, ca, lambda client: client.make_bucket(bucket, policy), as_json=as_json)
-    show(found, _print_bucket, as_json=as_json)
+    found = connection.talk(lambda client: client.make_bucket(bucket, policy))
+    connection.show(found, _print_bucket)
 
 
+@connected
 def rb(
+    connection: Connection,
     buckets: Annotated[list[str], typer.Argument(metavar="BUCKET", help="Buckets without files.")],
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Delete empty buckets. All nodes have to be up.
 
@@ -66,7 +62,7 @@ def rb(
         await client.delete_bucket(bucket)
         return {"bucket": bucket}
 
-    talk_of_each(url, token, ca, buckets, work, as_json=as_json)
+    connection.talk_of_each(buckets, work)
 
 
 def _print_bucket(found: Bucket) -> None:
@@ -77,7 +73,9 @@ def _print_bucket(found: Bucket) -> None:
     )
 
 
+@connected
 def quota(
+    connection: Connection,
     bucket: Annotated[str, typer.Argument(metavar="BUCKET", help="A bucket.")],
     size: Annotated[
         str, typer.Option("--size", metavar="SIZE", help="Most bytes that it may hold, such as 500GiB; none: no limit.")
@@ -85,10 +83,6 @@ def quota(
     files: Annotated[
         str, typer.Option("--files", metavar="COUNT", help="Most files that it may hold; none: no limit.")
     ] = "",
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Show what a bucket holds and may hold, or change the limits.
 
@@ -104,7 +98,7 @@ def quota(
         found = await client.bucket(bucket)
         return await client.set_quota(bucket, msgspec.structs.replace(found.quota, **changes)) if changes else found
 
-    show(talk(url, token, ca, work, as_json=as_json), _print_quota, as_json=as_json)
+    connection.report(work, _print_quota)
 
 
 def _parse_count(text: str) -> int:

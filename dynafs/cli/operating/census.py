@@ -8,8 +8,8 @@ import typer
 from rich.table import Table
 
 from dynafs.api.operating.jobs import Census
-from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption
-from dynafs.cli.output import EXIT_REFUSED, show, talk
+from dynafs.cli.connection import Connection, connected
+from dynafs.cli.output import EXIT_REFUSED
 from dynafs.cli.terminal import err, marked, out
 from dynafs.client import DynafsClient
 from dynafs.errors import DynafsError
@@ -31,12 +31,10 @@ def add_census_command(app: typer.Typer) -> None:
     app.command()(census)
 
 
+@connected
 def census(
+    connection: Connection,
     deep: Annotated[bool, typer.Option("--deep", help="Read and verify every chunk, too.")] = False,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Count the good copies of all data, and list what has too few. Exit code 1 if anything has."""
 
@@ -44,8 +42,8 @@ def census(
         with err.waiting("counting") as update:
             return await take_census(client, lambda count: update(f"counting: {count} files and deletes"), deep=deep)
 
-    report = talk(url, token, ca, work, as_json=as_json)
-    show(report, _print_report, as_json=as_json)
+    report = connection.talk(work)
+    connection.show(report, _print_report)
     if not report.is_whole:
         raise typer.Exit(EXIT_REFUSED)
 

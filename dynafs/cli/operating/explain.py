@@ -6,8 +6,8 @@ import typer
 from rich.table import Table
 
 from dynafs.api.operating.placement import Explanation
-from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption
-from dynafs.cli.output import EXIT_REFUSED, show, split_target, talk
+from dynafs.cli.connection import Connection, connected
+from dynafs.cli.output import EXIT_REFUSED, split_target
 from dynafs.cli.terminal import marked, out
 
 
@@ -16,20 +16,19 @@ def add_explain_command(app: typer.Typer) -> None:
     app.command()(explain)
 
 
+@connected
 def explain(
+    connection: Connection,
     target: Annotated[str, typer.Argument(metavar="BUCKET/PATH", help="A file, whether or not it exists.")],
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
+    *,
     version_id: Annotated[
         str | None, typer.Option("--version-id", metavar="ID", help="A version other than the current one.")
     ] = None,
 ) -> None:
     """Show what each node holds of a file, and what repair does next. Exit code 1 if no node has it."""
     bucket, path = split_target(target)
-    found = talk(url, token, ca, lambda client: client.explain(bucket, path, version_id), as_json=as_json)
-    show(found, _print_page, as_json=as_json)
+    found = connection.talk(lambda client: client.explain(bucket, path, version_id))
+    connection.show(found, _print_page)
     if not found.versions:
         raise typer.Exit(EXIT_REFUSED)
 

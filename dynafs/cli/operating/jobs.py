@@ -11,9 +11,9 @@ from rich.table import Table
 
 from dynafs.api.operating.jobs import Hints, Jobs, JobStatus
 from dynafs.cli.arguments import parse_mib_per_s
+from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.progress import progress_in_words
-from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption
-from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, fail, human_size, show, talk
+from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, fail, human_size
 from dynafs.cli.terminal import out
 from dynafs.client import DynafsClient
 from dynafs.ring.names import BYTES_PER_S_MAX, excerpt, is_node_name
@@ -46,14 +46,13 @@ def add_job_commands(app: typer.Typer) -> None:
         app.command()(command)
 
 
+@connected
 def jobs(
+    connection: Connection,
     limit: Annotated[
         str, typer.Option("--limit", metavar="JOB=MIB", help="Limit a job to this many MiB/s; 0: its own limit.")
     ] = "",
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
+    *,
     start: Annotated[str, typer.Option("--start", metavar="JOB", help="Run a job now.")] = "",
 ) -> None:
     """Show the background jobs of a node, start one, or limit the rate of one."""
@@ -76,7 +75,7 @@ def jobs(
             await client.act_on_job(start, "start")
         return await client.jobs()
 
-    show(talk(url, token, ca, work, as_json=as_json), _print_jobs, as_json=as_json)
+    connection.report(work, _print_jobs)
 
 
 def _print_jobs(found: Jobs) -> None:
@@ -84,14 +83,12 @@ def _print_jobs(found: Jobs) -> None:
     _print_table(found.jobs)
 
 
+@connected
 def scrub(
+    connection: Connection,
     action: Annotated[
         ScrubAction, typer.Argument(metavar="status|start|pause|resume", help="What to do.")
     ] = ScrubAction.STATUS,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Verify all data on a node, and replace damaged copies."""
 
@@ -100,28 +97,26 @@ def scrub(
             return await client.job("scrub")
         return await client.act_on_job("scrub", action)
 
-    show(talk(url, token, ca, work, as_json=as_json), lambda status: _print_table([status]), as_json=as_json)
+    connection.report(work, lambda status: _print_table([status]))
 
 
+@connected
 def hints(
+    connection: Connection,
     action: Annotated[HintsAction, typer.Argument(metavar="status|wait|pause|resume", help="What to do.")] = (
         HintsAction.STATUS
     ),
     timeout_s: Annotated[
         float, typer.Option("--timeout", min=0, metavar="SECONDS", help="How long `wait` waits.")
     ] = 3600.0,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Show writes that nodes store for others that were down.
 
     `wait` waits until all of them are handed over; exit code 1 if some are left. `pause` and `resume` affect one node.
     """
     if action in (HintsAction.PAUSE, HintsAction.RESUME):
-        status = talk(url, token, ca, lambda client: client.act_on_job("handoff", action), as_json=as_json)
-        show(status, lambda one: _print_table([one]), as_json=as_json)
+        status = connection.talk(lambda client: client.act_on_job("handoff", action))
+        connection.show(status, lambda one: _print_table([one]))
         return
 
     async def work(client: DynafsClient) -> Hints:
@@ -132,8 +127,8 @@ def hints(
             found = await client.hints()
         return found
 
-    found = talk(url, token, ca, work, as_json=as_json)
-    show(found, _print_hints, as_json=as_json)
+    found = connection.talk(work)
+    connection.show(found, _print_hints)
     if action is HintsAction.WAIT and (found.hints or found.silent):
         raise typer.Exit(EXIT_REFUSED)
 

@@ -6,13 +6,15 @@ import typer
 
 from dynafs.api.operating.join_tokens import LIFETIME_S_MAX, IssuedJoinToken
 from dynafs.cli.arguments import parse_duration_s
-from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption
-from dynafs.cli.output import EXIT_USAGE, fail, show, talk
+from dynafs.cli.connection import Connection, connected
+from dynafs.cli.output import EXIT_USAGE, fail
 from dynafs.cli.terminal import err, out
 from dynafs.config import is_loopback
 
 
+@connected
 def join_token(
+    connection: Connection,
     expires: Annotated[
         str, typer.Option("--expires", metavar="TIME", help="How long the token is valid: 15m, 12h, up to 7d.")
     ] = "1h",
@@ -20,10 +22,6 @@ def join_token(
         str | None,
         typer.Option("--replace", metavar="NODE", help="The new node takes the place of a member that lost its disk."),
     ] = None,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Print a single-use token for `dynafs serve --join`."""
     lasts_s = parse_duration_s(expires)
@@ -39,5 +37,5 @@ def join_token(
                 "--advertise HOST and get a new token"
             )
 
-    issued = talk(url, token, ca, lambda client: client.issue_join_token(lasts_s, replace), as_json=as_json)
-    show(issued, render, as_json=as_json)
+    issued = connection.talk(lambda client: client.issue_join_token(lasts_s, replace))
+    connection.show(issued, render)

@@ -16,10 +16,11 @@ from dynafs.access.rights import BUCKET_RIGHTS, BucketRight, given_by
 from dynafs.access.signed_url import LIFETIME_S_MAX
 from dynafs.api.keys import Key, KeyGrant, MadeKey, SignedUrl, UrlToSign
 from dynafs.cli.arguments import parse_bucket_rights, parse_cluster_rights, parse_duration_s
+from dynafs.cli.connection import Connection, connected
 from dynafs.cli.history.options import VersionIdOption
 from dynafs.cli.operating.transition import YesOption
-from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption, shared_options
-from dynafs.cli.output import EXIT_USAGE, confirm, fail, message_of, show, split_target, talk
+from dynafs.cli.options import shared_options
+from dynafs.cli.output import EXIT_USAGE, confirm, fail, message_of, split_target
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
 from dynafs.config.user_files import decode_text
@@ -45,7 +46,9 @@ def add_share_command(app: typer.Typer) -> None:
 
 
 @key_app.command()
+@connected
 def create(
+    connection: Connection,
     name: Annotated[str, typer.Argument(metavar="NAME", help="What the key is for, such as backup.")],
     allow: Annotated[
         list[str] | None,
@@ -61,10 +64,7 @@ def create(
     expires: Annotated[
         str, typer.Option("--expires", metavar="TIME", help="When the key ends, such as 12h or 30d; default: never.")
     ] = "",
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
+    *,
     key_id: Annotated[
         str | None, typer.Option("--id", metavar="ID", help="The key's id, such as alice; default: a random one.")
     ] = None,
@@ -80,14 +80,13 @@ def create(
             raise typer.BadParameter(f"--allow {text[:50]!r}: write BUCKET=RIGHTS, for example photos=read,write")
         _warn_of_pattern(bucket)
         grants[bucket] = (*grants.get(bucket, ()), *parse_bucket_rights(rights))
-    made = talk(
-        url, token, ca,
+    made = connection.talk(
         lambda client: client.make_key(
             name, grants=grants, rights=parse_cluster_rights(cluster) if cluster else (),
             expires_unix_ms=_end_unix_ms(expires) if expires else 0, key_id=key_id,
-        ), as_json=as_json,
+        )
     )  # fmt: skip
-    show(made, _print_made, as_json=as_json)
+    connection.show(made, _print_made)
 
 
 def _print_made(made: MadeKey) -> None:
@@ -98,11 +97,10 @@ def _print_made(made: MadeKey) -> None:
 
 
 @key_app.command("list")
-def list_keys(
-    url: UrlOption = DEFAULT_URL, token: TokenOption = "", ca: CaOption = "", as_json: JsonOption = False
-) -> None:
+@connected
+def list_keys(connection: Connection) -> None:
     """List all access keys."""
-    show(talk(url, token, ca, lambda client: client.keys(), as_json=as_json), _print_keys, as_json=as_json)
+    connection.report(lambda client: client.keys(), _print_keys)
 
 
 def _print_keys(found: list[Key]) -> None:
@@ -123,15 +121,10 @@ def _print_unreadable(key: Key) -> None:
 
 
 @key_app.command("show")
-def show_key(
-    key_id: KeyArgument,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
-) -> None:
+@connected
+def show_key(connection: Connection, key_id: KeyArgument) -> None:
     """Show what a key may do, and when it ends."""
-    show(talk(url, token, ca, lambda client: client.key(key_id), as_json=as_json), _print_key, as_json=as_json)
+    connection.report(lambda client: client.key(key_id), _print_key)
 
 
 def _print_key(key: Key) -> None:
@@ -162,40 +155,26 @@ def _end_of(key: Key) -> str:
 
 
 @key_app.command()
-def allow(
-    key_id: KeyArgument,
-    bucket: BucketArgument,
-    rights: RightsArgument = "",
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
-) -> None:
+@connected
+def allow(connection: Connection, key_id: KeyArgument, bucket: BucketArgument, rights: RightsArgument = "") -> None:
     """Add rights to a key. `dynafs key allow anonymous BUCKET/FOLDER read` makes a folder public."""
     grant = _grant(bucket, rights)
     _warn_of_pattern(grant.bucket)
-    found = talk(url, token, ca, lambda client: client.allow_key(key_id, grant), as_json=as_json)
-    show(found, _print_key, as_json=as_json)
+    found = connection.talk(lambda client: client.allow_key(key_id, grant))
+    connection.show(found, _print_key)
 
 
 @key_app.command()
-def deny(
-    key_id: KeyArgument,
-    bucket: BucketArgument,
-    rights: RightsArgument = "",
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
-) -> None:
+@connected
+def deny(connection: Connection, key_id: KeyArgument, bucket: BucketArgument, rights: RightsArgument = "") -> None:
     """Take rights from a key."""
     grant = _grant(bucket, rights)
 
     async def take(client: DynafsClient) -> tuple[Key, set[str]]:
         return await client.deny_key(key_id, grant), await _allowed_by_policies(client, key_id, grant)
 
-    found, allowed = talk(url, token, ca, take, as_json=as_json)
-    show(found, _print_key, as_json=as_json)
+    found, allowed = connection.talk(take)
+    connection.show(found, _print_key)
     if grant.bucket:
         _warn_of_remaining(found, normal_scope(grant.bucket), parse_bucket_rights(rights))
     for reason in sorted(allowed):
@@ -237,70 +216,58 @@ def _grant(bucket: str, rights: str) -> KeyGrant:
 
 
 @key_app.command()
+@connected
 def expire(
+    connection: Connection,
     key_id: KeyArgument,
     when: Annotated[str, typer.Argument(metavar="TIME", help="Time from now, such as 12h or 30d, or never.")],
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Set when a key ends."""
     end_unix_ms = 0 if when == "never" else _end_unix_ms(when)
-    found = talk(url, token, ca, lambda client: client.expire_key(key_id, end_unix_ms), as_json=as_json)
-    show(found, _print_key, as_json=as_json)
+    found = connection.talk(lambda client: client.expire_key(key_id, end_unix_ms))
+    connection.show(found, _print_key)
 
 
 @key_app.command()
+@connected
 def reissue(
+    connection: Connection,
     key_id: KeyArgument,
     secret_stdin: Annotated[
         bool, typer.Option("--secret-stdin", help="Read its former secret from standard input, so clients keep it.")
     ] = False,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Give a key a secret again after cluster.secret was lost. It keeps its id and rights."""
     try:
         secret = decode_text(sys.stdin.buffer.readline(), "standard input").strip() if secret_stdin else None
     except OSError as error:
         fail(message_of(error), EXIT_USAGE)
-    made = talk(url, token, ca, lambda client: client.reissue_key(key_id, secret), as_json=as_json)
+    made = connection.talk(lambda client: client.reissue_key(key_id, secret))
     if secret_stdin:
-        show(made.key, _print_key, as_json=as_json)
+        connection.show(made.key, _print_key)
     else:
-        show(made, _print_made, as_json=as_json)
+        connection.show(made, _print_made)
 
 
 @key_app.command()
-def revoke(
-    key_id: KeyArgument,
-    yes: YesOption = False,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
-) -> None:
+@connected
+def revoke(connection: Connection, key_id: KeyArgument, yes: YesOption = False) -> None:
     """End a key for good, and all links that were shared with it."""
     if not yes:
         confirm(f"Revoke {key_id!r} for good?")
-    talk(url, token, ca, lambda client: client.revoke_key(key_id), as_json=as_json)
-    show({"revoked": key_id}, lambda _: out.say(f"{key_id} is revoked; every node rejects it within 10 s"),
-         as_json=as_json)  # fmt: skip
+    connection.talk(lambda client: client.revoke_key(key_id))
+    connection.show({"revoked": key_id}, lambda _: out.say(f"{key_id} is revoked; every node rejects it within 10 s"))
 
 
+@connected
 def share(
+    connection: Connection,
     target: Annotated[str, typer.Argument(metavar="BUCKET/PATH", help="A file in the cluster.")],
     expires: Annotated[
         str, typer.Option("--expires", metavar="TIME", help="How long the link works: 15m, 12h, up to 7d.")
     ] = "1h",
     put: Annotated[bool, typer.Option("--put", help="Let the link store the file instead of reading it.")] = False,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
+    *,
     version_id: VersionIdOption = None,
 ) -> None:
     """Print a link with which anyone can download one file, or upload it.
@@ -323,7 +290,7 @@ def share(
             err.warn(f"there is no file {target} yet; the link works as soon as there is one")
         return SignedUrl(client.url + signed.url, signed.expires_unix_ms)
 
-    show(talk(url, token, ca, work, as_json=as_json), lambda found: out.say(found.url), as_json=as_json)
+    connection.report(work, lambda found: out.say(found.url))
 
 
 async def _exists(client: DynafsClient, bucket: str, path: str) -> bool:

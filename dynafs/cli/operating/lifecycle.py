@@ -5,8 +5,7 @@ from typing import Annotated
 import typer
 
 from dynafs.api.buckets import Bucket
-from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption
-from dynafs.cli.output import show, talk
+from dynafs.cli.connection import Connection, connected
 from dynafs.cli.terminal import out
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
@@ -18,7 +17,9 @@ def add_lifecycle_command(app: typer.Typer) -> None:
     app.command()(lifecycle)
 
 
+@connected
 def lifecycle(
+    connection: Connection,
     bucket: Annotated[str, typer.Argument(metavar="BUCKET", help="A bucket.")],
     prefix: Annotated[
         str, typer.Option("--prefix", metavar="PREFIX", help="Files whose paths begin like this; default: all files.")
@@ -47,10 +48,6 @@ def lifecycle(
         bool | None,
         typer.Option("--expire-markers/--keep-markers", help="Remove delete markers that have no older versions."),
     ] = None,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Show the rules that delete a bucket's files, or change the rule for a prefix.
 
@@ -73,7 +70,7 @@ def lifecycle(
             await _check_visible(client, found)
         return await client.set_lifecycle(bucket, found.lifecycle.changed(prefix, **changes)) if changes else found
 
-    show(talk(url, token, ca, work, as_json=as_json), _print_rules, as_json=as_json)
+    connection.report(work, _print_rules)
 
 
 async def _check_visible(client: DynafsClient, bucket: Bucket) -> None:

@@ -10,11 +10,12 @@ import typer
 from dynafs.api.operating.nodes import NodeAction
 from dynafs.api.operating.ring import MemberStatus, RingStatus
 from dynafs.cli.arguments import node_callback
+from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.census import missing_in, take_census
 from dynafs.cli.operating.preflight import preflight
 from dynafs.cli.operating.transition import YesOption
-from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption, shared_options
-from dynafs.cli.output import EXIT_USAGE, GaveUp, confirm, fail, show, talk
+from dynafs.cli.options import shared_options
+from dynafs.cli.output import EXIT_USAGE, GaveUp, confirm, fail
 from dynafs.cli.terminal import err, out, print_json
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerUnreachable
@@ -34,17 +35,15 @@ TimeoutOption = Annotated[
 
 
 @node_app.command()
+@connected
 def drain(
+    connection: Connection,
     node: NodeArgument,
     for_restart: Annotated[
         bool,
         typer.Option("--for-restart", help="It is back within a minute: do not wait until it handed over its hints."),
     ] = False,
     timeout_s: TimeoutOption = 600.0,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Take a node out of service without errors for clients. Exit code 2 if the others cannot do without it."""
 
@@ -58,24 +57,21 @@ def drain(
     def render(_: NodeAction) -> None:
         out.say(f"{node} is out of service: stop it now, or run `dynafs node resume {node}`")
 
-    show(talk(url, token, ca, work, as_json=as_json), render, as_json=as_json)
+    connection.report(work, render)
 
 
 @node_app.command()
-def resume(
-    node: NodeArgument,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
-) -> None:
+@connected
+def resume(connection: Connection, node: NodeArgument) -> None:
     """Put a drained node back into service. A restart of the node does the same."""
-    found = talk(url, token, ca, lambda client: client.act_on_node(node, "resume"), as_json=as_json)
-    show(found, lambda _: out.say(f"{node} is in service"), as_json=as_json)
+    found = connection.talk(lambda client: client.act_on_node(node, "resume"))
+    connection.show(found, lambda _: out.say(f"{node} is in service"))
 
 
 @cluster_app.command()
+@connected
 def restart(
+    connection: Connection,
     rolling: Annotated[
         bool, typer.Option("--rolling", help="Required: restart one node after another, so that the cluster serves.")
     ] = False,
@@ -85,10 +81,6 @@ def restart(
     ] = False,
     yes: YesOption = False,
     timeout_s: TimeoutOption = 600.0,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Restart all nodes, one after another.
 
@@ -102,9 +94,9 @@ def restart(
         fail("--check and --skip-checks: use one of them", EXIT_USAGE)
     if not (yes or check):
         confirm("Restart all nodes, one after another?")
-    checks = [] if skip_checks else talk(url, token, ca, preflight, as_json=as_json)
+    checks = [] if skip_checks else connection.talk(preflight)
     if check:
-        show({"checks": checks}, lambda _: out.say("no problems found; nothing was restarted"), as_json=as_json)
+        connection.show({"checks": checks}, lambda _: out.say("no problems found; nothing was restarted"))
         return
 
     async def work(client: DynafsClient) -> dict[str, float]:
@@ -115,12 +107,12 @@ def restart(
             err.say(f"restarting {member.node} ({number} of {len(members)})")
             await _restart(client, member.node, timeout_s)
             seconds[member.node] = round(time.monotonic() - started_s, 1)
-            if not as_json:
+            if not connection.as_json:
                 out.say(f"{member.node} is back after {seconds[member.node]} s; all data has all its copies")
         return seconds
 
-    seconds = talk(url, token, ca, work, as_json=as_json)
-    if as_json:
+    seconds = connection.talk(work)
+    if connection.as_json:
         print_json({"restarted": seconds})
 
 

@@ -5,36 +5,34 @@ from typing import Annotated
 import typer
 
 from dynafs.api.operating.ring_recovery import RecoveryPlan
+from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.transition import YesOption
-from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption
-from dynafs.cli.output import confirm, show, talk
+from dynafs.cli.output import confirm
 from dynafs.cli.terminal import err, out
 
 
+@connected
 def recover(
+    connection: Connection,
     new_nodes: Annotated[
         list[str] | None,
         typer.Argument(metavar="[NODE]...", help="Running new nodes to add, each as NODE or NODE=HOST:PORT."),
     ] = None,
     yes: YesOption = False,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Build a new ring from the survivors, after too many members are gone for good.
 
     Send it to a survivor. Members that it cannot reach are expelled, and what only they held is lost.
     """
     nodes = {node: address for node, _, address in (text.partition("=") for text in new_nodes or [])}
-    plan = talk(url, token, ca, lambda client: client.recovery_plan(nodes), as_json=as_json)
+    plan = connection.talk(lambda client: client.recovery_plan(nodes))
     if not plan.is_under_way:
         for line in _consequences(plan):
-            (err if as_json else out).say(line)
+            (err if connection.as_json else out).say(line)
         if not yes:
             confirm(f"Give up {', '.join(plan.lost)} for good?")
-        plan = talk(url, token, ca, lambda client: client.recover_ring(nodes, plan.hash), as_json=as_json)
-    show(plan, lambda _: out.say("the recovery is under way; `dynafs ring transfers --wait` waits"), as_json=as_json)
+        plan = connection.talk(lambda client: client.recover_ring(nodes, plan.hash))
+    connection.show(plan, lambda _: out.say("the recovery is under way; `dynafs ring transfers --wait` waits"))
 
 
 def _consequences(plan: RecoveryPlan) -> list[str]:

@@ -9,13 +9,14 @@ from rich.table import Table
 
 from dynafs.api.operating.placement import Places
 from dynafs.api.operating.ring import Capacity, MemberStatus, RingHistory, RingStatus
+from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.progress import progress_in_words
 from dynafs.cli.operating.recovery import recover
 from dynafs.cli.operating.staging import add_staging_commands
 from dynafs.cli.operating.transition import add_transition_commands
 from dynafs.cli.operating.trust import add_trust_commands
-from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption, shared_options
-from dynafs.cli.output import EXIT_REFUSED, human_size, show, split_target, talk
+from dynafs.cli.options import shared_options
+from dynafs.cli.output import EXIT_REFUSED, human_size, split_target
 from dynafs.cli.terminal import out
 from dynafs.client.requests.urls import quoted_name
 from dynafs.config.user_files import expand_home
@@ -27,11 +28,10 @@ ring_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=sha
 
 
 @ring_app.command()
-def status(
-    url: UrlOption = DEFAULT_URL, token: TokenOption = "", ca: CaOption = "", as_json: JsonOption = False
-) -> None:
+@connected
+def status(connection: Connection) -> None:
     """Show all nodes, their capacity, and changes of the ring that are staged or under way."""
-    show(talk(url, token, ca, lambda client: client.ring_status(), as_json=as_json), _print_status, as_json=as_json)
+    connection.report(lambda client: client.ring_status(), _print_status)
 
 
 def _print_status(found: RingStatus) -> None:
@@ -98,15 +98,14 @@ def _state_in_words(state: str) -> str:
 
 
 @ring_app.command()
-def check(
-    url: UrlOption = DEFAULT_URL, token: TokenOption = "", ca: CaOption = "", as_json: JsonOption = False
-) -> None:
+@connected
+def check(connection: Connection) -> None:
     """List problems of the ring.
 
     Exit code 0: none; 1: some; 2: some files cannot be read or written.
     """
-    found = talk(url, token, ca, lambda client: client.ring_status(), as_json=as_json)
-    show(found, _print_problems, as_json=as_json)
+    found = connection.talk(lambda client: client.ring_status())
+    connection.show(found, _print_problems)
     if not found.has_quorum:
         raise typer.Exit(EXIT_BROKEN)
     if found.problems:
@@ -121,11 +120,10 @@ def _print_problems(found: RingStatus) -> None:
 
 
 @ring_app.command()
-def history(
-    url: UrlOption = DEFAULT_URL, token: TokenOption = "", ca: CaOption = "", as_json: JsonOption = False
-) -> None:
+@connected
+def history(connection: Connection) -> None:
     """Show the changes of the ring that a node has seen."""
-    show(talk(url, token, ca, lambda client: client.ring_history(), as_json=as_json), _print_history, as_json=as_json)
+    connection.report(lambda client: client.ring_history(), _print_history)
 
 
 def _print_history(found: RingHistory) -> None:
@@ -141,12 +139,10 @@ def _when(unix_ms: int) -> str:
 
 
 @ring_app.command()
+@connected
 def locate(
+    connection: Connection,
     target: Annotated[str, typer.Argument(metavar="BUCKET/PATH", help="A file, whether or not it exists.")],
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Show the owners and fallbacks of a file.
 
@@ -155,9 +151,9 @@ def locate(
     bucket, path = split_target(target)
 
     def render(found: Places) -> None:
-        _print_places(found, url.partition(":")[0], ca, has_token=bool(token))
+        _print_places(found, connection.url.partition(":")[0], connection.ca, has_token=bool(connection.token))
 
-    show(talk(url, token, ca, lambda client: client.locate(bucket, path), as_json=as_json), render, as_json=as_json)
+    connection.report(lambda client: client.locate(bucket, path), render)
 
 
 def _print_places(found: Places, scheme: str, ca: str, *, has_token: bool) -> None:

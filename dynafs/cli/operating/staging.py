@@ -14,8 +14,9 @@ from dynafs.cli.arguments import (
     weight_callback,
     zone_callback,
 )
-from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption, shared_options
-from dynafs.cli.output import human_size, show, talk
+from dynafs.cli.connection import Connection, connected
+from dynafs.cli.options import shared_options
+from dynafs.cli.output import human_size
 from dynafs.cli.terminal import out
 
 #: Excess of the fullest node over its share from which the plan mentions it.
@@ -56,106 +57,91 @@ def add_staging_commands(app: typer.Typer) -> None:
 
 
 @stage_app.command()
+@connected
 def join(
+    connection: Connection,
     node: NewNodeArgument,
     zone: ZoneOption = "",
     weight: WeightOption = 1.0,
     address: AddressOption = "",
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Add a node."""
-    _stage(url, token, ca, Join(node, weight, zone or None, address), as_json=as_json)
+    _stage(connection, Join(node, weight, zone or None, address))
 
 
 @stage_app.command()
-def leave(
-    node: NodeArgument,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
-) -> None:
+@connected
+def leave(connection: Connection, node: NodeArgument) -> None:
     """Remove a node; the others take over its data."""
-    _stage(url, token, ca, Leave(node), as_json=as_json)
+    _stage(connection, Leave(node))
 
 
 @stage_app.command()
+@connected
 def replace(
+    connection: Connection,
     node: NodeArgument,
     by: Annotated[str, typer.Argument(metavar="BY", help="The node that takes its place.", callback=node_callback)],
     address: AddressOption = "",
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Replace a node by a new one, which takes over exactly its data."""
-    _stage(url, token, ca, Replace(node, by, address=address), as_json=as_json)
+    _stage(connection, Replace(node, by, address=address))
 
 
 @stage_app.command()
+@connected
 def weight(
+    connection: Connection,
     node: NodeArgument,
     weight: Annotated[
         float, typer.Argument(help="Its share of the data, relative to others.", callback=weight_callback)
     ],
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Change a node's share of the data."""
-    _stage(url, token, ca, SetWeight(node, weight), as_json=as_json)
+    _stage(connection, SetWeight(node, weight))
 
 
 @stage_app.command()
+@connected
 def zone(
+    connection: Connection,
     node: NodeArgument,
     zone: Annotated[str, typer.Argument(help="Its failure domain.", callback=zone_callback)],
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Change a node's failure domain."""
-    _stage(url, token, ca, SetZone(node, zone), as_json=as_json)
+    _stage(connection, SetZone(node, zone))
 
 
 @stage_app.command()
+@connected
 def copies(
+    connection: Connection,
     number: Annotated[int, typer.Argument(metavar="N", min=1, help="Copies of every file, each on another node.")],
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Raise the number of copies.
 
     Stage the nodes that join first. The number cannot be lowered again.
     """
-    _stage(url, token, ca, SetCopies(number), as_json=as_json)
+    _stage(connection, SetCopies(number))
 
 
-def plan(url: UrlOption = DEFAULT_URL, token: TokenOption = "", ca: CaOption = "", as_json: JsonOption = False) -> None:
+@connected
+def plan(connection: Connection) -> None:
     """Show what the staged changes move.
 
     Also shows the balance after them, and which nodes or zones can then be lost.
     """
-    show(talk(url, token, ca, lambda client: client.ring_plan(), as_json=as_json), print_plan, as_json=as_json)
+    connection.report(lambda client: client.ring_plan(), print_plan)
 
 
-def clear(
-    url: UrlOption = DEFAULT_URL, token: TokenOption = "", ca: CaOption = "", as_json: JsonOption = False
-) -> None:
+@connected
+def clear(connection: Connection) -> None:
     """Discard all staged changes."""
-    show(talk(url, token, ca, lambda client: client.clear_staged(), as_json=as_json), print_plan, as_json=as_json)
+    connection.report(lambda client: client.clear_staged(), print_plan)
 
 
-def _stage(url: str, token: str, ca: str, change: RingChange, *, as_json: bool) -> None:
-    show(talk(url, token, ca, lambda client: client.stage(change), as_json=as_json), print_plan, as_json=as_json)
+def _stage(connection: Connection, change: RingChange) -> None:
+    connection.report(lambda client: client.stage(change), print_plan)
 
 
 def print_plan(found: RingPlan) -> None:

@@ -7,10 +7,10 @@ import typer
 
 from dynafs.api.operating.nodes import Throttle
 from dynafs.api.operating.ring import RingTransfers, TransferProgress
+from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.progress import progress_in_words
 from dynafs.cli.operating.staging import print_plan, print_summary
-from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption
-from dynafs.cli.output import EXIT_REFUSED, confirm, show, talk
+from dynafs.cli.output import EXIT_REFUSED, confirm
 from dynafs.cli.terminal import count_bars, err, out
 from dynafs.client import DynafsClient
 from dynafs.ring.names import MIB_PER_S_MAX
@@ -27,50 +27,41 @@ def add_transition_commands(app: typer.Typer) -> None:
         app.command()(command)
 
 
+@connected
 def commit(
+    connection: Connection,
     plan_hash: Annotated[
         str,
         typer.Argument(metavar="PLAN", help="Hash of the plan, from `dynafs ring plan`; default: the present one."),
     ] = "",
     yes: YesOption = False,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Start to move data for the staged changes. The cluster serves meanwhile."""
-    plan = talk(url, token, ca, lambda client: client.ring_plan(), as_json=as_json)
-    if not as_json:
+    plan = connection.talk(lambda client: client.ring_plan())
+    if not connection.as_json:
         (print_summary if plan.staged else print_plan)(plan)
     if not plan.staged and not plan_hash:
         raise typer.Exit(EXIT_REFUSED)
     if not yes:
         confirm("Begin to move data?")
-    found = talk(url, token, ca, lambda client: client.commit_ring(plan_hash or plan.hash), as_json=as_json)
-    show(found, _print_transfers, as_json=as_json)
+    found = connection.talk(lambda client: client.commit_ring(plan_hash or plan.hash))
+    connection.show(found, _print_transfers)
 
 
-def cancel(
-    yes: YesOption = False,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
-) -> None:
+@connected
+def cancel(connection: Connection, yes: YesOption = False) -> None:
     """Cancel a change of the ring. Possible until reads use the new ring."""
     if not yes:
         confirm("Cancel the change of the ring?")
-    show(talk(url, token, ca, lambda client: client.cancel_ring(), as_json=as_json), _print_transfers, as_json=as_json)
+    connection.report(lambda client: client.cancel_ring(), _print_transfers)
 
 
+@connected
 def throttle(
+    connection: Connection,
     mib_per_s: Annotated[
         int, typer.Argument(min=0, max=MIB_PER_S_MAX, metavar="MIB", help="MiB/s for each node; 0: no limit.")
     ],
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Limit how fast nodes fetch data while the ring changes. The limit lasts until they restart."""
 
@@ -79,28 +70,26 @@ def throttle(
         for node, problem in found.failed.items():
             err.warn(f"{node}: {problem}")
 
-    found = talk(url, token, ca, lambda client: client.throttle_ring(mib_per_s << 20), as_json=as_json)
-    show(found, render, as_json=as_json)
+    found = connection.talk(lambda client: client.throttle_ring(mib_per_s << 20))
+    connection.show(found, render)
     if found.failed:
         raise typer.Exit(EXIT_REFUSED)
 
 
+@connected
 def transfers(
+    connection: Connection,
     wait: Annotated[
         bool, typer.Option("--wait", help="Wait until the change is complete; show progress bars.")
     ] = False,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Show the progress of a change of the ring."""
 
     async def work(client: DynafsClient) -> RingTransfers:
         found = await client.transfers()
-        return await _wait(client, found, is_quiet=as_json) if wait and found.step != "stable" else found
+        return await _wait(client, found, is_quiet=connection.as_json) if wait and found.step != "stable" else found
 
-    show(talk(url, token, ca, work, as_json=as_json), _print_transfers, as_json=as_json)
+    connection.report(work, _print_transfers)
 
 
 async def _wait(client: DynafsClient, found: RingTransfers, *, is_quiet: bool) -> RingTransfers:

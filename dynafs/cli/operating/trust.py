@@ -5,10 +5,10 @@ from typing import Annotated
 import typer
 
 from dynafs.api.operating.ring_keys import RingKeys
+from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.staging import NodeArgument
 from dynafs.cli.operating.transition import YesOption
-from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption
-from dynafs.cli.output import confirm, show, talk
+from dynafs.cli.output import confirm
 from dynafs.cli.terminal import out
 
 
@@ -18,14 +18,8 @@ def add_trust_commands(app: typer.Typer) -> None:
         app.command()(command)
 
 
-def expel(
-    node: NodeArgument,
-    yes: YesOption = False,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
-) -> None:
+@connected
+def expel(connection: Connection, node: NodeArgument, yes: YesOption = False) -> None:
     """Refuse a stolen node, though it has the cluster's secret."""
     if not yes:
         confirm(f"Refuse {node} from now on?")
@@ -36,16 +30,14 @@ def expel(
         out.say("  dynafs ring commit")
         out.say("Then replace what can be read on it: http.token, all access keys, its TLS key, cluster.secret")
 
-    show(talk(url, token, ca, lambda client: client.expel_node(node), as_json=as_json), render, as_json=as_json)
+    connection.report(lambda client: client.expel_node(node), render)
 
 
+@connected
 def trust(
+    connection: Connection,
     node: NodeArgument,
     fingerprint: Annotated[str, typer.Argument(help="Fingerprint of its new key, from `dynafs ring check`.")],
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Accept a node's new key, for example after its disk was replaced."""
 
@@ -56,5 +48,5 @@ def trust(
         out.say(f"{found.seen_by} accepts {node} with key {fingerprint}")
         out.say("The ring pins it once all members are connected: `dynafs ring check` at this node shows what is left.")
 
-    found = talk(url, token, ca, lambda client: client.trust_node(node, fingerprint), as_json=as_json)
-    show(found, render, as_json=as_json)
+    found = connection.talk(lambda client: client.trust_node(node, fingerprint))
+    connection.show(found, render)

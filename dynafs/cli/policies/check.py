@@ -5,13 +5,15 @@ from typing import Annotated
 import typer
 
 from dynafs.api.policies import AccessAnswer
+from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.keys import KeyArgument
-from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption
-from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, show, talk
+from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE
 from dynafs.cli.terminal import out
 
 
+@connected
 def check(
+    connection: Connection,
     key_id: KeyArgument,
     action: Annotated[
         str, typer.Argument(metavar="ACTION", help="A right such as read, or an action such as s3:GetObject.")
@@ -25,10 +27,6 @@ def check(
         list[str] | None,
         typer.Option("--context", metavar="KEY=VALUE", help="A value of another condition key, such as aws:Referer."),
     ] = None,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Answer whether a key may do something, and name the grant or statement that decides.
 
@@ -46,13 +44,10 @@ def check(
         context["aws:SecureTransport"] = [str(tls).lower()]
     bucket, _, path = target.partition("/")
     try:
-        answer = talk(
-            url, token, ca, lambda client: client.check_key(key_id, action, bucket, path, context=context),
-            as_json=as_json,
-        )  # fmt: skip
+        answer = connection.talk(lambda client: client.check_key(key_id, action, bucket, path, context=context))
     except typer.Exit:
         raise typer.Exit(EXIT_USAGE) from None  # a script must not take a mistyped key for a no
-    show(answer, _print_answer, as_json=as_json)
+    connection.show(answer, _print_answer)
     if not answer.is_allowed:
         raise typer.Exit(EXIT_REFUSED)
 

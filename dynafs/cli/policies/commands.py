@@ -7,8 +7,9 @@ import typer
 
 from dynafs.api.policies import PolicyProblems, PolicyText
 from dynafs.api.policy_problems import problems_of
-from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption, shared_options
-from dynafs.cli.output import EXIT_USAGE, fail, message_of, show, talk
+from dynafs.cli.connection import Connection, connected
+from dynafs.cli.options import JsonOption, shared_options
+from dynafs.cli.output import EXIT_USAGE, fail, message_of, show
 from dynafs.cli.policies.files import read_policy_file
 from dynafs.cli.terminal import err, out, print_json, print_text
 from dynafs.config.user_files import user_path
@@ -23,30 +24,19 @@ FileArgument = Annotated[str, typer.Argument(metavar="FILE", help="A policy in A
 
 
 @bucket_policy_app.command("show")
-def show_of_bucket(
-    bucket: BucketArgument,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
-) -> None:
+@connected
+def show_of_bucket(connection: Connection, bucket: BucketArgument) -> None:
     """Print a bucket's policy."""
-    _show(bucket, talk(url, token, ca, lambda client: client.bucket_policy(bucket), as_json=as_json), as_json=as_json)
+    _show(bucket, connection.talk(lambda client: client.bucket_policy(bucket)), as_json=connection.as_json)
 
 
 @bucket_policy_app.command("set")
-def set_of_bucket(
-    bucket: BucketArgument,
-    file: FileArgument,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
-) -> None:
+@connected
+def set_of_bucket(connection: Connection, bucket: BucketArgument, file: FileArgument) -> None:
     """Replace a bucket's policy."""
-    text = _valid(file, bucket, as_json=as_json)
-    talk(url, token, ca, lambda client: client.set_bucket_policy(bucket, text), as_json=as_json)
-    _show_change(bucket, text, as_json=as_json)
+    text = _valid(file, bucket, as_json=connection.as_json)
+    connection.talk(lambda client: client.set_bucket_policy(bucket, text))
+    _show_change(bucket, text, as_json=connection.as_json)
 
 
 @bucket_policy_app.command("validate")
@@ -57,43 +47,27 @@ def validate_of_bucket(bucket: BucketArgument, file: FileArgument, as_json: Json
 
 
 @bucket_policy_app.command("remove")
-def remove_of_bucket(
-    bucket: BucketArgument,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
-) -> None:
+@connected
+def remove_of_bucket(connection: Connection, bucket: BucketArgument) -> None:
     """Remove a bucket's policy. Operators can do so whatever it denies."""
-    talk(url, token, ca, lambda client: client.remove_bucket_policy(bucket), as_json=as_json)
-    _show_change(bucket, "", as_json=as_json)
+    connection.talk(lambda client: client.remove_bucket_policy(bucket))
+    _show_change(bucket, "", as_json=connection.as_json)
 
 
 @key_policy_app.command("show")
-def show_of_key(
-    key_id: KeyArgument,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
-) -> None:
+@connected
+def show_of_key(connection: Connection, key_id: KeyArgument) -> None:
     """Print a key's policy."""
-    _show(key_id, talk(url, token, ca, lambda client: client.key_policy(key_id), as_json=as_json), as_json=as_json)
+    _show(key_id, connection.talk(lambda client: client.key_policy(key_id)), as_json=connection.as_json)
 
 
 @key_policy_app.command("set")
-def set_of_key(
-    key_id: KeyArgument,
-    file: FileArgument,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
-) -> None:
+@connected
+def set_of_key(connection: Connection, key_id: KeyArgument, file: FileArgument) -> None:
     """Replace a key's policy. Its grants stay."""
-    text = _valid(file, None, as_json=as_json)
-    talk(url, token, ca, lambda client: client.set_key_policy(key_id, text), as_json=as_json)
-    _show_change(key_id, text, as_json=as_json)
+    text = _valid(file, None, as_json=connection.as_json)
+    connection.talk(lambda client: client.set_key_policy(key_id, text))
+    _show_change(key_id, text, as_json=connection.as_json)
 
 
 @key_policy_app.command("validate")
@@ -104,16 +78,11 @@ def validate_of_key(file: FileArgument, as_json: JsonOption = False) -> None:
 
 
 @key_policy_app.command("remove")
-def remove_of_key(
-    key_id: KeyArgument,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
-) -> None:
+@connected
+def remove_of_key(connection: Connection, key_id: KeyArgument) -> None:
     """Remove a key's policy. Its grants stay."""
-    talk(url, token, ca, lambda client: client.remove_key_policy(key_id), as_json=as_json)
-    _show_change(key_id, "", as_json=as_json)
+    connection.talk(lambda client: client.remove_key_policy(key_id))
+    _show_change(key_id, "", as_json=connection.as_json)
 
 
 def _valid(name: str, bucket: str | None, *, as_json: bool) -> str:

@@ -14,9 +14,9 @@ from msgspec import UNSET
 
 from dynafs.access.key import ANONYMOUS_ID, ID_PATTERN, SECRET_SIZE_BYTES
 from dynafs.api.spec import SPEC_SIZE_BYTES_MAX, Spec, SpecOutcome, SpecRemark
+from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.transition import YesOption
-from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, UrlOption
-from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, fail, message_of, show, talk
+from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, fail, message_of
 from dynafs.cli.spec.reading import SpecFile
 from dynafs.cli.spec.secret_files import read_key_secret, replace_file, save_secrets
 from dynafs.cli.spec.toml_text import dotted
@@ -36,7 +36,9 @@ def add_spec_commands(app: typer.Typer) -> None:
         app.command()(command)
 
 
+@connected
 def apply(
+    connection: Connection,
     paths: Annotated[
         list[str], typer.Option("--file", "-f", metavar="FILE", help="A TOML file; - for standard input.")
     ],
@@ -54,10 +56,6 @@ def apply(
         ),
     ] = None,
     yes: YesOption = False,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Create and update buckets and access keys to match a file.
 
@@ -67,7 +65,7 @@ def apply(
         fail("apply takes one file; to combine several: cat A B | dynafs apply -f -", EXIT_USAGE)
     file = _read(paths[0])
     if file.problems:
-        _refuse(file, file.problems, EXIT_USAGE, as_json=as_json)
+        _refuse(file, file.problems, EXIT_USAGE, as_json=connection.as_json)
     generated: dict[str, str] = {}
 
     async def send(client: DynafsClient, *, dry_run: bool) -> SpecOutcome:
@@ -76,7 +74,12 @@ def apply(
         except ServerRefused as error:
             if error.remote_code != RequestInvalid.code or "problems" not in error.evidence:
                 raise
-            _refuse(file, msgspec.convert(error.evidence["problems"], list[SpecRemark]), EXIT_REFUSED, as_json=as_json)
+            _refuse(
+                file,
+                msgspec.convert(error.evidence["problems"], list[SpecRemark]),
+                EXIT_REFUSED,
+                as_json=connection.as_json,
+            )
 
     async def compare(client: DynafsClient) -> SpecOutcome:
         if folder is not None:
@@ -88,12 +91,12 @@ def apply(
             save_secrets(folder, generated)  # first, so that no key exists whose secret is lost
         return await send(client, dry_run=False)
 
-    outcome = talk(url, token, ca, compare, as_json=as_json)
+    outcome = connection.talk(compare)
     if outcome.changes and not dry_run:
         if prune and not yes and any(one.action == "remove" for one in outcome.changes):
-            _confirm(outcome, lambda: talk(url, token, ca, partial(send, dry_run=True), as_json=as_json))
-        outcome = talk(url, token, ca, change, as_json=as_json)
-    show(outcome, lambda found: _print_outcome(file, found, dry_run=dry_run), as_json=as_json)
+            _confirm(outcome, lambda: connection.talk(partial(send, dry_run=True)))
+        outcome = connection.talk(change)
+    connection.show(outcome, lambda found: _print_outcome(file, found, dry_run=dry_run))
 
 
 def _confirm(shown: SpecOutcome, compare_again: Callable[[], SpecOutcome]) -> None:
@@ -159,7 +162,9 @@ def _print_outcome(file: SpecFile, outcome: SpecOutcome, *, dry_run: bool) -> No
     out.say("no changes" if not outcome.changes else "dry run: nothing was changed" if dry_run else "applied")
 
 
+@connected
 def export(
+    connection: Connection,
     output: Annotated[
         str, typer.Option("--output", "-o", metavar="FILE", help="File to write; - for standard output.")
     ] = "-",
@@ -172,16 +177,12 @@ def export(
             help="Also save each key's secret as DIRECTORY/ID; needs http.token.",
         ),
     ] = None,
-    url: UrlOption = DEFAULT_URL,
-    token: TokenOption = "",
-    ca: CaOption = "",
-    as_json: JsonOption = False,
 ) -> None:
     """Write all buckets and access keys as a file for `dynafs apply`.
 
     It has their settings, but no stored files and no secrets.
     """
-    if as_json and (output != "-" or folder is not None):
+    if connection.as_json and (output != "-" or folder is not None):
         fail("--json only prints; it cannot be combined with --output or --secrets", EXIT_USAGE)
     path = user_path(output)
     # A device or pipe must be written to, not replaced.
@@ -193,13 +194,13 @@ def export(
             spec, {} if folder is None else _export_secrets(spec, folder, None if is_stream else path.parent)
         )
         if output == "-":
-            show(spec, lambda _: print_text(text), as_json=as_json)
+            connection.show(spec, lambda _: print_text(text))
         elif is_stream:
             path.write_bytes(text.encode())
         else:
             replace_file(path.resolve(), text)
 
-    talk(url, token, ca, work, as_json=as_json)
+    connection.talk(work)
 
 
 def _export_secrets(spec: Spec, folder: Path, start: Path | None) -> dict[str, str]:
