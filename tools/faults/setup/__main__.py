@@ -6,7 +6,7 @@
     release   the same, from a one-node directory of the previous release
     dev       `dynafs dev --nodes 1` and `--add`
 
-The nodes run from a wheel in a new environment, started by the commands of dynafs/docs/operating/cluster.md.
+The nodes run from a wheel in a new environment, started by the commands of cluster.md and recover.md.
 Needs ip, unshare, nsenter and permission to create user namespaces.
 """
 

@@ -1,4 +1,4 @@
-"""An operator who types the commands of cluster.md."""
+"""An operator who types the commands of cluster.md and recover.md."""
 
 import re
 from collections.abc import Mapping, Sequence
@@ -7,15 +7,15 @@ from tools.checkout import ROOT
 from tools.faults.progress import print_step
 from tools.faults.setup.hosts import Host
 
-PAGE = ROOT / "dynafs/docs/operating/cluster.md"
+PAGES = [ROOT / "dynafs/docs/operating" / name for name in ("cluster.md", "recover.md")]
 
 
 def commands_under(heading: str) -> list[str]:
     """Return the command lines of one section."""
-    section = PAGE.read_text().partition(f"# {heading}\n")[2].partition("\n#")[0]
+    section = "".join(page.read_text() for page in PAGES).partition(f"# {heading}\n")[2].partition("\n#")[0]
     lines: list[str] = re.findall(r"^    (\S.*)$", section, re.MULTILINE)
     if not lines:
-        raise SystemExit(f"FAILED: {PAGE.name} has no commands under {heading!r}")
+        raise SystemExit(f"FAILED: the manual has no commands under {heading!r}")
     return lines
 
 
