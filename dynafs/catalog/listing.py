@@ -188,7 +188,7 @@ class ListingReader:
             known = {
                 page.node: record
                 for page in of.pages
-                if (page.node in owners or of.policy.is_available) and (record := page.record_of(path)) is not None
+                if (page.node in owners or of.policy.is_available) and (record := page.records.get(path)) is not None
             }
             found.append(_Candidate(path, place, known, agreement.of_some(known)))
             for node in _nodes_to_ask(of, found[-1]) if found[-1].agreed is None else ():

@@ -9,7 +9,6 @@ import msgspec
 from dynafs.errors import DynafsError, ReadQuorumLost, RemoteProtocolError, failure_code
 from dynafs.files import Record
 from dynafs.files.name import common_prefix
-from dynafs.files.version import EMPTY
 from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
 from dynafs.quorum import QuorumPolicy
@@ -34,19 +33,13 @@ class Page(NamedTuple):
     """One node's rows. records: {path: record}; equal rows of a round are the same object in all pages.
 
     horizon: last position up to which the page is complete, None for the end. gaps: {folded prefix: path} where the
-    node skipped all later paths with that prefix. is_live: the page leaves out files without contents.
+    node skipped all later paths with that prefix.
     """
 
     node: str
     records: dict[str, Record]
     horizon: bytes | None
     gaps: dict[str, str]
-    is_live: bool
-
-    def record_of(self, path: str) -> Record | None:
-        """Return the node's record of a path within the horizon, None if the page does not show whether there is
-        one."""
-        return self.records.get(path, None if self.is_live else EMPTY)
 
 
 class Replies(NamedTuple):
@@ -91,7 +84,7 @@ class Replies(NamedTuple):
         """Return the (path, encoded row) of files that all nodes have sent, and whether they are the last ones; None
         unless the replies are the same. Raises RemoteProtocolError."""
         (reply, body), *others = self.answers.values()
-        if not isinstance(reply, ListReply) or not reply.is_live or any(one != (reply, body) for one in others):
+        if not isinstance(reply, ListReply) or any(one != (reply, body) for one in others):
             return None
         return _decoded(_page_decoder, body), reply.is_end
 
@@ -120,7 +113,7 @@ class RowSource:
             if len(pages) != len(listings):
                 raise RemoteProtocolError(f"{node} sent {len(pages)} pages for {len(listings)} ranges")
             return [
-                _read_page(node, listing, ListReply(is_end, is_live=True), rows, known)
+                _read_page(node, listing, ListReply(is_end), rows, known)
                 for listing, (rows, is_end) in zip(listings, pages, strict=True)
             ]
 
@@ -174,21 +167,20 @@ def _read_page(node: str, request: ListRecords, reply: ListReply, rows: list[tup
         if record is None:
             record = known[data] = decode_record(data)
         records[path] = record
-    gaps = _gaps(records, request, is_live=reply.is_live) if request.delimiter else {}
+    gaps = _gaps(records, request) if request.delimiter else {}
     if reply.is_end or not records:
-        return Page(node, records, None if reply.is_end else request.after, gaps, reply.is_live)
+        return Page(node, records, None if reply.is_end else request.after, gaps)
     # After a skip, the page is complete to the end of the prefix, which may be after its last row.
     last = max(records)
     folded = common_prefix(last, request.prefix, request.delimiter)
     end = max(last.encode(), folded.encode() + BEHIND) if folded in gaps else last.encode()
-    return Page(node, records, end, gaps, reply.is_live)
+    return Page(node, records, end, gaps)
 
 
-def _gaps(records: Mapping[str, Record], request: ListRecords, *, is_live: bool) -> dict[str, str]:
+def _gaps(records: Mapping[str, Record], request: ListRecords) -> dict[str, str]:
     gaps: dict[str, str] = {}
-    for path, record in records.items():
-        folded = common_prefix(path, request.prefix, request.delimiter)
-        if folded and (is_live or record.files):
+    for path in records:
+        if folded := common_prefix(path, request.prefix, request.delimiter):
             gaps[folded] = path
     return gaps
 

@@ -121,7 +121,7 @@ class PeerSettings(Section, frozen=True):
     """Encrypt and authenticate what nodes send each other. "auto": except on direct connections between loopback
     addresses. "never": needs --insecure unless all addresses are loopback ones; "always" refuses such nodes."""
     allow_wire_version_3: bool = False
-    """Accept the unencrypted handshake of wire version 3. No release had that version: leave this off."""
+    """Has no effect: no release had wire version 3. It is accepted so that settings that name it still load."""
 
 
 class HttpSettings(Section, frozen=True):

@@ -4,7 +4,7 @@ The owners of the chunks confirm references of the new upload before its version
 them when the old one is deleted. A chunk that too few owners confirm is read and stored again.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import NamedTuple, Self
 
 import msgspec
@@ -31,9 +31,8 @@ class Source(NamedTuple):
 
 
 class AssemblyServices(NamedTuple):
-    """What an assembly uses. inline_limit_bytes: size up to which contents are in the record. is_updated: returns
-    whether all nodes have the wire version with conditional writes and with parts of any size. renew_after_s: age at
-    which references are renewed before the commit."""
+    """What an assembly uses. inline_limit_bytes: size up to which contents are in the record. renew_after_s: age
+    at which references are renewed before the commit."""
 
     files: FileReader
     chunks: ReplicatedChunks
@@ -44,7 +43,6 @@ class AssemblyServices(NamedTuple):
     quotas: Quotas
     clock: Clock
     inline_limit_bytes: int
-    is_updated: Callable[[], bool]
     renew_after_s: float
 
 

@@ -44,7 +44,7 @@ from dynafs.replica.stamps import StampSource
 from dynafs.ring import file_hash
 from dynafs.ring.view import RingView
 from dynafs.storage.index.stored import stored_record
-from dynafs.wire.messages import NEWEST_SINCE, StoreRecord, StoreWrites
+from dynafs.wire.messages import StoreRecord, StoreWrites
 from dynafs.wire.records import encode_record
 
 #: Refusals after which a version sent in one round may have taken effect, or may still do so.
@@ -72,7 +72,6 @@ class BlindWriter:
             self._may_skip_read
             and policy.at(cluster.view.n).is_least_majority
             and cluster.view.is_stable
-            and cluster.membership.oldest_wire_version >= NEWEST_SINCE
             and self._stamps.is_checked
             and all(map(cluster.is_up, cluster.owners(file_hash(key))))
         )

@@ -25,7 +25,6 @@ from dynafs.causality import Context, Stamp
 from dynafs.causality.lineage import Effect, Lineage, lineage_above
 from dynafs.causality.stamp import hybrid_time
 from dynafs.causality.version_set import join
-from dynafs.coordinator.forwarding import conditions_unsupported
 from dynafs.coordinator.quorum_read import QuorumReader, ReadGoal
 from dynafs.coordinator.quorum_write import store_record_at
 from dynafs.coordinator.ring_retry import with_current_ring
@@ -33,7 +32,6 @@ from dynafs.coordinator.rounds import SLOW_S, PromiseRound, pause_before, promis
 from dynafs.errors import (
     DynafsError,
     OutcomeUnknown,
-    PeerOutdated,
     Promised,
     ReadQuorumLost,
     RingChanged,
@@ -165,8 +163,7 @@ class Decider:
         return self._promises.of(key).time > hybrid_time(self._clock.wall_ms() - CONTENDED_MS)
 
     async def decide(self, goal: Goal) -> Decision:
-        """Decide by the current ring. Raises WriteQuorumLost, OutcomeUnknown, ClockSkewed, and NotSupported if an owner
-        runs a version without promises."""
+        """Decide by the current ring. Raises WriteQuorumLost, OutcomeUnknown, ClockSkewed."""
         # Both rounds of an attempt and `Goal.wanted` take one timeout at most, so it ends within `DECIDED_DEADLINES`.
         deadline_s = self._cluster.loop.time() + self._cluster.timeout_s
         try:
@@ -229,8 +226,6 @@ class Decider:
         request = PrepareRecord(goal.key, stamp, view.version)
         promises = PromiseRound(self._cluster, request, fold)
         await promises.run()
-        if any(isinstance(error, PeerOutdated) for error in promises.errors.values()):
-            raise conditions_unsupported()
         if fold.verdict is not Verdict.MET:
             _check_is_contended(goal, view, fold)
             goal.above = max(goal.above, *(promised_time(error) for error in promises.errors.values()))

@@ -100,11 +100,6 @@ def coordinators(cluster: Cluster, place: bytes, policy: QuorumPolicy) -> Sequen
     return cluster.owners(place)
 
 
-def conditions_unsupported() -> NotSupported:
-    """Return the error for a conditional write while an owner cannot promise anything."""
-    return NotSupported("conditional writes need every owner of the file at this version of dynafs; update them first")
-
-
 class CommitForwarder:
     """Sends commits to the nodes that may carry them out."""
 
@@ -128,12 +123,6 @@ class CommitForwarder:
             await self._cluster.catch_up(ahead)
             if self._cluster.view is view:
                 break
-        if (
-            isinstance(commit, CommitRequest)
-            and commit.condition is not None
-            and PeerOutdated.code in rejected.values()
-        ):
-            raise conditions_unsupported()
         raise WriteQuorumLost(commit.policy.at(view.ring.n).w, [], rejected, "unknown" if is_open else "not_written")
 
     async def _try_each(
@@ -230,7 +219,7 @@ def _remote_error(error: PeerRefused, policy: QuorumPolicy) -> DynafsError:
         case OutcomeUnknown.code:
             return OutcomeUnknown()
         case NotSupported.code:
-            return conditions_unsupported()
+            return NotSupported(error.remote_message)
     failures, answered = evidence.get("failures"), evidence.get("answered")
     if error.remote_code == WriteQuorumLost.code and isinstance(failures, dict) and isinstance(answered, list):
         return WriteQuorumLost(policy.w, answered, failures, str(evidence.get("outcome", "unknown")))

@@ -32,7 +32,7 @@ from dynafs.quorum.read import RepairPlan
 from dynafs.ring import file_hash
 from dynafs.ring.view import RingView
 from dynafs.timing.latency import HedgeDelay
-from dynafs.wire.messages import NEWEST_SINCE, ReadRecord, StoreRecord
+from dynafs.wire.messages import ReadRecord, StoreRecord
 from dynafs.wire.records import decode_record, encode_record
 
 log = get_logger()
@@ -175,10 +175,8 @@ class ReplicatedRecords:
     ) -> None:
         """Store the record at further owners until W have it, before the read returns it. An owner with a newer version
         does not count: the write that the read returns may be under way in one round, and would be taken for lost."""
-        versions = map(self._cluster.membership.wire_version, held.waiting)
         has_majorities = policy.at(view.n).has_majorities or policy.at(view.ring.n).has_majorities
-        is_newest = has_majorities and all(version >= NEWEST_SINCE or not version for version in versions)
-        request = StoreRecord(key, ring_version=view.version, is_newest=is_newest)
+        request = StoreRecord(key, ring_version=view.version, is_newest=has_majorities)
         fold = await store_record_at(self._cluster, request, encode_record(plan.record), held)
         if fold.verdict is not Verdict.MET:
             metrics.quorum_lost.labels("read").inc()

@@ -70,7 +70,7 @@ class _Caller(FramedConnection):
         if not isinstance(message, Exchange) or self._found.done():
             return
         try:
-            handshake = self._credentials.answering(message, "")
+            handshake = self._credentials.answering("")
             handshake.on_message(message)
         except RemoteProtocolError as error:
             # Without the lost secret, a member cannot be authenticated. So this evidence only prevents a first start.

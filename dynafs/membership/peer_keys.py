@@ -41,19 +41,17 @@ class PeerKeys:
         self.provisional = {node: key for node, key in self.provisional.items() if old.get(node) == new.get(node)}
         self._state, self._is_closed = state, state.keys.is_closed
 
-    def problem(self, node: str, key: bytes | None) -> str:
+    def problem(self, node: str, key: bytes) -> str:
         """Return why the ring does not accept a node with this key, empty if it does."""
         if key and self.provisional.get(node) == key:
             return ""
         return self._state.keys.problem(node, key, is_member=node in self._state.nodes)
 
-    def judge(self, node: str, key: bytes | None, has_secret: bool) -> str:  # noqa: FBT001  a Judge of peers.credentials
+    def judge(self, node: str, key: bytes, has_secret: bool) -> str:  # noqa: FBT001  a Judge of peers.credentials
         """Return `problem`, and remember the key. A refusal is logged."""
         problem = self.problem(node, key)
         if has_secret and len(self.with_secret) < NODES_MAX:
             self.with_secret.add(node)
-        if key is None:
-            return problem
         found, other = (self.refused, self.accepted) if problem else (self.accepted, self.refused)
         other.pop(node, None)
         self.refused_at_s.pop(node, None)

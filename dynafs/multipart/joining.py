@@ -7,7 +7,7 @@ import msgspec
 from blake3 import blake3
 
 from dynafs.contents.assembly import Assembly, AssemblyServices, Source
-from dynafs.errors import NotSupported, RequestInvalid
+from dynafs.errors import RequestInvalid
 from dynafs.files import FileName, Manifest, Version
 from dynafs.files.layout import RUNS_MAX, Layout, Span, join_layouts
 from dynafs.files.manifest import CHUNK_ID_SIZE_BYTES, FILE_CHUNKS_MAX, PAGE_CHUNKS
@@ -145,8 +145,8 @@ class Joiner:
         await self._assembly.add(sources)
 
     async def finish(self) -> Contents:
-        """Return the contents once all of their chunks are referred to. Raises NotSupported while a node would not
-        understand them, RequestInvalid, QuorumError, ChunkUnavailable."""
+        """Return the contents once all of their chunks are referred to. Raises RequestInvalid, QuorumError,
+        ChunkUnavailable."""
         if not self._ids.count and len(self._rest) <= self._services.inline_limit_bytes:
             inline = bytes(self._rest)
             return Contents(len(inline), chunk_id_of(inline).hex()[:32], is_even=True, inline=inline)
@@ -154,11 +154,6 @@ class Joiner:
         layout = join_layouts(self._layouts)
         if len(layout.runs) > RUNS_MAX:
             raise RequestInvalid("parts", f"their sizes change more than {RUNS_MAX} times; use equal ones")
-        if not layout.is_even and not self._services.is_updated():
-            raise NotSupported(
-                f"parts that are no multiple of {layout.chunk_size_bytes} bytes need all nodes at this version of "
-                "dynafs; update them first"
-            )
         if self._sources:
             await self._refer()
         digest = self._ids.digest()

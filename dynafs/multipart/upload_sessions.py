@@ -149,7 +149,7 @@ class UploadSessions:
         """Store bytes start to stop (exclusive) of a stored file's version as a part, or replace it.
 
         Whole chunks do not move. The ETag is no MD5 unless that is known without reading them. Raises QuotaExceeded,
-        QuorumError, ChunkUnavailable, Overloaded, NotSupported.
+        QuorumError, ChunkUnavailable, Overloaded.
         """
         await self._services.quotas.check(session.name, stop - start, self._policy)
         async with Assembly(self._services, Target(FileName.of_part(upload_id, number), self._policy)) as assembly:
@@ -184,8 +184,8 @@ class UploadSessions:
         keeps its result.
 
         Raises PartsIncomplete or one of its kinds when a part is missing, is not the one that was asked for, or was
-        replaced meanwhile, NotFound when the upload was aborted, NotSupported while a node runs a version without parts
-        of any size, RequestUnderWay, QuorumError, ChunkUnavailable, and what `Assembly.commit` raises.
+        replaced meanwhile, NotFound when the upload was aborted, RequestUnderWay, QuorumError, ChunkUnavailable, and
+        what `Assembly.commit` raises.
         """
         if session.result:
             return session
@@ -228,7 +228,7 @@ class UploadSessions:
 
     def _once(self, upload_id: str, target: Target) -> Target:
         """Return the target of a completion with a request key, unless the client has sent one."""
-        if target.request is not None or target.policy.is_available or not self._services.is_updated():
+        if target.request is not None or target.policy.is_available:
             return target
         return target._replace(request=RequestKey.of("", upload_id, "complete"))
 

@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 
 from dynafs.api.operating.ring import MemberStatus, PlannedLoss, PlannedNode, PlannedQuorum, PlannedTransfer, RingPlan
+from dynafs.config import PeerSettings
 from dynafs.errors import PeerUnreachable
 from dynafs.membership.ring_register import KeyRefusal
 from dynafs.operations.disk_status import disk_problems
@@ -12,7 +13,6 @@ from dynafs.ring.node_keys import fingerprint
 from dynafs.ring.plan import Plan, copies_without
 from dynafs.ring.transition import RingState, Step
 from dynafs.ring.view import RingView
-from dynafs.wire.handshake import SEALED_SINCE
 
 #: Access keys that a problem names; `dynafs key list` has all.
 NAMED_KEYS_MAX = 10
@@ -115,15 +115,11 @@ def room_problems(is_full: Mapping[str, bool]) -> list[str]:
     ]  # fmt: skip
 
 
-def encryption_problems(wire_versions: Mapping[str, int], *, allows_plain: bool) -> list[str]:
-    """Return which nodes do not encrypt their connections, or that the setting that allows it is no longer needed.
-
-    wire_versions: {node: version}, 0 for one that is not known yet.
-    """
-    old = [node for node, version in wire_versions.items() if 0 < version < SEALED_SINCE]
-    if not old and allows_plain:
+def setting_problems(peers: PeerSettings) -> list[str]:
+    """Return which of this node's settings have no effect."""
+    if peers.allow_wire_version_3:
         return ["peers.allow_wire_version_3 is on and no node needs it: remove it from the settings, then restart"]
-    return [f"{node} has a wire version that does not seal connections; update it" for node in old]
+    return []
 
 
 def _decision_problems(state: RingState, reports: Mapping[str, NodeReport], *, has_quorum: bool) -> list[str]:

@@ -22,7 +22,6 @@ from dynafs.ports import RequestHandler
 from dynafs.wire.frames import Frame, FrameKind
 from dynafs.wire.handshake import ListenerHandshake
 from dynafs.wire.handshake_messages import Exchange, HandshakeMessage, JoinRequest, Refusal
-from dynafs.wire.handshake_v3 import PlainListener
 
 log = get_logger()
 
@@ -42,7 +41,7 @@ class ListenerConnection(FramedConnection):
         super().__init__()
         self._listener = listener
         #: begun by the caller's first message
-        self._handshake: ListenerHandshake | PlainListener | None = None
+        self._handshake: ListenerHandshake | None = None
         self.peer, self.wire_version = "?", 0
         #: there when the caller has proved itself
         self._requests: RequestServer | None = None
@@ -105,7 +104,7 @@ class ListenerConnection(FramedConnection):
             self._answer_join(listener.on_join(message))
             return
         if self._handshake is None:
-            self._handshake = listener.credentials.answering(message, " ".join(reversed(self.loopback_ends())))
+            self._handshake = listener.credentials.answering(" ".join(reversed(self.loopback_ends())))
         handshake = self._handshake
         replies = handshake.on_message(message)
         if handshake.session is not None:
@@ -199,9 +198,9 @@ class ListenerConnection(FramedConnection):
         if refusals is not None:
             log.warning("peer.refused", address=self.address, reason=reason, **refusals._asdict())
         handshake = self._handshake
-        if isinstance(handshake, ListenerHandshake) and handshake.is_done:
+        if handshake is not None and handshake.is_done:
             self.send_handshake([handshake.key_refusal(reason, self._listener.credentials.ring_version())])
-        elif handshake is None or handshake.theirs is None or isinstance(handshake, PlainListener):
+        elif handshake is None or handshake.theirs is None:
             # Between the exchange and the proof the caller expects sealed bytes already.
             self.send_handshake([Refusal(reason)])
         self.close()

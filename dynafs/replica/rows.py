@@ -7,7 +7,7 @@ import msgspec
 from dynafs.errors import RequestInvalid
 from dynafs.files import FileName, Record
 from dynafs.peers.dispatcher import Dispatcher
-from dynafs.ports import Answer, ListedRecord, Store
+from dynafs.ports import Answer, Store
 from dynafs.replica.fence import Fence
 from dynafs.storage.index.stored import stored_record
 from dynafs.wire.messages import (
@@ -50,9 +50,8 @@ class RowService:
         if request.with_markers:
             (page,) = await self._store.list_ranges(request.bucket, [paths], with_markers=True)
         else:
-            page = await self._store.list_records(request.bucket, *paths, is_live=request.is_live)
-        rows = page.records if request.is_live else [_before_version_3(row) for row in page.records]
-        return Answer(ListReply(page.is_end, request.is_live), msgspec.msgpack.encode(rows))
+            page = await self._store.list_records(request.bucket, *paths, is_live=True)
+        return Answer(ListReply(page.is_end, is_live=True), msgspec.msgpack.encode(page.records))
 
     async def pages(self, request: ListRanges, body: bytes) -> Answer[RangePages]:
         """Return a page of rows for each range in the body. Raises RequestInvalid, and what `page` raises."""
@@ -103,9 +102,3 @@ def _without_contents(record: Record) -> Record:
     """Return a record without inline bytes and chunk lists."""
     slim = [msgspec.structs.replace(version, inline=None, manifest=None) for version in record.versions]
     return Record(record.context, tuple(slim))
-
-
-def _before_version_3(row: ListedRecord) -> ListedRecord:
-    """Return a row as nodes before wire version 3 expect it: only the newest version, without contents."""
-    record = stored_record(row.data)
-    return ListedRecord(row.path, encode_record(_without_contents(Record(record.context, record.versions[:1]))))

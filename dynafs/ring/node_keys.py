@@ -28,12 +28,10 @@ class NodeKeys:
     expelled: frozenset[bytes] = frozenset()
     gossip_salt: bytes = b""
 
-    def problem(self, node: str, key: bytes | None, *, is_member: bool) -> str:
+    def problem(self, node: str, key: bytes, *, is_member: bool) -> str:
         """Return why a node must be refused, empty if it may connect. key: that it proved to have, NO_KEY if it has
-        none, None if its wire version is from before there were keys."""
+        none."""
         pinned = self.pinned.get(node)
-        if key is None:
-            return f"{node} cannot prove its key, which is needed since a node was expelled" if self.is_closed else ""
         if pinned == NO_KEY or (key and key in self.expelled):
             return f"{node} was expelled"
         if pinned is not None and key != pinned:

@@ -42,7 +42,6 @@ from dynafs.replica.promises import PromiseBook
 from dynafs.services.ground import Ground, GroundServices
 from dynafs.timing.latency import HedgeDelay
 from dynafs.wire.context_token import ContextTokens, token_key
-from dynafs.wire.records import RUNS_SINCE
 
 
 class RequestServices(GroundServices):
@@ -94,7 +93,7 @@ class RequestServices(GroundServices):
         self._compose_access()
         self.assembly = AssemblyServices(
             self.files, self.chunks, self.references, self.committer, publisher, self.outcomes, self.quotas, clock,
-            cluster.inline_limit_bytes, self._is_updated, renew_after_s,
+            cluster.inline_limit_bytes, renew_after_s,
         )  # fmt: skip
         self.uploads = UploadSessions(self.cluster, self.assembly, self.uploader, self.lister, self.own_quorum)
         self.open_uploads = OpenUploads(self.lister, self.own_quorum)
@@ -133,8 +132,3 @@ class RequestServices(GroundServices):
         self.versioning = VersioningSwitch(
             cluster, self.consensus, buckets, settings, modes, self.clock, self.settings.cluster.max_clock_skew_ms
         )
-
-    def _is_updated(self) -> bool:
-        """Return whether no member of the ring announces a wire version from before manifests had runs."""
-        members, nodes = self._ground.gossip.members if self._ground.gossip is not None else {}, self.cluster.view.nodes
-        return not any(0 < one.wire_version < RUNS_SINCE for node, one in members.items() if node in nodes)

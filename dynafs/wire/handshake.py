@@ -24,7 +24,7 @@ import msgspec
 
 from dynafs.errors import RemoteProtocolError
 from dynafs.ring.names import NODE_RULE, excerpt, is_node_name
-from dynafs.wire.handshake_messages import Exchange, HandshakeMessage, Proof, Refusal, Welcome
+from dynafs.wire.handshake_messages import Exchange, HandshakeMessage, PlainHello, Proof, Refusal, Welcome
 from dynafs.wire.identity import Identity, check_signature
 from dynafs.wire.messages import Message
 from dynafs.wire.noise import Cipher, Noise
@@ -35,8 +35,6 @@ from dynafs.wire.noise import Cipher, Noise
 WIRE_VERSION = 5
 #: Versions that work together, so that nodes can be updated one after another.
 VERSIONS_APART_MAX = 1
-#: The first version that seals. Nodes before it have another handshake: `handshake_v3`.
-SEALED_SINCE = 4
 #: The first version that reuses no nonce at a key change: see `Cipher`.
 UNIQUE_NONCES_SINCE = 5
 #: The first version whose refusal of a key is signed and names its ring version. An older node's ring is only known
@@ -47,6 +45,9 @@ SEALS = ("auto", "always", "never")
 #: The key of the handshake is another one than that of gossip.
 KEY_PURPOSE = b"dynafs peers"
 REASON_LENGTH_MAX = 200
+#: Release fdb88d9 has another handshake. It calls with a PlainHello, and refuses an Exchange with this reason.
+_PLAIN_LISTENER_REASON = "a handshake message cannot be decoded: Invalid value 'Exchange'"
+_FULL_STOP = "does not seal connections; stop all nodes and start them with the new version (see the upgrade notes)"
 
 
 class Hello(msgspec.Struct, frozen=True, array_like=True):
@@ -124,6 +125,8 @@ class CallerHandshake:
                 _check_key(self.theirs, b"listener", self._noise.digest, message.signature)
                 self.is_done = True
                 return []
+            case Refusal() if message.reason.startswith(_PLAIN_LISTENER_REASON):
+                raise RemoteProtocolError(f"the node's wire version {_FULL_STOP}")
             case Refusal():
                 self.is_refused = True
                 self._note_key_refusal(message)
@@ -180,6 +183,8 @@ class ListenerHandshake:
                 _check_key(self.theirs, b"caller", self._digest, message.signature)
                 self.session, self.is_done = self._session, True
                 return [Welcome(_signature(self._identity, b"listener", self._digest))]
+            case PlainHello():
+                raise RemoteProtocolError(f"wire version {message.wire_version} {_FULL_STOP}")
             case _:
                 raise RemoteProtocolError(f"{type(message).__name__} out of order in the handshake")
 

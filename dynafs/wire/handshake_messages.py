@@ -12,19 +12,13 @@ class Exchange(msgspec.Struct, frozen=True, array_like=True, tag=True):
 
 
 class PlainHello(msgspec.Struct, frozen=True, array_like=True, tag="Hello"):
-    """The hello of wire version 3, see `handshake_v3`."""
+    """What a node of release fdb88d9 calls with; read only to tell its operator why it is refused."""
 
     wire_version: int
-    cluster: str
-    node: str
-    lane: str
-    ring_digest: bytes
-    nonce: bytes
 
 
 class Proof(msgspec.Struct, frozen=True, array_like=True, tag=True):
-    """mac: an empty message under the new key; in version 3 an HMAC-SHA256 over role and both hellos. signature: by the
-    key in the sender's hello, if that has one."""
+    """mac: an empty message under the new key. signature: by the key in the sender's hello, if that has one."""
 
     mac: bytes
     signature: bytes = b""

@@ -19,9 +19,6 @@ from dynafs.files.version import EMPTY, Record, Version, VersionKind
 from dynafs.wire.checksummed import PREFIX_SIZE_BYTES, unwrap, wrap
 
 RECORD_FORMAT = 1
-#: The first wire version whose nodes keep the runs of a manifest; others would drop them when they merge a record. It
-#: also has conditional writes.
-RUNS_SINCE = 4
 #: A record contains a few versions, each with at most an inline file or a manifest.
 RECORD_SIZE_BYTES_MAX = 8 << 20
 

@@ -3,13 +3,11 @@
 import asyncio
 from dataclasses import dataclass
 
-import msgspec
 from hypothesis import HealthCheck, Phase, example, given, settings
 from hypothesis import strategies as st
 
 from dynafs.catalog.listing import Listing
 from dynafs.causality import Stamp
-from dynafs.errors import RequestInvalid
 from dynafs.files import FileName, Record, Version, VersionKind
 from dynafs.files.name import common_prefix
 from dynafs.quorum import QuorumPolicy
@@ -18,7 +16,6 @@ from dynafs.sim.environment.loop import run_virtually
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.trace import Trace
 from dynafs.sim.environment.world import World
-from dynafs.wire.messages import ListRecords, ReadRows
 from dynafs.wire.records import encode_record
 
 PATHS = [*(f"a/{i:02}" for i in range(12)), "a", "b/1", "b/2", "b/c/1", "é", "z"]
@@ -63,7 +60,6 @@ CASES = st.sampled_from([3, 5]).flatmap(
             ),
             min_size=1, max_size=4,
         ),
-        st.sets(st.integers(1, nodes), max_size=2),
     )
 )  # fmt: skip
 
@@ -72,7 +68,7 @@ EVERYWHERE = frozenset({1, 2, 3})
 SKIPPED = (
     3, (3, 1),
     [Write("b/1", True, EVERYWHERE), Write("b/2", True, EVERYWHERE - {3}), Write("b/1", False, frozenset({3}))],
-    [Query(by, 0, "", "/", 7) for by in EVERYWHERE], set(),
+    [Query(by, 0, "", "/", 7) for by in EVERYWHERE],
 )  # fmt: skip
 
 
@@ -81,20 +77,6 @@ def bytes_of(write: Write, number: int) -> bytes:
     inline = b"x" if write.is_file else None
     version = Version(Stamp(number, "c"), kind, size_bytes=len(inline or b""), etag=str(number), inline=inline)
     return encode_record(Record.of({}, [version]))
-
-
-def serve_as_before(world: World, name: str) -> None:
-    """Make a node reply like nodes before wire version 3, which return deleted files, too."""
-    handle = world.nodes[name].services.dispatcher.handle
-
-    def handle_as_before(peer, request, body):
-        if isinstance(request, ReadRows):
-            raise RequestInvalid("request", "unknown")
-        if isinstance(request, ListRecords):
-            request = msgspec.structs.replace(request, is_live=False)
-        return handle(peer, request, body)
-
-    world.nodes[name].peers.handler = handle_as_before
 
 
 async def listed(world: World, query: Query, policy: QuorumPolicy) -> tuple[list[str], list[str]]:
@@ -137,10 +119,9 @@ def possible(world: World, done: list[Write], path: str, w: int) -> set[bool]:
 @given(CASES)
 @example(SKIPPED)
 @example((*SKIPPED[:2], [*SKIPPED[2], Write("z", True, EVERYWHERE)], *SKIPPED[3:]))
-@example((*SKIPPED[:4], {1}))
 def test_listing_of_differing_replicas_equals_the_model(case) -> None:
     """The last write that W owners have decides whether a name is listed, whichever R owners reply."""
-    nodes, (r, w), done, questions, old = case
+    nodes, (r, w), done, questions = case
 
     async def main() -> None:
         trace = Trace(asyncio.get_running_loop().time)
@@ -155,8 +136,6 @@ def test_listing_of_differing_replicas_equals_the_model(case) -> None:
             data, key = bytes_of(one, number), FileName("demo", one.path).key
             for node in one.nodes:
                 await world.nodes[f"n{node}"].services.record_service.merge_record(key, data, is_old=True)
-        for node in old:
-            serve_as_before(world, f"n{node}")
         for query in questions:
             away = f"n{query.away}"
             if query.away and query.away != query.by and r < 3 and w < 3:

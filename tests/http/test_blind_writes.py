@@ -4,10 +4,7 @@ import asyncio
 
 from aiohttp import ClientSession
 
-from dynafs.node import Node
 from dynafs.observe import metrics
-from dynafs.replica.records import Origin
-from dynafs.wire.messages import NEWEST_SINCE
 
 
 def writes(rounds: str) -> float:
@@ -41,21 +38,3 @@ async def test_writes_take_one_round_while_all_owners_are_up(make_cluster, sessi
             await asyncio.sleep(0.02)
     await put(session, cluster.file_url("demo/f", "n1"), b"last")
     assert (writes("one"), writes("two")) == (one, two + 2)
-
-
-async def test_older_node_never_gets_a_write_of_one_round(make_cluster, session: ClientSession) -> None:
-    """As long as one node has the version before, all writes take two rounds."""
-    cluster = make_cluster(node={"one_round_writes": True}, peers={"allow_wire_version_3": True})
-    for name in cluster.names:
-        cluster.nodes[name] = Node(cluster.settings(name), NEWEST_SINCE - (name == "n2"))
-    await asyncio.gather(*(node.start() for node in cluster.nodes.values()))
-    await cluster.wait_connected()
-    service, origins = cluster.nodes["n2"].services.record_service, list[Origin]()
-    merge = service.merge_record
-    vars(service)["merge_record"] = lambda key, data, origin: origins.append(origin) or merge(key, data, origin)
-    one = writes("one")
-    for number in range(9):
-        await put(session, cluster.file_url("demo/f", f"n{number % 3 + 1}"), b"%d" % number)
-    assert Origin.WRITE in origins
-    assert Origin.NEWEST not in origins
-    assert writes("one") == one

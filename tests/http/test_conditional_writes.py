@@ -9,9 +9,7 @@ from aiohttp import ClientSession
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
 from dynafs.files import FileName
-from dynafs.node import Node
 from dynafs.storage.index.stored import stored_record
-from dynafs.wire.messages import CommitIf
 
 CREATE = {"If-None-Match": "*"}
 
@@ -124,28 +122,3 @@ async def test_copy_replaces_only_what_the_condition_allows(cluster, session: Cl
         assert response.status == 201
     async with session.get(target) as response:
         assert response.status == 404
-
-
-async def test_older_node_keeps_conditions_out_but_not_blind_writes(make_cluster, session: ClientSession) -> None:
-    """An owner of the version before cannot promise anything, so clients learn that they have to wait."""
-    cluster = make_cluster(peers={"allow_wire_version_3": True})
-    for name in cluster.names:
-        cluster.nodes[name] = Node(cluster.settings(name), CommitIf.since - (name == "n2"))
-    await asyncio.gather(*(node.start() for node in cluster.nodes.values()))
-    await cluster.wait_connected()
-    for number, node in enumerate(cluster.names):
-        url = cluster.file_url(f"demo/f{number}", node)
-        assert (await write(session, "PUT", url, b"blind"))[0] == 201
-        assert await write(session, "PUT", url, b"new", If_Match="*") == (501, "not_supported")
-        assert await write(session, "PUT", cluster.file_url(f"demo/g{number}", node), b"new", If_None_Match="*") == (
-            501, "not_supported",
-        )  # fmt: skip
-        assert (await write(session, "PUT", url, b"blind again"))[0] == 201
-        assert await write(session, "PUT", url, b"once", Idempotency_Key=f"k{number}") == (501, "not_supported")
-        move = {"from_bucket": "demo", "from_path": f"f{number}", "to_bucket": "demo", "to_path": "m", "is_move": True}
-        async with session.post(f"{cluster.url(node)}/v1/copies", json=move) as response:
-            assert response.status == 201
-        async with session.delete(cluster.file_url("demo/m", node), headers={"If-Match": "*"}) as response:
-            assert "need every owner of the file at this version" in (await response.json())["error"]["message"]
-        async with session.get(url) as response:
-            assert response.status == 404

@@ -7,8 +7,8 @@ from aiohttp import ClientSession
 
 from dynafs.errors import PeerOutdated
 from dynafs.node import Node
-from dynafs.wire.handshake import SEALED_SINCE, WIRE_VERSION
-from dynafs.wire.messages import ReadRows
+from dynafs.wire.handshake import WIRE_VERSION
+from dynafs.wire.messages import ListRanges
 from tests.membership.test_introduction import newcomer, until
 from tests.support.local_cluster import LocalCluster
 
@@ -142,19 +142,19 @@ async def test_leaving_is_refused_while_too_few_others_are_up(make_cluster, sess
     assert status == 200
 
 
-async def unsealed_nodes(session: ClientSession, cluster) -> set[str]:
+async def test_setting_of_wire_version_3_is_accepted_and_reported(make_cluster, session: ClientSession) -> None:
+    cluster = make_cluster(peers={"allow_wire_version_3": True})
+    await cluster.start()
     async with session.get(f"{cluster.url()}/v1/ring/status") as response:
-        problems = (await response.json())["problems"]
-    return {problem.split()[0] for problem in problems if "wire version that does not seal" in problem}
+        assert any("allow_wire_version_3 is on" in problem for problem in (await response.json())["problems"])
 
 
-@pytest.mark.parametrize("newest", [WIRE_VERSION, SEALED_SINCE, SEALED_SINCE - 1])
-async def test_versions_of_the_wire_work_together(make_cluster, session: ClientSession, newest: int) -> None:
+async def test_versions_of_the_wire_work_together(make_cluster, session: ClientSession) -> None:
     """A node of the version before serves and is served, takes part in a change of the ring, and is spared what it
-    does not know. Operators see which nodes do not seal their connections."""
-    cluster = make_cluster(count=4, peers={"allow_wire_version_3": newest == SEALED_SINCE})
+    does not know."""
+    cluster = make_cluster(count=4)
     for name in cluster.names:
-        cluster.nodes[name] = Node(cluster.settings(name), newest - (name in ("n2", "n4")))
+        cluster.nodes[name] = Node(cluster.settings(name), WIRE_VERSION - (name in ("n2", "n4")))
     await asyncio.gather(*(node.start() for node in cluster.nodes.values()))
     await cluster.wait_connected()
     for number in range(12):
@@ -170,13 +170,8 @@ async def test_versions_of_the_wire_work_together(make_cluster, session: ClientS
         async with session.get(cluster.file_url("demo", name)) as response:
             listed = {row["path"] for row in (await response.json())["files"]}
         assert listed == {f"f{number}" for number in range(12) if number % 3}
-    if newest < ReadRows.since + 1:
-        with pytest.raises(PeerOutdated, match="update it"):
-            await cluster.nodes["n1"].services.cluster.call("n2", ReadRows("demo"))
-    unsealed = {name for name in cluster.names[1:] if newest - (name != "n3") < SEALED_SINCE}
-    async with asyncio.timeout(10):
-        while unsealed != await unsealed_nodes(session, cluster):
-            await asyncio.sleep(0.1)
+    with pytest.raises(PeerOutdated, match="update it"):
+        await cluster.nodes["n1"].services.cluster.call("n2", ListRanges("demo"))
     status, plan = await stage(session, cluster, kind="leave", node="n4")
     assert status == 200, plan
     async with session.post(f"{cluster.url()}/v1/ring/commit", json={"hash": plan["hash"]}) as response:

@@ -1,6 +1,5 @@
 """Uploads in parts as S3 has them: chosen parts, MD5 ETags, listings of what is open."""
 
-import asyncio
 import hashlib
 import random
 
@@ -8,10 +7,9 @@ import pytest
 
 from dynafs.contents.chunker import BodyInfo, UploadPlan
 from dynafs.contents.publish import Target
-from dynafs.errors import NotSupported, PartInvalid, PartOrderInvalid, PartsIncomplete, PartTooSmall
+from dynafs.errors import PartInvalid, PartOrderInvalid, PartsIncomplete, PartTooSmall
 from dynafs.files import FileName, Version
 from dynafs.http.download import whole
-from dynafs.membership.gossip import GossipMember
 from dynafs.multipart.open_uploads import OpenUpload
 from dynafs.multipart.part_choice import Completion, WantedPart
 from dynafs.multipart.upload_sessions import UploadSession
@@ -138,22 +136,6 @@ async def test_parts_are_listed_in_pages(cluster) -> None:
         await put(services, upload_id, number, b"x")
     assert [number for number, _ in await services.uploads.parts(upload_id, 1, 2)] == [5, 9_999]
     assert [number for number, _ in await services.uploads.parts(upload_id, 9_999)] == [10_000]
-
-
-async def test_parts_of_any_size_wait_for_old_nodes(cluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    """They would lose the sizes of the parts. Parts of whole chunks need nothing new."""
-    services = cluster.nodes["n1"].services
-    async with asyncio.timeout(20):
-        while services.newcomers.kin("n2") is None:
-            await asyncio.sleep(0.01)
-    monkeypatch.setattr(GossipMember, "wire_version", 3)
-    upload_id = await begin(services, "a")
-    await put(services, upload_id, 1, bytes(2 * CHUNK))
-    await put(services, upload_id, 2, bytes(CHUNK + 1))
-    await put(services, upload_id, 3, bytes(CHUNK + 1))
-    with pytest.raises(NotSupported, match="update them first"):
-        await complete(services, upload_id, Completion())
-    await complete(services, upload_id, Completion([WantedPart(1), WantedPart(2)]))
 
 
 @pytest.mark.parametrize(

@@ -19,21 +19,19 @@ A, B, C = b"a" * 32, b"b" * 32, b"c" * 32
         (NodeKeys({"n1": A}), "n1", A, ""),
         (NodeKeys({"n1": A}), "n1", B, "the ring has"),
         (NodeKeys({"n1": A}), "n1", NO_KEY, "presents key none"),
-        (NodeKeys({"n1": A}), "n1", None, ""),
         (NodeKeys({"n1": A}), "n9", B, ""),
         (NodeKeys({"n1": A, "n2": B}).expelling("n2", B, b"salt"), "n2", B, "was expelled"),
         (NodeKeys({"n1": A, "n2": B}).expelling("n2", B, b"salt"), "n2", C, "was expelled"),
         (NodeKeys({"n1": A, "n2": B}).expelling("n2", B, b"salt"), "n9", B, "was expelled"),
         (NodeKeys({"n1": A, "n2": B}).expelling("n2", B, b"salt"), "n9", C, ""),
         (NodeKeys({"n1": A, "n2": B}).expelling("n2", B, b"salt"), "n1", A, ""),
-        (NodeKeys({"n1": A, "n2": B}).expelling("n2", B, b"salt"), "n1", None, "cannot prove"),
         (NodeKeys({"n2": B}).expelling("n2", B, b"salt"), "n1", A, "has none of it"),
         (NodeKeys({"n2": B}).expelling("n2", B, b"salt").trusting("n1", A), "n1", A, ""),
         (NodeKeys({"n2": B}).expelling("n2", B, b"salt").trusting("n2", C), "n2", C, ""),
         (NodeKeys().expelling("n2", NO_KEY, b"salt"), "n2", B, "was expelled"),
     ],
 )
-def test_node_is_accepted_by_its_key(keys: NodeKeys, node: str, key: bytes | None, problem: str) -> None:
+def test_node_is_accepted_by_its_key(keys: NodeKeys, node: str, key: bytes, problem: str) -> None:
     found = keys.problem(node, key, is_member=node != "n9")
     assert problem in found
     assert bool(problem) == bool(found)

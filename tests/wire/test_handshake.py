@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from dynafs.errors import RemoteProtocolError
 from dynafs.wire import noise
-from dynafs.wire.handshake import SEALED_SINCE, WIRE_VERSION, CallerHandshake, Hello, ListenerHandshake, is_sealed
+from dynafs.wire.handshake import WIRE_VERSION, CallerHandshake, Hello, ListenerHandshake, is_sealed
 from dynafs.wire.handshake_messages import (
     Exchange,
     HandshakeMessage,
@@ -20,7 +20,6 @@ from dynafs.wire.handshake_messages import (
     decode_handshake,
     encode_handshake,
 )
-from dynafs.wire.handshake_v3 import PlainCaller, PlainListener
 
 _numbers = itertools.count()
 
@@ -42,7 +41,7 @@ def listener(secret: bytes = b"s", **changes: object) -> ListenerHandshake:
     return ListenerHandshake([secret], random_key(), hello("b", **changes))
 
 
-def shake(calling: CallerHandshake | PlainCaller, answering: ListenerHandshake | PlainListener) -> list[bytes]:
+def shake(calling: CallerHandshake, answering: ListenerHandshake) -> list[bytes]:
     """Pass messages to and fro through their encoding, a bounded number of times; return them."""
     to_listener, to_caller, sent = [calling.first("")], [], []
     for _ in range(4):
@@ -206,37 +205,16 @@ def test_both_sides_agree_whether_frames_are_sealed(
             assert is_sealed(one, other) is expected
 
 
-def plain(versions: tuple[int, int]) -> tuple[PlainCaller, PlainListener]:
-    return (
-        PlainCaller(b"s", random_key(), hello("a", wire_version=versions[0]), "b"),
-        PlainListener(b"s", random_key(), hello("b", wire_version=versions[1])),
-    )
+def test_caller_of_the_first_release_is_told_of_the_upgrade_notes() -> None:
+    sent = msgspec.msgpack.encode(["Hello", 2, "c", "a", "control", b"ring", bytes(32)])
+    with pytest.raises(RemoteProtocolError, match=r"wire version 2 .* stop all nodes .* upgrade notes"):
+        listener().on_message(decode_handshake(sent))
 
 
-@pytest.mark.parametrize("versions", [(3, 3), (3, 4), (4, 3)])
-def test_handshake_of_version_3_serves_nodes_of_that_version(versions: tuple[int, int]) -> None:
-    calling, answering = plain(versions)
-    shake(calling, answering)
-    assert calling.is_done
-    assert answering.is_done
-    assert (calling.session, answering.session, answering.wire_version) == (None, None, 3)
-
-
-def test_nodes_that_can_seal_cannot_be_made_not_to() -> None:
-    """A relay may answer for a node that the other one is old; the versions are in the proofs."""
-    calling, answering = plain((SEALED_SINCE, SEALED_SINCE))
-    with pytest.raises(RemoteProtocolError, match="can seal"):
-        answering.on_message(calling.first(""))
-    answering = plain((3, SEALED_SINCE))[1]
-    answering.on_message(msgspec.structs.replace(calling.first(""), wire_version=3))
-    (_, proof) = plain((3, 3))[1].on_message(msgspec.structs.replace(calling.first(""), wire_version=3))
-    with pytest.raises(RemoteProtocolError):
-        calling.on_message(proof)
-
-
-def test_proof_of_version_3_cannot_be_reflected() -> None:
-    """What the listener proved cannot be sent back as the caller's proof."""
-    calling, answering = plain((3, 3))
-    _, proof = answering.on_message(calling.first(""))
-    with pytest.raises(RemoteProtocolError):
-        answering.on_message(proof)
+def test_refusal_by_the_first_release_points_to_the_upgrade_notes() -> None:
+    """That release has no Exchange, and gives the error of its decoder as the reason."""
+    calling, known = caller(), Proof | Welcome | Refusal
+    with pytest.raises(msgspec.DecodeError) as caught:
+        msgspec.msgpack.decode(encode_handshake(calling.first("")), type=known)
+    with pytest.raises(RemoteProtocolError, match=r"stop all nodes .* upgrade notes"):
+        calling.on_message(Refusal(f"a handshake message cannot be decoded: {caught.value}"))

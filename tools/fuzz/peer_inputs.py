@@ -38,12 +38,8 @@ def stranger(rng: random.Random, cluster: str) -> bytes:
     if rng.random() < 0.2:
         return rng.randbytes(rng.randrange(200))
     exchange = CallerHandshake(rng.randbytes(16), rng.randbytes(32), hello(cluster, "n9"), "").first("")
-    plain = PlainHello(
-        WIRE_VERSION - 1, rng.choice((cluster, "other", text(rng))), text(rng),
-        rng.choice(("control", "bulk", text(rng))), b"", rng.randbytes(32),
-    )  # fmt: skip
     messages = [
-        exchange, Exchange(rng.randbytes(rng.choice((0, 32, 48, 900)))), plain,
+        exchange, Exchange(rng.randbytes(rng.choice((0, 32, 48, 900)))), PlainHello(2),
         Proof(rng.randbytes(rng.choice((0, 16, 32, 900)))), Welcome(), Refusal(text(rng)),
     ]  # fmt: skip
     sent = b"".join(

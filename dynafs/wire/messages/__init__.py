@@ -43,7 +43,6 @@ from dynafs.wire.messages.operations import (
     SetDraining,
 )
 from dynafs.wire.messages.records import (
-    NEWEST_SINCE,
     ClockReply,
     CommitChange,
     CommitIf,
@@ -100,7 +99,6 @@ from dynafs.wire.messages.trees import (
 
 __all__ = [
     "LEAVES_MAX",
-    "NEWEST_SINCE",
     "TREE_KINDS",
     "AcceptRing",
     "AskIntroduction",

@@ -6,7 +6,7 @@ from dynafs.wire.messages.message import Count, Message, Question
 
 
 class ListReply(Message, frozen=True):
-    """Body: encoded rows. is_end: whether no further row exists. is_live: rows without contents are left out."""
+    """Body: encoded rows. is_end: whether no further row exists. is_live: always set; released nodes read it."""
 
     is_end: bool
     is_live: bool = False
@@ -16,7 +16,7 @@ class ListRecords(Question[ListReply], frozen=True):
     """Return the records of this bucket whose path starts with prefix and is greater than after, ascending.
 
     With a delimiter, rows after the first file of a common prefix are skipped. ring_version: as in ReadRecord. is_live:
-    leave out rows without contents; nodes that do not support it reply with all rows. with_markers: with is_live,
+    set in every request, because released nodes would also return rows without contents otherwise. with_markers:
     include heads with a delete marker or a note; nodes that do not support it have none.
     """
 
@@ -51,7 +51,7 @@ class RangePages(Message, frozen=True):
 
 
 class ListRanges(Question[RangePages], frozen=True):
-    """Like ListRecords with is_live, for many ranges at once. Body: [PathRange], at most 1024."""
+    """Like ListRecords, for many ranges at once. Body: [PathRange], at most 1024."""
 
     since: ClassVar[int] = 5
 

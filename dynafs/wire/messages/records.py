@@ -9,9 +9,6 @@ from dynafs.files.write_condition import WriteCondition
 from dynafs.wire.messages.message import Count, Message, Question, Stored
 from dynafs.wire.messages.trees import Differing
 
-#: The first wire version whose nodes heed `StoreRecord.is_newest`.
-NEWEST_SINCE = 4
-
 
 class RecordReply(Message, frozen=True):
     """digest: empty when there is no record. Body: the encoded record when requested, otherwise the encoded context
@@ -46,8 +43,7 @@ class StoreRecord(Question[Stored], frozen=True):
 
     hint_for: the owner that failed; keep the write until it is handed off. is_counted: the ack counts for the writer's
     quorum, so there may be no other copy. ring_version: as in ReadRecord. is_accept: the version was decided after
-    PrepareRecord, and counts only if it becomes the newest one. is_newest: rejected if the replica has a newer version;
-    nodes before wire version NEWEST_SINCE ignore it.
+    PrepareRecord, and counts only if it becomes the newest one. is_newest: rejected if the replica has a newer version.
     """
 
     key: bytes

@@ -27,12 +27,12 @@ from dynafs.operations.capacity import capacity_of
 from dynafs.operations.more_copies import check_versions, planned_quorums
 from dynafs.operations.ring_report import (
     access_key_problems,
-    encryption_problems,
     member_statuses,
     plan_report,
     refusal_problems,
     ring_problems,
     room_problems,
+    setting_problems,
 )
 from dynafs.ring.change import Change
 from dynafs.ring.history import Past
@@ -183,8 +183,7 @@ class RingRoutes:
             clock_skew_ms_max=services.settings.cluster.max_clock_skew_ms,
         )  # fmt: skip
         kin = {node: services.newcomers.kin(node) for node in sorted(view.nodes)}
-        wire_versions = {node: one.wire_version for node, one in kin.items() if one is not None}
-        problems += encryption_problems(wire_versions, allows_plain=services.settings.peers.allow_wire_version_3)
+        problems += setting_problems(services.settings.peers)
         is_full = {node: one.info.full == "1" for node, one in kin.items() if one is not None}
         problems += room_problems(is_full | {self._me: not services.has_room()})
         problems += refusal_problems(services.register.refusal)
