@@ -10,7 +10,7 @@ import typer
 from rich.console import Console
 
 from dynafs.sim.plan import Plan
-from dynafs.sim.planting import PlantsMissing, load_plants, planted
+from dynafs.sim.planting import PlantsMissing, load_plants, planted, record_find
 from dynafs.sim.run import Outcome, run_plan
 from dynafs.sim.scenarios import SCENARIOS, run_scenario
 from dynafs.sim.shrink import Shrinker
@@ -37,6 +37,7 @@ def main(
     raises_n: Annotated[bool, typer.Option("--copies", help="Raise N in every random plan.")] = False,
     versions: Annotated[bool, typer.Option("--versions", help="Random plans for versioning and Object Lock.")] = False,
     trace: Annotated[bool, typer.Option("--trace", help="With --seed or --plan: print every event.")] = False,
+    record: Annotated[bool, typer.Option("--record", help="Record the seed that finds --plant, or each bug.")] = False,
     names: Annotated[bool, typer.Option("--list", help="List scenarios and plants.")] = False,
 ) -> None:
     """Simulate clusters: many random ones, a single seed, or a named scenario."""
@@ -47,6 +48,8 @@ def main(
     workload = Workload.VERSIONS if versions else Workload.COPIES if raises_n else Workload.FILES
     if names:
         _list_names()
+    elif record:
+        _record(plant, scenario)
     elif plan is not None:
         loaded = _load(plan)
         _run_one(lambda show: run_plan(loaded, show), trace=trace, plant=plant)
@@ -94,6 +97,19 @@ def _list_names() -> None:
     out.print("plants:")
     for name, places in plants.items():
         out.print(f"  {name:<48} {(places[0][2].__doc__ or '').splitlines()[0]}")
+
+
+def _record(plant: str | None, scenario: str | None) -> None:
+    if scenario is not None and plant is None:
+        _refuse("--record --scenario needs --plant: the bug that the scenario finds")
+    missed = []
+    for name in [plant] if plant else _plant_names():
+        failure = record_find(name, scenario, is_new=plant is not None)
+        out.print(f"{name}: {failure or 'NOT found'}")
+        missed += [] if failure else [name]
+    if missed:
+        out.print(f"not found: {', '.join(missed)}")
+        raise typer.Exit(EXIT_BROKEN)
 
 
 def _load(path: Path) -> Plan:

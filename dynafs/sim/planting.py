@@ -1,7 +1,7 @@
 """Planting: loads deliberate bugs from the source tree. They live beside the tests; the installed package has none.
 
 Rule: the package `tests.sim.mutants` has PLANTS, {name: [(class, method, replacement)]}, and `planted`, a context
-manager that applies one of them.
+manager that applies one of them. Its module `finds` keeps the seed and the checker that find each.
 """
 
 import importlib
@@ -34,9 +34,15 @@ def planted(name: str | None) -> AbstractContextManager[None]:
     return nullcontext() if name is None else cast("AbstractContextManager[None]", _load().planted(name))
 
 
-def _load() -> Any:
+def record_find(name: str, scenario: str | None, *, is_new: bool) -> str:
+    """Find a bug and record its seed and checker; return the failure, empty if no seed finds it. Unless `is_new`, only
+    the recorded checker counts. Raises PlantsMissing."""
+    return cast("str", _load(f"{PACKAGE}.finds").record(name, scenario, is_new=is_new))
+
+
+def _load(module: str = PACKAGE) -> Any:
     try:
-        return importlib.import_module(PACKAGE)
+        return importlib.import_module(module)
     except ModuleNotFoundError as error:
         if error.name in _PARENTS:
             raise PlantsMissing from None

@@ -1,0 +1,52 @@
+"""The run that finds each planted bug, kept in `finds.toml` so that tests need not search for it."""
+
+import json
+import tomllib
+from pathlib import Path
+
+import msgspec
+
+from dynafs.sim.sweep import run_seed
+
+PATH = Path(__file__).with_name("finds.toml")
+SEEDS_MAX = 200
+HEADER = """\
+# The seed and the checker that find each planted bug; without a scenario, the seed is that of a random plan.
+# tools/dev sim --record --plant NAME [--scenario NAME] adds a line; tools/dev sim --record renews outdated seeds.
+"""
+
+
+class Find(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    scenario: str | None = None
+    seed: int | None = None
+    checker: str | None = None
+
+
+def recorded():
+    """Return {planted bug: Find}."""
+    return msgspec.convert(tomllib.loads(PATH.read_text()), dict[str, Find])
+
+
+def find(plant, known):
+    """Return the run in which the known checker finds a bug, None if there is none. Any change to the order of
+    messages can outdate a seed, so other seeds are tried after the known one."""
+    for seed in dict.fromkeys([known.seed or 0, *range(SEEDS_MAX)]):
+        outcome = run_seed(seed, known.scenario, plant)
+        if outcome.failure and known.checker in (None, outcome.checker):
+            return Find(known.scenario, seed, outcome.checker), outcome.failure
+    return None
+
+
+def record(plant, scenario, *, is_new):
+    """Find a bug and write down how; return the failure, empty if there was none. is_new: any checker may find it."""
+    known = recorded().get(plant, Find())
+    found = find(plant, Find(scenario or known.scenario) if is_new else known)
+    if found is None:
+        return ""
+    finds = sorted((recorded() | {plant: found[0]}).items())
+    PATH.write_text(HEADER + "".join(f"{name} = {{ {_fields(one)} }}\n" for name, one in finds))
+    return found[1]
+
+
+def _fields(one):
+    return ", ".join(f"{name} = {json.dumps(value)}" for name, value in msgspec.to_builtins(one).items())
