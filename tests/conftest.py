@@ -2,7 +2,7 @@
 
 import random
 import signal
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Iterator
 from pathlib import Path
 
 import hypothesis.core
@@ -12,6 +12,7 @@ from aiohttp import ClientSession
 from hypothesis import settings as hypothesis_settings
 
 from dynafs.system import tame_garbage_collector
+from tests.support.commands import FORK_SERVER
 from tests.support.disks import box, posix_box
 from tests.support.local_cluster import SECRET, LocalCluster
 from tests.support.ports import free_port
@@ -56,6 +57,12 @@ def pytest_collection_finish() -> None:
 def pytest_terminal_summary(terminalreporter, exitstatus: int, config: pytest.Config) -> None:
     if exitstatus == pytest.ExitCode.TESTS_FAILED:
         terminalreporter.write_line(f"to repeat this run, add --randomly-seed={run_seed(config)}")
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _commands_are_forked() -> Iterator[None]:
+    with FORK_SERVER.enabled():
+        yield
 
 
 @pytest.fixture

@@ -1,13 +1,13 @@
-"""The command in this process, which takes a tenth of the time that a process of its own takes to start.
+"""The command in this process, which is quicker than a process of its own.
 
 Only for commands that print text: file contents go to and come from the real standard streams."""
 
 import asyncio
 
 import structlog
-from typer.testing import CliRunner
 
 from dynafs.cli.main import app
+from tests.support.cli_runner import CliRunner
 
 
 async def dynafs(*arguments: object, url: str = "", data: bytes | None = None) -> tuple[int, str, str]:

@@ -3,23 +3,21 @@
 import asyncio
 import json
 import os
-import sys
 from pathlib import Path
 
 import pytest
 
 from dynafs.client import DynafsClient, Prefix
 from dynafs.errors import ServerRefused, ServerUnreachable
+from tests.support.commands import PIPE, start_command
 
 
 async def dynafs(
     *arguments: object, url: str = "", data: bytes | None = None, timeout_s: float = 30
 ) -> tuple[int, str, str]:
     """Run the command; return exit code, standard output, standard error."""
-    process = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "dynafs", *map(str, arguments), env={**os.environ, "DYNAFS_URL": url, "COLUMNS": "200"},
-        stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.PIPE,
-    )  # fmt: skip
+    variables = {"DYNAFS_URL": url, "COLUMNS": "200"}
+    process = await start_command(*arguments, stdin=PIPE, stdout=PIPE, stderr=PIPE, variables=variables)
     try:
         out, err = await asyncio.wait_for(process.communicate(data), timeout_s)
     except TimeoutError:

@@ -11,7 +11,8 @@ import boto3
 from aiohttp import ClientSession
 
 from tests.cli.in_process import dynafs
-from tests.support.managed_node import ROOT, port_variables, serving
+from tests.support.commands import ROOT
+from tests.support.managed_node import port_variables, serving
 from tests.support.stored_files import command
 
 

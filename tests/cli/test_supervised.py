@@ -42,6 +42,7 @@ async def hang_up_repeatedly(process) -> None:
 
 async def test_node_reports_start_restart_and_stop_and_survives_sighup(supervised, session) -> None:
     cluster, until = supervised
+    cluster.is_forked = False
     await cluster.launch()
     async with asyncio.TaskGroup() as tasks:
         hangups = tasks.create_task(hang_up_repeatedly(cluster.processes["n1"]))

@@ -1,14 +1,11 @@
 """A process of `dynafs serve --data`, on ports that are reserved for it."""
 
 import asyncio
-import os
-import sys
 from contextlib import asynccontextmanager
 from pathlib import Path
 
+from tests.support.commands import start_command
 from tests.support.ports import free_port
-
-ROOT = Path(__file__).parents[2]
 
 
 def port_variables():
@@ -24,10 +21,7 @@ def port_variables():
 async def serving(log: Path, *arguments, event="node.login", **variables):
     """Run the command until the block ends; enter the block when the node has logged an event."""
     with log.open("w") as file:
-        process = await asyncio.create_subprocess_exec(
-            sys.executable, "-m", "dynafs", *map(str, arguments), stdout=file, stderr=file,
-            env={**os.environ, "PYTHONPATH": str(ROOT), **variables},
-        )  # fmt: skip
+        process = await start_command(*arguments, stdout=file, stderr=file, variables=variables)
     try:
         while event not in log.read_text():
             assert process.returncode is None, log.read_text()

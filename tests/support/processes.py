@@ -3,21 +3,18 @@ one, and each can run the code of another checkout."""
 
 import asyncio
 import contextlib
-import os
 import re
 import shutil
 import signal
-import sys
 import threading
 from pathlib import Path
 
 import aiohttp
 
 from dynafs.cli.nodes.dev_settings import PEER_PORT_OFFSET, S3_PORT_OFFSET, prepare, s3_port
+from tests.support.commands import ROOT, ForkedProcess, start_command
 from tests.support.ports import free_port
 
-#: The checkout that these tests belong to.
-ROOT = Path(__file__).parents[2]
 START_S_MAX = 60
 STOP_S_MAX = 20
 #: Settings of `[healing]` with short intervals, so that copies converge within a test.
@@ -47,7 +44,9 @@ class ProcessCluster:
         self._sections = sections
         for config in self.configs.values():
             self.add_sections(config)
-        self.processes: dict[str, asyncio.subprocess.Process] = {}
+        self.processes: dict[str, asyncio.subprocess.Process | ForkedProcess] = {}
+        #: False in tests of how a node's process starts
+        self.is_forked = True
         #: {node: additional environment variables}, read when it is started
         self.environment: dict[str, dict[str, str]] = {}
 
@@ -83,13 +82,12 @@ class ProcessCluster:
     async def launch(self, *names: str, source: Path = ROOT) -> None:
         """Start processes without waiting for them. source: the checkout whose code they run."""
         _end_like_ctrl_c()
-        command = [sys.executable, "-P", "-m", "dynafs", "serve", "--config"]
         for name in names or self.names:
-            environment = {**os.environ, "PYTHONPATH": str(source), **self.environment.get(name, {})}
             with self.log(name).open("ab") as log:
-                self.processes[name] = await asyncio.create_subprocess_exec(
-                    *command, str(self.configs[name]), stdout=log, stderr=log, env=environment
-                )
+                self.processes[name] = await start_command(
+                    "serve", "--config", self.configs[name], stdout=log, stderr=log,
+                    variables=self.environment.get(name, {}), source=source, is_forked=self.is_forked,
+                )  # fmt: skip
 
     async def wait_ready(self, *names: str) -> None:
         """Wait until nodes serve a quorum. Raises NodeEnded, TimeoutError."""
@@ -139,7 +137,7 @@ def _end_like_ctrl_c() -> None:
         signal.signal(signal.SIGTERM, signal.default_int_handler)
 
 
-async def _exit_code(process: asyncio.subprocess.Process) -> int:
+async def _exit_code(process: asyncio.subprocess.Process | ForkedProcess) -> int:
     try:
         return await asyncio.wait_for(process.wait(), STOP_S_MAX)
     except TimeoutError:

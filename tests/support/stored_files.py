@@ -1,13 +1,12 @@
 """Real node processes with files in the bucket `demo`, for tests that damage or fill their disks."""
 
 import asyncio
-import os
-import sys
 from contextlib import asynccontextmanager
 
 from dynafs.client import DynafsClient
 from tests.cli.in_process import dynafs
-from tests.support.processes import ROOT, ProcessCluster
+from tests.support.commands import PIPE, STDOUT, start_command
+from tests.support.processes import ProcessCluster
 
 WAIT_S_MAX = 60
 
@@ -45,10 +44,7 @@ async def ring_check(cluster, code, text=""):
 
 async def command(*arguments, answer=""):
     """Run `dynafs` in a process of its own; return its exit code and all its output."""
-    process = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "dynafs", *map(str, arguments), env={**os.environ, "PYTHONPATH": str(ROOT)},
-        stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT,
-    )  # fmt: skip
+    process = await start_command(*arguments, stdin=PIPE, stdout=PIPE, stderr=STDOUT)
     output, _ = await process.communicate(answer.encode())
     return process.returncode, output.decode()
 

@@ -1,0 +1,142 @@
+"""The `dynafs` command as a real process, for nodes and client commands alike.
+
+Most of a start goes into imports, so tests fork it from a process that has done them (`fork_server.py`). Tests of the
+start itself, of terminals and of process limits run the interpreter instead.
+"""
+
+import asyncio
+import json
+import os
+import signal
+import socket
+import subprocess
+import sys
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+
+#: The checkout that these tests belong to.
+ROOT = Path(__file__).parents[2]
+PIPE, STDOUT = subprocess.PIPE, subprocess.STDOUT
+#: Variables that take effect before Python runs any code.
+_READ_AT_START = ("LD_", "PYTHON", "LC_", "LANG", "TZ", "MALLOC_")
+
+
+class ForkServer:
+    """Forks commands while it is enabled. Benchmarks leave it off, since forked nodes share memory."""
+
+    def __init__(self):
+        self._stack = self._requests = None
+        self._at_start = {}
+
+    @contextmanager
+    def enabled(self):
+        with ExitStack() as stack:
+            self._stack, self._at_start = stack, _read_at_start(_environment(ROOT))
+            try:
+                yield
+            finally:
+                self._stack = self._requests = None
+
+    def can_fork(self, environment):
+        return self._stack is not None and _read_at_start(environment) == self._at_start
+
+    def fork(self, arguments, environment, descriptors):
+        if self._requests is None:
+            ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
+            command = [sys.executable, "-P", str(Path(__file__).with_name("fork_server.py"))]
+            with theirs:
+                server = subprocess.Popen(command, stdin=theirs, stdout=subprocess.DEVNULL, env=self._at_start, cwd="/")
+            self._stack.enter_context(server)
+            self._requests = self._stack.enter_context(ours)
+        socket.send_fds(self._requests, [json.dumps([arguments, environment, os.getcwd()]).encode()], descriptors)
+
+
+FORK_SERVER = ForkServer()
+
+
+class ForkedProcess:
+    """What tests use of `asyncio.subprocess.Process`, for a child of the fork server."""
+
+    def __init__(self, pid, reports, pipes):
+        self.pid, self.returncode = pid, None
+        self._pipes = pipes
+        self._ended = asyncio.create_task(self._watch(reports))
+
+    async def _watch(self, reports):
+        self.returncode = int(await reports.readline())
+        await reports.read()
+
+    async def wait(self):
+        await asyncio.shield(self._ended)
+        return self.returncode
+
+    def send_signal(self, number):
+        if self.returncode is not None:
+            raise ProcessLookupError
+        with suppress(ProcessLookupError):  # its exit code is on the way
+            os.kill(self.pid, number)
+
+    def terminate(self):
+        self.send_signal(signal.SIGTERM)
+
+    def kill(self):
+        self.send_signal(signal.SIGKILL)
+
+    async def communicate(self, data=None):
+        stdin, *outputs = self._pipes
+        found = await asyncio.gather(_write_all(stdin, data), *map(_read_all, outputs))
+        await self.wait()
+        return found[1], found[2]
+
+
+async def start_command(*arguments, stdin=None, stdout, stderr, variables=(), source=ROOT, is_forked=True):
+    """Start `dynafs`. Streams: a file, PIPE (see `communicate`) or STDOUT. source: the checkout whose code runs."""
+    arguments, environment = [*map(str, arguments)], _environment(source) | dict(variables)
+    if not (is_forked and FORK_SERVER.can_fork(environment)):
+        return await asyncio.create_subprocess_exec(
+            sys.executable, "-P", "-m", "dynafs", *arguments, stdin=stdin, stdout=stdout, stderr=stderr, env=environment
+        )
+    with ExitStack() as stack:
+        ours, theirs = [], []
+        for number, stream in enumerate((stdin, stdout, stderr, PIPE)):
+            own = None
+            if stream == PIPE:
+                reading, writing = os.pipe()
+                own, other = (reading, writing) if number else (writing, reading)
+                stack.callback(os.close, other)
+            elif stream == STDOUT:
+                other = theirs[1]
+            else:
+                other = (stream or stack.enter_context(open(os.devnull, "r+b"))).fileno()
+            ours.append(own)
+            theirs.append(other)
+        FORK_SERVER.fork(arguments, environment, theirs)
+    reports = await _reader(ours.pop())
+    return ForkedProcess(int(await reports.readline()), reports, ours)
+
+
+def _environment(source):
+    return {**os.environ, "PYTHONPATH": str(source)}
+
+
+def _read_at_start(environment):
+    return {name: value for name, value in environment.items() if name.startswith(_READ_AT_START)}
+
+
+async def _reader(descriptor):
+    reader, pipe = asyncio.StreamReader(), open(descriptor, "rb", 0)  # noqa: SIM115  closed at its end
+    await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), pipe)
+    return reader
+
+
+async def _read_all(descriptor):
+    return None if descriptor is None else await (await _reader(descriptor)).read()
+
+
+async def _write_all(descriptor, data):
+    def write():
+        with suppress(BrokenPipeError), open(descriptor, "wb") as pipe:
+            pipe.write(data or b"")
+
+    if descriptor is not None:
+        await asyncio.to_thread(write)

@@ -1,0 +1,82 @@
+"""A process that has imported dynafs, and forks the `dynafs` command on request. `commands.py` is its client.
+
+A request is one packet on standard input: arguments, environment and working directory as JSON, with four descriptors:
+the command's standard streams, and a pipe that gets its process id and later its exit code, a line each.
+"""
+
+import gc
+import importlib
+import json
+import os
+import signal
+import socket
+import sys
+from contextlib import suppress
+
+REQUEST_BYTES_MAX = 1 << 20
+
+
+def preload():
+    importlib.import_module("dynafs.cli.main")
+    importlib.import_module("dynafs.cli.nodes.serving")
+    # The command looks at its terminal and environment as it is imported, so each process imports that part itself.
+    for name in [name for name in sys.modules if name.startswith("dynafs.cli")]:
+        del sys.modules[name]
+    gc.freeze()
+
+
+def serve():
+    """Fork for each request. Return the request in the new process; exit when the client has gone."""
+    requests = socket.socket(fileno=os.dup(0))
+    signal.signal(signal.SIGCHLD, signal.SIG_IGN)
+    while True:
+        request, descriptors, _, _ = socket.recv_fds(requests, REQUEST_BYTES_MAX, 4)
+        if not request:
+            sys.exit()
+        if not os.fork():
+            requests.close()
+            fork_and_watch(*descriptors)
+            return json.loads(request)
+        for one in descriptors:
+            os.close(one)
+
+
+def fork_and_watch(*descriptors):
+    """Return in a new process that has the streams. This one waits for it, since only a parent learns an exit code."""
+    *streams, pipe = descriptors
+    signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+    pid = os.fork()
+    for number, stream in enumerate(streams):
+        if not pid:
+            os.dup2(stream, number)
+        os.close(stream)
+    if pid:
+        report(pipe, pid)
+        report(pipe, os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
+        os._exit(0)
+    os.close(pipe)
+
+
+def report(pipe, number):
+    with suppress(BrokenPipeError):  # the test has ended
+        os.write(pipe, b"%d\n" % number)
+
+
+def main():
+    # Ctrl-C is for the tests, which still need the exit codes of the nodes that they stop.
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    preload()
+    arguments, environment, directory = serve()
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    os.chdir(directory)
+    os.environ.clear()
+    os.environ.update(environment)
+    sys.argv[:] = ["dynafs", *arguments]
+    # The old objects remember what kind of file they were opened on.
+    for number, name in enumerate(("stdin", "stdout", "stderr")):
+        setattr(sys, name, open(number, "w" if number else "r", buffering=1, closefd=False))  # noqa: SIM115
+    importlib.import_module("dynafs.__main__").run()
+
+
+if __name__ == "__main__":
+    main()
