@@ -90,7 +90,7 @@ class Ballast:
     def lent_if_needed(self, *, was_refused: bool = False) -> AbstractContextManager[None]:
         """Like `lent`, unless the disk has more free space than the file could add: a loan stops uploads.
 
-        was_refused: a write of the index has failed for lack of space. Until then, room for moving a chunk is kept.
+        was_refused: the same operation has failed for lack of space. Until then, room for moving a chunk is kept.
         """
         with self._lock:
             is_needed = self.is_short or self._free_bytes() < self._size_bytes()

@@ -64,8 +64,10 @@ class RocksIndex(Index):
         self._gate = threading.Condition()
         self._writers = 0
         self._is_broken, self._is_closed, self._retry_at_s = False, False, 0.0
-        #: whether the last failure to write or reopen was for lack of space
+        #: whether the index is broken for lack of space
         self._was_full = False
+        #: whether a compaction has run out of space, and none has reached its end since
+        self._was_compaction_refused = False
         #: {family: rows removed since its last flush}
         self._removals = dict.fromkeys(FAMILIES, 0)
         self._reopener: threading.Thread | None = None
@@ -232,19 +234,34 @@ class RocksIndex(Index):
     def compact(self, family: str, start: bytes) -> bytes | None:
         """See `Index.compact`. One table at a time, which limits the space that it takes."""
         self._reopen_if_broken()
-        with self._writing("compact the index"), self.ballast.lent_if_needed(was_refused=self._was_full):
-            if not start:
-                # The log contains the old rows too, and is only removed when all families are flushed.
-                with self.ballast.flushing():
-                    for table in self._tables.values():
-                        table.flush()
-            end = min((one["end_key"] for one in self._db.live_files() if one["end_key"] > start), default=None)
-            self._tables[family].compact_range(start, end)
+        was_refused = self._was_compaction_refused
+        try:
+            with self._writing("compact the index"), self.ballast.lent_if_needed(was_refused=was_refused):
+                if not start:
+                    # The log contains the old rows too, and is only removed when all families are flushed.
+                    self._flush()
+                end = min((one["end_key"] for one in self._db.live_files() if one["end_key"] > start), default=None)
+                self._tables[family].compact_range(start, end)
+        except StoreFull:
+            self._was_compaction_refused = True
+            raise
+        self._was_compaction_refused = was_refused and end is not None
         return end
+
+    def _flush(self) -> None:
+        """Write the memtables of all families to tables. Other threads run in the meantime."""
+        with self.ballast.flushing():
+            # By name: a handle that stays in the traceback of a failure would keep the database from reopening.
+            for family in FAMILIES:
+                self._tables[family].flush()
 
     def checkpoint(self, path: Path) -> None:
         """Write a consistent copy to a new directory; tables are hard links. Raises StoreError."""
         with self._writing("copy the index"):
+            # RocksDB's checkpoint flushes too, but holding the interpreter lock. The second flush takes what was
+            # written during the first.
+            self._flush()
+            self._flush()
             Checkpoint(self._db).create_checkpoint(str(path))
 
     @contextmanager
@@ -313,6 +330,7 @@ class RocksIndex(Index):
             if not isinstance(error, StoreError | OSError):
                 report_failure("recovery of the index", error)
             raise translate(error, "reopen the index") from error
+        self._was_full = False
         # Invalidates batches that others have started in the meantime.
         self.opening += 1
 

@@ -1,0 +1,96 @@
+"""Checkpoints and compactions of the real index."""
+
+import errno
+import os
+from contextlib import closing
+
+import pytest
+from rocksdict import Rdict
+
+from dynafs.errors import StoreFull
+from dynafs.storage.disk import FAMILIES
+from dynafs.storage.index import rocks_index
+from dynafs.storage.index.read_only_index import ReadOnlyIndex
+from dynafs.storage.index.rocks_index import RocksIndex
+from tests.support.store_rows import rocks_family
+
+
+@pytest.fixture
+def index(tmp_path):
+    with closing(RocksIndex(tmp_path / "index", 8 << 20, 8 << 20)) as opened:
+        yield opened
+
+
+def write(index, key=b"key") -> None:
+    batch = index.batch()
+    for family in FAMILIES:
+        batch.put(family, key, b"value")
+    index.apply(batch)
+
+
+def test_checkpoint_flushes_nothing_while_it_holds_the_interpreter_lock(index, tmp_path, monkeypatch) -> None:
+    """RocksDB's checkpoint flushes what it finds in memory, and no thread of the node runs in the meantime."""
+    write(index)
+    checkpoint, in_memory = rocks_index.Checkpoint, []
+
+    def observed(database):
+        for name in ("rocksdb.num-entries-active-mem-table", "rocksdb.num-entries-imm-mem-tables"):
+            in_memory.extend(rocks_family(index, family).property_int_value(name) for family in FAMILIES)
+        return checkpoint(database)
+
+    monkeypatch.setattr(rocks_index, "Checkpoint", observed)
+    index.checkpoint(tmp_path / "copy")
+    assert set(in_memory) == {0}
+    with closing(ReadOnlyIndex(tmp_path / "copy")) as copy:
+        assert {copy.get(family, b"key") for family in FAMILIES} == {b"value"}
+
+
+def run_out_of_space(*_):
+    raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+
+@pytest.fixture
+def compact(index, tmp_path, monkeypatch):
+    """Return a function that compacts all records on a disk without free space, and returns the largest size that the
+    ballast kept meanwhile."""
+    monkeypatch.setattr(rocks_index, "REOPEN_EVERY_S", 0.0)
+    monkeypatch.setattr("dynafs.storage.ballast.HOLD_S", 0.0)
+    write(index)
+
+    def run(step=lambda: None) -> int:
+        kept = []
+
+        def observed(*_):
+            kept.append((tmp_path / "ballast").stat().st_size)
+            step()
+
+        index.ballast.make_room()
+        with monkeypatch.context() as patch:
+            patch.setattr(index.ballast, "_free_bytes", lambda: 0)
+            patch.setattr(Rdict, "compact_range", staticmethod(observed))
+            start = b""
+            while start is not None:
+                start = index.compact("records", start)
+        return max(kept)
+
+    return run
+
+
+def test_earlier_lack_of_space_does_not_enlarge_the_loan_to_a_compaction(index, compact, monkeypatch) -> None:
+    """Another program could take that loan, and with it the room to move a chunk."""
+    kept_bytes = compact()
+    with monkeypatch.context() as patch:
+        patch.setattr(index, "_write_at_once", run_out_of_space)
+        with pytest.raises(StoreFull):
+            write(index)
+    write(index)
+    assert compact() == kept_bytes
+
+
+def test_compaction_that_ran_out_of_space_gets_more_until_it_succeeds(index, compact) -> None:
+    kept_bytes = compact()
+    with pytest.raises(StoreFull):
+        compact(run_out_of_space)
+    write(index)
+    assert compact() < kept_bytes
+    assert compact() == kept_bytes
