@@ -23,7 +23,7 @@ from itertools import product
 from typing import TypeVar
 
 from dynafs.coordinator.chunks import HedgedChunkRead, ReplicatedChunks
-from dynafs.errors import ChunkUnavailable, DynafsError, PeerError
+from dynafs.errors import ChunkCorrupt, ChunkUnavailable, DynafsError, PeerError
 from dynafs.files.manifest import split_ids
 from dynafs.files.name import ROWS_PREFIX
 from dynafs.healing.candidates import Candidates
@@ -31,6 +31,7 @@ from dynafs.healing.transfer import add_references
 from dynafs.jobs.job import Job
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Answer, Reference, Store
+from dynafs.wire.messages import StatChunks
 from dynafs.wire.messages.references import ManifestRow, ScanManifests, ScannedManifests, manifest_rows
 
 T = TypeVar("T")
@@ -111,19 +112,30 @@ class ManifestScan:
             for row in rows:
                 yield row, row.manifest.ids
                 for page_id in row.manifest.listed() if row.manifest.paged else ():
-                    yield row, await self._read_page(page_id)
+                    yield row, await self._read_page(row.key, page_id)
 
-    async def _read_page(self, page_id: bytes) -> bytes:
-        """Return the ids in a manifest page. A page of which no copy is left has none: one lost file must not stop
-        collection for ever. Raises ChunkUnavailable if a node that may have it does not answer."""
+    async def _read_page(self, key: bytes, page_id: bytes) -> bytes:
+        """Return the ids in a manifest page of a file. A page of which no copy is left has none: one lost file must not
+        stop collection for ever. Raises DynafsError if a node that may have it does not answer, and ChunkCorrupt if one
+        has it in quarantine: the read error may pass."""
         await self._job.step()
         try:
             return bytes(await _retried(partial(self._chunks.read_without_repair, page_id)))
         except ChunkUnavailable as error:
             holders = self._cluster.possible_holders(page_id)
-            if all(error.failures.get(node) in HedgedChunkRead.LACKING for node in holders):
-                return b""
-            raise
+            if not all(error.failures.get(node) in HedgedChunkRead.LACKING for node in holders):
+                raise
+        for node in holders:
+            # To a read, a quarantined copy is missing too.
+            answer = await _retried(partial(self._cluster.call, node, StatChunks(page_id)))
+            if answer.message.states != ["missing"]:
+                name = key.replace(b"\0", b"/").decode(errors="replace")
+                raise ChunkCorrupt(
+                    f"collection waits until {node} can read the list of chunks of {name!r}; if the damage lasts, "
+                    "upload the same contents again, or delete the version that `dynafs census` lists",
+                    chunk=page_id.hex(),
+                )
+        return b""
 
 
 async def _retried(read: Callable[[], Awaitable[T]]) -> T:
