@@ -3,6 +3,8 @@
 import asyncio
 from typing import Any
 
+from msgspec.structs import replace
+
 from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
@@ -24,7 +26,8 @@ def send_copy(cluster: Cluster, node: str, request: StoreRequest, body: Body) ->
 
 
 async def repair_chunk(cluster: Cluster, node: str, request: StoreChunk, body: Body) -> None:
-    """Send a chunk to a node without a good copy. Raises DynafsError."""
-    await send_copy(cluster, node, request, body)
+    """Send a chunk to a node without a good copy. A reference that is released there stays so. Raises
+    DynafsError."""
+    await send_copy(cluster, node, replace(request, keeps_release=True), body)
     metrics.chunks_repaired.inc()
     log.info("chunk.repaired", chunk=request.chunk_id.hex(), node=node)

@@ -30,7 +30,7 @@ from dynafs.observe.events import get_logger
 from dynafs.ports import Clock, Hint, Reference, Store
 from dynafs.replica.hints import HintBook
 from dynafs.ring import file_hash
-from dynafs.wire.messages import ConfirmReferences, StoreChunk, StoreRecord
+from dynafs.wire.messages import ConfirmReferences, StatChunks, StoreChunk, StoreRecord
 
 log = get_logger()
 
@@ -141,7 +141,11 @@ class Handoff:
             return True
 
     async def _has_chunk(self, hint: Hint) -> bool:
-        """Return whether the target already has the chunk; it then also has the reference of this upload."""
+        """Return whether the target already has an intact copy; it then also has the reference of this upload."""
+        # The local copy is dropped next, and may be the last good one.
+        checked = await self._cluster.call(hint.target, StatChunks(hint.chunk_id, verify=True))
+        if checked.message.states != ["present"]:
+            return False
         request = ConfirmReferences(hint.chunk_id, hint.upload_id, hint.key)
         answer = await self._cluster.call(hint.target, request)
         return answer.message.states == ["present"]

@@ -13,7 +13,6 @@ Tested in the simulator: bits flip at random, and all copies must be good again 
 from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.errors import ChunkCorrupt, ChunkMissing, DynafsError
 from dynafs.healing.segment_usage import segment_usage
-from dynafs.healing.transfer import add_references
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
@@ -89,10 +88,9 @@ class Scrubber:
             return
         try:
             body = await self._chunks.read_without_repair(chunk_id)
-            reference = self._store.reference_of(chunk_id) or reference
-            await self._store.put_chunk(chunk_id, reference.upload_id, reference.key, body, is_verified=True)
-            # Storing has renewed the reference; a released one must stay due.
-            await add_references(self._store, [reference])
+            await self._store.put_chunk(
+                chunk_id, reference.upload_id, reference.key, body, is_verified=True, keeps_release=True
+            )
         except DynafsError as error:
             job.note(error)
             return

@@ -137,10 +137,10 @@ class Chunks(Protocol):
 
     def put_chunk(
         self, chunk_id: bytes, upload_id: bytes, key: bytes, body: Body, *,
-        is_verified: bool = False, hint: Hint | None = None,
+        is_verified: bool = False, hint: Hint | None = None, keeps_release: bool = False,
     ) -> Future[None]:  # fmt: skip
-        """Store a chunk, a reference to it and an optional hint. Fails with ChunkMismatch if the body does not match
-        the id."""
+        """Store a chunk unless an intact copy is here, a reference as `confirm_reference` does, and an optional hint.
+        Fails with ChunkMismatch if the body does not match the id."""
         ...
 
     def load_chunks(self, chunk_ids: Sequence[bytes], upload_id: bytes = b"") -> Future[None] | None:

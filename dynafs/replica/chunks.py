@@ -57,7 +57,9 @@ class ChunkService:
         chunk_id, upload_id, key = request.chunk_id, request.upload_id, request.key
         check_key(key)
         if not request.hint_for:
-            return self._store.put_chunk(chunk_id, upload_id, key, body, is_verified=is_verified)
+            return self._store.put_chunk(
+                chunk_id, upload_id, key, body, is_verified=is_verified, keeps_release=request.keeps_release
+            )
         requested = Hint(
             request.hint_for, key, chunk_id, upload_id, size_bytes=len(body), is_counted=request.is_counted
         )

@@ -14,7 +14,7 @@ from dynafs.storage.disk import ChunkPlace, Index
 from dynafs.storage.index.cached_rows import CachedRows
 from dynafs.storage.index.merkle import CHUNKS, TreeWrites
 from dynafs.storage.index.reference_queue import dequeue, enqueue, enqueue_missing, update_entries
-from dynafs.storage.index.row_codecs import decode_reference, encode_hint, encode_reference, hint_row
+from dynafs.storage.index.row_codecs import decode_reference, encode_hint, encode_reference, hint_row, reference_in
 from dynafs.storage.recovery import indexed_key
 from dynafs.storage.segment_ledger import PlaceChange
 from dynafs.storage.segment_samples import Sample, write_sample
@@ -37,13 +37,16 @@ class ChunkWrite:
 
 @dataclass(slots=True)
 class PutChunk(ChunkWrite):
-    """Store a chunk and a reference to it."""
+    """Store a chunk and a reference to it. keeps_release: as in Confirm. duplicate_of: set to the place of the copy
+    that was stored already, unverified; the body was not appended then."""
 
     upload_id: bytes
     key: bytes
     body: Body
     is_verified: bool
     hint: Hint | None = None
+    keeps_release: bool = False
+    duplicate_of: ChunkPlace | None = field(default=None, init=False)
 
     @property
     def size_bytes(self) -> int:
@@ -197,8 +200,12 @@ class ChunkBatch:
     def load(self, writes: Sequence[ChunkWrite]) -> None:
         """Read the rows that these writes need into the index's cache, all at once."""
         self._index.load("chunks", [one.chunk_id for one in writes if one.chunk_id])
-        ended = [one.chunk_id + one.upload_id for one in writes if isinstance(one, Release | DropReference)]
-        self._index.load("references", ended)
+        rows = [
+            one.chunk_id + one.upload_id
+            for one in writes
+            if isinstance(one, Release | DropReference) or (isinstance(one, PutChunk | Confirm) and one.keeps_release)
+        ]
+        self._index.load("references", rows)
 
     def fold(self, write: ChunkWrite) -> None:
         """Add one write to the batch."""
@@ -262,9 +269,11 @@ class ChunkBatch:
         if self._has(write.chunk_id):
             # The chunk is already stored; only the reference is new.
             self.must_sync = True
+            if write.chunk_id not in self.entries:
+                write.duplicate_of = self._index.chunk(write.chunk_id)
         else:
             self.entries[write.chunk_id] = Entry(write.upload_id, write.key, write.body)
-        self._refer(write.chunk_id, write.upload_id, write.key, self._wall_ms())
+        self._renew(write)
         if write.hint is not None:
             self.writes.put("hints", hint_row(write.hint), encode_hint(write.hint))
             self.must_sync = True
@@ -296,16 +305,19 @@ class ChunkBatch:
     def _reference(self, chunk_id: bytes, upload_id: bytes) -> Reference | None:
         row, changed = chunk_id + upload_id, self._references.get(chunk_id, {})
         value = changed[upload_id] if upload_id in changed else self._index.get("references", row)
-        return None if value is None else decode_reference(row, value)
+        return reference_in(row, value)
 
     def _confirm(self, write: Confirm) -> None:
         if not self._has(write.chunk_id):
             write.error = ChunkMissing(f"this node has no copy of chunk {write.chunk_id.hex()}")
             return
+        self._renew(write)
+        self.must_sync = True
+
+    def _renew(self, write: PutChunk | Confirm) -> None:
         held = self._reference(write.chunk_id, write.upload_id) if write.keeps_release else None
         if held is None or not held.is_released:
             self._refer(write.chunk_id, write.upload_id, write.key, self._wall_ms())
-        self.must_sync = True
 
     def _release(self, write: Release) -> None:
         held = self._reference(write.chunk_id, write.upload_id)

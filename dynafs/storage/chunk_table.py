@@ -29,10 +29,11 @@ from dynafs.storage.chunk_batch import (
 from dynafs.storage.chunk_checksums import ChunkChecksums
 from dynafs.storage.commit_lane import CommitLane
 from dynafs.storage.disk import ChunkPlace, Disk
+from dynafs.storage.duplicates import DuplicateChecks
 from dynafs.storage.index.cached_rows import CachedRows
 from dynafs.storage.index.merkle import SUMS_MAX
 from dynafs.storage.index.reference_queue import scan_queue
-from dynafs.storage.index.row_codecs import decode_reference, encode_reference
+from dynafs.storage.index.row_codecs import decode_reference, encode_reference, reference_in
 from dynafs.storage.index.scans import references_to, scan_chunks, scan_references
 from dynafs.storage.index.stored import decode_stored
 from dynafs.storage.progress import DiskProgress
@@ -80,7 +81,10 @@ class ChunkTable:
         self.segments = SegmentTable(
             disk, self._segments, progress, self._submit, self._quarantine, is_compressing=is_compressing
         )
-        self._chunks = CommitLane[ChunkWrite]("chunks", disk.worker("chunks"), self._commit)
+        self._duplicates = DuplicateChecks(disk, self._segments, self._submit, self._quarantine)
+        self._chunks = CommitLane[ChunkWrite](
+            "chunks", disk.worker("chunks"), self._commit, take_over=self._duplicates.take_over
+        )
 
     def _submit(self, write: ChunkWrite) -> asyncio.Future[None]:
         self._chunks.submit(write)
@@ -95,10 +99,11 @@ class ChunkTable:
         *,
         is_verified: bool = False,
         hint: Hint | None = None,
+        keeps_release: bool = False,
     ) -> asyncio.Future[None]:
-        """Store a chunk, a reference to it and an optional hint. Fails with ChunkMismatch if the body does not match
-        the id."""
-        write = PutChunk(chunk_id, self._loop.create_future(), upload_id, key, body, is_verified, hint)
+        """Store a chunk unless an intact copy is here, a reference as `confirm_reference` does, and an optional hint.
+        Fails with ChunkMismatch if the body does not match the id."""
+        write = PutChunk(chunk_id, self._loop.create_future(), upload_id, key, body, is_verified, hint, keeps_release)
         try:
             self._marks.check(is_for_others=hint is not None)
         except StoreFull as error:
@@ -339,8 +344,7 @@ class ChunkTable:
     def reference(self, chunk_id: bytes, upload_id: bytes) -> Reference | None:
         """Return the reference of one upload, None if there is none."""
         row = chunk_id + upload_id
-        value = self._index.get("references", row)
-        return None if value is None else decode_reference(row, value)
+        return reference_in(row, self._index.get("references", row))
 
     def scan_quarantine(self, after: bytes, limit: int) -> list[bytes]:
         """Return up to `limit` ids of quarantined chunks after an id."""
@@ -353,6 +357,7 @@ class ChunkTable:
     async def close(self) -> None:
         """Commit the queued writes and close the segments."""
         await self._chunks.close()
+        await self._duplicates.close()
         self.segments.close()
         self._segments.close()
 

@@ -50,14 +50,16 @@ class CommitLane(Generic[P]):
         commit: Callable[[Sequence[P]], None],
         interval_s: float = 0.0,
         on_settled: Callable[[P, DynafsError | None], None] | None = None,
+        take_over: Callable[[P], bool] | None = None,
     ) -> None:
         """interval_s: minimum time between two batches. If the lane has been idle, a write is committed immediately.
 
         on_settled: called in the event loop with the outcome of each write, before its waiter resumes. It is also
         called if the waiter was cancelled, which does not stop the write.
+        take_over: called in the event loop with each committed write. If it returns True, it resolves the future.
         """
         self._name, self._worker, self._commit, self._interval_s = name, worker, commit, interval_s
-        self._on_settled = on_settled
+        self._on_settled, self._take_over = on_settled, take_over
         self._ended_s = float("-inf")
         self._queue: deque[P] = deque()
         #: the error for further writes, once the lane is closed or has failed
@@ -140,9 +142,15 @@ class CommitLane(Generic[P]):
     def _settle(self, write: P, error: DynafsError | None) -> None:
         if self._on_settled is not None:
             self._on_settled(write, error)
-        if write.future.done():
-            return
-        if error is None:
-            write.future.set_result(None)
-        else:
-            write.future.set_exception(error)
+        if error is not None or self._take_over is None or not self._take_over(write):
+            resolve(write.future, error)
+
+
+def resolve(future: "asyncio.Future[None]", error: BaseException | None) -> None:
+    """Give the outcome of a write to its waiter, unless that was cancelled."""
+    if future.done():
+        return
+    if error is None:
+        future.set_result(None)
+    else:
+        future.set_exception(error)

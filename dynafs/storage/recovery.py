@@ -67,7 +67,7 @@ def recover(index: Index, segments: SegmentMedium) -> int:
 
 def drop_lost_entries(index: Index, segments: SegmentMedium) -> bool:
     """Remove chunks from the index whose segment is missing or too short, as after a restore of only one of the two.
-    The next upload of such a chunk would be confirmed as a duplicate. If a segment returns, `recover` indexes it.
+    Repair would take them for present. If a segment returns, `recover` indexes it.
     Return whether any chunk was removed."""
     sizes = {number: segments.size_bytes(number) for number in segments.numbers()}
     rows = takewhile(lambda row: row[0].startswith(_INDEXED), index.scan("node", _INDEXED))

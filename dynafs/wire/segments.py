@@ -8,7 +8,9 @@ bytes and the key. The chunk id is the BLAKE3 hash of the plain chunk. Key and u
 reference to the chunk.
 """
 
+import re
 import struct
+from contextlib import suppress
 from typing import NamedTuple
 
 from blake3 import blake3
@@ -73,6 +75,17 @@ def decode_entry_header(data: bytes) -> EntryHeader:
 def is_intact(header: EntryHeader, key: bytes) -> bool:
     """Return whether the checksum matches the header and the key."""
     return len(key) == header.key_size_bytes and crc32c(key, crc32c(header.fixed)) == header.crc
+
+
+def ends_with_header(data: bytes, chunk_id: bytes) -> bool:
+    """Return whether these bytes end with an intact header and key of a chunk."""
+    for found in re.finditer(MAGIC, data):
+        entry = data[found.start() :]
+        with suppress(RemoteProtocolError):
+            header = decode_entry_header(entry)
+            if header.chunk_id == chunk_id and is_intact(header, entry[ENTRY_HEADER_SIZE_BYTES:]):
+                return True
+    return False
 
 
 def chunk_id_of(body: bytes | bytearray | memoryview) -> bytes:

@@ -14,7 +14,7 @@ from itertools import islice, takewhile
 
 from dynafs.ports import QueueEntry, Reference
 from dynafs.storage.disk import Batch, Index
-from dynafs.storage.index.row_codecs import CHUNK_ID_SIZE_BYTES, decode_reference
+from dynafs.storage.index.row_codecs import CHUNK_ID_SIZE_BYTES, reference_in
 
 _PREFIX = b"suspect:"
 
@@ -54,8 +54,4 @@ def scan_queue(index: Index, after: bytes, limit: int) -> list[QueueEntry]:
     """Return up to `limit` entries after a pair of chunk and upload id, in this order."""
     rows = takewhile(lambda row: row[0].startswith(_PREFIX), index.scan("node", _PREFIX + after + b"\0"))
     notes = ((key.removeprefix(_PREFIX), note) for key, note in islice(rows, limit))
-    return [QueueEntry(row, _decoded(row, index.get("references", row)), note) for row, note in notes]
-
-
-def _decoded(row: bytes, value: bytes | None) -> Reference | None:
-    return None if value is None else decode_reference(row, value)
+    return [QueueEntry(row, reference_in(row, index.get("references", row)), note) for row, note in notes]

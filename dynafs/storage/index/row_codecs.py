@@ -31,6 +31,11 @@ def decode_reference(row: bytes, value: bytes) -> Reference:
     return Reference(row[:CHUNK_ID_SIZE_BYTES], row[CHUNK_ID_SIZE_BYTES:], value[_SINCE_SIZE_BYTES:], since_ms)
 
 
+def reference_in(row: bytes, value: bytes | None) -> Reference | None:
+    """Return the reference in a row that was looked up, None if it has no value."""
+    return None if value is None else decode_reference(row, value)
+
+
 def hint_row(hint: Hint) -> bytes:
     """Return the key of a hint's row."""
     item = b"c" + hint.chunk_id + hint.upload_id if hint.chunk_id else b"r" + hint.key

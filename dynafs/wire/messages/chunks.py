@@ -9,7 +9,8 @@ class StoreChunk(Question[Stored], frozen=True):
     """Store the body under this id, durably, with a reference from one upload of one file.
 
     hint_for: the owner that failed; keep the chunk until it is handed off. is_counted: the ack counts for the writer's
-    quorum, so there may be no other copy. ring_version: as in ReadRecord.
+    quorum, so there may be no other copy. ring_version: as in ReadRecord. keeps_release: this is a repair, so a
+    released reference stays released; nodes up to 0.2.0 ignore it.
     """
 
     chunk_id: ChunkId
@@ -18,6 +19,7 @@ class StoreChunk(Question[Stored], frozen=True):
     hint_for: str = ""
     is_counted: bool = False
     ring_version: int = 0
+    keeps_release: bool = False
 
 
 class ChunkReply(Message, frozen=True):

@@ -1,0 +1,83 @@
+"""Puts of chunks that are stored already.
+
+Problem: the stored copy may be damaged without anybody knowing. A put that relied on it would confirm a file that
+cannot be read, and throw away the bytes that could have repaired it.
+
+Rule: the lane commits the reference, which keeps the copy from being collected. The put then waits until a reader
+thread has compared the copy with the body. A copy that differs, cannot be read, or could not be found by a rebuild of
+the index is quarantined, and the body is put again.
+
+Alternatives: comparing in the lane would make all other writes wait for the read. Looking the chunk up before the lane
+would cost every new chunk a second look into the index.
+"""
+
+import asyncio
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+
+from dynafs.errors import ChunkCorrupt, StoreFailed
+from dynafs.storage.chunk_batch import ChunkWrite, PutChunk, SealSegment
+from dynafs.storage.commit_lane import resolve
+from dynafs.storage.disk import ChunkPlace, Disk
+from dynafs.storage.segments import SegmentFiles
+from dynafs.wire.segments import ENTRY_HEADER_SIZE_BYTES, KEY_SIZE_BYTES_MAX, ends_with_header
+
+
+class DuplicateChecks:
+    """Finishes the puts that have met a stored copy."""
+
+    def __init__(
+        self,
+        disk: Disk,
+        files: SegmentFiles,
+        submit: Callable[[ChunkWrite], asyncio.Future[None]],
+        quarantine: Callable[[bytes, ChunkPlace], ChunkCorrupt],
+    ) -> None:
+        """submit: queues a write in the lane. quarantine: reports a damaged copy."""
+        self._disk, self._files, self._submit, self._quarantine = disk, files, submit, quarantine
+        self._loop = asyncio.get_running_loop()
+        self._running: set[asyncio.Task[None]] = set()
+
+    def take_over(self, write: ChunkWrite) -> bool:
+        """Return whether a committed write is a put of a stored chunk. Its future then resolves after the check."""
+        if not isinstance(write, PutChunk) or write.duplicate_of is None:
+            return False
+        # The body of a cancelled put does not count against any budget.
+        if not write.future.cancelled():
+            task = self._loop.create_task(self._check(write, write.duplicate_of))
+            self._running.add(task)
+            task.add_done_callback(partial(self._on_checked, write))
+        return True
+
+    def _on_checked(self, write: PutChunk, task: "asyncio.Task[None]") -> None:
+        self._running.discard(task)
+        if task.cancelled():
+            write.future.cancel()
+        else:
+            resolve(write.future, task.exception())
+
+    async def _check(self, write: PutChunk, place: ChunkPlace) -> None:
+        if await self._disk.read(self._is_intact, write, place):
+            return
+        # Otherwise the copy was moved or replaced in the meantime.
+        if self._disk.index.chunk(write.chunk_id) == place:
+            self._quarantine(write.chunk_id, place)
+            # The file may be gone, and would take the good copy with it.
+            await self._submit(SealSegment(b"", self._loop.create_future(), place.segment))
+        again = replace(write, future=self._loop.create_future(), is_verified=True, hint=None, keeps_release=True)
+        await self._submit(again)
+
+    def _is_intact(self, write: PutChunk, place: ChunkPlace) -> bool:
+        start = max(place.offset - ENTRY_HEADER_SIZE_BYTES - KEY_SIZE_BYTES_MAX, 0)
+        try:
+            # By its name: a file that was removed can still be read through an open descriptor.
+            self._disk.segments.size_bytes(place.segment)
+            before = self._files.read_plain(ChunkPlace(place.segment, start, place.offset - start))
+            return ends_with_header(bytes(before), write.chunk_id) and self._files.read_plain(place) == write.body
+        except (OSError, StoreFailed):
+            return False
+
+    async def close(self) -> None:
+        """Wait for the running checks. Call it once the lane is closed."""
+        await asyncio.gather(*self._running, return_exceptions=True)
