@@ -9,12 +9,13 @@ from dynafs.mirror.pairing import Pairs, has_gaps, pair_up, without_idle_markers
 from dynafs.mirror.report import MirrorFailed
 from dynafs.mirror.s3.attributes import Attributes, read_attributes, read_tags
 from dynafs.mirror.s3.download import hash_contents
-from dynafs.mirror.s3.endpoint import RETRY_DELAYS_S, RequestFailed
+from dynafs.mirror.s3.endpoint import RETRY_DELAYS_S, RequestFailed, Response
 from dynafs.mirror.s3.folder import NULL_ID, Entry, digest_of
 from dynafs.mirror.settings import BucketSettings
 from dynafs.mirror.transfer import Transfer
 from dynafs.mirror.updates import updates
 
+_CONDITIONAL_DELETES = "conditional deletes"
 _IDLE_MARKERS = "not carried: delete markers that hide nothing, which the target does not store"
 
 
@@ -25,11 +26,11 @@ def mirror_file(
     if not context.target.prefix + key:
         context.note(key, "not carried: the marker of the folder that becomes the bucket")
         return
-    delays_s, may_delete = iter(RETRY_DELAYS_S), context.options.delete
+    delays_s, deletable = iter(RETRY_DELAYS_S), set(_identities(copies)) if context.options.delete else None
     expected = len(originals) + len(copies)
     while True:
         try:
-            _Attempt(context, settings, key, originals, copies, may_delete=may_delete).run()
+            _Attempt(context, settings, key, originals, copies, deletable).run()
         except RequestFailed as error:
             delay_s = next(delays_s, None)
             if delay_s is None or not (error.is_transient or error.is_stale):
@@ -38,7 +39,8 @@ def mirror_file(
         else:
             return
         listed, originals = originals, context.source.history(key)
-        may_delete &= _identities(listed) == _identities(originals)  # the bucket's guard saw only the first listing
+        if _identities(listed) != _identities(originals):
+            deletable = None  # the bucket's guard saw only the first listing
         before, copies = len(copies), context.target.history(key) if settings.has_target else []
         if before < len(copies) <= expected:  # a long history may meet many failures, as long as it advances
             delays_s = iter(RETRY_DELAYS_S)
@@ -58,12 +60,12 @@ class _Attempt:
         key: str,
         originals: list[Entry],
         copies: list[Entry],
-        *,
-        may_delete: bool,
+        deletable: set[str] | None,
     ) -> None:
+        """deletable: identities of the target's versions when the pass listed them; None if nothing may be deleted."""
         self._context, self._settings, self._key, self._listed = context, settings, key, originals
         self._source, self._target, self._options = context.source, context.target, context.options
-        self._name, self._may_delete = context.target.name(key), may_delete
+        self._name, self._deletable = context.target.name(key), deletable
         self._top = copies[-1] if copies else None
         if not context.has_history:
             originals, copies = ([one for one in side[-1:] if not one.is_marker] for side in (originals, copies))
@@ -101,7 +103,7 @@ class _Attempt:
             if (len(others), has_gaps(pairs)) > (len(pairs), has_gaps(others)):
                 self._context.note(self._key, _IDLE_MARKERS)
                 self._originals, pairs = fewer, others
-        if self._may_delete and has_gaps(pairs) and not self._settings.expires_versions(self._key):
+        if self._deletable is not None and has_gaps(pairs) and not self._settings.expires_versions(self._key):
             return pair_up(self._originals, self._copies, {}, fingerprint, allows_gaps=False)
         return pairs
 
@@ -119,7 +121,7 @@ class _Attempt:
         else:
             self._settings.before_write()
             if original.is_marker:
-                marker = self._delete_current()
+                marker = self._add_marker()
                 if marker.version_id == (self._top.version_id if self._top else NULL_ID):
                     self._context.note(self._key, _IDLE_MARKERS)
                     return
@@ -193,7 +195,7 @@ class _Attempt:
         """Return those of the target's extra versions that are to be deleted."""
         if not extras:
             return []
-        if not self._may_delete or not self._is_source_confirmed():
+        if not (self._deletable or set()).issuperset(_identities(extras)) or not self._is_source_confirmed():
             self._context.note(self._key, "kept: files or versions that only the target has")
             self._settings.has_surplus = True
             return []
@@ -228,13 +230,37 @@ class _Attempt:
         for copy in doomed:
             if self._options.dry_run:
                 self._differs("only the target has this file or version")
-            elif self._context.has_history:
+            elif self._context.has_history and copy.version_id != NULL_ID:
                 self._target.call("delete_object", copy)
             else:
-                self._delete_current()
+                self._delete_replaceable(copy)
             action = f"delete version {copy.version_id}" if self._context.has_history else "delete"
             self._context.report.change("deleted", self._name, action)
 
-    def _delete_current(self) -> Entry:
-        response = self._target.endpoint.call_once("delete_object", **self._target.at(self._key))
+    def _delete_replaceable(self, copy: Entry) -> None:
+        """Delete the current file or the null version, either of which may be another one by now. The target is asked
+        again first, since some stores ignore the condition of a delete."""
+        has_history, found = self._context.has_history, _identities(self._target.history(self._key))
+        if identity_of(copy) not in (found if has_history else found[-1:]):
+            raise RequestFailed("target: the file was written or deleted meanwhile", 412)
+        # Stores differ in whether a condition is about the named version or the current one.
+        current = copy if found[-1] == identity_of(copy) else None
+        self._delete_if(current, self._target.selecting(copy) if has_history else self._target.at(self._key))
+
+    def _add_marker(self) -> Entry:
+        response = self._delete_if(self._top, self._target.at(self._key))
         return Entry(self._key, response.get("VersionId") or NULL_ID, is_marker=True)
+
+    def _delete_if(self, current: Entry | None, selection: dict[str, str]) -> Response:
+        """Send a delete, on the condition that this is still the current file if the target supports that."""
+        send = partial(self._target.endpoint.call_once, "delete_object", **selection)
+        if current is None or current.is_marker or _CONDITIONAL_DELETES in self._target.unsupported:
+            return send()
+        try:
+            return send(Headers={"If-Match": f'"{current.etag}"'})
+        except RequestFailed as error:
+            if not error.may_lack_feature:
+                raise
+        response = send()
+        self._target.unsupported.add(_CONDITIONAL_DELETES)
+        return response
