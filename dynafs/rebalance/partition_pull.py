@@ -14,6 +14,7 @@ from dynafs.healing.tree_pull import TreePull
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Store
+from dynafs.rebalance.leftovers import verify_leftovers
 from dynafs.ring.transition import RingState
 from dynafs.ring.view import RingView
 from dynafs.wire.messages import TREE_KINDS, LearnRing
@@ -47,6 +48,8 @@ class PartitionPull:
         state, me = view.state, self._cluster.me
         if view.ring.epoch != self._epoch:
             self._epoch, self._sources = view.ring.epoch, {}
+        if not await verify_leftovers(self._job, self._store, view, me):
+            return
         partitions = state.pulls(me)
         for partition in partitions:
             mine = self._sources.setdefault(partition, set())

@@ -1,0 +1,54 @@
+"""Leftovers: chunks that a new owner has from before, as strays or from an earlier ring.
+
+A pull skips every chunk that is here, and the former owner may be switched off afterwards. So these are read first; the
+store quarantines a damaged one, which is then pulled like a missing one.
+"""
+
+from collections.abc import AsyncIterator, Sequence
+
+from dynafs.errors import ChunkCorrupt, ChunkMissing
+from dynafs.jobs.job import Job
+from dynafs.ports import Store
+from dynafs.ring import leaves_per_partition
+from dynafs.ring.view import RingView
+
+#: The version of the ring for which the leftovers were found intact. Durable, because after a restart all that was
+#: pulled so far would look like leftovers.
+VERIFIED_FACT = "leftovers_verified"
+#: Chunks per page of the index.
+PAGE_CHUNKS = 64
+
+
+async def verify_leftovers(job: Job, store: Store, view: RingView, node: str) -> bool:
+    """Read this node's chunks in the partitions that it gains. Return False if one was damaged: call it again, since
+    the trees show a quarantine only once it is committed. Raises StoreError."""
+    gained, version, is_intact = view.state.gains(node), b"%d" % view.version, True
+    if not gained or store.fact(VERIFIED_FACT) == version:
+        return True
+    async for chunk_id in _chunks_in(store, view, gained):
+        await job.step()
+        try:
+            await store.read_chunk(chunk_id)
+        except ChunkCorrupt:
+            is_intact = False
+        except ChunkMissing:
+            continue  # Removed since the page was read.
+    if is_intact:
+        await store.put_fact(VERIFIED_FACT, version)
+    return is_intact
+
+
+async def _chunks_in(store: Store, view: RingView, partitions: Sequence[int]) -> AsyncIterator[bytes]:
+    """Yield the ids of the local chunks in some partitions, which are in ascending order."""
+    wanted, after = set(partitions), b""
+    for partition in partitions:
+        # A leaf is the first two bytes of an id.
+        after = max(after, (partition * leaves_per_partition(view.partition_count)).to_bytes(2) + bytes(2))
+        while view.partition_of(after) == partition:
+            page = await store.scan_chunks(after, PAGE_CHUNKS)
+            for chunk in page:
+                if view.partition_of(chunk.chunk_id) in wanted:
+                    yield chunk.chunk_id
+            if len(page) < PAGE_CHUNKS:
+                return
+            after = page[-1].chunk_id
