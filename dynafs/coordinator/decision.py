@@ -76,12 +76,21 @@ class Goal:
     """What to decide, and the stamps under which it was offered so far.
 
     is_blind: the judge writes the same version whatever stands. is_fresh: a version that stays must get a new stamp.
+    is_forced: as in StoreRecord.
     """
 
     def __init__(
-        self, key: bytes, policy: QuorumPolicy, judge: Judge, *, is_blind: bool = False, is_fresh: bool = False
+        self,
+        key: bytes,
+        policy: QuorumPolicy,
+        judge: Judge,
+        *,
+        is_blind: bool = False,
+        is_fresh: bool = False,
+        is_forced: bool = False,
     ) -> None:
         self.key, self.policy, self.judge, self.is_blind, self.is_fresh = key, policy, judge, is_blind, is_fresh
+        self.is_forced = is_forced
         #: {stamp: the version offered under it}
         self.offered: dict[Stamp, Version] = {}
         #: the stamps made after a read of R owners, which exceed every version that was complete when the write began
@@ -257,7 +266,7 @@ class Decider:
         """Store a decided record; return the nodes that have it, None if other writes were in the way."""
         place = file_hash(goal.key)
         fold = WriteFold.of(goal.policy, view.writers(place))
-        request = StoreRecord(goal.key, ring_version=view.version, is_accept=True)
+        request = StoreRecord(goal.key, ring_version=view.version, is_accept=True, is_forced=goal.is_forced)
         await store_record_at(self._cluster, request, encode_record(record), fold, partial(view.fallbacks, place))
         if fold.verdict is Verdict.MET:
             # A copy: later acks still arrive.

@@ -41,8 +41,9 @@ class Records(Protocol):
         """Return the record bytes of the last put_record, durable or not."""
         ...
 
-    def put_record(self, key: bytes, data: bytes, hint: Hint | None = None) -> Future[None]:
-        """Replace the record; empty data removes it. hint: stored in the same batch."""
+    def put_record(self, key: bytes, data: bytes, hint: Hint | None = None, *, is_forced: bool = False) -> Future[None]:
+        """Replace the record; empty data removes it. hint: stored in the same batch. is_forced: even above the reserve
+        mark."""
         ...
 
     def promise(self, key: bytes) -> bytes:

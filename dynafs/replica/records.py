@@ -163,19 +163,26 @@ class RecordService:
 
     def _store_record(self, request: StoreRecord, data: bytes) -> "asyncio.Future[None]":
         if not request.hint_for:
-            return self.merge_record(request.key, data, _origin(request))
+            return self.merge_record(request.key, data, _origin(request), is_forced=request.is_forced)
         requested = Hint(request.hint_for, request.key, size_bytes=len(data), is_counted=request.is_counted)
         hint = self._hints.admit(requested)
         return self._hints.track(hint, self.merge_record(request.key, data, hint=hint))
 
     def merge_record(
-        self, key: bytes, data: bytes, origin: Origin = Origin.COPY, *, is_old: bool = False, hint: Hint | None = None
+        self,
+        key: bytes,
+        data: bytes,
+        origin: Origin = Origin.COPY,
+        *,
+        is_old: bool = False,
+        is_forced: bool = False,
+        hint: Hint | None = None,
     ) -> "asyncio.Future[None]":
         """Merge a record into the local one; the future resolves when the result is durable.
 
-        is_old: another owner stores it already, so its stamps are not checked again. hint: stored with the record.
-        Raises RemoteProtocolError for a damaged record, RequestInvalid for one that no file can have, ClockSkewed,
-        Promised, NewerStored, StoreError.
+        is_old: another owner stores it already, so its stamps are not checked again. is_forced: as in StoreRecord.
+        hint: stored with the record. Raises RemoteProtocolError for a damaged record, RequestInvalid for one that no
+        file can have, ClockSkewed, Promised, NewerStored, StoreError.
         """
         incoming = decode_record(data)
         check_record(key, incoming)
@@ -192,12 +199,13 @@ class RecordService:
             if self._store.read_record(key) == held_data:
                 return _done() if hint is None else self._store.put_hint(hint)
             return self._store.put_record(key, held_data, hint)
-        if needs_room(incoming.newest, held.newest) and origin is not Origin.REFILL:
+        if needs_room(incoming.newest, held.newest) and origin is not Origin.REFILL and not is_forced:
             self._store.check_room(is_for_others=hint is not None)
         if incoming.absorbs(held):
-            return self._releasing(self._store.put_record(key, data, hint), key, held.versions, incoming)
+            stored = self._store.put_record(key, data, hint, is_forced=is_forced)
+            return self._releasing(stored, key, held.versions, incoming)
         merged = held.merge(incoming).resolved()
-        stored = self._store.put_record(key, encode_record(merged), hint)
+        stored = self._store.put_record(key, encode_record(merged), hint, is_forced=is_forced)
         return self._releasing(stored, key, (*held.versions, *incoming.versions), merged)
 
     def _refuse(self, key: bytes, held_data: bytes, refusal: NewerStored) -> "asyncio.Future[None]":

@@ -161,15 +161,18 @@ class RecordTable:
             self._found.keep(key, data)
         return data
 
-    def put_record(self, key: bytes, data: bytes, hint: Hint | None = None) -> asyncio.Future[None]:
-        """Replace the record; empty data removes it. hint: stored in the same batch. Raises StoreFull."""
+    def put_record(
+        self, key: bytes, data: bytes, hint: Hint | None = None, *, is_forced: bool = False
+    ) -> asyncio.Future[None]:
+        """Replace the record; empty data removes it. hint: stored in the same batch. is_forced: even above the reserve
+        mark. Raises StoreFull."""
         if data:
             try:
                 self._marks.check_reserve()
             except StoreFull:
                 # A smaller record frees space, and so does a tombstone of any size: chunks wait for it.
                 held = self.latest_record(key)
-                if len(data) >= len(held) and _adds_file(data, held):
+                if not is_forced and len(data) >= len(held) and _adds_file(data, held):
                     raise
             self._marks.add(len(data))
         is_new = False

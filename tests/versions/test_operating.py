@@ -141,9 +141,9 @@ async def test_full_disk_removes_versions_and_frees_their_chunks(bucket, session
     await bucket.put(b"x", "g")
     await bucket.cluster.stop()
     await bucket.cluster.start(storage={"soft_mark": 1e-9, "hard_mark": 1e-9, "reserve_mark": reserve_mark})
-    for method in ("PUT", "DELETE"):
+    for method, status in (("PUT", 507), ("DELETE", 204)):
         async with session.request(method, bucket.cluster.file_url("demo/g")) as response:
-            assert response.status == 507
+            assert response.status == status
     await bucket.purge("null")
     await bucket.purge(newest)
     assert await bucket.ids() == [kept]

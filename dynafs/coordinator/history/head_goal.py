@@ -13,6 +13,7 @@ from dynafs.errors import (
     Overloaded,
     PreconditionFailed,
     QuorumError,
+    StoreFull,
     VersionIsMarker,
     VersionLocked,
     WriteQuorumLost,
@@ -92,9 +93,21 @@ class HeadGoal(Goal):
         rule = Rule(name, head, self._versioning, await self._services.clocks.agree(self.key, standing.clocks_ms))
         step = rule.add(change.draft) if isinstance(change, Add) else await self._changed(rule, head, row_id, change)
         if step.archive is not None:
-            await rows.store(name.row(step.archive.internal_id), step.archive, stamp, self.policy)
+            await self._archive(step.archive, stamp, is_delete=step.head.is_marker)
         self.results[stamp] = step.result
         return step.head
+
+    async def _archive(self, version: Version, stamp: Stamp, *, is_delete: bool) -> None:
+        """Store the row of a version that becomes noncurrent."""
+        rows, row = self._services.rows, self._name.row(version.internal_id)
+        try:
+            await rows.store(row, version, stamp, self.policy)
+        except WriteQuorumLost as error:
+            if not is_delete or StoreFull.code not in error.failures.values():
+                raise
+            # The row takes the space that the head gives up. Forced from the start, it would also go to a single full
+            # owner, which never stored the head.
+            await rows.store(row, version, stamp, self.policy, is_forced=True)
 
     def _is_settled(self, standing: Standing) -> bool:
         """Return whether the head has taken effect. One that a minority holds may yet be lost, so no row may be written

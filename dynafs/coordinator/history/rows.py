@@ -71,8 +71,10 @@ class Rows:
         if (after := with_note(before, note, history.revision)) is not None:
             await self.store(row, after, stamp, policy)
 
-    async def store(self, row: FileName, version: Version, stamp: Stamp, policy: QuorumPolicy) -> None:
-        """Write a row, unless it has this revision or a later one.
+    async def store(
+        self, row: FileName, version: Version, stamp: Stamp, policy: QuorumPolicy, *, is_forced: bool = False
+    ) -> None:
+        """Write a row, unless it has this revision or a later one. is_forced: even on full disks.
 
         stamp: the promise under which the head was read. A later head is only ever read under a greater promise, so
         these stamps order rows as their revisions do, and one round is enough. If the row's owners have seen a greater
@@ -80,7 +82,7 @@ class Rows:
         """
         assert version.history is not None
         revision = version.history.revision
-        goal = Goal(row.key, policy, lambda held: version if is_below(held, revision) else None)
+        goal = Goal(row.key, policy, lambda held: version if is_below(held, revision) else None, is_forced=is_forced)
         if not await self._decider.try_store(goal, replace(version, stamp=stamp, lineage=None)):
             goal.exceed(stamp.time)
             await self._decider.decide(goal)

@@ -44,6 +44,7 @@ class StoreRecord(Question[Stored], frozen=True):
     hint_for: the owner that failed; keep the write until it is handed off. is_counted: the ack counts for the writer's
     quorum, so there may be no other copy. ring_version: as in ReadRecord. is_accept: the version was decided after
     PrepareRecord, and counts only if it becomes the newest one. is_newest: rejected if the replica has a newer version.
+    is_forced: a delete fails without this record, so a full disk takes it; nodes up to 0.2.0 ignore it.
     """
 
     key: bytes
@@ -52,6 +53,7 @@ class StoreRecord(Question[Stored], frozen=True):
     ring_version: int = 0
     is_accept: bool = False
     is_newest: bool = False
+    is_forced: bool = False
 
 
 class ConfirmRecords(Question[Differing], frozen=True):
