@@ -3,10 +3,12 @@
 import random
 import signal
 from collections.abc import AsyncIterator, Callable, Iterator
+from itertools import count, groupby
 from pathlib import Path
 
 import hypothesis.core
 import pytest
+import pytest_asyncio
 import structlog
 from aiohttp import ClientSession
 from hypothesis import settings as hypothesis_settings
@@ -18,6 +20,8 @@ from tests.support.local_cluster import SECRET, LocalCluster
 from tests.support.ports import free_port
 
 __all__ = ["SECRET", "LocalCluster", "box", "free_port", "posix_box"]
+
+_bucket_numbers = count()
 
 # No test may fail because the machine is busy.
 hypothesis_settings.register_profile(
@@ -47,6 +51,13 @@ def run_seed(config: pytest.Config) -> int:
 def pytest_sessionstart(session: pytest.Session) -> None:
     if session.config.getoption("hypothesis_seed") is None:
         hypothesis.core.global_force_seed = run_seed(session.config)
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Run the tests that share a module's nodes in a row: while other tests run, those nodes stand still."""
+    modules = [sorted(tests, key=runs_in_module_loop) for _, tests in groupby(items, lambda item: item.path)]
+    items[:] = [item for tests in modules for item in tests]
 
 
 def pytest_collection_finish() -> None:
@@ -79,17 +90,51 @@ async def make_cluster(tmp_path: Path) -> AsyncIterator[Callable[..., LocalClust
         await cluster.stop()
 
 
+def runs_in_module_loop(item: pytest.Item) -> bool:
+    return any(mark.kwargs.get("loop_scope") == "module" for mark in item.iter_markers("asyncio"))
+
+
 @pytest.fixture
-async def cluster(make_cluster: Callable[..., LocalCluster]) -> LocalCluster:
-    """Return a running cluster of three nodes, n=3 r=2 w=2."""
+def cluster(request: pytest.FixtureRequest) -> LocalCluster:
+    """Return a running cluster of three nodes, n=3 r=2 w=2: the test's own, unless it is marked `shares_cluster`."""
+    return request.getfixturevalue("_shared_cluster" if runs_in_module_loop(request.node) else "_own_cluster")
+
+
+@pytest.fixture
+async def _own_cluster(make_cluster: Callable[..., LocalCluster]) -> LocalCluster:
     made = make_cluster()
     await made.start()
     return made
 
 
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def _shared_cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[LocalCluster]:
+    made = LocalCluster(tmp_path_factory.mktemp("shared"))
+    await made.start()
+    yield made
+    await made.stop()
+
+
 @pytest.fixture
-async def session() -> AsyncIterator[ClientSession]:
-    """Return an HTTP session."""
+def own_bucket() -> str:
+    """Return the name of a bucket that does not exist yet."""
+    return f"own-{next(_bucket_numbers)}"
+
+
+@pytest.fixture
+def session(request: pytest.FixtureRequest) -> ClientSession:
+    """Return an HTTP session in the test's event loop."""
+    return request.getfixturevalue("_module_session" if runs_in_module_loop(request.node) else "_session")
+
+
+@pytest.fixture
+async def _session() -> AsyncIterator[ClientSession]:
+    async with ClientSession(auto_decompress=False) as opened:
+        yield opened
+
+
+@pytest_asyncio.fixture(loop_scope="module")
+async def _module_session() -> AsyncIterator[ClientSession]:
     async with ClientSession(auto_decompress=False) as opened:
         yield opened
 

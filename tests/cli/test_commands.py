@@ -10,6 +10,7 @@ import pytest
 from dynafs.client import DynafsClient, Prefix
 from dynafs.errors import ServerRefused, ServerUnreachable
 from tests.support.commands import PIPE, start_command
+from tests.support.local_cluster import shares_cluster
 
 
 async def dynafs(
@@ -50,6 +51,7 @@ async def test_files_go_in_and_out(cluster, tmp_path: Path) -> None:
     assert (await dynafs("ls", "demo", url=url))[1] == ""
 
 
+@shares_cluster
 @pytest.mark.parametrize(
     ("arguments", "code", "message"),
     [

@@ -5,10 +5,12 @@ import os
 import sys
 
 import pytest
+import pytest_asyncio
 
 from dynafs.client import DynafsClient
 from tests.cli.test_commands import dynafs
 from tests.client.serving import answering, json_answer
+from tests.support.local_cluster import shares_cluster
 
 
 async def shell(script: str, url: str) -> tuple[int, str, str]:
@@ -22,7 +24,7 @@ async def shell(script: str, url: str) -> tuple[int, str, str]:
     return process.returncode, out.decode(), err.decode()
 
 
-@pytest.fixture
+@pytest_asyncio.fixture(loop_scope="module")
 async def url(cluster) -> str:
     async with DynafsClient(cluster.url()) as client:
         await client.put("demo", "big", bytes(3_000_000))
@@ -31,6 +33,7 @@ async def url(cluster) -> str:
     return cluster.url()
 
 
+@shares_cluster
 @pytest.mark.parametrize(
     ("script", "code", "message"),
     [
@@ -60,6 +63,7 @@ async def test_output_that_cannot_be_written(url: str, script: str, code: int, m
     assert (found, err.strip()) == (code, f"error: {message}" if message else ""), err
 
 
+@shares_cluster
 async def test_a_confirmation_that_cannot_be_read_names_standard_input(url: str) -> None:
     """Not standard output, which works."""
     found, _, err = await shell("dynafs cluster restart --rolling <&-", url)
@@ -72,6 +76,7 @@ async def test_a_directory_that_is_a_file_is_named(tmp_path) -> None:
     assert (found, err.strip().startswith(f"error: {tmp_path}/x: "), "Errno" in err) == (2, True, False), err
 
 
+@shares_cluster
 async def test_closed_streams_do_not_get_into_files(url: str, tmp_path) -> None:
     """An opened file never gets the descriptor of a standard stream."""
     found, _, err = await shell(f"dynafs get demo/big {tmp_path}/x >&- 2>&- <&-", url)
@@ -79,6 +84,7 @@ async def test_closed_streams_do_not_get_into_files(url: str, tmp_path) -> None:
     assert (tmp_path / "x").read_bytes() == bytes(3_000_000)
 
 
+@shares_cluster
 @pytest.mark.parametrize(
     ("script", "code", "message"),
     [

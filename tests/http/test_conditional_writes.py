@@ -10,6 +10,7 @@ from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
 from dynafs.files import FileName
 from dynafs.storage.index.stored import stored_record
+from tests.support.local_cluster import shares_cluster
 
 CREATE = {"If-None-Match": "*"}
 
@@ -23,10 +24,13 @@ async def write(session: ClientSession, method: str, url: str, data: bytes | Non
         return response.status, response.headers.get("ETag", "")
 
 
+@shares_cluster
 @pytest.mark.parametrize("size_bytes", [5, 200_000, (1 << 20) + 5], ids=["inline", "one chunk", "chunks"])
-async def test_write_happens_only_if_the_condition_holds(cluster, session: ClientSession, size_bytes: int) -> None:
+async def test_write_happens_only_if_the_condition_holds(
+    cluster, own_bucket, session: ClientSession, size_bytes: int
+) -> None:
     """412 leaves the file as it is, through every node and for every size."""
-    url, other = cluster.file_url("demo/f"), cluster.file_url("demo/f", "n2")
+    url, other = cluster.file_url(f"{own_bucket}/f"), cluster.file_url(f"{own_bucket}/f", "n2")
     first, second = os.urandom(size_bytes), os.urandom(size_bytes)
     assert await write(session, "PUT", url, first, If_Match="*") == (412, "precondition_failed")
     status, etag = await write(session, "PUT", url, first, If_None_Match="*")
@@ -47,19 +51,21 @@ async def test_write_happens_only_if_the_condition_holds(cluster, session: Clien
     assert (await write(session, "PUT", other, first, If_None_Match="*"))[0] == 201
 
 
+@shares_cluster
 @pytest.mark.parametrize("value", ["abc", '*, "a"', '"a', '"a" "b"'])
-async def test_malformed_condition_writes_nothing(cluster, session: ClientSession, value: str) -> None:
+async def test_malformed_condition_writes_nothing(cluster, own_bucket, session: ClientSession, value: str) -> None:
     """An ETag without quotes would match nothing, so that If-None-Match would always hold."""
-    url = cluster.file_url("demo/f")
+    url = cluster.file_url(f"{own_bucket}/f")
     for name in ("If_Match", "If_None_Match"):
         assert await write(session, "PUT", url, b"x", **{name: value}) == (400, "request_invalid")
     async with session.get(url) as response:
         assert response.status == 404
 
 
-async def test_one_client_of_many_creates_a_file(cluster, session: ClientSession) -> None:
+@shares_cluster
+async def test_one_client_of_many_creates_a_file(cluster, own_bucket, session: ClientSession) -> None:
     """Clients race for a file through all nodes; one of them gets it, and all see whose it is."""
-    urls = [cluster.file_url("demo/lock", node) for node in cluster.http_ports]
+    urls = [cluster.file_url(f"{own_bucket}/lock", node) for node in cluster.http_ports]
     for race in range(3):
         tries = [write(session, "PUT", urls[i % 3], b"%d" % i, If_None_Match="*") for i in range(12)]
         statuses = [status for status, _ in await asyncio.gather(*tries)]

@@ -14,7 +14,7 @@ from yarl import URL
 
 from dynafs.contents.download import Download
 from tests.http.raw_http import ask
-from tests.support.local_cluster import LocalCluster
+from tests.support.local_cluster import LocalCluster, shares_cluster
 
 MIB = 1 << 20
 SIZES = [0, 1, 64 << 10, (64 << 10) + 1, MIB - 1, MIB, MIB + 1, 5 * MIB]
@@ -28,33 +28,38 @@ def raw(url: str) -> URL:
     return URL(url, encoded=True)
 
 
+@shares_cluster
 @pytest.mark.parametrize("size", SIZES)
-async def test_any_size_comes_back_identical_through_every_node(cluster, session: ClientSession, size: int) -> None:
+async def test_any_size_comes_back_identical_through_every_node(
+    cluster, own_bucket, session: ClientSession, size: int
+) -> None:
     """What goes in through one node comes out of all of them."""
     contents = os.urandom(size)
-    async with session.put(cluster.file_url("demo/file", "n1"), data=contents) as response:
+    async with session.put(cluster.file_url(f"{own_bucket}/file", "n1"), data=contents) as response:
         receipt = await response.json()
         assert response.status == 201
     assert receipt["size_bytes"] == size
     assert len(receipt["stored_on"]) >= 2
     for name in cluster.names:
-        async with session.get(cluster.file_url("demo/file", name)) as response:
+        async with session.get(cluster.file_url(f"{own_bucket}/file", name)) as response:
             assert await response.read() == contents
             assert response.headers["ETag"] == f'"{receipt["etag"]}"'
 
 
+@shares_cluster
 @pytest.mark.parametrize("name", NAMES)
-async def test_any_name_is_kept_as_it_is(cluster, session: ClientSession, name: str) -> None:
+async def test_any_name_is_kept_as_it_is(cluster, own_bucket, session: ClientSession, name: str) -> None:
     """Names are bytes, not paths: nothing is normalised or confused with another name."""
-    url = cluster.file_url(f"demo/{name}")
+    url = cluster.file_url(f"{own_bucket}/{name}")
     async with session.put(raw(url), data=name.encode()) as response:
         assert response.status == 201, await response.text()
     async with session.get(raw(url.replace(cluster.url("n1"), cluster.url("n2")))) as response:
         assert await response.read() == name.encode()
-    async with session.get(cluster.file_url("demo")) as response:
+    async with session.get(cluster.file_url(own_bucket)) as response:
         assert len((await response.json())["files"]) == 1
 
 
+@shares_cluster
 @pytest.mark.parametrize(
     ("path", "field"), [("demo/" + "x" * 1025, "path"), ("demo/", "path"), ("demo/a%00b", "path"), ("demo/%ff", "path"),
                         ("b%20d/x", "bucket"), ("demo/x?r=9", "r"), ("demo/x?w=9", "w"), ("demo/x?foo=1", "foo"),
@@ -69,37 +74,40 @@ async def test_bad_requests_name_the_field(cluster, session: ClientSession, path
         assert response.headers["X-Request-Id"]
 
 
-async def test_weaker_quorum_than_the_buckets_is_rejected(cluster, session: ClientSession) -> None:
+@shares_cluster
+async def test_weaker_quorum_than_the_buckets_is_rejected(cluster, own_bucket, session: ClientSession) -> None:
     """With 409: the request is valid, but contradicts the bucket's policy; nothing is stored."""
-    async with session.put(cluster.file_url("demo/x?w=1"), data=b"x") as response:
+    async with session.put(cluster.file_url(f"{own_bucket}/x?w=1"), data=b"x") as response:
         error = (await response.json())["error"]
     assert (response.status, error["code"], error["field"]) == (409, "policy_refused", "w")
-    async with session.get(cluster.file_url("demo/x")) as response:
+    async with session.get(cluster.file_url(f"{own_bucket}/x")) as response:
         assert response.status == 404
 
 
-async def test_overwrite_and_delete_are_seen_everywhere(cluster, session: ClientSession) -> None:
+@shares_cluster
+async def test_overwrite_and_delete_are_seen_everywhere(cluster, own_bucket, session: ClientSession) -> None:
     """The newest version wins on every node; after a delete there is none, and a second delete finds nothing."""
     for contents, node in ((b"one", "n1"), (b"two" * MIB, "n2"), (b"three", "n3")):
-        async with session.put(cluster.file_url("demo/f", node), data=contents):
+        async with session.put(cluster.file_url(f"{own_bucket}/f", node), data=contents):
             pass
         for other in cluster.names:
-            async with session.get(cluster.file_url("demo/f", other)) as response:
+            async with session.get(cluster.file_url(f"{own_bucket}/f", other)) as response:
                 assert await response.read() == contents
-    async with session.delete(cluster.file_url("demo/f", "n2")) as response:
+    async with session.delete(cluster.file_url(f"{own_bucket}/f", "n2")) as response:
         assert response.status == 204
     for other in cluster.names:
-        async with session.get(cluster.file_url("demo/f", other)) as response:
+        async with session.get(cluster.file_url(f"{own_bucket}/f", other)) as response:
             assert response.status == 404
             assert (await response.json())["error"]["code"] == "not_found"
-    async with session.delete(cluster.file_url("demo/f", "n1")) as response:
+    async with session.delete(cluster.file_url(f"{own_bucket}/f", "n1")) as response:
         assert response.status == 404
 
 
-async def test_type_comes_from_the_name_unless_it_is_sent(cluster, session: ClientSession) -> None:
+@shares_cluster
+async def test_type_comes_from_the_name_unless_it_is_sent(cluster, own_bucket, session: ClientSession) -> None:
     """`curl -T` sends none."""
     for path, suggested in (("a/photo.jpg", "image/jpeg"), ("photo", "application/octet-stream")):
-        url = cluster.file_url(f"demo/{path}")
+        url = cluster.file_url(f"{own_bucket}/{path}")
         for headers, expected in (({}, suggested), ({"Content-Type": "a/b"}, "a/b")):
             async with session.put(url, data=b"x", headers=headers, skip_auto_headers=["Content-Type"]) as response:
                 assert response.status == 201
@@ -107,9 +115,10 @@ async def test_type_comes_from_the_name_unless_it_is_sent(cluster, session: Clie
                 assert response.headers["Content-Type"] == expected
 
 
-async def test_headers_and_conditions(cluster, session: ClientSession) -> None:
+@shares_cluster
+async def test_headers_and_conditions(cluster, own_bucket, session: ClientSession) -> None:
     """Type and metadata come back; HEAD has no body; an unchanged file is not sent again; scripts cannot run."""
-    url = cluster.file_url("demo/page.html")
+    url = cluster.file_url(f"{own_bucket}/page.html")
     sent = {"Content-Type": "text/html", "X-Meta-Color": "blue"}
     async with session.put(url, data=b"<b>hi</b>", headers=sent) as response:
         etag = response.headers["ETag"]
@@ -130,11 +139,12 @@ async def test_headers_and_conditions(cluster, session: ClientSession) -> None:
         assert response.status == 412
 
 
+@shares_cluster
 @pytest.mark.parametrize("size", [1000, 3 * MIB + 17])
-async def test_ranges(cluster, session: ClientSession, size: int, rng: random.Random) -> None:
+async def test_ranges(cluster, own_bucket, session: ClientSession, size: int, rng: random.Random) -> None:
     """Single, suffix and several ranges give exactly their bytes; impossible ones say the size."""
     contents = rng.randbytes(size)
-    url = cluster.file_url("demo/f")
+    url = cluster.file_url(f"{own_bucket}/f")
     async with session.put(url, data=contents) as response:
         etag = response.headers["ETag"]
     for _ in range(8):
@@ -161,11 +171,12 @@ async def test_ranges(cluster, session: ClientSession, size: int, rng: random.Ra
             assert response.status == status
 
 
+@shares_cluster
 @pytest.mark.parametrize("size", [100, 2 * MIB])
-async def test_announced_digests_are_checked(cluster, session: ClientSession, size: int) -> None:
+async def test_announced_digests_are_checked(cluster, own_bucket, session: ClientSession, size: int) -> None:
     """The right digest passes, a wrong one is 422 and nothing is visible, nonsense is 400."""
     contents = os.urandom(size)
-    url = cluster.file_url("demo/f")
+    url = cluster.file_url(f"{own_bucket}/f")
     sha = base64.b64encode(hashlib.sha256(contents).digest()).decode()
     md5 = base64.b64encode(hashlib.md5(contents).digest()).decode()
     wrong = {
@@ -186,32 +197,34 @@ async def test_announced_digests_are_checked(cluster, session: ClientSession, si
         assert response.status == 201
 
 
-async def test_form_upload_stores_every_file(cluster, session: ClientSession) -> None:
+@shares_cluster
+async def test_form_upload_stores_every_file(cluster, own_bucket, session: ClientSession) -> None:
     """A form with files of all sizes and a plain field; names go under the prefix."""
     files = {f"f{i}": os.urandom(size) for i, size in enumerate((0, 10, 70_000, 3 * MIB))}
     form = FormData()
     form.add_field("comment", "not a file")
     for name, contents in files.items():
         form.add_field("files", contents, filename=name, content_type="image/png")
-    async with session.post(cluster.file_url("demo/photos"), data=form) as response:
+    async with session.post(cluster.file_url(f"{own_bucket}/photos"), data=form) as response:
         assert response.status == 201
         assert [one["path"] for one in (await response.json())["files"]] == [f"photos/{name}" for name in files]
     for name, contents in files.items():
-        async with session.get(cluster.file_url(f"demo/photos/{name}", "n2")) as response:
+        async with session.get(cluster.file_url(f"{own_bucket}/photos/{name}", "n2")) as response:
             assert await response.read() == contents
             assert response.content_type == "image/png"
 
 
+@shares_cluster
 @pytest.mark.parametrize(
     "body",
     [b"garbage", b"--b\r\nno header", b"--b\r\nContent-Disposition: form-data; name=x; filename=y\r\n\r\ncut off", b""],
 )
-async def test_broken_form_is_refused(cluster, session: ClientSession, body: bytes) -> None:
+async def test_broken_form_is_refused(cluster, own_bucket, session: ClientSession, body: bytes) -> None:
     """A form that is not one is a clear 400, and the cut-off file is not visible."""
     headers = {"Content-Type": "multipart/form-data; boundary=b"}
-    async with session.post(cluster.file_url("demo/p"), data=body, headers=headers) as response:
+    async with session.post(cluster.file_url(f"{own_bucket}/p"), data=body, headers=headers) as response:
         assert response.status == 400, await response.text()
-    async with session.get(cluster.file_url("demo/p/y")) as response:
+    async with session.get(cluster.file_url(f"{own_bucket}/p/y")) as response:
         assert response.status == 404
 
 
@@ -231,17 +244,18 @@ async def test_client_that_goes_away_mid_upload_leaves_nothing_visible(cluster, 
             assert response.status == 404
 
 
-async def test_concurrent_writers_through_all_nodes_leave_one_version_everywhere(cluster, session) -> None:
+@shares_cluster
+async def test_concurrent_writers_through_all_nodes_leave_one_version_everywhere(cluster, own_bucket, session) -> None:
     """All nodes agree on the winner."""
 
     async def put(i: int) -> None:
-        async with session.put(cluster.file_url("demo/hot", f"n{i % 3 + 1}"), data=b"%d" % i) as response:
+        async with session.put(cluster.file_url(f"{own_bucket}/hot", f"n{i % 3 + 1}"), data=b"%d" % i) as response:
             assert response.status == 201
 
     await asyncio.gather(*(put(i) for i in range(30)))
     seen = set()
     for name in cluster.names:
-        async with session.get(cluster.file_url("demo/hot", name)) as response:
+        async with session.get(cluster.file_url(f"{own_bucket}/hot", name)) as response:
             seen.add(await response.read())
     assert len(seen) == 1
 

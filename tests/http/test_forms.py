@@ -11,6 +11,7 @@ from blake3 import blake3
 from dynafs.errors import RequestInvalid
 from dynafs.http.disposition import boundary_of, filename_of
 from dynafs.http.form import FIELDS_MAX, OUTSIDE_SIZE_BYTES_MAX, SLICE_SIZE_BYTES, Form
+from tests.support.local_cluster import shares_cluster
 
 HEADERS = {"Content-Type": "multipart/form-data; boundary=b"}
 
@@ -46,6 +47,7 @@ async def test_file_field_left_empty_is_no_file(cluster, session: ClientSession)
         assert [one["path"] for one in (await response.json())["files"]] == ["photos/a"]
 
 
+@shares_cluster
 @pytest.mark.parametrize(
     ("field", "value", "status"),
     [("If-Match", '"x"', 501), ("If-None-Match", "*", 501),
@@ -54,13 +56,15 @@ async def test_file_field_left_empty_is_no_file(cluster, session: ClientSession)
      ("X-Meta-Color", "blue", 400), ("Content-Range", "bytes 0-0/1", 400), ("X-Dynafs-Context", "gA==", 400),
      ("Content-Encoding", "gzip", 400)],
 )  # fmt: skip
-async def test_header_of_one_file_is_refused_on_a_form(cluster, session, field: str, value: str, status: int) -> None:
+async def test_header_of_one_file_is_refused_on_a_form(
+    cluster, own_bucket, session, field: str, value: str, status: int
+) -> None:
     """What would be dropped is refused, and nothing is stored or overwritten."""
-    url = cluster.file_url("demo/f")
+    url = cluster.file_url(f"{own_bucket}/f")
     async with session.put(url, data=b"old"):
         pass
     found, reply = await post(
-        session, cluster.file_url("demo"), form(part('name="f"; filename="f"', b"new")), **{field: value}
+        session, cluster.file_url(own_bucket), form(part('name="f"; filename="f"', b"new")), **{field: value}
     )
     assert (found, reply["error"]["field"]) == (status, field.replace("Color", "*"))
     async with session.get(url) as response:
@@ -114,6 +118,7 @@ async def test_form_resolves_siblings_by_the_context_of_its_part(cluster, sessio
         assert (response.status, await response.read()) == (200, b"three")
 
 
+@shares_cluster
 @pytest.mark.parametrize(
     ("content_type", "body"),
     [("multipart/form-data", b""), ("multipart/form-data; boundary=", b""), ("multipart/form-data; boundary=\xff", b""),

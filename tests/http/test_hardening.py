@@ -7,6 +7,7 @@ import pytest
 from aiohttp import ClientSession
 
 from dynafs.node import Node
+from tests.support.local_cluster import shares_cluster
 
 MIB = 1 << 20
 
@@ -87,6 +88,7 @@ async def test_slow_client_is_cut_off(make_cluster, session: ClientSession) -> N
     assert b"body_incomplete" in answer
 
 
+@shares_cluster
 @pytest.mark.parametrize(
     ("headers", "status"),
     [({"Origin": "http://evil.example"}, 403), ({"Host": "evil.example"}, 403), ({"Origin": "null"}, 403),

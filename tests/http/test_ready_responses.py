@@ -10,6 +10,7 @@ from aiohttp import ClientSession
 
 from dynafs.files import FileName
 from dynafs.gateway import BodyInfo, Write
+from tests.support.local_cluster import shares_cluster
 
 MIB = 1 << 20
 OPEN, CLOSE = b"", b"Connection: close\r\n"
@@ -105,20 +106,21 @@ async def test_pipelined_responses_come_whole_and_in_order(cluster) -> None:
     writer.close()
 
 
+@shares_cluster
 @pytest.mark.parametrize("value", ["x\r\nSet-Cookie: a=b", "x\nSet-Cookie: a=b", "x\r", "x\x00", "x\x7f"])
 @pytest.mark.parametrize("connection", [OPEN, CLOSE], ids=["open", "close"])
 @pytest.mark.parametrize("method", ["GET", "HEAD"])
 async def test_stored_control_characters_reach_no_client(
-    cluster, monkeypatch: pytest.MonkeyPatch, value: str, connection: bytes, method: str
+    cluster, own_bucket, monkeypatch: pytest.MonkeyPatch, value: str, connection: bytes, method: str
 ) -> None:
     """A version whose fields could end a line, stored before nodes checked that: the connection ends without a
     response."""
     monkeypatch.setattr("dynafs.replica.records.check_record", lambda key, record: None)
     services = cluster.nodes["n1"].services
-    write = Write(FileName("d", "x"), creates_bucket=True)
+    write = Write(FileName(own_bucket, "x"), creates_bucket=True)
     await services.gateway.put(write, BodyInfo(8, metadata={"a": value}), b"contents")
     reader, writer = await connect(cluster.http_ports["n1"])
-    writer.write(request(method, "d/x", connection))
+    writer.write(request(method, f"{own_bucket}/x", connection))
     async with asyncio.timeout(10):
         whole = await reader.read()
     assert whole == b""

@@ -5,6 +5,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import msgspec
+import pytest
 from aiohttp import ClientSession
 
 from dynafs.config import (
@@ -23,6 +24,9 @@ from tests.support.ports import free_port
 from tests.support.store_rows import StoreRows
 
 SECRET = "a secret for tests only"
+#: Gives a test the event loop of its module, and with it one `cluster` for all such tests there. For tests that
+#: neither stop nodes nor count what they hold; they keep apart by the fixture `own_bucket`.
+shares_cluster = pytest.mark.asyncio(loop_scope="module")
 
 
 class LocalCluster:
