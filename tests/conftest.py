@@ -18,6 +18,7 @@ from tests.support.commands import FORK_SERVER
 from tests.support.disks import box, posix_box
 from tests.support.local_cluster import SECRET, LocalCluster
 from tests.support.ports import free_port
+from tests.support.tiers import group_of, is_slow
 
 __all__ = ["SECRET", "LocalCluster", "box", "free_port", "posix_box"]
 
@@ -35,6 +36,7 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--thorough", action="store_true", help="Run the simulator and the model with more seeds.")
+    parser.addoption("--everyday", action="store_true", help="Leave out slow tests, unless a path is given.")
 
 
 @pytest.fixture
@@ -53,9 +55,19 @@ def pytest_sessionstart(session: pytest.Session) -> None:
         hypothesis.core.global_force_seed = run_seed(session.config)
 
 
+def pytest_itemcollected(item: pytest.Item) -> None:
+    if is_slow(item):
+        item.add_marker(pytest.mark.slow)
+    if group := group_of(item):
+        item.add_marker(pytest.mark.xdist_group(group))
+
+
 @pytest.hookimpl(trylast=True)
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Run the tests that share a module's nodes in a row: while other tests run, those nodes stand still."""
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    if config.getoption("everyday") and config.args_source is not pytest.Config.ArgsSource.ARGS:
+        config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("slow")])
+        items[:] = [item for item in items if not item.get_closest_marker("slow")]
+    # Tests that share a module's nodes run in a row: during other tests, those nodes stand still.
     modules = [sorted(tests, key=runs_in_module_loop) for _, tests in groupby(items, lambda item: item.path)]
     items[:] = [item for tests in modules for item in tests]
 
@@ -158,4 +170,5 @@ def events() -> list[dict[str, object]]:
 @pytest.fixture
 def rng(request: pytest.FixtureRequest) -> random.Random:
     """Return a source of randomness that depends only on the seed of the run and the name of the test."""
-    return random.Random(f"{run_seed(request.config)} {request.node.nodeid}")
+    # Not the node id, to which xdist adds the group.
+    return random.Random(f"{run_seed(request.config)} {request.path.name} {request.node.name}")

@@ -1,9 +1,10 @@
-"""`tools/dev test`: the checks every change has to pass. `tools/dev test-page`: those of the console alone.
-`tools/dev fix`: corrects what a tool can correct."""
+"""`tools/dev test`: the checks every change has to pass. `tools/dev fix`: corrects what a tool can correct."""
 
+import os
 import shutil
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -41,10 +42,11 @@ CHECKS = (
     ("mypy", "--strict", "--explicit-package-bases", "--follow-imports=silent", *TYPED_TOOLS),
     ("lint-imports",),
 )
-#: Three processes: most tests wait for nodes, disks or timers now and then.
-TESTS = ("python", "-m", "pytest", "--numprocesses", "3", "--dist", "worksteal")
-#: Tests start hundreds of nodes and commands, which would all compile the package where Python may not write bytecode.
-COMPILE = ("python", "-m", "compileall", "-q", "dynafs")
+#: More processes than cores: most tests wait for nodes, disks or timers now and then.
+WORKERS = min(2 * (os.cpu_count() or 1) + 1, 16)
+TESTS = ("python", "-m", "pytest", "--numprocesses", str(WORKERS), "--dist", "loadgroup")
+#: Compiles the package and the tests once, while the checks run, instead of in every worker and node.
+COMPILE = (("-m", "compileall", "-q", "dynafs"), ("-m", "pytest", "--collect-only"))
 FIXES = (("ruff", "check", "--fix", "."), ("ruff", "format", "."))
 #: Checks the types that comments in the console's modules give (JSDoc).
 TYPESCRIPT = ("npx", "--yes", "--package", "typescript@7.0.2", "tsc")
@@ -59,9 +61,17 @@ def run_all(commands: tuple[tuple[str, ...], ...]) -> int:
     return 0
 
 
+def compile_code() -> None:
+    """Write bytecode, also where Python is told not to. Errors are left for the tests to report."""
+    environment = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
+    for arguments in COMPILE:
+        subprocess.run([sys.executable, *arguments], cwd=ROOT, env=environment, capture_output=True, check=False)
+
+
 def run_tests(*arguments: str) -> int:
-    """Run the tests; return the exit code."""
-    return run_all((COMPILE, (*TESTS, *arguments)))
+    """Run the everyday tests, all with `--all`, or those at the paths among the arguments; return the exit code."""
+    tier = () if "--all" in arguments else ("--everyday",)
+    return run_all(((*TESTS, *tier, *(one for one in arguments if one != "--all")),))
 
 
 def check_page_types() -> int:
@@ -75,12 +85,13 @@ def check_page_types() -> int:
 
 
 def main(name: str, *arguments: str) -> int:
-    """Run `test` or `test-page`, whose arguments go to pytest, or `fix`."""
+    """Run `test`, whose arguments go to pytest, or `fix`."""
     if name == "fix":
         return run_all(FIXES)
-    tests = ("tests/page",) if name == "test-page" else ()
-    checks = () if name == "test-page" else CHECKS
-    return run_all(checks) or check_page_types() or run_tests(*tests, *arguments)
+    with ThreadPoolExecutor() as pool:
+        pool.submit(compile_code)
+        code = run_all(CHECKS) or check_page_types()
+    return code or run_tests(*arguments)
 
 
 if __name__ == "__main__":

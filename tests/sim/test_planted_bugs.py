@@ -1,0 +1,35 @@
+"""The simulator finds every planted bug."""
+
+import pytest
+
+from dynafs.sim.plan import draw_plan
+from dynafs.sim.run import run_plan
+from dynafs.sim.scenarios import run_scenario
+from dynafs.sim.shrink import Shrinker
+from tests.sim.mutants import PLANTS, planted
+from tests.sim.mutants.finds import Find, find, recorded
+
+
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize("name", PLANTS)
+def test_planted_bug_is_found(name: str) -> None:
+    """By the checker that `mutants/finds.toml` names, so a plant that merely crashes does not pass for found."""
+    assert find(name, recorded().get(name, Find())), f"tools/dev sim --record --plant {name}"
+
+
+def test_missing_copies_are_noticed_before_repair_makes_them() -> None:
+    with planted("chunks-not-pulled"):
+        assert run_scenario("power-cut-in-every-step-of-raising-copies", 1).checker == "copies"
+
+
+def test_failing_plan_is_made_smaller() -> None:
+    """The smaller plan still fails, and has less of everything."""
+    name = "stamp-not-raised"
+    with planted(name):
+        # A bug that needs a fault to show survives few cuts, and sixty runs of a whole plan take ten minutes.
+        plans = (one for one in map(draw_plan, range(200)) if not one.faults)
+        plan, checker = next((one, outcome.checker) for one in plans if (outcome := run_plan(one)).failure)
+        smaller = Shrinker(lambda one: run_plan(one).checker == checker, runs_max=60).shrink(plan)
+        assert run_plan(smaller).checker == checker
+    assert sum(smaller.size) < sum(plan.size) / 2
+    assert not run_plan(smaller).failure

@@ -1,0 +1,23 @@
+"""Random plans hold."""
+
+import pytest
+
+from dynafs.sim.run import run_plan
+from dynafs.sim.sweep import sweep
+from dynafs.sim.versions.plan import draw_versioned_plan
+
+
+@pytest.mark.timeout(900)
+def test_random_plans_hold(effort: int) -> None:
+    """A few seeds pass; `tools/dev sim --seeds 2000` runs more."""
+    found = sweep(range(8 * effort))
+    assert found.failed is None, f"tools/dev sim --seed {found.failed[0]} --trace: {found.failed[1].failure}"
+    assert found.seeds == 8 * effort
+    print(f"{found.speed:.0f} virtual seconds a second on each core")
+
+
+def test_versioned_plan_holds_and_gets_work_done() -> None:
+    """`tools/dev sim --versions --seeds 1000` runs more."""
+    outcome = run_plan(draw_versioned_plan(17))
+    assert not outcome.failure, f"tools/dev sim --versions --seed 17 --trace: {outcome.failure}"
+    assert {"switch done", "put done", "purge done", "purge version_locked", "get id done"} <= set(outcome.counts)
