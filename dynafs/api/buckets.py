@@ -47,7 +47,7 @@ class Bucket(Result, frozen=True):
     rules have clauses about versions, which `lifecycle` omits for older clients.
 
     has_public_folders: some folder has a grant for everyone. has_public_policy: its access policy has a public
-    statement in effect. has_deny: that policy has a Deny, which may restrict public access.
+    statement in effect that needs no key. has_deny: that policy has a Deny, which may restrict public access.
     """
 
     bucket: str

@@ -69,18 +69,18 @@ class BucketAcls:
         settings = await self._settings.update(bucket, lambda _: {SWITCHES: stored})
         on, acl = switches_of(settings), await self._marked(bucket, settings)
         if _IGNORE not in on and IGNORED_ACL in settings:
-            await self.replace(bucket, _rights_in(settings, IGNORED_ACL))
+            await self.replace(bucket, acl_rights(settings, IGNORED_ACL))
             return
         blocking = (_IGNORE,) if acl else get_args(PolicySwitch if LEGACY_POLICY in settings else AclSwitch)
         if not on.isdisjoint(blocking):
             if acl:
-                await self._settings.update(bucket, lambda now: self._ignoring(_rights_in(now, ACL)))
+                await self._settings.update(bucket, lambda now: self._ignoring(acl_rights(now, ACL)))
             await self._public.replace(bucket, ())
             await self._public.withdraw(bucket)
 
     async def _marked(self, bucket: str, settings: Mapping[str, str]) -> bool:
         """Return whether the public grant is an ACL. Operators and older nodes change it without removing the mark."""
-        rights = _rights_in(settings, ACL)
+        rights = acl_rights(settings, ACL)
         return bool(rights) and LEGACY_POLICY not in settings and await self._public.is_set(bucket, rights)
 
     def _ignoring(self, rights: Sequence[BucketRight]) -> dict[str, str]:
@@ -92,5 +92,6 @@ def _stored(value: Sequence[str]) -> str:
     return msgspec.json.encode(value).decode() if value else ""
 
 
-def _rights_in(settings: Mapping[str, str], name: str) -> list[BucketRight]:
+def acl_rights(settings: Mapping[str, str], name: str) -> list[BucketRight]:
+    """Return the rights in the setting `ACL` or `IGNORED_ACL`."""
     return msgspec.json.decode(settings.get(name, "[]"), type=list[BucketRight])

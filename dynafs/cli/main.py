@@ -39,6 +39,7 @@ from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, U
 from dynafs.cli.output import EXIT_USAGE, fail, message_of
 from dynafs.cli.policies.check import check
 from dynafs.cli.policies.commands import bucket_policy_app, key_policy_app
+from dynafs.cli.policies.public import public_app
 from dynafs.cli.spec.commands import add_spec_commands
 from dynafs.config.user_files import user_path
 from dynafs.errors import DynafsError
@@ -147,6 +148,7 @@ app.add_typer(key_app, name="key", help="Make and change access keys.")
 key_app.command()(check)
 key_app.add_typer(key_policy_app, name="policy", help="Show and change the policy of a key.")
 app.add_typer(bucket_policy_app, name="policy", help="Show and change the access policy of a bucket.")
+app.add_typer(public_app, name="public", help="List and close what requests without a key may do.")
 app.add_typer(node_app, name="node", help="Take a node out of service, and back.")
 app.add_typer(cluster_app, name="cluster", help="Maintain all nodes.")
 app.add_typer(storage_app, name="storage", help="Repair or export the data directories of stopped nodes.")

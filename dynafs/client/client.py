@@ -17,6 +17,7 @@ from dynafs.client.digest import PIECE_SIZE_BYTES
 from dynafs.client.keys import KeyCalls
 from dynafs.client.operating import OperatorCalls
 from dynafs.client.policies import PolicyCalls
+from dynafs.client.public import PublicCalls
 from dynafs.client.remote_file import RemoteFile
 from dynafs.client.requests.connection import CONNECT_TIMEOUT_S, IDLE_TIMEOUT_S, encoded
 from dynafs.client.requests.pages import Prefix, pages
@@ -39,7 +40,9 @@ __all__ = ["CONNECT_TIMEOUT_S", "IDLE_TIMEOUT_S", "PIECE_SIZE_BYTES", "DynafsCli
 Source = bytes | bytearray | Path | LocalSource | AsyncIterator[bytes]
 
 
-class DynafsClient(RestoreCalls, VersionCalls, DeleteCalls, OperatorCalls, KeyCalls, PolicyCalls, UploadCalls):
+class DynafsClient(
+    RestoreCalls, VersionCalls, DeleteCalls, OperatorCalls, KeyCalls, PolicyCalls, PublicCalls, UploadCalls
+):
     """A client of the whole cluster. Requests go to one node, those for the contents of files to owners of the file.
     Use as an async context manager."""
 

@@ -7,7 +7,7 @@ from difflib import get_close_matches
 
 from dynafs.access import AccessKey, Action
 from dynafs.access.policy import S3_ACTIONS, Decision, RequestContext, actions_named, context_of
-from dynafs.access.policy.condition_keys import EXISTING_TAG, parse_date
+from dynafs.access.policy.condition_keys import CALLER_KEYS, EXISTING_TAG, parse_date
 from dynafs.api.policies import AccessAnswer, AccessQuestion, ActionDecision, PathAccess
 from dynafs.errors import RequestInvalid
 from dynafs.files.name import FileName, check_bucket
@@ -31,7 +31,7 @@ _USUAL = {action.permission: action for action in reversed(Action) if action.tar
 # Policies have one name for placing and lifting a hold, but grants tell them apart.
 _USUAL["dynafs:LiftLegalHold"] = Action.LIFT_LEGAL_HOLD
 #: Condition keys that follow from the key and the path.
-_DERIVED = ("aws:username", "aws:userid", "aws:principaltype", "s3:prefix")
+_DERIVED = (*CALLER_KEYS, "s3:prefix")
 _TIMES = ("aws:currenttime", "aws:epochtime")
 
 

@@ -1,6 +1,6 @@
 """The one place that decides whether a request is allowed: it reads what `evaluate` needs, and no more."""
 
-from collections.abc import AsyncIterator, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 
 from dynafs.access import ANONYMOUS_ID, AccessKey, Action, Right
@@ -26,7 +26,6 @@ __all__ = ["NO_KEY", "ROOT_KEY", "Authorizer"]
 
 #: The key of a client without a credential while there is no anonymous key. It does not learn which buckets exist.
 NO_KEY = AccessKey(id=ANONYMOUS_ID)
-PAGE_BUCKETS = 1000
 #: {action on a version: the same on the file itself}
 _ON_FILE = {
     Action.GET_VERSION: Action.GET_FILE,
@@ -161,19 +160,11 @@ class Authorizer:
         if not self._policies.support.may_be_enabled:
             return None
         own = key.parsed_policy
-        async for bucket, version in self._all_buckets():
+        async for bucket, version in self._files.all_buckets():
             for policy in (own, rules_of(bucket, version.metadata).policy):
                 if policy and (found := denying_reads(key, bucket, policy, request.context, request.now_ms)):
                     return decided_by("key_policy" if policy is own else "bucket_policy", found)._replace(scope=bucket)
         return None
-
-    async def _all_buckets(self) -> AsyncIterator[tuple[str, Version]]:
-        after: bytes | None = b""
-        while after is not None:
-            page = await self._files.list_buckets("", "", after, PAGE_BUCKETS)
-            for row in page.files:
-                yield row
-            after = page.after
 
     async def policies(self, key: AccessKey, bucket: str) -> tuple[Policy, ...]:
         """Return the policies behind a decision that was just made in a bucket. Raises ReadQuorumLost."""

@@ -26,6 +26,8 @@ from dynafs.gateway.requests import NO_OVERRIDE, CopySource, QuorumOverride, Rep
 #: Attempts to change the attributes of a file that other clients write at the same time.
 AMEND_ATTEMPTS_MAX = 10
 
+PAGE_BUCKETS = 1000
+
 
 class FileGateway:
     """Reads and writes clients' files. Calls raise NotFound for a missing bucket, PolicyRefused for a quorum that the
@@ -91,6 +93,15 @@ class FileGateway:
     async def list_buckets(self, prefix: str, delimiter: str, after: bytes, limit: int) -> Listing:
         """Return the records of up to `limit` buckets after a position."""
         return await self._lister.page("", prefix, delimiter, after, limit, self._buckets.own_quorum)
+
+    async def all_buckets(self) -> AsyncIterator[tuple[str, Version]]:
+        """Yield the name and record of every bucket. Raises ReadQuorumLost."""
+        after: bytes | None = b""
+        while after is not None:
+            page = await self.list_buckets("", "", after, PAGE_BUCKETS)
+            for row in page.files:
+                yield row
+            after = page.after
 
     async def put(self, write: Write, body: BodyInfo, source: AsyncIterator[bytes] | bytes) -> Written:
         """Store a file. source: its contents; as bytes only up to the inline limit. Raises what `Planner.plan` and

@@ -84,6 +84,8 @@ NATIVE_BUCKETS = {
     "GET /v1/buckets/{bucket}/policy": "GetBucketPolicy",
     "PUT /v1/buckets/{bucket}/policy": "PutBucketPolicy",
     "DELETE /v1/buckets/{bucket}/policy": "DeleteBucketPolicy",
+    "GET /v1/buckets/{bucket}/public": "GetBucketPolicy",
+    "POST /v1/buckets/{bucket}/public/close": "PutBucketPolicy",
 }
 #: They show no file: only the node, the caller's own rights, or the receipt of its own write.
 WITHOUT_FILES = {
@@ -103,7 +105,7 @@ FOR_OPERATORS = {
     "POST /v1/keys/{key}/reissue", "GET /v1/keys/{key}", "DELETE /v1/keys/{key}", "POST /v1/keys/{key}/allow",
     "POST /v1/keys/{key}/deny", "POST /v1/keys/{key}/expire", "GET /v1/keys/{key}/policy", "PUT /v1/keys/{key}/policy",
     "DELETE /v1/keys/{key}/policy", "POST /v1/keys/{key}/check", "POST /v1/join-tokens", "GET /v1/spec",
-    "POST /v1/spec/secrets", "POST /v1/spec",
+    "POST /v1/spec/secrets", "POST /v1/spec", "GET /v1/public", "POST /v1/public/close",
 }  # fmt: skip
 
 #: {permission: S3 operations}

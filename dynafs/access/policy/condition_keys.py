@@ -15,6 +15,8 @@ Kind = Literal["String", "Numeric", "Date", "Bool", "Ip"]
 
 #: Amazon's `aws:userid` of a request without a key.
 ANONYMOUS_USER_ID = "anonymous"
+#: Their values follow from the caller's key.
+CALLER_KEYS = ("aws:username", "aws:userid", "aws:principaltype")
 EXISTING_TAG, REQUEST_TAG = "s3:existingobjecttag/", "s3:requestobjecttag/"
 #: Followed by a name that the client chooses. Their values may be of any type.
 _FAMILIES = (EXISTING_TAG, REQUEST_TAG, "s3:x-amz-meta-")

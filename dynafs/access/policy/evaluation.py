@@ -43,6 +43,12 @@ def decided_by(source: Source, statement: Statement) -> Decision:
     return Decision(not statement.is_deny, source, statement.index, statement.sid)
 
 
+def is_reserved(action: Action) -> bool:
+    """Return whether no policy allows an action without a key. A careless `s3:*` for everyone must not hand the
+    bucket's access settings and locks to strangers."""
+    return action in _ON_POLICIES or (action.needs_key and action.right is Right.ADMIN)
+
+
 def _granted(key: AccessKey, request: Request, everyone: AccessKey | None, maker: str) -> Decision | None:
     action = request.action
     if key is ROOT_KEY:
@@ -72,9 +78,7 @@ def _allowed(facts: Facts, own: Policy | None, rules: BucketRules) -> Decision:
     action, policy = facts.request.action, rules.policy
     if own and (found := own.allowing(facts)):
         return decided_by("key_policy", found)
-    # A careless `s3:*` for everyone must not hand the bucket's access settings and locks to strangers.
-    is_reserved = action in _ON_POLICIES or (action.needs_key and action.right is Right.ADMIN)
-    if policy is None or (is_reserved and not facts.user):
+    if policy is None or (not facts.user and is_reserved(action)):
         return UNMATCHED
     if found := policy.allowing(facts, skips_public=rules.is_restricted):
         return decided_by("bucket_policy", found)

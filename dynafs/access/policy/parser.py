@@ -55,9 +55,8 @@ def stored_policy(text: str, bucket: str | None = None) -> Policy:
         return parse_policy(text, bucket)
     except PolicyInvalid:
         everything = per_user(["*"], patterns_for)
-        return Policy(
-            text, [Statement(0, "UnreadablePolicy", is_deny=True, actions=POLICY_ACTIONS, resources=everything)]
-        )
+        denial = Statement(0, "UnreadablePolicy", is_deny=True, actions=POLICY_ACTIONS, resources=everything)
+        return Policy(text, [denial], is_readable=False)
 
 
 class _Parser:

@@ -68,10 +68,10 @@ class Statement:
 
 
 class Policy:
-    """A policy. text: the document as it was given."""
+    """A policy. text: the document as it was given. is_readable: the statements are those of the text."""
 
-    def __init__(self, text: str, statements: Sequence[Statement]) -> None:
-        self.text, self.statements = text, statements
+    def __init__(self, text: str, statements: Sequence[Statement], *, is_readable: bool = True) -> None:
+        self.text, self.statements, self.is_readable = text, statements, is_readable
         self.is_public = any(one.is_public for one in statements)
         self.has_deny = any(one.is_deny for one in statements)
         self.reads_file_tags = any(one.reads_file_tags for one in statements)

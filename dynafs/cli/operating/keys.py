@@ -21,6 +21,7 @@ from dynafs.cli.history.options import VersionIdOption
 from dynafs.cli.operating.transition import YesOption
 from dynafs.cli.options import shared_options
 from dynafs.cli.output import EXIT_USAGE, confirm, fail, message_of, split_target
+from dynafs.cli.policies.public import warn_of_public_policies
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
 from dynafs.config.user_files import decode_text
@@ -124,6 +125,7 @@ def _print_unreadable(key: Key) -> None:
 @connected
 def show_key(connection: Connection, key_id: KeyArgument) -> None:
     """Show what a key may do, and when it ends."""
+    warn_of_public_policies(connection, key_id)  # first, because they need no anonymous key
     connection.report(lambda client: client.key(key_id), _print_key)
 
 
@@ -226,6 +228,8 @@ def expire(
     end_unix_ms = 0 if when == "never" else _end_unix_ms(when)
     found = connection.talk(lambda client: client.expire_key(key_id, end_unix_ms))
     connection.show(found, _print_key)
+    if end_unix_ms:
+        warn_of_public_policies(connection, key_id)
 
 
 @key_app.command()
@@ -256,7 +260,8 @@ def revoke(connection: Connection, key_id: KeyArgument, yes: YesOption = False) 
     if not yes:
         confirm(f"Revoke {key_id!r} for good?")
     connection.talk(lambda client: client.revoke_key(key_id))
-    connection.show({"revoked": key_id}, lambda _: out.say(f"{key_id} is revoked; every node rejects it within 10 s"))
+    connection.show({"revoked": key_id}, lambda _: out.say(f"{key_id} is revoked; every node rejects it within 5 s"))
+    warn_of_public_policies(connection, key_id)
 
 
 @connected

@@ -1,1 +1,1 @@
-"""Commands for policies, and for checking what a key may do."""
+"""Commands for policies and public access, and for checking what a key may do."""

@@ -10,6 +10,7 @@ from msgspec import UNSET
 
 from dynafs.access import Action, BucketRight
 from dynafs.access.policy.bucket_rules import rules_of
+from dynafs.access.policy.visitors import admits_visitors
 from dynafs.api.buckets import Bucket, Buckets, NewBucket
 from dynafs.api.files import BucketPage, FilePage
 from dynafs.catalog.bucket_settings import setting_etag
@@ -135,7 +136,7 @@ class BucketRoutes:
                     name, services.buckets.in_effect(policy), quota, files, size_bytes, lifecycle, public,
                     versioning.status, versioning.object_lock,
                     has_public_folders=bool(everyone and everyone.folders_in(name)),
-                    has_public_policy=access_rules.is_public, has_deny=access_rules.has_deny,
+                    has_public_policy=admits_visitors(name, access_rules), has_deny=access_rules.has_deny,
                 ))  # fmt: skip
             elif not isinstance(policy, NotFound):
                 raise policy

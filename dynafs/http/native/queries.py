@@ -210,6 +210,12 @@ class SpecQuery(msgspec.Struct, frozen=True):
     prune: Annotated[bool, Meta(description="remove the keys, empty buckets and settings that the spec omits")] = False
 
 
+class ClosingQuery(msgspec.Struct, frozen=True):
+    """How public access is closed."""
+
+    dry_run: Annotated[bool, Meta(description="only return what would change")] = False
+
+
 class CensusQuery(JobQuery, frozen=True):
     """How thorough a census is."""
 

@@ -39,6 +39,7 @@ from dynafs.api.operating.ring_keys import RingKeys
 from dynafs.api.operating.ring_recovery import RecoveryCommit, RecoveryNodes, RecoveryPlan
 from dynafs.api.outcomes import Outcome
 from dynafs.api.policies import AccessAnswer, AccessQuestion, PathAccess, PolicyDraft, PolicyProblems, PolicyText
+from dynafs.api.public import PublicClosure, PublicEntries
 from dynafs.api.spec import SPEC_SIZE_BYTES_MAX, Spec, SpecOutcome
 from dynafs.api.uploads import Copy, NewUpload, Upload, UploadPart
 from dynafs.api.versions import BucketVersioning, RestoreProgress, RestoreRequest, VersioningChange, VersionPage
@@ -74,6 +75,7 @@ from dynafs.http.native.operating.keys import KeyRoutes, key_id
 from dynafs.http.native.operating.nodes import NodeRoutes, node_name
 from dynafs.http.native.operating.owners import OwnerRoutes
 from dynafs.http.native.operating.policies import CheckRoutes, PolicyRoutes
+from dynafs.http.native.operating.public import PublicRoutes
 from dynafs.http.native.operating.recovery import RecoveryRoutes
 from dynafs.http.native.operating.ring import RingRoutes
 from dynafs.http.native.operating.sessions import SessionRoutes
@@ -350,6 +352,18 @@ CHECKS = Resource(CheckRoutes, (
           PathAccess, query=queries.AccessQuery),
 ))  # fmt: skip
 
+_UNREADABLE = {409: ("a policy needs a later release", None)}
+PUBLIC = Resource(PublicRoutes, (
+    Route("GET", "/v1/public", Action.OPERATE, PublicRoutes.show, "List all that admits requests without a key",
+          PublicEntries, others=_UNREADABLE),
+    Route("POST", "/v1/public/close", Action.OPERATE, PublicRoutes.close, "End all public access", PublicClosure,
+          query=queries.ClosingQuery, others=_UNREADABLE),
+    Route("GET", "/v1/buckets/{bucket}/public", Action.GET_POLICY, PublicRoutes.show,
+          "List what admits requests without a key to a bucket", PublicEntries, 200, bucket_name, others=_UNREADABLE),
+    Route("POST", "/v1/buckets/{bucket}/public/close", Action.PUT_POLICY, PublicRoutes.close,
+          "End public access to a bucket", PublicClosure, 200, bucket_name, queries.ClosingQuery, others=_UNREADABLE),
+))  # fmt: skip
+
 SPEC = Resource(SpecRoutes, (
     Route("GET", "/v1/spec", Action.OPERATE, SpecRoutes.export, "Export all buckets and keys", Spec),
     Route("POST", "/v1/spec/secrets", Action.EXPORT_SECRETS, SpecRoutes.export_secrets,
@@ -399,7 +413,8 @@ DOCUMENT = Resource(lambda services: DocumentRoutes(ROUTES, limits_of(services))
 
 RESOURCES: tuple[Resource[Any], ...] = (
     FILES, DELETES, FORMS, BUCKETS, ARCHIVES, INSPECTION, CHUNKS, OWNERS, RING, TRUST, RECOVERY, NODES, JOBS, EVENTS,
-    KEYS, POLICIES, CHECKS, JOINING, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS, OUTCOMES, SESSIONS, DOCUMENT,
+    KEYS, POLICIES, CHECKS, PUBLIC, JOINING, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS, OUTCOMES, SESSIONS,
+    DOCUMENT,
 )  # fmt: skip
 #: {path: the path that it is another spelling of}
 ALIASES = {"/v1/files/": "/v1/files"}

@@ -1,0 +1,65 @@
+"""What requests without a key may do, and the end of it."""
+
+from collections.abc import Sequence
+from typing import Literal, Self
+
+from msgspec.structs import replace
+
+from dynafs.api.result import Result
+from dynafs.api.scalars import Count
+
+Suspension = Literal["", "IgnorePublicAcls", "RestrictPublicBuckets", "expiry"]
+
+
+class PublicEntry(Result, frozen=True):
+    """One ACL, grant or statement that admits requests without a key.
+
+    bucket: need not exist. A grant on prefix* has an entry under that name, and one for each bucket that it covers.
+    places: the name under which a grant was made, or a statement's resources. rights: of a grant, or a statement's
+    actions. statement: as JSON, with its conditions and exceptions. suspended_by: a switch of the bucket's public
+    access block, or the expiry of the key `anonymous`; empty while it is in effect. has_deny: the bucket's policy has a
+    Deny, which may refuse some of this.
+    """
+
+    bucket: str
+    source: Literal["acl", "grant", "policy"]
+    places: list[str]
+    rights: list[str]
+    suspended_by: Suspension = ""
+    has_deny: bool = False
+    statement: str = ""
+    statement_index: Count | None = None
+
+
+class PublicEntries(Result, frozen=True):
+    """entries: by bucket. needs_key: false if the node has no http.token, so that its native API admits everyone."""
+
+    entries: list[PublicEntry]
+    needs_key: bool
+
+
+class PublicClosure(Result, frozen=True):
+    """What closing public access has changed.
+
+    withdrawn: removed, so keys have lost it too. narrowed: statements that still apply to keys. former_policies: the
+    text of each changed policy by bucket. needs_key: as in the listing. nodes_down: these may not have learned it.
+    is_complete: false if the request has to be repeated.
+    """
+
+    withdrawn: list[PublicEntry] = []
+    narrowed: list[PublicEntry] = []
+    former_policies: dict[str, str] = {}
+    needs_key: bool = True
+    nodes_down: list[str] = []
+    is_complete: bool = True
+
+    @classmethod
+    def joined(cls, parts: Sequence[Self], *, is_complete: bool) -> Self:
+        """Return the changes of all parts, with the state of the nodes in the last one."""
+        return replace(
+            parts[-1] if parts else cls(),
+            withdrawn=[one for part in parts for one in part.withdrawn],
+            narrowed=[one for part in parts for one in part.narrowed],
+            former_policies={bucket: text for part in parts for bucket, text in part.former_policies.items()},
+            is_complete=is_complete,
+        )

@@ -1,0 +1,37 @@
+"""Listing and closing what requests without a key may do."""
+
+from aiohttp import web
+from msgspec.structs import replace
+
+from dynafs.access import Action, Right
+from dynafs.api.public import PublicEntries
+from dynafs.gateway.public import PublicGateway
+from dynafs.http.access.audit import DETAILS
+from dynafs.http.native.queries import ClosingQuery
+from dynafs.http.responses import json_response
+from dynafs.http.routing.parameters import NoQuery
+from dynafs.http.routing.route import Call
+from dynafs.services import Services
+
+
+class PublicRoutes:
+    """The target of a call is a bucket, or None for all."""
+
+    def __init__(self, services: Services) -> None:
+        self._public = PublicGateway(services.access_keys, services.bucket_settings, services.gateway, services.clock)
+        self._cluster, self._needs_key = services.cluster, bool(services.settings.http.token)
+
+    async def show(self, call: Call[str | None, NoQuery, None]) -> web.StreamResponse:
+        """List what is public."""
+        return json_response(PublicEntries(await self._public.entries(call.target or ""), self._needs_key))
+
+    async def close(self, call: Call[str | None, ClosingQuery, None]) -> web.StreamResponse:
+        """End public access, or only show what that would change."""
+        bucket, cluster = call.target or "", self._cluster
+        # As with policies themselves, no Deny stops an operator.
+        if not call.caller.key.allows(Right.OPERATE):
+            await call.access.require(Action.PUT_BUCKET_ACL, bucket)
+        closure = await self._public.close(bucket, dry_run=call.query.dry_run)
+        call.request[DETAILS] = call.query if call.query.dry_run else closure
+        down = sorted(node for node in cluster.others if not cluster.is_up(node))
+        return json_response(replace(closure, needs_key=self._needs_key, nodes_down=down))
