@@ -88,7 +88,7 @@ async def served(site, bucket):
     ]  # fmt: skip
     found = []
     for method, url in requests:
-        # A connection of its own, because the fast path serves only the first requests of one.
+        # On a new connection, so that each request is offered to the fast path.
         async with (
             ClientSession() as visitor,
             visitor.request(method, url, data=b"x" if method == "PUT" else None) as r,

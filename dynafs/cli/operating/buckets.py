@@ -36,7 +36,7 @@ def mb(
         bool, typer.Option("--keep-both", help="Keep both of two concurrent writes; implies --available.")
     ] = False,
 ) -> None:
-    """Make a bucket with a policy of its own, which never changes. `put` makes buckets with the cluster's defaults."""
+    """Make a bucket with its own consistency settings, which never change. `put` uses the cluster's defaults."""
     policy = NewBucket(
         r=UNSET if r is None else r,
         w=UNSET if w is None else w,

@@ -133,7 +133,7 @@ def warn_of_public_policies(connection: Connection, key_id: str) -> None:
             return
         if buckets := sorted({one.bucket for one in entries if one.statement and not one.suspended_by}):
             err.warn(
-                f"whatever this key may do, the policy of {_some(buckets)} admits requests without a key; "
+                f"whatever this key may do, bucket policies admit requests without a key to {_some(buckets)}; "
                 "`dynafs public list` shows all public access, and `dynafs public close` ends it"
             )
 

@@ -139,8 +139,9 @@ BUCKETS = Resource(BucketRoutes, (
           BucketPage, query=queries.ListingQuery),
     Route("GET", _BUCKET, Action.LIST_FILES, BucketRoutes.list_files, "List files", FilePage, 200, bucket_name,
           queries.FilesQuery, version_action=Action.LIST_VERSIONS),
-    Route("PUT", "/v1/buckets/{bucket}", Action.CREATE_BUCKET, BucketRoutes.make, "Make a bucket with a policy", Bucket,
-          201, bucket_name, takes=JsonBody(NewBucketBody, '{"r": 2, "w": 2}', is_required=False)),
+    Route("PUT", "/v1/buckets/{bucket}", Action.CREATE_BUCKET, BucketRoutes.make,
+          "Make a bucket with its own consistency settings", Bucket, 201, bucket_name,
+          takes=JsonBody(NewBucketBody, '{"r": 2, "w": 2}', is_required=False)),
     Route("DELETE", "/v1/buckets/{bucket}", Action.DELETE_BUCKET, BucketRoutes.delete, "Delete an empty bucket", None,
           204, bucket_name, others={409: ("the bucket has files, or a node is away", None)}),
     Route("PUT", "/v1/buckets/{bucket}/quota", Action.OPERATE, BucketRoutes.limit, "Limit what a bucket may hold",
@@ -157,9 +158,9 @@ BUCKETS = Resource(BucketRoutes, (
     Route("GET", "/v1/buckets/{bucket}/cors", Action.GET_CORS, BucketRoutes.show_cors, "Show a bucket's CORS rules",
           Cors, 200, bucket_name),
     Route("GET", "/v1/buckets", Action.LIST_BUCKETS, BucketRoutes.show_all,
-          "Show all buckets, with their policies and sizes", Buckets, query=queries.BucketsQuery),
-    Route("GET", "/v1/buckets/{bucket}", Action.READ_BUCKET, BucketRoutes.show, "Show a bucket's policy and size",
-          Bucket, 200, bucket_name),
+          "Show all buckets, with their consistency settings and sizes", Buckets, query=queries.BucketsQuery),
+    Route("GET", "/v1/buckets/{bucket}", Action.READ_BUCKET, BucketRoutes.show,
+          "Show a bucket's consistency settings and size", Bucket, 200, bucket_name),
 ))  # fmt: skip
 
 VERSIONING = Resource(VersioningRoutes, (

@@ -160,7 +160,7 @@ function showSecret({ key, secret }) {
 async function revoke(key, draw) {
   const name = key.name || key.id;
   const act = () => call("DELETE", keyUrl(key.id));
-  const text = "Everything that uses this key is refused within 10 seconds, and so are the links it signed.";
+  const text = "Everything that uses this key is refused within 5 seconds, and so are the links it signed.";
   if (!(await confirmByTyping({ title: "Revoke a key", text, name, submit: "Revoke", act }))) return;
   note(`${name} is revoked`);
   await draw();
