@@ -52,6 +52,9 @@ def write_lock_file(name: str, arguments: list[str]) -> int:
 
 def main(arguments: list[str]) -> int:
     """Write every lock file; stop at the first that cannot be resolved."""
+    if {"-h", "--help"} & set(arguments):  # the resolver's help would become the lock file
+        print(__doc__)
+        return 0
     (ROOT / "tools/requirements").mkdir(exist_ok=True)
     return next((code for name in LOCK_FILES if (code := write_lock_file(name, arguments))), 0)
 

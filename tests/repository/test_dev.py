@@ -98,3 +98,9 @@ def test_old_command_runs_and_names_its_present_form() -> None:
     answer = run("model", "--help")
     assert (answer.returncode, answer.stderr) == (0, "tools/dev: this command is now `tools/dev sim model --help`\n")
     assert "--plant" in answer.stdout
+
+
+def test_help_of_lock_leaves_the_lock_files_alone() -> None:
+    before = {path: path.read_bytes() for path in (ROOT / "tools/requirements").iterdir()}
+    assert "--upgrade" in run("lock", "--help").stdout
+    assert {path: path.read_bytes() for path in before} == before
