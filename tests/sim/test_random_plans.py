@@ -9,15 +9,15 @@ from dynafs.sim.versions.plan import draw_versioned_plan
 
 @pytest.mark.timeout(900)
 def test_random_plans_hold(effort: int) -> None:
-    """A few seeds pass; `tools/dev sim --seeds 2000` runs more."""
-    found = sweep(range(8 * effort))
+    """A few seeds pass; `tools/dev sim --seeds 50` runs more."""
+    found = sweep(range(10 * effort))
     assert found.failed is None, f"tools/dev sim --seed {found.failed[0]} --trace: {found.failed[1].failure}"
-    assert found.seeds == 8 * effort
+    assert found.seeds == 10 * effort
     print(f"{found.speed:.0f} virtual seconds a second on each core")
 
 
 def test_versioned_plan_holds_and_gets_work_done() -> None:
-    """`tools/dev sim --versions --seeds 1000` runs more."""
+    """`tools/dev sim --versions --seeds 50` runs more."""
     outcome = run_plan(draw_versioned_plan(17))
     assert not outcome.failure, f"tools/dev sim --versions --seed 17 --trace: {outcome.failure}"
     assert {"switch done", "put done", "purge done", "purge version_locked", "get id done"} <= set(outcome.counts)

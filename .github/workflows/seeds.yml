@@ -1,0 +1,25 @@
+name: seeds
+
+on:
+  schedule:
+    - cron: "17 3 * * 1"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  seeds:
+    runs-on: ubuntu-latest
+    timeout-minutes: 180
+    strategy:
+      fail-fast: false
+      matrix:
+        plans: ["", "--copies", "--versions"]
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.13"
+      # The commit chooses the seeds: new code meets new plans, and a failure can be repeated.
+      - run: tools/dev sim --seeds 1000 --first "$((16#${GITHUB_SHA:0:7}))" ${{ matrix.plans }}
