@@ -31,6 +31,9 @@ from dynafs.files.write_condition import WriteCondition
 from dynafs.ports import Clock
 from dynafs.quorum import QuorumPolicy
 
+#: Awaited before a commit, which may come long after its request was authorized. It raises to refuse the write.
+Recheck = Callable[[], Awaitable[None]]
+
 
 class Target(NamedTuple):
     """The file that gets a new version.
@@ -52,6 +55,7 @@ class Target(NamedTuple):
     lock: Lock = NO_LOCK
     marks_missing: bool = False
     is_restored: bool = False
+    recheck: Recheck | None = None
 
 
 class Publisher:
@@ -88,6 +92,13 @@ class Publisher:
         if target.lock != NO_LOCK:
             draft = msgspec.structs.replace(draft, history=History(lock=target.lock))
         try:
+            if target.recheck is not None:
+                await target.recheck()
+        except DynafsError:
+            if release is not None:
+                release()
+            raise
+        try:
             if target.request is None:
                 return await self._commit(target, draft, context)
             commit = partial(self._commit, target, draft, context)
@@ -102,6 +113,8 @@ class Publisher:
 
     async def delete(self, target: Target) -> Receipt:
         """Write a tombstone over a file, whatever the quota. Raises NotFound, and otherwise like `publish`."""
+        if target.recheck is not None:
+            await target.recheck()
         if target.request is None:
             return await self._delete(target)
         tombstone = Version(UNSTAMPED, VersionKind.TOMBSTONE, self._clock.random_bytes(UPLOAD_ID_SIZE_BYTES))

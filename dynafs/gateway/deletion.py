@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from typing import NamedTuple, Protocol
 
 from dynafs.catalog.buckets import Buckets
+from dynafs.contents.publish import Recheck
 from dynafs.coordinator.batch_delete import Batch, BatchDeleter
 from dynafs.errors import DynafsError, OutcomeUnknown
 from dynafs.files import FileName, Version
@@ -19,10 +20,11 @@ DELETES_AT_ONCE, BATCHED_FILES_MAX = 16, 400
 
 
 class Removal(NamedTuple):
-    """The removal of one version of a file, for good."""
+    """The removal of one version of a file, for good. recheck: as in `Write`."""
 
     name: FileName
     purge: Purge
+    recheck: Recheck | None = None
 
 
 class Entry(Protocol):
@@ -55,6 +57,7 @@ class DeletionGateway:
     async def delete(self, wanted: Write | Removal, override: QuorumOverride = NO_OVERRIDE) -> Version:
         """Carry out one delete; return its tombstone or marker, or the removed version. Raises like `FileGateway`."""
         if isinstance(wanted, Removal):
+            await _recheck(wanted)
             return await self._files.change(wanted.name, wanted.purge, override)
         return (await self._files.delete(wanted._replace(quorum=override))).receipt.version
 
@@ -84,6 +87,11 @@ class DeletionGateway:
             return  # spares the reads; it is the gate of each batch that decides
 
         async def delete(batch: Batch) -> None:
+            try:
+                for key in batch.keys:
+                    await _recheck(left[key][1])
+            except DynafsError:
+                return  # single deletes give each entry its own outcome
             for key, outcome in (await self._batches.delete(batch)).items():
                 left.pop(key)[0].end(outcome if isinstance(outcome, DynafsError) else outcome.version)
 
@@ -120,6 +128,11 @@ async def _admit(entry: Entry) -> Write | Removal | None:
     except DynafsError as error:
         entry.end(error)
         return None
+
+
+async def _recheck(wanted: Write | Removal) -> None:
+    if wanted.recheck is not None:
+        await wanted.recheck()
 
 
 def _is_plain(wanted: Write | Removal) -> bool:

@@ -12,6 +12,7 @@ from dynafs.contents.chunker import BodyInfo
 from dynafs.contents.download import Download
 from dynafs.contents.moves import Attributes, CopyAttributes, copy_file
 from dynafs.contents.own_writes import OwnWriteReader, wanted_write
+from dynafs.contents.publish import Recheck
 from dynafs.contents.upload import Uploader
 from dynafs.errors import OutcomeUnknown, PreconditionFailed, RequestInvalid
 from dynafs.files import FileName, Record, Version
@@ -135,11 +136,13 @@ class FileGateway:
             )
             return Written(receipt, policy.is_available, source_id)
 
-    async def amend(self, name: FileName, attributes: CopyAttributes, lock: Lock = NO_LOCK) -> Written:
+    async def amend(
+        self, name: FileName, attributes: CopyAttributes, lock: Lock = NO_LOCK, recheck: Recheck | None = None
+    ) -> Written:
         """Change the attributes of a file, and retry if another client replaces it meanwhile. In a versioned bucket
         this adds a version, with this lock. Raises the last attempt's PreconditionFailed or OutcomeUnknown, and
         otherwise like `copy`."""
-        attempt = partial(self.copy, CopySource(name), Write(name, lock=lock), attributes)
+        attempt = partial(self.copy, CopySource(name), Write(name, lock=lock, recheck=recheck), attributes)
         for _ in range(AMEND_ATTEMPTS_MAX - 1):
             with suppress(PreconditionFailed, OutcomeUnknown):
                 return await attempt()

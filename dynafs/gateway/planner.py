@@ -33,7 +33,7 @@ class Planner:
     async def target(self, write: Write, policy: StoredPolicy) -> Target:
         """Return the target of a write in a bucket of this policy. Raises PolicyRefused, ReadQuorumLost, and like
         `check_lock`."""
-        name, condition, request, replaces, (r, w, consistency), _, lock, marks_missing = write
+        name, condition, request, replaces, (r, w, consistency), _, lock, marks_missing, recheck = write
         quorum = self._buckets.quorum(policy, r, w, consistency, is_write=True)
         if replaces is Replaces.CURRENT:
             replaces = await self._current(name, quorum) if policy.keeps_both else None
@@ -41,8 +41,9 @@ class Planner:
             await self.check_lock(write)
         marks_missing = marks_missing and (await self._buckets.versioning(name.bucket)).is_versioned
         return Target(
-            name, quorum, policy.keeps_both, condition, request, replaces, lock=lock, marks_missing=marks_missing
-        )
+            name, quorum, policy.keeps_both, condition, request, replaces,
+            lock=lock, marks_missing=marks_missing, recheck=recheck,
+        )  # fmt: skip
 
     async def check_lock(self, write: Write) -> None:
         """Refuse the lock of a write before its body is sent. Raises LockNotEnabled, RetentionInvalid."""

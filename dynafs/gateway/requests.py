@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from dynafs.causality import Context
 from dynafs.contents.outcomes import RequestKey
+from dynafs.contents.publish import Recheck
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.files import FileName
 from dynafs.files.history.locks import NO_LOCK, Lock
@@ -36,7 +37,7 @@ class Write(NamedTuple):
     or the current ones; with None, a write adds a sibling and a delete removes all versions. creates_bucket: a missing
     bucket is created with the default policy, except by a delete or a multipart completion. lock: of the new version;
     without a retention it gets the bucket's default. marks_missing: in a versioned bucket, a delete adds a marker even
-    if there is no file.
+    if there is no file. recheck: see `Recheck`.
     """
 
     name: FileName
@@ -47,6 +48,7 @@ class Write(NamedTuple):
     creates_bucket: bool = False
     lock: Lock = NO_LOCK
     marks_missing: bool = False
+    recheck: Recheck | None = None
 
 
 class CopySource(NamedTuple):

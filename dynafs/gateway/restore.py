@@ -8,6 +8,7 @@ was examined, so what a client writes meanwhile stays.
 import asyncio
 from collections.abc import Awaitable
 from enum import StrEnum
+from functools import partial
 from typing import NamedTuple, Protocol
 
 from dynafs.access import Action
@@ -81,9 +82,7 @@ class Restorer(NamedTuple):
             return _result(file, RestoreOutcome.UNCHANGED)
         if self.started_ms is not None and file.head.modified_ms > self.started_ms:
             return _result(file, RestoreOutcome.CONFLICT)
-        if file.then:
-            await self.authorize(Action.GET_VERSION, self.bucket, file.path, file=file.then.version)
-        await self.authorize(Action.PUT_FILE if file.then else Action.DELETE_FILE, self.bucket, file.path)
+        await self._admit(file)
         result = _result(file, RestoreOutcome.RESTORED if file.then else RestoreOutcome.DELETED)
         if self.is_dry_run:
             return result
@@ -94,10 +93,15 @@ class Restorer(NamedTuple):
                 await asyncio.sleep(pause_s)  # the condition lets at most one attempt take effect
         return result._replace(new_version_id=await self._write(file))
 
+    async def _admit(self, file: PastFile) -> None:
+        if file.then:
+            await self.authorize(Action.GET_VERSION, self.bucket, file.path, file=file.then.version)
+        await self.authorize(Action.PUT_FILE if file.then else Action.DELETE_FILE, self.bucket, file.path)
+
     async def _write(self, file: PastFile) -> str:
         """Add the version or marker, and return its id."""
         name = FileName(self.bucket, file.path)
-        write = Write(name, WriteCondition(upload_id=file.head.upload_id))
+        write = Write(name, WriteCondition(upload_id=file.head.upload_id), recheck=partial(self._admit, file))
         try:
             if file.then is None:
                 written = await self.gateway.delete(write)

@@ -14,6 +14,7 @@ from dynafs.config import HttpSettings
 from dynafs.config.user_files import without_bom
 from dynafs.errors import BodyIncomplete, RequestInvalid
 from dynafs.http.access.callers import share_of
+from dynafs.http.access.permit import recheck
 from dynafs.http.connections.pace import Pace
 from dynafs.http.fields import check_plain_body
 from dynafs.http.request import ClientRequest
@@ -37,7 +38,7 @@ async def invite_body(request: web.BaseRequest) -> None:
 
 async def body_of(request: web.BaseRequest, pace: Pace) -> AsyncIterator[bytes]:
     """Yield the request's body in pieces. Raises BodyIncomplete when it breaks off, stalls or is malformed,
-    BodyTooSlow."""
+    BodyTooSlow, and what `recheck` raises."""
     content = request.content
     await invite_body(request)
     try:
@@ -45,9 +46,9 @@ async def body_of(request: web.BaseRequest, pace: Pace) -> AsyncIterator[bytes]:
             if content.total_bytes and (piece := _arrived(content)):
                 if pace.is_behind:
                     pace.move(len(piece))
-                yield piece
-                continue
-            piece = await pace.receive(_next_piece(content))
+            else:
+                piece = await pace.receive(_next_piece(content))
+            await recheck(request)
             if piece:
                 yield piece
     except (ClientConnectionError, HttpProcessingError, web.RequestPayloadError, ConnectionError) as error:

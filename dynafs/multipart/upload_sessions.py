@@ -24,7 +24,7 @@ from dynafs.catalog.listing import ListingReader
 from dynafs.contents.assembly import Assembly, AssemblyServices
 from dynafs.contents.chunker import BodyInfo, UploadPlan
 from dynafs.contents.outcomes import RequestKey
-from dynafs.contents.publish import Target
+from dynafs.contents.publish import Recheck, Target
 from dynafs.contents.upload import Uploader
 from dynafs.coordinator.commit import UNSTAMPED
 from dynafs.errors import DynafsError, NotFound, RequestInvalid, RequestUnderWay
@@ -125,15 +125,21 @@ class UploadSessions:
         return session
 
     async def put_part(
-        self, upload_id: str, number: int, session: UploadSession, body: BodyInfo, source: AsyncIterator[bytes]
+        self,
+        upload_id: str,
+        number: int,
+        session: UploadSession,
+        body: BodyInfo,
+        source: AsyncIterator[bytes],
+        recheck: Recheck | None = None,
     ) -> Version:
         """Store a part, or replace it. Raises like `Uploader.upload`."""
         # The bucket's quota counts the file once it is complete. A part that alone is too large is rejected now.
         await self._services.quotas.check(session.name, body.size_bytes or 0, self._policy)
         if session.has_md5_etags:
             body = body._replace(has_md5_etag=True)
-        plan = UploadPlan(Target(FileName.of_part(upload_id, number), self._policy), session.chunk_size_bytes, body)
-        return (await self._uploader.upload(plan, source)).version
+        target = Target(FileName.of_part(upload_id, number), self._policy, recheck=recheck)
+        return (await self._uploader.upload(UploadPlan(target, session.chunk_size_bytes, body), source)).version
 
     async def copy_part(
         self,
@@ -145,6 +151,7 @@ class UploadSessions:
         start: int,
         stop: int,
         metadata: dict[str, str] | None = None,
+        recheck: Recheck | None = None,
     ) -> Version:
         """Store bytes start to stop (exclusive) of a stored file's version as a part, or replace it.
 
@@ -152,7 +159,8 @@ class UploadSessions:
         QuorumError, ChunkUnavailable, Overloaded.
         """
         await self._services.quotas.check(session.name, stop - start, self._policy)
-        async with Assembly(self._services, Target(FileName.of_part(upload_id, number), self._policy)) as assembly:
+        target = Target(FileName.of_part(upload_id, number), self._policy, recheck=recheck)
+        async with Assembly(self._services, target) as assembly:
             joiner = Joiner(self._services, assembly, session.chunk_size_bytes)
             await joiner.add_range(source, version, start, stop)
             contents = await joiner.finish()

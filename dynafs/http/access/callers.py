@@ -141,6 +141,15 @@ class Callers:
                     return Caller(known.key, known.secret)
         raise Unauthorized("the key is unknown, expired or revoked, or its secret is wrong", is_wrong=True)
 
+    async def again(self, caller: Caller) -> Caller:
+        """Return a caller that was found earlier, with its key as it is now. Raises Unauthorized, ReadQuorumLost."""
+        if not caller.is_known:
+            return await self.everyone()
+        found = await self.holder(caller.key.id)
+        if found is None or found.secret != caller.secret:
+            raise Unauthorized("the key was revoked or has expired during the request", is_wrong=True)
+        return found
+
     def session_cookie(self, caller: Caller, *, is_secure: bool) -> str:
         """Return the value of Set-Cookie that begins a session of a caller. is_secure: the browser came by TLS."""
         now_ms = self._clock.wall_ms()

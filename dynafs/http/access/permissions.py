@@ -13,6 +13,7 @@ from dynafs.files.history.ids import NULL_ID
 from dynafs.files.history.locks import Lock
 from dynafs.files.version import TAGS_FIELD
 from dynafs.http.access.conditions import VERSION_ID, Facts, present, tag_facts
+from dynafs.http.access.permit import Permit
 from dynafs.services import Services
 
 _BY_POLICY = ("key_policy", "bucket_policy")
@@ -23,18 +24,27 @@ class Access(NamedTuple):
     """The permissions of one request. Arguments and errors are those of `Authorizer.authorize`."""
 
     services: Services
-    key: AccessKey
+    permit: Permit
     context: RequestContext
+
+    @property
+    def key(self) -> AccessKey:
+        """The key of the latest check."""
+        return self.permit.caller.key
+
+    def for_one_file(self) -> "Access":
+        """Return the same for one of the many files of a request: its permit repeats the checks of that file alone."""
+        return Access(self.services, self.permit.without_checks(), self.context)
 
     def given(self, facts: Facts) -> "Access":
         """Return the same with further values for conditions."""
         context = self.context
-        return Access(self.services, self.key, lambda name: facts[name] if name in facts else context(name))
+        return Access(self.services, self.permit, lambda name: facts[name] if name in facts else context(name))
 
     def deferring(self, *prefixes: str) -> "Access":
         """Return the same for an early check. A later one must supply the condition keys with these prefixes."""
         context = self.context
-        return Access(self.services, self.key, lambda name: None if name.startswith(prefixes) else context(name))
+        return Access(self.services, self.permit, lambda name: None if name.startswith(prefixes) else context(name))
 
     def on_version(self, version_id: str | None) -> "Access":
         """Return the same for a version; None stands for the file itself."""
@@ -44,7 +54,10 @@ class Access(NamedTuple):
         self, action: Action, bucket: str = "", path: str | None = None, *, file: Version | None = None
     ) -> None:
         """Raise Forbidden or Unauthorized unless the action is allowed."""
-        await self.services.authorize(self.key, action, bucket, path, self._context_of(action, file), file=file)
+        authorize, context = self.services.authorize, self._context_of(action, file)
+        await self.permit.check(
+            (action, bucket, path), lambda key: authorize(key, action, bucket, path, context, file=file)
+        )
 
     async def allows(
         self, action: Action, bucket: str, path: str | None = None, *, file: Version | None = None
@@ -54,12 +67,17 @@ class Access(NamedTuple):
 
     async def has_policies(self, bucket: str) -> bool:
         """Return whether a policy applies. If none does, checks of each file can be skipped."""
-        return bool(await self.services.authorizer.policies(self.key, bucket))
+        return bool(await self.services.authorizer.policies(await self.permit.key(), bucket))
 
     async def refuse_denied(self, action: Action, name: FileName, file: Version | None = None) -> None:
         """Raise like `require` if a statement denies an action that needs no Allow here."""
-        if (await self._decide(action, name.bucket, name.path, file)).is_denied:
-            await self.require(action, name.bucket, name.path, file=file)
+        authorizer, asked = self.services.authorizer, (action, name.bucket, name.path, self._context_of(action, file))
+
+        async def check(key: AccessKey) -> None:
+            if (await authorizer.decide(key, *asked, file=file)).is_denied:
+                await authorizer.authorize(key, *asked, file=file)
+
+        await self.permit.check((action, name), check)
 
     async def includes(
         self, done: Action, extra: Action, bucket: str, path: str | None = None, *, file: Version | None = None
@@ -86,7 +104,7 @@ class Access(NamedTuple):
     async def confirm(self, action: Action, name: FileName, *versions: Version) -> None:
         """Authorize a read again, for the versions that it has found. They need not be the one whose tags were checked:
         the file may have been replaced since, have siblings, or be chosen by a time."""
-        for policy in await self.services.authorizer.policies(self.key, name.bucket):
+        for policy in await self.services.authorizer.policies(await self.permit.key(), name.bucket):
             if policy.reads_file_tags or action not in _READS:
                 for version in versions:
                     await self.require(action, name.bucket, name.path, file=version)
@@ -139,8 +157,8 @@ class Access(NamedTuple):
             raise
 
     async def _decide(self, action: Action, bucket: str, path: str | None, file: Version | None = None) -> Decision:
-        context = self._context_of(action, file)
-        return await self.services.authorizer.decide(self.key, action, bucket, path, context, file=file)
+        key, context = await self.permit.key(), self._context_of(action, file)
+        return await self.services.authorizer.decide(key, action, bucket, path, context, file=file)
 
     def _context_of(self, action: Action, file: Version | None) -> RequestContext:
         if file is None or "ObjectVersion" not in action.permission:

@@ -12,6 +12,7 @@ from dynafs.contents.download import Download
 from dynafs.errors import DynafsError
 from dynafs.files import FileName
 from dynafs.http.access.callers import share_of
+from dynafs.http.access.permit import recheck
 from dynafs.http.connections.pace import Pace
 from dynafs.observe.events import get_logger
 
@@ -60,6 +61,7 @@ class Outflow(Pace):
             if request.method == "HEAD":
                 return response
             async for data in pieces:
+                await recheck(request)
                 await self._write(response, data)
             await self._end(response)
         except DynafsError as error:

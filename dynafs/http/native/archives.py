@@ -82,9 +82,12 @@ class _Source:
                 return
             await self._admit(path)
 
-    async def _admit(self, path: str) -> None:
-        access = self._access if self._at_ms is None else self._access.deferring(VERSION_ID)
-        await access.require(self._action, self._bucket, path)
+    async def _admit(self, path: str) -> Access:
+        """Authorize a file, and return the permissions for reading it."""
+        access = self._access.for_one_file()
+        early = access if self._at_ms is None else access.deferring(VERSION_ID)
+        await early.require(self._action, self._bucket, path)
+        return access
 
     async def archive(self, prefix: str, names: list[str]) -> AsyncGenerator[Data, None]:
         """Yield an archive of these names below a prefix, nothing when none of them exists. Raises DynafsError."""
@@ -96,7 +99,8 @@ class _Source:
             chosen.add(path)
             name = FileName(self._bucket, path)
             try:
-                version = await self._version(name)
+                access = await self._admit(path)
+                version = await self._version(access, name)
             except NotFound:
                 # Deleted since it was listed or chosen.
                 continue
@@ -105,6 +109,7 @@ class _Source:
                 raise RequestInvalid("prefix", f"an archive has at most {FILES_MAX} files")
             with archive.open(path[len(prefix) :], version.size_bytes, version.modified_ms) as entry:
                 async for data in self._contents(name, version):
+                    await access.permit.recheck()
                     entry.write(data)
                     for piece in archive.take():
                         yield piece
@@ -143,13 +148,12 @@ class _Source:
                 yield one.path
             position = page.after
 
-    async def _version(self, name: FileName) -> Version:
+    async def _version(self, access: Access, name: FileName) -> Version:
         services, at_ms = self._services, self._at_ms
-        await self._admit(name.path)
         version_id = None if at_ms is None else (await services.history.version_at(name, at_ms)).version_id
-        async with self._access.reading(self._action, name):
+        async with access.reading(self._action, name):
             version = await services.gateway.newest(name, version_id)
-        await self._access.confirm(self._action, name, version)
+        await access.confirm(self._action, name, version)
         return version
 
     async def _contents(self, name: FileName, version: Version) -> AsyncIterator[Data]:

@@ -75,7 +75,7 @@ class _Entry:
             admit_again()
         version_id = None if wanted.version_id is UNSET else wanted.version_id
         fields = CIMultiDict[str]({} if wanted.if_match is UNSET else {"If-Match": f'"{wanted.if_match}"'})
-        access = call.access.on_version(version_id).given(precondition_facts(fields))
+        access = call.access.for_one_file().on_version(version_id).given(precondition_facts(fields))
         await access.require(
             Action.DELETE_FILE if version_id is None else Action.DELETE_VERSION, call.target, self.path
         )
@@ -85,10 +85,10 @@ class _Entry:
         if version_id is None:
             if wanted.bypass_governance:
                 raise RequestInvalid("bypass_governance", "it applies to the removal of a version; add version_id")
-            return Write(name, condition)
+            return Write(name, condition, recheck=access.permit.recheck)
         if wanted.bypass_governance:
             await access.require(Action.BYPASS_GOVERNANCE, call.target, self.path)
-        return Removal(name, Purge(version_id, wanted.bypass_governance, condition=condition))
+        return Removal(name, Purge(version_id, wanted.bypass_governance, condition=condition), access.permit.recheck)
 
     def end(self, outcome: Version | DynafsError) -> None:
         request, wanted = self._call.request, self._wanted

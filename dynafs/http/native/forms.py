@@ -82,9 +82,8 @@ class FormRoutes:
             while (part := await form.next_file()) is not None:
                 name = FileName.parse(bucket, prefix + _path_of(part.filename))
                 subject_of(request).set_file(name)
-                access = call.access.given(precondition_facts(part.headers)).given(
-                    metadata_facts(metadata_of(part.headers))
-                )
+                access = call.access.for_one_file().given(precondition_facts(part.headers))
+                access = access.given(metadata_facts(metadata_of(part.headers)))
                 await access.require(Action.PUT_FILE, bucket, name.path)
                 _check_part(part.headers)
                 key = request_key(request, part=f"/{len(stored) + 1}" if stored else "")

@@ -14,6 +14,7 @@ from dynafs.http.access.conditions import (
     precondition_facts,
 )
 from dynafs.http.access.permissions import Access
+from dynafs.http.access.permit import Permit
 from dynafs.http.fields import Headers
 from dynafs.http.upload_headers import metadata_of
 from dynafs.services import Services
@@ -34,7 +35,7 @@ def access_of(
             return ("REST-QUERY-STRING" if "signature=" in query and "Authorization" not in headers else "REST-HEADER",)
         return client_values(services.settings.http, peer, headers, name)
 
-    return Access(services, caller.key, context)
+    return Access(services, Permit(services, caller), context)
 
 
 async def as_listed(access: Access, listing: Action, bucket: str, path: str, version: Version) -> Version:

@@ -17,6 +17,7 @@ from dynafs.http.access.conditions import (
     present,
 )
 from dynafs.http.access.permissions import Access
+from dynafs.http.access.permit import PERMIT
 from dynafs.http.bodies import json_body, small_body
 from dynafs.http.errors import error_response
 from dynafs.http.fields import check_fields
@@ -70,7 +71,7 @@ class Router:
         access = access_of(
             self._services, caller, request.remote or "", request.headers, query, is_put=request.method == "PUT"
         )
-        query = without_signature(query)
+        request[PERMIT], query = access.permit, without_signature(query)
         if place is None or operation is None:
             return await _without_route(access, place, request.method, path)
         route, rest = operation.route, path[place.fixed_size :]

@@ -96,7 +96,8 @@ class UploadRoutes:
         settings = services.settings.http
         pace = Pace(share_of(request), settings)
         info = BodyInfo(request.content_length, expected=expected_digests(request.headers), client=pace)
-        version = await self._uploads.put_part(wanted, number, session, info, body_of(request, pace))
+        body, recheck = body_of(request, pace), call.access.permit.recheck
+        version = await self._uploads.put_part(wanted, number, session, info, body, recheck)
         return json_response(_part(number, version), 201)
 
     async def complete(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:

@@ -18,7 +18,8 @@ async def write_of(
     """Return the write that a request or a part of a form asks for. Raises RequestInvalid."""
     quorum = NO_OVERRIDE if query is None else QuorumOverride(query.r, query.w, query.consistency)
     seen = context_of(headers, access.services.context_tokens, name)
-    return Write(name, write_condition_of(headers), request, seen, quorum, await access.may_create_bucket(name))
+    condition, creates_bucket = write_condition_of(headers), await access.may_create_bucket(name)
+    return Write(name, condition, request, seen, quorum, creates_bucket, recheck=access.permit.recheck)
 
 
 def body_info_of(name: FileName, headers: Headers, size_bytes: int | None, client: Client) -> BodyInfo:

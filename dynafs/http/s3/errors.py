@@ -137,7 +137,8 @@ def refusal_of(error: errors.DynafsError) -> Refusal:
     if isinstance(error, S3Error | SignatureRefused):
         return Refusal(STATUS.get(error.s3_code, 403), error.s3_code, error.message)
     if isinstance(error, errors.Unauthorized):
-        return Refusal(403, "AccessDenied", "Access Denied: sign the request with an access key")
+        reason = error.message if error.is_wrong else "sign the request with an access key"
+        return Refusal(403, "AccessDenied", f"Access Denied: {reason}")
     if isinstance(error, errors.NotFound):
         return Refusal(404, _NOT_FOUND.get(str(error.evidence["what"]), "NoSuchKey"), error.message)
     if isinstance(error, errors.NameInvalid):

@@ -15,6 +15,7 @@ from dynafs.http.access.conditions import (
     present,
 )
 from dynafs.http.access.permissions import Access
+from dynafs.http.access.permit import Permit
 from dynafs.http.fields import Headers
 from dynafs.http.s3.call import attributes_of, copy_source_in, number_in
 from dynafs.http.s3.parsing import S3Request, Scheme
@@ -68,7 +69,7 @@ def access_of(
         described = request if form is None else request._replace(headers=form, scheme=Scheme.NONE)
         return _facts_with(name, described, operation).get(name, ())
 
-    return Access(services, caller.key, context)
+    return Access(services, Permit(services, caller), context)
 
 
 def _facts_with(name: str, request: S3Request, operation: str) -> Facts:

@@ -11,6 +11,7 @@ from aiohttp import web
 from dynafs.errors import DynafsError, ExpectationFailed
 from dynafs.http.access.audit import subject_of
 from dynafs.http.access.callers import UNKNOWN, Callers
+from dynafs.http.access.permit import PERMIT
 from dynafs.http.connections.certificate import ServerCertificate
 from dynafs.http.connections.connection_events import ConnectionEvents
 from dynafs.http.connections.connection_limits import ConnectionLimits
@@ -125,6 +126,7 @@ class S3Server:
         sender = await self._authenticator.find(parsed)
         self._exchange.admit(request, sender.caller)
         access = access_of(self._services, sender.caller, request.client.address, parsed, subject.operation)
+        request[PERMIT] = access.permit
         return await self._router.dispatch(route, S3Call(request, parsed, sender, access))
 
     async def close(self) -> None:

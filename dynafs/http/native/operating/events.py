@@ -7,8 +7,9 @@ from aiohttp import web
 
 from dynafs.access import Action
 from dynafs.api.operating.events import Change
-from dynafs.errors import RequestInvalid
+from dynafs.errors import DynafsError, RequestInvalid
 from dynafs.files.name import check_bucket
+from dynafs.http.access.permit import Permit
 from dynafs.http.native.queries import EventsQuery
 from dynafs.http.responses import EVENT_STREAM
 from dynafs.http.routing.route import Call
@@ -17,7 +18,7 @@ from dynafs.services import Services
 
 #: Seconds after which an idle stream sends a comment, so that proxies keep it open and lost clients are noticed.
 HEARTBEAT_S = 15.0
-#: A stream ends after this time, and the client connects again: its key may have been revoked.
+#: A stream ends after this time, and the client connects again: its session may have ended.
 LASTS_S = 300.0
 #: Seconds that a client may take to make room for an event.
 WRITE_TIMEOUT_S = 10.0
@@ -50,13 +51,14 @@ class EventRoutes:
             if call.request.method == "HEAD":
                 return response
             try:
-                await self._send(response, watcher, event)
+                await self._send(response, watcher, event, call.access.permit)
             except TimeoutError:
                 raise ConnectionError("the client does not read its events") from None
         return response
 
-    async def _send(self, response: web.StreamResponse, watcher: Watcher, event: bytes) -> None:
-        """Send events until the stream is old or the node stops. Raises TimeoutError if the client does not read."""
+    async def _send(self, response: web.StreamResponse, watcher: Watcher, event: bytes, permit: Permit) -> None:
+        """Send events until the stream is old, its rights end or the node stops. Raises TimeoutError if the client does
+        not read."""
         loop = asyncio.get_running_loop()
         end_s, data = loop.time() + LASTS_S, b"retry: %d\n\n" % RETRY_MS
         while True:
@@ -65,4 +67,8 @@ class EventRoutes:
             if loop.time() > end_s or self._changes.is_closed:
                 break
             data = event if await watcher.wait(HEARTBEAT_S) and not self._changes.is_closed else b":\n\n"
+            try:
+                await permit.recheck()
+            except DynafsError:
+                break  # the client connects again, and learns why
         await response.write_eof()

@@ -120,11 +120,15 @@ class _Deletion:
     async def plan(self, wanted: DeleteCondition, request: RequestKey | None = None) -> Write | Removal:
         """Return what the gateway has to do. Pass an error to `result_of`, too."""
         call, name, version_id = self._call, self._name, self._version_id
+        recheck = call.access.permit.recheck
         if version_id is None:
-            return Write(name, await self._condition(wanted), request, marks_missing=True)
+            return Write(name, await self._condition(wanted), request, marks_missing=True, recheck=recheck)
         self._bypasses = await bypasses_governance(call.access.on_version(version_id), name, call.headers)
+        if self._bypasses:
+            # So that the permit repeats this check, too.
+            await call.access.on_version(version_id).require(Action.BYPASS_GOVERNANCE, name.bucket, name.path)
         self._is_versioned = await is_versioned(self._services, name.bucket)
-        return Removal(name, Purge(version_id, self._bypasses, condition=await self._condition(wanted)))
+        return Removal(name, Purge(version_id, self._bypasses, condition=await self._condition(wanted)), recheck)
 
     async def _condition(self, wanted: DeleteCondition) -> WriteCondition | None:
         """Return the condition for the commit, which cannot compare sizes or dates itself."""
@@ -171,7 +175,8 @@ class _Entry:
         self.report: dict[str, Content] = {"Key": self.path, "VersionId": self._given_id}
 
     async def admit(self) -> Write | Removal:
-        services, call, element = self._services, self._call, self._element
+        services, element = self._services, self._element
+        call = self._call._replace(access=self._call.access.for_one_file())
         version_id = await named_version(services, call.bucket, self._given_id)
         access = call.access.on_version(version_id).given({IF_MATCH: present(element.get("ETag"))})
         await access.require(action_on(Action.DELETE_FILE, version_id), call.bucket, self.path)

@@ -90,7 +90,9 @@ class MultipartOperations:
         metadata: dict[str, str] = {}
         body, pace = call.body(self._services, metadata, declared=session.checksum_algorithm)
         info = BodyInfo(body.size_bytes, metadata=metadata, expected=body.expected, client=pace, has_md5_etag=True)
-        version = await self._uploads.put_part(upload_id, number, session, info, body.pieces())
+        version = await self._uploads.put_part(
+            upload_id, number, session, info, body.pieces(), call.access.permit.recheck
+        )
         return web.Response(
             headers={"ETag": shown_etag(self._services, version), **checksums_of(version), **self._encrypted}
         )
@@ -106,8 +108,9 @@ class MultipartOperations:
         algorithm = session.checksum_algorithm if may_checksum_parts(services) else ""
         checksum = await copied_checksum(call, services, source.name, version, chosen, algorithm) if algorithm else {}
         part = await self._uploads.copy_part(
-            upload_id, number, session, source.name, version, chosen.start, chosen.stop, checksum
-        )
+            upload_id, number, session, source.name, version, chosen.start, chosen.stop, checksum,
+            call.access.permit.recheck,
+        )  # fmt: skip
         fields = await version_field(services, source.name.bucket, version.version_id, SOURCE_VERSION_HEADER)
         return xml_response("CopyPartResult", {
             "LastModified": iso_time(part.stamp.wall_ms), "ETag": shown_etag(services, part),

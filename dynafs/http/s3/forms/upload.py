@@ -22,6 +22,7 @@ from dynafs.http.access.conditions import (
     tag_facts,
 )
 from dynafs.http.access.permissions import Access
+from dynafs.http.access.permit import PERMIT
 from dynafs.http.connections.pace import Pace
 from dynafs.http.exchange import Exchange
 from dynafs.http.fields import Headers
@@ -85,6 +86,7 @@ class FormUploads:
         self._exchange.admit(request, caller)
         headers = CIMultiDict({ACL_HEADER if field == "acl" else field: value for field, value in fields.items()})
         access = access_of(self._services, caller, request.client.address, parsed, "PostObject", headers)
+        request[PERMIT] = access.permit
         if claim is not None:
             access = access.given(signature_facts("POST", is_old=claim.scope is None))
         await access.deferring(REQUEST_TAG).require(Action.PUT_FILE, parsed.bucket, fields.get("key"))
@@ -124,7 +126,7 @@ class FormUploads:
         attributes, condition = attributes_of(headers), write_condition_of(headers)
         metadata = {**(attributes.metadata or {}), **(attributes.header_fields or {}), **tags}
         lock = await given_lock(access, name, headers)
-        write = Write(name, condition, replaces=Replaces.CURRENT, lock=lock)
+        write = Write(name, condition, replaces=Replaces.CURRENT, lock=lock, recheck=access.permit.recheck)
         info = BodyInfo(None, attributes.content_type or "", metadata, client=pace, has_md5_etag=True)
         return (await written(services.gateway.put(write, info, checked(contents, headers, metadata)), name)).receipt
 
