@@ -18,6 +18,7 @@ from dynafs.export.source import Source
 from dynafs.export.target import REPORT_FILE, Target
 from dynafs.files import FileName, Record, Version
 from dynafs.files.name import ROWS_PREFIX, SYSTEM_BUCKETS
+from dynafs.storage.directory import FORMER_PREFIX
 
 
 def export_files(
@@ -31,17 +32,22 @@ def export_files(
         sources = [Source(path, stack, index_homes=directories) for path in directories]
         paired = {one.index_home for one in sources if one.index_home != one.path}
         sources = [one for one in sources if one.path not in paired]
-        salvaged = [
-            Source(one.path, stack, is_salvage=True, index_homes=directories) for one in sources if one.needs_salvage()
-        ]
-        merged = MergedSources([*sources, *salvaged])
+        former = [Source(path, stack) for one in sources for path in sorted(one.path.glob(f"{FORMER_PREFIX}*"))]
+        damaged = [one for one in (*sources, *former) if one.needs_salvage()]
+        salvaged = [Source(one.path, stack, is_salvage=True, index_homes=directories) for one in damaged]
+        merged = MergedSources([*sources, *former, *salvaged])
         export = _Export(merged, Target(to, [*directories, *paired]), all_versions=all_versions)
         report = stack.enter_context((to / REPORT_FILE).open("xb"))
-        for entry in chain(export.run(), check_coverage(sources, copies), [Entry("finished")]):
+        for entry in chain(export.run(), map(_warning, former), check_coverage(sources, copies), [Entry("finished")]):
             report.write(msgspec.json.encode(entry) + b"\n")
             yield entry
         report.flush()
         os.fsync(report.fileno())
+
+
+def _warning(former: Source) -> Entry:
+    reason = f"{former.path} is included: a former member has kept it, with files that may have been deleted since"
+    return Entry("warning", reason=reason + (former.damage and f"; it may lack records: {former.damage}"))
 
 
 class _Export:

@@ -38,6 +38,8 @@ class RingConsensus:
 
     def __init__(self, me: str, register: RingRegister, call: Call, clock: Clock) -> None:
         self._me, self._register, self._call, self._clock = me, register, call, clock
+        #: nodes whose ring state this node has fetched since its start
+        self.heard_from: set[str] = set()
 
     @property
     def state(self) -> RingState:
@@ -80,6 +82,7 @@ class RingConsensus:
             if isinstance(answer, Answer):
                 await self._register.learn(decode_ring_state(answer.body))
                 replies[node] = answer.message
+                self.heard_from.add(node)
         return replies
 
     async def propose(self, state: RingState) -> None:

@@ -27,6 +27,7 @@ CATALOGUE = {
     "node.rolled_back": "this node's disk has gone back in time; it rejects reads until it has refilled it",
     "node.disk_copied": "the data directory is a copy; the node rejects reads until all peers have checked it",
     "node.swept": "a rolled-back node has removed the files that were deleted in the meantime",
+    "node.data_kept": "a node outside the ring has kept its files; `export` saves them, `discard` frees the space",
     "node.refilled": "a node with an empty or rolled-back disk has pulled the records of its peers",
     "node.refill_delayed": "pulling records from a peer failed and will be retried (debug)",
     "node.founding": "the disk is empty; the node listens `wait_s` for former peers before it founds a cluster",

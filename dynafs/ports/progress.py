@@ -60,6 +60,7 @@ class Progress(Protocol):
         """Durably raise the directory format, so that versions that would misread the data refuse to open it."""
         ...
 
-    async def set_aside(self) -> None:
-        """Preserve the current records and chunks for the operator. Raises StoreError."""
+    async def set_aside(self, *, is_former: bool = False) -> str:
+        """Preserve the current records and chunks for the operator; return the folder. is_former: they are those of a
+        former member, which an export includes. Raises StoreError."""
         ...

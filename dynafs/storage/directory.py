@@ -14,7 +14,7 @@
     index/         RocksDB, unless it has a directory of its own (`index_home`)
     checkpoints/   copies of the index, while there is no other copy of its records
     segments/      chunk bytes
-    aside-*/       what a rollback has removed, kept for the operator
+    aside-*/       what a rollback or the removal from the ring has displaced, kept for the operator
 
 Only the owner has access: directories have mode 0700, files 0600. Wider permissions, set by an earlier version or an
 operator, are tightened at start.
@@ -44,6 +44,8 @@ log = get_logger()
 IDENTITY_FILE, LOCK_FILE, KEY_FILE = "dynafs.json", "LOCK", "node.key"
 BALLAST_FILE, RING_FILE = "ballast", "ring"
 POSITION_FILE, ASIDE_PREFIX = "position", "aside-"
+#: Of the folders with what a node held when it found itself out of the ring.
+FORMER_PREFIX = ASIDE_PREFIX + "former-"
 SETTINGS_FILE = "settings.toml"
 CA_KEY_FILE, CERTIFICATE_FILE = "ca-key.pem", "tls.pem"
 CHECKPOINTS_FOLDER, SNAPSHOT_FOLDER, INDEX_DRAFT = "checkpoints", "index.snapshot", "index.new"

@@ -330,8 +330,8 @@ class DiskRoot(Protocol):
         """Release the files that the index was opened from, or set them aside if they are damaged."""
         ...
 
-    def set_aside(self) -> None:
-        """Preserve the current index and segments. Raises StoreError."""
+    def set_aside(self, *, is_former: bool) -> str:
+        """Preserve the current index and segments; return the folder. Raises StoreError."""
         ...
 
 

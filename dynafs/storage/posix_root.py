@@ -9,7 +9,14 @@ from pathlib import Path
 
 from dynafs.observe.events import get_logger
 from dynafs.ports.progress import Position
-from dynafs.storage.directory import ASIDE_PREFIX, IDENTITY_FILE, DataDirectory, new_aside, sync_directory
+from dynafs.storage.directory import (
+    ASIDE_PREFIX,
+    FORMER_PREFIX,
+    IDENTITY_FILE,
+    DataDirectory,
+    new_aside,
+    sync_directory,
+)
 from dynafs.storage.index.index_files import data_files, manifests
 from dynafs.storage.os_errors import translate
 from dynafs.storage.position_file import RUN_SIZE_BYTES, PositionFile
@@ -97,20 +104,25 @@ class PosixRoot:
             else:
                 shutil.rmtree(held)
 
-    def set_aside(self) -> None:
-        """Create a second data directory inside this one, from hard links where possible. Raises StoreError."""
+    def set_aside(self, *, is_former: bool) -> str:
+        """Create a second data directory inside this one, from hard links where possible; return its path. Raises
+        StoreError."""
         directory, aside = self._directory, None
         try:
             aside = new_aside(directory.path)
             self._checkpoint(aside / directory.index_path.name)
             _link_all(directory.segments_path.iterdir(), aside / directory.segments_path.name)
             _link_all([directory.path / IDENTITY_FILE], aside)
+            if is_former:
+                # Last, so that an export meets no half-made folder.
+                aside = aside.rename(aside.with_name(aside.name.replace(ASIDE_PREFIX, FORMER_PREFIX, 1)))
             sync_directory(directory.path)
         except Exception as error:
             if aside is not None:
                 shutil.rmtree(aside, ignore_errors=True)
             raise translate(error, "set the old data aside") from error
         log.warning("store.set_aside", path=str(aside))
+        return str(aside)
 
 
 def _link_all(files: Iterable[Path], target: Path) -> None:

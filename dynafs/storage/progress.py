@@ -6,6 +6,8 @@ confirmed, its position is also noted outside the index: RocksDB opens a damaged
 error, and silently drops the writes after the damage.
 """
 
+from functools import partial
+
 from dynafs.errors import StoreFailed
 from dynafs.observe.events import get_logger
 from dynafs.ports.progress import Doubt, Position
@@ -83,10 +85,10 @@ class DiskProgress:
             self.check_in_place()
             await self._disk.read(self._root.raise_format, number)
 
-    async def set_aside(self) -> None:
-        """Preserve the current records and chunks for the operator. Raises StoreError."""
+    async def set_aside(self, *, is_former: bool = False) -> str:
+        """Preserve the current records and chunks for the operator; return the folder. Raises StoreError."""
         self.check_in_place()
-        await self._disk.read(self._root.set_aside)
+        return await self._disk.read(partial(self._root.set_aside, is_former=is_former))
 
 
 def has_reached(index: Index, position: Position) -> bool:

@@ -194,8 +194,13 @@ class _Root:
     def release_index(self, *, is_damaged: bool) -> None:
         """Do nothing: the index of a platter has no files."""
 
-    def set_aside(self) -> None:
-        self._platter.aside.append(dict(self._platter.index.tables["records"]))
+    def set_aside(self, *, is_former: bool) -> str:
+        tables = {family: dict(table) for family, table in self._platter.index.tables.items()}
+        if is_former:
+            self._platter.former.append(tables)
+        else:
+            self._platter.aside.append(tables["records"])
+        return "aside"
 
 
 class _TimedSegments:

@@ -35,6 +35,8 @@ class Platter:
         self.doubt: Doubt | None = None
         #: the records of each time that the store was set aside
         self.aside: list[dict[bytes, bytes]] = []
+        #: the same for a former member, with all tables of the index
+        self.former: list[dict[str, dict[bytes, bytes]]] = []
         self.format = 1
 
     def snapshot(self) -> "Platter":

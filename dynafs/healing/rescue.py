@@ -1,0 +1,77 @@
+"""The rescue guard: an old machine that is started again erases none of its files.
+
+Problem: a node outside the ring hands its data over and removes it, or it could not join again. But the owners refuse
+or ignore what they take for deleted, which may be what an operator has started the machine for. And until it has heard
+from a peer, the node does not even know that it is out.
+
+Rule: a node removes no copy on the word of a peer whose ring it has not seen since its start. Outside the ring, it sets
+its whole store aside before the first removal, in a folder that an export includes. A node that has watched the ring
+change without it is up to date, so it does that only if an owner refuses a file. Until all records are handed over,
+that can still happen, and no chunk is collected.
+
+Alternatives: leaving refused records in place would need an exception in every job, and again after a rejoin.
+
+Tested by the scenarios in `sim.scenarios.former_members`, and with real nodes in `tests/recovery`.
+"""
+
+import asyncio
+import shlex
+
+from dynafs.membership import RingConsensus, RingRegister
+from dynafs.membership.cluster import Cluster
+from dynafs.observe.events import get_logger
+from dynafs.ports import Store
+from dynafs.ring.transition import RingState
+
+log = get_logger()
+
+#: The highest epoch at the time when the store was set aside. Joining again takes a higher one.
+KEPT_FACT = "kept_at_epoch"
+
+
+class RescueGuard:
+    """Decides when one node may remove copies that it does not own."""
+
+    def __init__(self, cluster: Cluster, register: RingRegister, consensus: RingConsensus, store: Store) -> None:
+        self._cluster, self._register, self._consensus, self._store = cluster, register, consensus, store
+        self._first_version, self._saw_leave = cluster.view.version, False
+        #: held while the store is set aside
+        self._lock = asyncio.Lock()
+        register.observe(self._on_ring_learned)
+
+    def _on_ring_learned(self, before: RingState, _: RingState) -> None:
+        if self._cluster.me in before.nodes:
+            self._saw_leave = before.next_ring is not None and before.version > self._first_version
+
+    async def checked_peers(self) -> list[str]:
+        """Return the peers that are up and whose ring this node has seen, after asking for it where necessary. Raises
+        StoreError."""
+        if self._register.refusal is not None:
+            # It was expelled, and so were the peers that still talk to it.
+            return []
+        up = [node for node in self._cluster.others if self._cluster.is_up(node)]
+        if unchecked := [node for node in up if node not in self._consensus.heard_from]:
+            await self._consensus.catch_up(unchecked)
+        return [node for node in up if node in self._consensus.heard_from]
+
+    async def before_removal(self) -> None:
+        """Return when a copy may be removed. Raises StoreError."""
+        if not self._cluster.is_member and not self._saw_leave:
+            await self.keep()
+
+    async def may_collect(self) -> bool:
+        """Return whether a chunk that no member uses may be removed. Raises StoreError."""
+        if not self._cluster.is_member and (await self._store.scan_records(b"", 1)).rows:
+            return False
+        await self.before_removal()
+        return True
+
+    async def keep(self) -> None:
+        """Set the store of a former member aside, unless that is done. Raises StoreError."""
+        async with self._lock:
+            epoch = b"%d" % self._cluster.view.state.epoch_max
+            if self._store.fact(KEPT_FACT) != epoch:
+                path = await self._store.progress.set_aside(is_former=True)
+                export = shlex.join(["dynafs", "storage", "export", path, "--to", "FOLDER"])
+                log.warning("node.data_kept", path=path, export=export, discard=shlex.join(["rm", "-r", path]))
+                await self._store.put_fact(KEPT_FACT, epoch)
