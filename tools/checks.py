@@ -17,6 +17,8 @@ TYPED_TOOLS = (
     "tools/bench/minio_cluster.py",
     "tools/bench/mirror.py",
     "tools/bench/peers",
+    "tools/bench/programs.py",
+    "tools/bench/scale.py",
     "tools/bench/sizing.py",
     "tools/bench/policies.py",
     "tools/bench/versions.py",

@@ -8,7 +8,7 @@ from xml.etree import ElementTree as ET
 import pytest
 from aiohttp import web
 
-from tools.bench.cases import KIB, MIB
+from tools.bench.machine import KIB, MIB
 from tools.bench.peers.chart import chart
 from tools.bench.peers.disk_cases import log_bodies
 from tools.bench.peers.load import Load, run_for, write_once
@@ -114,6 +114,14 @@ def test_a_peer_that_breaks_voids_its_row_and_no_other():
         results.add("get_4k", system, {"rate": rate})
     assert [row.score() for row in outcomes(results)] == [None, 2]
     assert "put_4k, MinIO: SystemExit: no answer" in document(results)
+
+
+@pytest.mark.parametrize(("now_ms", "costlier"), [([1.0, 2.1, 9.0], {}), ([1.25, 2.5, 1.0], {"put_4k": 1.25})])
+def test_a_tenth_more_processor_time_than_an_earlier_commit_is_too_much(now_ms, costlier):
+    results = results_of("put_4k", "cpu_ms", dynafs=now_ms, old=[1.0, 2.0, 4.0], minio=[0.1, 0.1, 0.1])
+    for system, bytes_per_byte in (("dynafs", 3), ("old", 1)):
+        results.add("disk_logs", system, {"bytes_per_byte": bytes_per_byte})
+    assert results.costlier_than("old") == costlier
 
 
 def test_the_steady_rate_of_a_refill_leaves_out_the_wait_before_it():

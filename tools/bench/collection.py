@@ -29,11 +29,11 @@ from dynafs.files.version import etag_of
 from dynafs.storage import LocalStore, open_store_in
 from dynafs.wire.records import encode_record
 from dynafs.wire.segments import chunk_id_of
-from tests.support.processes import ROOT, ProcessCluster
+from tests.support.processes import ProcessCluster
 from tools.bench.job_runs import NodeJob, send, statuses
 from tools.bench.machine import cpu_s, heading, peak_resident_bytes, resident_bytes
 from tools.bench.scale_fill import directory_in, path_of, table_bytes
-from tools.checkout import checked_out
+from tools.checkout import ROOT, checked_out
 
 BUCKET, FILE_CHUNKS = "chunks", 10
 #: Large enough that compaction does not take a segment of live chunks for one of headers.
@@ -134,6 +134,7 @@ async def measure_all(work: Path, chosen: argparse.Namespace) -> dict[str, Figur
     sources = {chosen.against: checked_out(chosen.against, work / "source")} if chosen.against else {}
     sources["this checkout"], found = ROOT, dict[str, Figures]()
     cluster, files = ProcessCluster(work / "cluster", 1, healing=HEALING), chosen.chunks // FILE_CHUNKS
+    cluster.is_forked = False  # a forked node shares memory with its parent
     try:
         await cluster.start(source=next(iter(sources.values())))
         send(f"{cluster.url('n1')}/v1/buckets/{BUCKET}", "PUT")

@@ -8,8 +8,8 @@ from itertools import combinations
 from pathlib import Path
 
 from tests.support.ports import free_port
+from tools.bench.programs import READY_TIMEOUT_S, conda_program
 from tools.bench.s3_requests import REGION, Signer
-from tools.bench.targets import READY_TIMEOUT_S, conda_program
 
 NODES = range(3)
 #: Garage accepts only keys of this form.

@@ -10,6 +10,7 @@ at the same time and take turns, so that ratios compare figures measured side by
 """
 
 import argparse
+import asyncio
 import json
 import os
 import statistics
@@ -17,11 +18,12 @@ import subprocess
 import sys
 import tempfile
 import time
+from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import NamedTuple
 
 from tools.bench.machine import SLOW_PYTHON, cpu_s, heading, is_optimised_build
-from tools.bench.targets import Dynafs
+from tools.bench.peers.stores import DynafsStore, running
 
 ROOT = Path(__file__).resolve().parents[2]
 LOAD = Path(__file__).resolve().parent / "client_load.py"
@@ -53,27 +55,28 @@ def main() -> None:
     folder = ROOT / ".dynafs"
     folder.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=folder) as work:
-        clusters = {size: Dynafs(Path(work) / f"nodes-{size}", size) for size in sizes}
-        try:
-            for cluster in clusters.values():
-                cluster.start()
-            idle = {size: _idle_ms_per_s(cluster) for size, cluster in clusters.items()}
-            found = _measure(clusters, chosen)
-        finally:
-            for cluster in clusters.values():
-                cluster.stop()
+        asyncio.run(_compare(Path(work), sizes, chosen))
+
+
+async def _compare(work: Path, sizes: list[int], chosen: argparse.Namespace) -> None:
+    clusters = {size: DynafsStore("dynafs", work / f"nodes-{size}", nodes=size) for size in sizes}
+    async with AsyncExitStack() as stack:
+        for cluster in clusters.values():
+            await stack.enter_async_context(running(cluster))
+        idle = {size: _idle_ms_per_s(cluster) for size, cluster in clusters.items()}
+        found = _measure(clusters, chosen)
     print(heading())
     print(_table(found, idle))
 
 
-def _idle_ms_per_s(cluster: Dynafs) -> float:
-    pids = list(cluster.processes().values())
+def _idle_ms_per_s(cluster: DynafsStore) -> float:
+    pids = cluster.pids()
     before_s = cpu_s(pids)
     time.sleep(IDLE_S)
     return 1000 * (cpu_s(pids) - before_s) / IDLE_S
 
 
-def _measure(clusters: dict[int, Dynafs], chosen: argparse.Namespace) -> dict[tuple[int, str], list[Figures]]:
+def _measure(clusters: dict[int, DynafsStore], chosen: argparse.Namespace) -> dict[tuple[int, str], list[Figures]]:
     """Return the figures of every round. Every second round has the opposite order."""
     cases = [(size, through) for size in clusters for through in THROUGH]
     found: dict[tuple[int, str], list[Figures]] = {case: [] for case in cases}
@@ -89,12 +92,12 @@ def _measure(clusters: dict[int, Dynafs], chosen: argparse.Namespace) -> dict[tu
     return found
 
 
-def _run(cluster: Dynafs, through: str, connections: int, seconds: float, seed: str) -> Figures:
-    pids = list(cluster.processes().values())
+def _run(cluster: DynafsStore, through: str, connections: int, seconds: float, seed: str) -> Figures:
+    pids = cluster.pids()
     loads = []
     for i in range(PROCESSES):
         own = connections // PROCESSES + (i < connections % PROCESSES)
-        urls = cluster.urls[i:] + cluster.urls[:i]
+        urls = cluster.native_urls[i:] + cluster.native_urls[:i]
         command = [sys.executable, LOAD, through, str(own), str(seconds), f"{seed}-{i}", *urls]
         loads.append(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
     for load in loads:

@@ -9,6 +9,7 @@ import sysconfig
 from collections.abc import Iterable
 from pathlib import Path
 
+KIB, MIB = 1 << 10, 1 << 20
 TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 PAGE_SIZE_BYTES = os.sysconf("SC_PAGE_SIZE")
 

@@ -7,6 +7,7 @@ Every upload has different contents. Exits with 1 if a node's peak is above the 
 """
 
 import argparse
+import asyncio
 import http.client
 import os
 import sys
@@ -16,7 +17,7 @@ import time
 from pathlib import Path
 
 from tools.bench.machine import peak_resident_bytes
-from tools.bench.targets import Dynafs
+from tools.bench.peers.stores import DynafsStore, running
 
 PIECE_SIZE_BYTES = 1 << 20
 
@@ -48,6 +49,22 @@ def upload(url: str, number: int, size_mib: int, failures: list[str]) -> None:
     failures.append(f"upload {number}: {body[:200]!r}")
 
 
+async def _upload_all(work: Path, chosen: argparse.Namespace, failures: list[str]) -> tuple[float, dict[str, int]]:
+    """Return the seconds that the uploads took, and the peak MiB of each node."""
+    async with running(DynafsStore("dynafs", work / "cluster")) as store:
+        started = time.monotonic()
+        threads = [
+            threading.Thread(target=upload, args=(store.native_urls[0], i, chosen.size_mib, failures))
+            for i in range(chosen.uploads)
+        ]
+        for thread in threads:
+            thread.start()
+        for thread in threads:
+            await asyncio.to_thread(thread.join)
+        peaks = {name: peak_resident_bytes(node.pid) >> 20 for name, node in store.cluster.processes.items()}
+        return time.monotonic() - started, peaks
+
+
 def main() -> int:
     """Run."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -58,23 +75,8 @@ def main() -> int:
     arguments = parser.parse_args()
     arguments.data.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=arguments.data) as work:
-        target = Dynafs(Path(work) / "cluster")
-        try:
-            target.start()
-            failures: list[str] = []
-            started = time.monotonic()
-            threads = [
-                threading.Thread(target=upload, args=(target.urls[0], i, arguments.size_mib, failures))
-                for i in range(arguments.uploads)
-            ]
-            for thread in threads:
-                thread.start()
-            for thread in threads:
-                thread.join()
-            seconds = time.monotonic() - started
-            peaks = {name: peak_resident_bytes(pid) >> 20 for name, pid in target.processes().items()}
-        finally:
-            target.stop()
+        failures: list[str] = []
+        seconds, peaks = asyncio.run(_upload_all(Path(work), arguments, failures))
     total_mb = arguments.uploads * arguments.size_mib * 1.048576
     print(f"{arguments.uploads} uploads of {arguments.size_mib} MiB in {seconds:.0f} s, {total_mb / seconds:.0f} MB/s")
     print("peak resident MiB: " + ", ".join(f"{name} {size}" for name, size in peaks.items()))

@@ -6,16 +6,14 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tools.bench.cases import Case
-from tools.bench.s3_requests import Signer
-from tools.bench.s3_targets import BUCKET, SECRET
-from tools.bench.targets import conda_program, wait_for
+from tools.bench.programs import conda_program, wait_for
+from tools.bench.s3_requests import BUCKET, Signer
 from tools.faults.setup.hosts import ISOLATED, SUBNET
 
 #: In a container MinIO rejects 127.0.0.0/8 for its peers, so the namespace's loopback device gets a second address.
 PEER_ADDRESS = f"{SUBNET}.1"
 PORTS = (9000, 9001, 9002)
-SIGNER = Signer("bench", SECRET)
+SIGNER = Signer("bench", "a-secret-for-benchmarks-only")
 #: Set inside the namespace, to the path of the server.
 _PROGRAM = "DYNAFS_BENCH_MINIO"
 
@@ -37,10 +35,7 @@ def server_program() -> str:
 
 
 class MinIO:
-    """A `Target` without buckets; `S3Gateway` creates one. It starts only after `isolate`."""
-
-    name, is_numbered = "minio", False
-    signer: Signer | None = SIGNER
+    """A cluster without buckets. It starts only after `isolate`."""
 
     def __init__(self, work: Path) -> None:
         self._work = work
@@ -80,9 +75,6 @@ class MinIO:
     def repair_last(self) -> None:
         """Start the wiped node, which heals its drive unasked."""
         self._launch(PORTS[-1])
-
-    def prefix(self, case: Case) -> str:
-        return f"/{BUCKET}/{case.kind}/"
 
     def processes(self) -> dict[str, int]:
         return {name: process.pid for name, process in self._running.items()}

@@ -15,7 +15,6 @@ import subprocess
 import sys
 import tempfile
 import time
-from contextlib import ExitStack
 from pathlib import Path
 from statistics import median
 from typing import NamedTuple
@@ -23,9 +22,8 @@ from typing import NamedTuple
 from aiohttp import ClientSession
 
 from tools.bench import machine
-from tools.bench.cases import MIB
-from tools.bench.s3_targets import s3_of_dynafs
-from tools.bench.targets import Dynafs
+from tools.bench.machine import MIB
+from tools.bench.peers.stores import DynafsStore, running
 
 WORKERS, SMALL_BYTES, LARGE_FILES = 16, 4096, 4
 
@@ -41,11 +39,11 @@ class Run(NamedTuple):
 class Sites:
     """Two nodes, which both programs know as `source:` and `target:`."""
 
-    def __init__(self, work: Path, source: Dynafs, target: Dynafs) -> None:
+    def __init__(self, work: Path, source: DynafsStore, target: DynafsStore) -> None:
         self._work, self._source, self._filled = work, source, set[str]()
         profiles = remotes = ""
         for name, node in (("source", source), ("target", target)):
-            (url,), key = s3_of_dynafs(node)
+            (url,), key = node.urls, node.signer
             profiles += f"[profile {name}]\nendpoint_url = {url}\n"
             profiles += f"aws_access_key_id = {key.key_id}\naws_secret_access_key = {key.secret}\n"
             remotes += f"[{name}]\ntype = s3\nprovider = Other\nendpoint = {url}\n"
@@ -83,19 +81,18 @@ class Sites:
         return bucket
 
     async def _fill(self, bucket: str, count: int) -> None:
-        ((endpoint,), signer), numbers = s3_of_dynafs(self._source), iter(range(count))
+        numbers = iter(range(count))
 
-        async def put(path: str, body: bytes) -> None:
-            url, headers = signer._replace(is_presigned=True).sign("PUT", f"{endpoint}/{path}")
-            async with session.put(url, headers=headers, data=body) as response:
+        async def put(target: str, body: bytes) -> None:
+            async with session.put(self._source.url("PUT", target, bucket=bucket), data=body) as response:
                 response.raise_for_status()
 
         async def work() -> None:
             for number in numbers:
-                await put(f"{bucket}/{number // 1000}/{number}", os.urandom(SMALL_BYTES))
+                await put(f"/{number // 1000}/{number}", os.urandom(SMALL_BYTES))
 
         async with ClientSession() as session:
-            await put(bucket, b"")
+            await put("", b"")
             await asyncio.gather(*(work() for _ in range(WORKERS)))
 
     def large_files(self, bucket: str, size_mib: int) -> str:
@@ -147,6 +144,13 @@ def memory(sites: Sites, case: str, chosen: argparse.Namespace) -> None:
 CASES = {"small": compare, "large": compare, "memory": memory}
 
 
+async def measure(case: str, work: Path, chosen: argparse.Namespace) -> None:
+    """Run one case on two new nodes."""
+    source, target = (DynafsStore(name, work / name, nodes=1) for name in ("source", "target"))
+    async with running(source), running(target):
+        await asyncio.to_thread(CASES[case], Sites(work, source, target), case, chosen)
+
+
 def main() -> None:
     """Measure and print."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -164,12 +168,8 @@ def main() -> None:
         parser.error("rclone is not installed")
     print(machine.heading())
     for case in cases:
-        with tempfile.TemporaryDirectory(dir=chosen.data) as work, ExitStack() as stack:
-            nodes = [Dynafs(Path(work) / name, nodes=1) for name in ("source", "target")]
-            for node in nodes:
-                stack.callback(node.stop)
-                node.start()
-            CASES[case](Sites(Path(work), *nodes), case, chosen)
+        with tempfile.TemporaryDirectory(dir=chosen.data) as work:
+            asyncio.run(measure(case, Path(work), chosen))
 
 
 if __name__ == "__main__":

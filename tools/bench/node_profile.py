@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A profile of a node in one case of the benchmark: the functions with the most samples, thread by thread.
+"""A profile of a node in one case of `bench native`: the functions with the most samples, thread by thread.
 
     tools/dev bench profile put_4k [--seconds 5] [--nodes 3] [--node n1] [--gil] [--raw FILE]
 
@@ -7,17 +7,18 @@ Samples come from py-spy (PyPI, installed if it is missing; it reads the process
 """
 
 import argparse
+import asyncio
 import subprocess
 import sys
 import tempfile
-import threading
 from collections import Counter
 from itertools import zip_longest
 from pathlib import Path
 
-from tools.bench.cases import CASES
-from tools.bench.runs import preload, run_case
-from tools.bench.targets import Dynafs
+from tools.bench.peers.load import run_for
+from tools.bench.peers.options import Options
+from tools.bench.peers.request_cases import LOADS, Client
+from tools.bench.peers.stores import NativeStore, running
 
 RATE_HZ = 250
 TOP = 18
@@ -51,13 +52,13 @@ def show(stacks: list[tuple[list[str], int]]) -> None:
         here = sum(count for _, count in seen)
         if here * 50 < total:
             continue
-        running, on_stack = Counter[str](), Counter[str]()
+        innermost, on_stack = Counter[str](), Counter[str]()
         for frames, count in seen:
-            running[_function(frames[-1])] += count
+            innermost[_function(frames[-1])] += count
             for frame in {_function(one) for one in frames if "dynafs" in one}:
                 on_stack[frame] += count
         print(f"\n{thread}: {100 * here / total:.0f} % of all samples\n{'running':<62}{'on the stack':<60}")
-        rows = (running.most_common(TOP), on_stack.most_common(TOP))
+        rows = (innermost.most_common(TOP), on_stack.most_common(TOP))
         for (a, m), (b, n) in zip_longest(*rows, fillvalue=("", 0)):
             print(f"{_share(m, here):>6} {a[:54]:<54} {_share(n, here):>6} {b[:54]}")
 
@@ -71,28 +72,31 @@ def _share(count: int, of: int) -> str:
     return f"{100 * count / of:.1f}%" if count else ""
 
 
+async def _under_load(work: Path, chosen: argparse.Namespace) -> list[tuple[list[str], int]]:
+    load, seconds = LOADS[chosen.case], chosen.seconds + 2  # the load outlasts the sampling
+    py_spy()  # or the load would end during the installation
+    async with running(NativeStore("dynafs", work / "dynafs", nodes=chosen.nodes)) as store:
+        urls = await Client(store, Options()).prepare(load, seconds)
+        pid = store.cluster.processes[chosen.node].pid
+        sampling = asyncio.to_thread(sampled, pid, chosen.seconds, only_gil=chosen.gil)
+        stacks, _ = await asyncio.gather(sampling, run_for(seconds, load, urls))
+    return stacks
+
+
 def main() -> None:
     """Profile one case."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("case", choices=CASES)
+    parser.add_argument("case", choices=LOADS)
     parser.add_argument("--seconds", type=int, default=5)
     parser.add_argument("--nodes", type=int, default=3, help="size of the cluster")
     parser.add_argument("--node", default="n1")
     parser.add_argument("--gil", action="store_true", help="only samples that hold the interpreter lock")
     parser.add_argument("--raw", type=Path, help="write the stacks here, for flame graphs")
     arguments = parser.parse_args()
-    with tempfile.TemporaryDirectory() as name:
-        work, target = Path(name), Dynafs(Path(name) / "dynafs", arguments.nodes)
-        try:
-            target.start()
-            preload(target, [arguments.case], work)
-            run_case(target, arguments.case, 1, "warm", work)
-            load = threading.Thread(target=run_case, args=(target, arguments.case, arguments.seconds + 2, "p", work))
-            load.start()
-            stacks = sampled(target.processes()[arguments.node], arguments.seconds, only_gil=arguments.gil)
-            load.join()
-        finally:
-            target.stop()
+    if arguments.node not in [f"n{number + 1}" for number in range(arguments.nodes)]:
+        parser.error(f"--node: the nodes are n1 to n{arguments.nodes}")
+    with tempfile.TemporaryDirectory() as work:
+        stacks = asyncio.run(_under_load(Path(work), arguments))
     if arguments.raw:
         arguments.raw.write_text("".join(f"{';'.join(stack)} {count}\n" for stack, count in stacks))
     show(stacks)

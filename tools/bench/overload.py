@@ -9,6 +9,7 @@ more than 5 % of the requests were hedged, or a request failed.
 """
 
 import argparse
+import asyncio
 import re
 import statistics
 import sys
@@ -17,13 +18,15 @@ import urllib.request
 from pathlib import Path
 from typing import NamedTuple
 
-from tools.bench.cases import SMALL_CASES, Case
 from tools.bench.machine import SLOW_PYTHON, heading, is_optimised_build, touch_memory
-from tools.bench.runs import preload, run_load
-from tools.bench.targets import Dynafs
+from tools.bench.peers.load import Load
+from tools.bench.peers.options import Options
+from tools.bench.peers.request_cases import LOADS, Client, measure_load
+from tools.bench.peers.stores import NativeStore, running
 
 ROOT = Path(__file__).resolve().parents[2]
-CONNECTIONS = (16, 32, 64, 128)
+#: To each node.
+CONNECTIONS = (5, 10, 20, 40)
 OVERLOAD = 4
 GOODPUT_MIN, HEDGED_MAX = 0.85, 0.05
 
@@ -42,62 +45,63 @@ class Figures(NamedTuple):
 def main() -> int:
     """Measure and print a table."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--cases", default="get_4k,put_4k", help=f"of {', '.join(SMALL_CASES)}")
+    parser.add_argument("--cases", default="get_4k,put_4k", help=f"of {', '.join(LOADS)}")
     parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=int, default=5)
     chosen = parser.parse_args()
     cases = chosen.cases.split(",")
-    if unknown := set(cases) - set(SMALL_CASES):
-        parser.error(f"--cases: {', '.join(sorted(unknown))} unknown; choose from {', '.join(SMALL_CASES)}")
+    if unknown := set(cases) - set(LOADS):
+        parser.error(f"--cases: {', '.join(sorted(unknown))} unknown; choose from {', '.join(LOADS)}")
     if not is_optimised_build():
         print(SLOW_PYTHON, file=sys.stderr)
     folder = ROOT / ".dynafs"
     folder.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=folder) as name:
-        cluster = Dynafs(Path(name) / "nodes", chosen.nodes)
-        try:
-            cluster.start()
-            preload(cluster, cases, Path(name))
-            touch_memory(1 << 30)
-            found = {case: _measured(cluster, SMALL_CASES[case], chosen) for case in cases}
-        finally:
-            cluster.stop()
+        found = asyncio.run(_measure(NativeStore("dynafs", Path(name) / "nodes", nodes=chosen.nodes), cases, chosen))
     print(heading())
     print(_table(found))
     return _judge(found)
 
 
-def _measured(cluster: Dynafs, case: Case, chosen: argparse.Namespace) -> list[Figures]:
-    """Return the medians for each number of connections, the overload last."""
-    found = [_medians(cluster, case, connections, chosen) for connections in CONNECTIONS]
-    peak = max(found, key=lambda one: one.goodput)
-    return [*found, _medians(cluster, case, OVERLOAD * peak.connections, chosen)]
-
-
-def _medians(cluster: Dynafs, case: Case, connections: int, chosen: argparse.Namespace) -> Figures:
-    case = case._replace(connections=connections)
-    runs = [_run(cluster, case, chosen.seconds, f"{connections}-{number}") for number in range(chosen.rounds)]
-    medians = [statistics.median(one) for one in zip(*runs, strict=True)]
-    found = Figures(connections, *medians[1:5], failed=sum(one.failed for one in runs))
-    print(f"{case.method} {connections:>4} connections {found.goodput:>8.1f} /s", file=sys.stderr)
+async def _measure(store: NativeStore, cases: list[str], chosen: argparse.Namespace) -> dict[str, list[Figures]]:
+    """Return for each case the medians at each number of connections, the overload last."""
+    found = {}
+    async with running(store):
+        touch_memory(1 << 30)
+        client = Client(store, Options())
+        for case in cases:
+            rows = {count: await _medians(store, client, LOADS[case], count, chosen) for count in CONNECTIONS}
+            _, peak = max((one.goodput, count) for count, one in rows.items())
+            found[case] = [*rows.values(), await _medians(store, client, LOADS[case], OVERLOAD * peak, chosen)]
     return found
 
 
-def _run(cluster: Dynafs, case: Case, seconds: int, seed: str) -> Figures:
-    before = _hedges(cluster)
-    result = run_load(cluster, case, seconds, seed)
-    done = max(result.rate * seconds, 1)
-    goodput = result.rate - result.failed / seconds
-    return Figures(
-        case.connections, goodput, result.p99_ms, result.cpu_ms, (_hedges(cluster) - before) / done, result.failed
-    )
+async def _medians(
+    store: NativeStore, client: Client, load: Load, connections: int, chosen: argparse.Namespace
+) -> Figures:
+    runs = []
+    for _ in range(chosen.rounds):
+        urls = await client.prepare(load, chosen.seconds)
+        runs.append(await _run(store, load._replace(connections=connections), chosen.seconds, urls))
+    medians = [statistics.median(one) for one in zip(*runs, strict=True)]
+    found = Figures(runs[0].connections, *medians[1:5], failed=sum(one.failed for one in runs))
+    print(f"{load.method} {found.connections:>4} connections {found.goodput:>8.1f} /s", file=sys.stderr)
+    return found
 
 
-def _hedges(cluster: Dynafs) -> float:
+async def _run(store: NativeStore, load: Load, seconds: int, urls: list[list[str]]) -> Figures:
+    before = _hedges(store)
+    turn = await measure_load(store, seconds, load, urls)
+    hedged = (_hedges(store) - before) / max(turn["rate"] * seconds + turn["failed"], 1)
+    connections = load.connections * len(urls)
+    return Figures(connections, turn["rate"], turn["p99_ms"], turn["cpu_ms"], hedged, int(turn["failed"]))
+
+
+def _hedges(store: NativeStore) -> float:
     """Return the number of hedged reads of all nodes so far."""
     total = 0.0
-    for url in cluster.urls:
+    for url in store.native_urls:
         with urllib.request.urlopen(f"{url}/metrics", timeout=60) as answer:
             found = re.search(r'^dynafs_hedges_total{outcome="sent"} (\S+)', answer.read().decode(), re.MULTILINE)
         total += float(found[1]) if found else 0.0

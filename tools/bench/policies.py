@@ -19,26 +19,22 @@ from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
 from dynafs.jobs.tasks import gather_bounded
 from tools.bench import machine
-from tools.bench.cases import SMALL_CASES, Case, Result
-from tools.bench.runs import run_load
-from tools.bench.s3_targets import S3Gateway, s3_of_dynafs
-from tools.bench.targets import Dynafs
+from tools.bench.peers.load import run_for
+from tools.bench.peers.request_cases import GET_FILES, LOADS, measure_load
+from tools.bench.peers.results import Sample
+from tools.bench.peers.stores import DynafsStore, running
 
-CASE = SMALL_CASES["get_4k"]
+LOAD = LOADS["get_4k"]
+PATHS = [f"files/{number}" for number in range(GET_FILES[LOAD.size_bytes])]
 PLAIN, GUARDED = BUCKETS = ("plain", "guarded")
 STATEMENTS = 20
 
 
-class Reader(S3Gateway):
-    """The files of one bucket, through S3 or the native API."""
-
-    def __init__(self, cluster: Dynafs, api: str, bucket: str) -> None:
-        super().__init__(cluster, lambda: s3_of_dynafs(cluster), is_presigned=False)
-        self.urls, self.signer = s3_of_dynafs(cluster) if api == "s3" else (cluster.urls, None)
-        self._bucket = f"/{bucket}" if api == "s3" else f"/v1/files/{bucket}"
-
-    def prefix(self, case: Case) -> str:
-        return f"{self._bucket}/{case.kind}/"
+def urls_of(store: DynafsStore, api: str, bucket: str) -> list[list[str]]:
+    """Return each node's URLs of the files of one bucket, in S3 or the native API."""
+    if api == "s3":
+        return [[store.url("GET", f"/{path}", node, bucket) for path in PATHS] for node in range(len(store.urls))]
+    return [[f"{url}/v1/files/{bucket}/{path}" for path in PATHS] for url in store.native_urls]
 
 
 def policy() -> str:
@@ -48,7 +44,7 @@ def policy() -> str:
         ("Deny", "*", {"StringLike": {"aws:UserAgent": "*crawler*"}}),
         ("Deny", "*", {"DateLessThan": {"aws:CurrentTime": "2020-01-01T00:00:00Z"}}),
         ("Deny", "*.key", {}),
-        ("Allow", f"{CASE.kind}/*", {}),
+        ("Allow", "files/*", {}),
     ]
     rules += [("Deny" if number % 2 else "Allow", f"team-{number}/*", {}) for number in range(len(rules), STATEMENTS)]
     common = {"Principal": "*", "Action": "s3:GetObject"}
@@ -59,15 +55,15 @@ def policy() -> str:
     return json.dumps({"Version": "2012-10-17", "Statement": statements})
 
 
-async def prepare(cluster: Dynafs) -> None:
+async def prepare(store: DynafsStore) -> None:
     """Store the files and the policy, and wait until every node enforces it."""
-    async with DynafsClient(cluster.urls[0]) as client:
+    async with DynafsClient(store.native_urls[0]) as client:
         for bucket in BUCKETS:
             await client.put(bucket, "denied.key", b"")
-            puts = (client.put(bucket, f"{CASE.kind}/key-{key}", bytes(CASE.size_bytes)) for key in range(CASE.keys))
-            await gather_bounded(puts, CASE.connections)
+            puts = (client.put(bucket, path, bytes(LOAD.size_bytes)) for path in PATHS)
+            await gather_bounded(puts, LOAD.connections)
         await client.set_bucket_policy(GUARDED, policy())
-    for url in cluster.urls:
+    for url in store.native_urls:
         async with asyncio.timeout(30), DynafsClient(url, is_ring_aware=False) as client:
             try:
                 while True:
@@ -78,21 +74,31 @@ async def prepare(cluster: Dynafs) -> None:
                     raise
 
 
-def compare(cluster: Dynafs, api: str, rounds: int, seconds: int) -> None:
+async def compare(store: DynafsStore, api: str, rounds: int, seconds: int) -> None:
     """Print the medians, and the cost within rounds. The order alternates, so that drift favours neither bucket."""
-    results: dict[str, list[Result]] = {bucket: [] for bucket in BUCKETS}
+    results: dict[str, list[Sample]] = {bucket: [] for bucket in BUCKETS}
+    urls = {bucket: urls_of(store, api, bucket) for bucket in BUCKETS}
     for bucket in BUCKETS:
-        run_load(Reader(cluster, api, bucket), CASE, 1, "")  # warms the caches
+        await run_for(1, LOAD, urls[bucket])  # warms the caches
     for number in range(rounds):
         for bucket in reversed(BUCKETS) if number % 2 else BUCKETS:
-            results[bucket].append(run_load(Reader(cluster, api, bucket), CASE, seconds, ""))
+            results[bucket].append(await measure_load(store, seconds, LOAD, urls[bucket]))
     for bucket, runs in results.items():
-        if failed := sum(run.failed for run in runs):
+        if failed := sum(run["failed"] for run in runs):
             sys.exit(f"{api}: {failed} requests for {bucket} failed")
-        rate, cpu_ms = median(run.rate for run in runs), median(run.cpu_ms for run in runs)
+        rate, cpu_ms = median(run["rate"] for run in runs), median(run["cpu_ms"] for run in runs)
         print(f"{api:7} {bucket:8} {rate:7.0f}/s   cpu {cpu_ms:.3f} ms")
-    costs = [plain.rate / guarded.rate - 1 for plain, guarded in zip(results[PLAIN], results[GUARDED], strict=True)]
+    pairs = zip(results[PLAIN], results[GUARDED], strict=True)
+    costs = [plain["rate"] / guarded["rate"] - 1 for plain, guarded in pairs]
     print(f"{api:7} cost {median(costs):+.1%} (rounds: {min(costs):+.1%} to {max(costs):+.1%}; aim: under 10%)")
+
+
+async def measure(work: Path, rounds: int, seconds: int) -> None:
+    """Compare the buckets through both APIs, on a new cluster."""
+    async with running(DynafsStore("dynafs", work / "dynafs")) as store:
+        await prepare(store)
+        for api in ("native", "s3"):
+            await compare(store, api, rounds, seconds)
 
 
 def main() -> None:
@@ -104,14 +110,7 @@ def main() -> None:
     chosen = parser.parse_args()
     print(machine.heading())
     with tempfile.TemporaryDirectory(dir=chosen.data) as work:
-        cluster = Dynafs(Path(work) / "dynafs")
-        try:
-            cluster.start()
-            asyncio.run(prepare(cluster))
-            for api in ("native", "s3"):
-                compare(cluster, api, chosen.rounds, chosen.seconds)
-        finally:
-            cluster.stop()
+        asyncio.run(measure(Path(work), chosen.rounds, chosen.seconds))
 
 
 if __name__ == "__main__":

@@ -1,10 +1,7 @@
 """Signed requests for S3 gateways."""
 
-import os
-from collections.abc import Iterator
 from datetime import UTC, datetime
 from hashlib import sha256
-from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import parse_qsl
 
@@ -18,13 +15,8 @@ from dynafs.http.s3.signature import (
     sign,
     signing_key,
 )
-from tools.bench.cases import MIB, Case
 
-REGION = "us-east-1"
-#: Every body begins with its name, padded to this size, so that no two are equal.
-UNIQUE_SIZE_BYTES = 64
-#: Requests prepared for a second of load: more than any system answers. Those of a small case, and of a large one.
-SMALL_PER_S, LARGE_PER_S = 6000, 400
+REGION, BUCKET = "us-east-1", "bench"
 
 
 class Signer(NamedTuple):
@@ -59,23 +51,3 @@ class Signer(NamedTuple):
             return f"{base}?{canonical_query(query)}&X-Amz-Signature={signature}", {}
         claim = f"{ALGORITHM} Credential={credential}, SignedHeaders={names}, Signature={signature}"
         return url, {"Authorization": claim, "X-Amz-Date": time, "X-Amz-Content-Sha256": digest}
-
-
-def prepare_load(signer: Signer, case: Case, seconds: int, seed: str, prefix: str, folder: Path) -> None:
-    """Write what `signed.lua` reads. prefix: URL of the files of this case."""
-    rest = os.urandom(case.size_bytes - UNIQUE_SIZE_BYTES)
-    (folder / "body").write_bytes(rest if case.method == "PUT" else b"")
-    with (folder / "requests").open("w") as file:
-        file.writelines(_lines(signer, case, seconds, seed, prefix, rest))
-
-
-def _lines(signer: Signer, case: Case, seconds: int, seed: str, prefix: str, rest: bytes) -> Iterator[str]:
-    count = case.keys or seconds * (LARGE_PER_S if case.size_bytes >= MIB else SMALL_PER_S)
-    for number in range(count):
-        name = f"key-{number}" if case.keys else f"{seed}-{number}"
-        unique, digest = f"{name:<{UNIQUE_SIZE_BYTES}}", EMPTY_SHA256
-        if case.method == "PUT" and not signer.is_presigned:
-            digest = sha256(unique.encode() + rest).hexdigest()
-        url, headers = signer.sign(case.method, prefix + name, digest)
-        target = "/" + url.removeprefix("http://").partition("/")[2]
-        yield "\t".join([target, unique, *(part for pair in headers.items() for part in pair)]) + "\n"

@@ -17,7 +17,6 @@ import tempfile
 import time
 from collections.abc import Iterator
 from datetime import UTC, datetime
-from hashlib import sha256
 from itertools import chain
 from pathlib import Path
 from statistics import median
@@ -33,33 +32,33 @@ from dynafs.files.history.fields import History
 from dynafs.files.history.rows import row_of
 from dynafs.files.version import etag_of
 from dynafs.jobs.tasks import gather_bounded
-from dynafs.storage.directory import IDENTITY_FILE
 from dynafs.wire.records import encode_record
 from dynafs.wire.segments import chunk_id_of
 from tools.bench import machine, minio_cluster
-from tools.bench.cases import MIB, Case
-from tools.bench.runs import run_load
-from tools.bench.s3_targets import BUCKET, S3Gateway, s3_of_dynafs
+from tools.bench.machine import MIB
+from tools.bench.peers.load import Load
+from tools.bench.peers.request_cases import measure_load
+from tools.bench.peers.results import Sample
+from tools.bench.peers.stores import DynafsStore, PeerStore, Store, running
+from tools.bench.s3_requests import BUCKET
 from tools.bench.scale_fill import AGE_MS, write_records
-from tools.bench.targets import Dynafs
 
-FEW = 10
+FEW, FILL_S_MAX = 10, 300
 SMALL_BODY, SIZE_BYTES, CONNECTIONS = bytes(range(256)), 4096, 16
 ENABLE = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
 FIRST_NUMBER = hybrid_time(int(1000 * time.time()) - AGE_MS)
 
 
 async def send(
-    session: ClientSession, s3: S3Gateway, method: str, target: str, body: bytes = b"", turn: int = 0
+    session: ClientSession, store: Store, method: str, target: str, body: bytes = b"", turn: int = 0
 ) -> float:
     """Send a request to the node whose turn it is, and return its milliseconds. target: what follows the bucket."""
-    assert s3.signer is not None
-    url, headers = s3.signer.sign(method, f"{s3.urls[turn % len(s3.urls)]}/{BUCKET}{target}", sha256(body).hexdigest())
+    url = store.url(method, target, turn % len(store.urls))
     began_s = time.perf_counter()
-    async with session.request(method, url, headers=headers, data=body or None) as response:
+    async with session.request(method, url, data=body or None) as response:
         reply = await response.read()
     if not response.ok:
-        sys.exit(f"{s3.name}: {method} {target}: {response.status} {reply!r}")
+        sys.exit(f"{store.name}: {method} {target}: {response.status} {reply!r}")
     return 1000 * (time.perf_counter() - began_s)
 
 
@@ -81,15 +80,14 @@ def records_of(path: str, count: int) -> Iterator[tuple[bytes, bytes]]:
     yield name.key, encode_record(Record.of({}, [version_after(count - 1)]))
 
 
-async def history(session: ClientSession, cluster: Dynafs, s3: S3Gateway, chosen: argparse.Namespace) -> None:
+async def history(session: ClientSession, store: DynafsStore, chosen: argparse.Namespace) -> None:
     """Compare requests for files with few and with many versions."""
     # A PUT adds a version, so each one needs a short history of its own.
     few = [f"few-{number:06}" for number in range(chosen.requests)]
-    cluster.stop()
+    await store.stop()
     records = chain(records_of("many", chosen.versions), *(records_of(path, FEW) for path in few))
-    await write_records([file.parent for file in cluster.work.rglob(IDENTITY_FILE)], records)
-    cluster.start()
-    s3.start()
+    await write_records([store.cluster.data(node) for node in store.cluster.names], records)
+    await store.start()
     requests = {
         "GET": ("GET", "/{path}"),
         "GET by id": ("GET", "/{path}?versionId={middle}"),
@@ -104,16 +102,17 @@ async def history(session: ClientSession, cluster: Dynafs, s3: S3Gateway, chosen
             own, body = (few[turn], SMALL_BODY) if method == "PUT" else (few[0], b"")
             for took, path, count in (short, own, FEW), (long, "many", chosen.versions):
                 target = template.format(path=path, middle=version_after(count // 2).internal_id)
-                took.append(await send(session, s3, method, target, body, turn))
+                took.append(await send(session, store, method, target, body, turn))
         print(f"  {label:12} {median(short):7.2f} {median(long):7.2f} {median(long) / median(short):6.2f}x")
 
 
-async def restore(session: ClientSession, cluster: Dynafs, s3: S3Gateway, chosen: argparse.Namespace) -> None:
+async def restore(session: ClientSession, store: DynafsStore, chosen: argparse.Namespace) -> None:
     """Damage a folder, and restore it through the native API."""
-    pids = cluster.processes().values()
+    pids = store.pids()
 
     async def write(number: int, method: str) -> None:
-        await send(session, s3, method, f"/files/{number}", os.urandom(SIZE_BYTES) if method == "PUT" else b"", number)
+        body = os.urandom(SIZE_BYTES) if method == "PUT" else b""
+        await send(session, store, method, f"/files/{number}", body, number)
 
     def resident_mib() -> int:
         return max(map(machine.resident_bytes, pids)) // MIB
@@ -126,7 +125,7 @@ async def restore(session: ClientSession, cluster: Dynafs, s3: S3Gateway, chosen
     restored, memory, began_s, cpu_s = 0, [resident_mib()], time.perf_counter(), machine.cpu_s(pids)
     while True:
         async with session.post(
-            f"{cluster.urls[0]}/v1/restores/{BUCKET}", json=request, raise_for_status=True
+            f"{store.native_urls[0]}/v1/restores/{BUCKET}", json=request, raise_for_status=True
         ) as reply:
             page = msgspec.json.decode(await reply.read(), type=RestoreProgress)
         restored += sum(change.action == "restored" for change in page.changes)
@@ -142,27 +141,22 @@ async def restore(session: ClientSession, cluster: Dynafs, s3: S3Gateway, chosen
     print(f"  MiB of the largest node, with its caches, before and after each quarter: {quarters}")
 
 
-async def overwrite(session: ClientSession, cluster: Dynafs, s3: S3Gateway, chosen: argparse.Namespace) -> None:
+async def overwrite(session: ClientSession, store: DynafsStore, chosen: argparse.Namespace) -> None:
     """Compare versioned overwrites with MinIO's."""
-    minio = minio_cluster.MinIO(cluster.work.with_name("minio"))
-    peer = S3Gateway(minio, lambda: (minio.urls, minio_cluster.SIGNER), is_presigned=False)
-    case = Case("PUT", SIZE_BYTES, CONNECTIONS, keys=chosen.keys)
-    try:
-        minio.start()
-        peer.start()
-        await send(session, peer, "PUT", "?versioning", ENABLE)
-        for target in s3, peer:
-            prefix = target.prefix(case).removeprefix(f"/{BUCKET}")
-            puts = (send(session, target, "PUT", f"{prefix}key-{key}", bytes(SIZE_BYTES)) for key in range(case.keys))
-            await gather_bounded(puts, CONNECTIONS)
-        rounds = [[run_load(target, case, chosen.seconds, "") for target in (s3, peer)] for _ in range(chosen.rounds)]
-    finally:
-        minio.stop()
-    print(f"versioned 4 KiB overwrites of {case.keys} files, medians (aim: at least MinIO's rate)")
-    for name, results in zip((cluster.name, minio.name), zip(*rounds, strict=True), strict=True):
-        rate, _, p99_ms, _, cpu_ms, _ = map(median, zip(*results, strict=True))
-        failed = sum(result.failed for result in results)
-        print(f"  {name:8} {rate:7.0f}/s   p99 {p99_ms:6.1f} ms   cpu {cpu_ms:5.2f} ms   failed {failed}")
+    load, keys = Load("PUT", SIZE_BYTES, 6), [f"files/{number}" for number in range(chosen.keys)]
+    async with running(PeerStore("minio", store.folder.with_name("minio"))) as minio:
+        await send(session, minio, "PUT", "?versioning", ENABLE)
+        turns: dict[Store, list[Sample]] = {store: [], minio: []}
+        for one in turns:
+            await one.fill(load, keys, FILL_S_MAX)
+        for _ in range(chosen.rounds):
+            for one, samples in turns.items():
+                samples.append(await measure_load(one, chosen.seconds, load, one.put_urls(keys)))
+    print(f"versioned 4 KiB overwrites of {chosen.keys} files, medians (aim: at least MinIO's rate)")
+    for one, samples in turns.items():
+        rate, p99_ms, cpu_ms = (median(turn[field] for turn in samples) for field in ("rate", "p99_ms", "cpu_ms"))
+        failed = sum(turn["failed"] for turn in samples)
+        print(f"  {one.name:8} {rate:7.0f}/s   p99 {p99_ms:6.1f} ms   cpu {cpu_ms:5.2f} ms   failed {failed}")
 
 
 CASES = {"history": history, "restore": restore, "overwrite": overwrite}
@@ -170,16 +164,9 @@ CASES = {"history": history, "restore": restore, "overwrite": overwrite}
 
 async def measure(case: str, work: Path, chosen: argparse.Namespace) -> None:
     """Run one case on a new cluster."""
-    cluster = Dynafs(work / "dynafs")
-    s3 = S3Gateway(cluster, lambda: s3_of_dynafs(cluster), is_presigned=False)
-    try:
-        cluster.start()
-        s3.start()
-        async with ClientSession() as session:
-            await send(session, s3, "PUT", "?versioning", ENABLE)
-            await CASES[case](session, cluster, s3, chosen)
-    finally:
-        cluster.stop()
+    async with running(DynafsStore("dynafs", work / "dynafs")) as store, ClientSession() as session:
+        await send(session, store, "PUT", "?versioning", ENABLE)
+        await CASES[case](session, store, chosen)
 
 
 def main() -> None:

@@ -29,7 +29,8 @@ from dynafs.client import DynafsClient
 from dynafs.client.requests.retries import delete_with_retries, for_each, may_pass, with_retries
 from dynafs.client.versions import now_ms
 from dynafs.errors import DynafsError, OutcomeUnknown, ServerRefused
-from tests.support.processes import QUICK_HEALING, ROOT, ProcessCluster
+from tests.support.processes import QUICK_HEALING, ProcessCluster
+from tools.checkout import ROOT
 from tools.faults.progress import check, print_step
 from tools.faults.workplace import workplace
 

@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from tools.bench.minio_cluster import server_program
-from tools.bench.targets import wait_for
+from tools.bench.programs import wait_for
 from tools.clients.shell import Shell
 
 ROOT_USER, ROOT_PASSWORD = "minio-root", "root-password"

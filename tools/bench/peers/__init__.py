@@ -1,4 +1,4 @@
-"""`tools/dev bench peers`: dynafs beside MinIO and Garage.
+"""`tools/dev bench peers`: dynafs beside MinIO and Garage. Other benchmarks use its clusters and loads too.
 
 A case is one measurement: `request_cases`, `disk_cases`, `repair_cases`. It runs on the clusters of `stores`, and adds
 its figures to the `results`. A row compares one of those figures with the best peer or with an aim (`rows`); `tables`

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import AsyncExitStack
 from itertools import count
 
-from tools.bench.cases import MIB
+from tools.bench.machine import MIB
 from tools.bench.peers.load import send
 from tools.bench.peers.options import Options
 from tools.bench.peers.results import CaseFailed, Results, Sample

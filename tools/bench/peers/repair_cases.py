@@ -12,13 +12,13 @@ from itertools import permutations
 from typing import NamedTuple
 
 from tests.support.proxy import Proxy
-from tools.bench.cases import KIB, MIB
+from tools.bench.machine import KIB, MIB
 from tools.bench.peers.load import Load, Served, run_for, send, write_once
 from tools.bench.peers.options import Options
 from tools.bench.peers.refill import WIPED, Refill, census, is_whole, refilling, steady_bytes_per_s
 from tools.bench.peers.results import CaseFailed, Results, Sample
 from tools.bench.peers.stores import DynafsStore, PeerStore, Systems, running, stats_below
-from tools.bench.s3_targets import BUCKET
+from tools.bench.s3_requests import BUCKET
 
 LARGE, MEDIUM, SMALL = Load("PUT", MIB, 2), Load("PUT", 128 * KIB, 6), Load("PUT", KIB, 16)
 REPAIR_CASES = ("refill_1m", "refill_delayed", "refill_128k", "census", "refill_1k", "heal_1m", "refill_load")

@@ -1,4 +1,4 @@
-"""Requests through S3. All clusters run at once and take turns; each round reverses their order."""
+"""Requests for files and listings. All clusters run at once and take turns; each round reverses their order."""
 
 import base64
 import hashlib
@@ -8,8 +8,7 @@ import time
 from collections.abc import Sequence
 from contextlib import AsyncExitStack
 
-from tools.bench.cases import KIB, MIB
-from tools.bench.machine import cpu_s, peak_resident_bytes
+from tools.bench.machine import KIB, MIB, cpu_s, peak_resident_bytes
 from tools.bench.peers.load import Load, run_for, send
 from tools.bench.peers.options import Options
 from tools.bench.peers.results import CaseFailed, Results, Sample
@@ -46,7 +45,7 @@ async def measure_requests(cases: Sequence[str], systems: Systems, options: Opti
         for name in (*systems.sources, *systems.peers):
             if own := [case for case in cases if _takes_part(name, case)]:
                 with results.attempt(name, *own):
-                    clients.append(_Client(await stack.enter_async_context(running(systems.any(name))), options))
+                    clients.append(Client(await stack.enter_async_context(running(systems.any(name))), options))
         for case in cases:
             for number in range(options.rounds):
                 for client in clients[:: -1 if number % 2 else 1]:
@@ -69,7 +68,15 @@ def _deletes_slowly(system: str, case: str, results: Results) -> bool:
     return case == "delete" and results.summary(case).get(system, {}).get("p99_ms", 0) > 1000 * SLOW_DELETE_S
 
 
-class _Client:
+async def measure_load(store: Store, seconds: int, load: Load, urls: Sequence[Sequence[str]]) -> Sample:
+    """Return the figures of one turn. urls: a list for each node."""
+    before_s = cpu_s(store.pids())
+    served = await run_for(seconds, load, urls)
+    cpu_ms = 1000 * (cpu_s(store.pids()) - before_s) / max(served.requests, 1)
+    return {"rate": served.rate, "p99_ms": served.p99_ms, "cpu_ms": cpu_ms, "failed": served.failed}
+
+
+class Client:
     """Takes the turns of one store."""
 
     def __init__(self, store: Store, options: Options) -> None:
@@ -93,14 +100,18 @@ class _Client:
             self._written.add(keys[0])
 
     async def _load(self, load: Load) -> Sample:
-        store, seconds, size_bytes = self.store, self._options.seconds, load.size_bytes
+        # Few large PUTs end within a turn, and those that are cut off do not count.
+        seconds = self._options.seconds * (2 if load.method == "PUT" and load.size_bytes > MIB else 1)
+        return await measure_load(self.store, seconds, load, await self.prepare(load, seconds))
+
+    async def prepare(self, load: Load, seconds: int) -> list[list[str]]:
+        """Return each node's URLs for a turn of this length: of new files for PUTs, of warm ones for GETs."""
+        store, size_bytes = self.store, load.size_bytes
         if load.method == "GET":
             count = max(1, min(GET_FILES[size_bytes], self._options.get_mib * MIB // size_bytes))
             keys = [[f"get-{size_bytes}/{number}" for number in range(count)]] * len(store.urls)
             await self._provide(Load("PUT", size_bytes, 2), keys[0])
         else:
-            # Few large PUTs end within a turn, and those that are cut off do not count.
-            seconds *= 2 if size_bytes > MIB else 1
             count = seconds * min(PUTS_PER_S, PUT_BYTES_PER_S // size_bytes)
             folders = [f"put-{secrets.token_hex(4)}" for _ in store.urls]
             keys = [[f"{folder}/{number}" for number in range(count)] for folder in folders]
@@ -109,10 +120,7 @@ class _Client:
             # Otherwise the first turns would measure the disk for one store, and the page cache for another.
             await run_for(2 * seconds, load, urls)
             self._warmed.add(load)
-        before_s = cpu_s(store.pids())
-        served = await run_for(seconds, load, urls)
-        cpu_ms = 1000 * (cpu_s(store.pids()) - before_s) / max(served.requests, 1)
-        return {"rate": served.rate, "p99_ms": served.p99_ms, "cpu_ms": cpu_ms, "failed": served.failed}
+        return urls
 
     async def _list(self, query: str) -> Sample:
         """Request the same full page, one request at a time, for half a turn."""

@@ -10,6 +10,8 @@ import msgspec
 #: The system that all ratios are about.
 DYNAFS = "dynafs"
 PEERS = ("minio", "garage", "garage-fsync")
+#: Most processor time of a request, relative to the commit that it is compared with.
+CPU_RATIO_MAX = 1.10
 
 #: One turn of one system: {field: figure}
 Sample = dict[str, float]
@@ -55,6 +57,18 @@ class Results(msgspec.Struct):
             for system, turns in self.samples.get(case, {}).items()
             if system not in self.errors.get(case, {})
         }
+
+    def costlier_than(self, revision: str) -> dict[str, float]:
+        """Return {case: ratio} where a request costs dynafs too much more processor time than it cost that revision.
+
+        The ratio is the median of those within the rounds, because the machine's speed drifts between rounds.
+        """
+        ratios = {}
+        for case, turns in self.samples.items():
+            pairs = zip(turns.get(DYNAFS, ()), turns.get(revision, ()), strict=False)
+            if rounds := [mine["cpu_ms"] / theirs["cpu_ms"] for mine, theirs in pairs if theirs.get("cpu_ms")]:
+                ratios[case] = statistics.median(rounds)
+        return {case: ratio for case, ratio in ratios.items() if ratio > CPU_RATIO_MAX}
 
     @property
     def has_failed(self) -> bool:

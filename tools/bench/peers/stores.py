@@ -1,4 +1,4 @@
-"""The systems under test behind one interface: three nodes with an S3 API and a bucket."""
+"""The systems under test behind one interface: a cluster with a bucket, and URLs for its files."""
 
 import asyncio
 import os
@@ -12,14 +12,14 @@ from typing import TypeVar
 
 from dynafs.cli.nodes.dev_s3 import KEY_ID, s3_lines
 from dynafs.cli.nodes.dev_settings import read_plan
-from tests.support.processes import ROOT, ProcessCluster
+from tests.support.processes import ProcessCluster
 from tools.bench import garage_cluster, minio_cluster
 from tools.bench.machine import cpu_s
 from tools.bench.peers.load import Load, send, write_once
 from tools.bench.peers.results import CaseFailed
-from tools.bench.s3_requests import Signer
-from tools.bench.s3_targets import BUCKET
-from tools.bench.targets import READY_TIMEOUT_S
+from tools.bench.programs import READY_TIMEOUT_S
+from tools.bench.s3_requests import BUCKET, Signer
+from tools.checkout import ROOT
 
 #: Nodes are idle when they use less than this share of a core for this long.
 IDLE_SHARE, IDLE_S = 0.15, 0.2
@@ -30,7 +30,7 @@ class Store(ABC):
 
     def __init__(self, name: str, folder: Path, urls: list[str], signer: Signer) -> None:
         self.name, self.folder, self.urls = name, folder, urls
-        self._signer = signer._replace(is_presigned=True)
+        self.signer = signer._replace(is_presigned=True)
 
     @abstractmethod
     async def start(self) -> None: ...
@@ -41,15 +41,18 @@ class Store(ABC):
     @abstractmethod
     def pids(self) -> list[int]: ...
 
-    def url(self, method: str, target: str, node: int = 0) -> str:
+    def url(self, method: str, target: str, node: int = 0, bucket: str = BUCKET) -> str:
         """Return a presigned URL. target: what follows the bucket."""
-        return self._signer.sign(method, f"{self.urls[node]}/{BUCKET}{target}")[0]
+        return self.signer.sign(method, f"{self.urls[node]}/{bucket}{target}")[0]
+
+    def put_urls(self, keys: Sequence[str]) -> list[list[str]]:
+        """Return for each node the URLs that write its share of these files."""
+        nodes = len(self.urls)
+        return [[self.url("PUT", f"/{key}", node) for key in keys[node::nodes]] for node in range(nodes)]
 
     async def fill(self, load: Load, keys: Sequence[str], limit_s: int) -> float:
         """Write files through all nodes; return the seconds that it took."""
-        nodes = len(self.urls)
-        urls = [[self.url("PUT", f"/{key}", node) for key in keys[node::nodes]] for node in range(nodes)]
-        return await write_once(load, urls, limit_s)
+        return await write_once(load, self.put_urls(keys), limit_s)
 
     async def settle(self, limit_s: float) -> None:
         """Let the nodes and the disk finish what earlier requests left, which would else slow the next measurement."""
@@ -63,10 +66,12 @@ class Store(ABC):
 
 
 class DynafsStore(Store):
-    """dynafs with default settings, and the code of one checkout."""
+    """dynafs with default settings, and the code of one checkout. native_urls: of the nodes' native API."""
 
-    def __init__(self, name: str, folder: Path, source: Path = ROOT) -> None:
-        self.cluster, self.source = ProcessCluster(folder, has_s3=True), source
+    def __init__(self, name: str, folder: Path, source: Path = ROOT, nodes: int = 3) -> None:
+        self.cluster, self.source = ProcessCluster(folder, nodes, has_s3=True), source
+        self.cluster.is_forked = False  # a forked node starts sooner than a real one, and shares its memory
+        self.native_urls = [self.cluster.url(node) for node in self.cluster.names]
         urls = [self.cluster.s3_url(node) for node in self.cluster.names]
         super().__init__(name, folder, urls, Signer(KEY_ID, read_plan(folder).s3_secret))
 
@@ -79,6 +84,14 @@ class DynafsStore(Store):
 
     def pids(self) -> list[int]:
         return [process.pid for process in self.cluster.processes.values()]
+
+
+class NativeStore(DynafsStore):
+    """dynafs through its native API."""
+
+    def url(self, method: str, target: str, node: int = 0, bucket: str = BUCKET) -> str:  # noqa: ARG002
+        """Return the URL of a file, or without a target that of the bucket."""
+        return f"{self.native_urls[node]}/v1/{'files' if target else 'buckets'}/{bucket}{target}"
 
 
 class PeerStore(Store):
@@ -106,15 +119,16 @@ class PeerStore(Store):
 class Systems:
     """The systems of a run. Every group of cases gets new clusters of them."""
 
-    def __init__(self, work: Path, sources: dict[str, Path], peers: Sequence[str]) -> None:
-        """sources: {name: checkout of dynafs}."""
+    def __init__(self, work: Path, sources: dict[str, Path], peers: Sequence[str], *, is_native: bool) -> None:
+        """sources: {name: checkout of dynafs}. is_native: whether requests to dynafs use its native API."""
+        self._kind = NativeStore if is_native else DynafsStore
         self._work, self.sources, self.peers = work, sources, peers
         #: The peers in their default configuration.
         self.plain_peers = [peer for peer in peers if peer != "garage-fsync"]
         self._made = 0
 
     def dynafs(self, name: str) -> DynafsStore:
-        return DynafsStore(name, self._new_folder(), self.sources[name])
+        return self._kind(name, self._new_folder(), self.sources[name])
 
     def peer(self, name: str) -> PeerStore:
         return PeerStore(name, self._new_folder())

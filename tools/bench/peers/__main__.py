@@ -4,10 +4,12 @@
     tools/dev bench peers --cases put_1m,delete            some cases, or groups of them: requests, disk, repair
     tools/dev bench peers --cases repair --only dynafs --against HEAD~3        before and after, without peers
     tools/dev bench peers --load peers.json --write tables.md --chart chart.svg      from saved results
+    tools/dev bench native --against HEAD~3                PUTs and GETs of dynafs alone, through its native API
 
 Needs wrk, and for MinIO ip, unshare and permission to create user namespaces. MinIO and Garage are taken from PATH, or
-installed from conda-forge with micromamba. Exits with 1 if a case ended in an error or a request to dynafs failed; the
-other cases still run. A missed aim is no error. dynafs/docs/reference/benchmarks.md describes the method.
+installed from conda-forge with micromamba. Exits with 1 if a case ended in an error, a request to dynafs failed, or a
+request costs over 10 % more processor time than at the commit of --against; the other cases still run. A missed aim is
+no error. dynafs/docs/reference/benchmarks.md describes the method.
 """
 
 import argparse
@@ -32,7 +34,7 @@ from tools.bench.peers.chart import chart
 from tools.bench.peers.disk_cases import DISK_CASES, measure_disk
 from tools.bench.peers.options import Options
 from tools.bench.peers.repair_cases import REPAIR_CASES, measure_repair
-from tools.bench.peers.request_cases import REQUEST_CASES, measure_requests
+from tools.bench.peers.request_cases import LOADS, REQUEST_CASES, measure_requests
 from tools.bench.peers.results import DYNAFS, PEERS, Results
 from tools.bench.peers.rows import CASES
 from tools.bench.peers.stores import Systems
@@ -49,14 +51,14 @@ CASES_WITH_PEERS = (*REQUEST_CASES, *DISK_CASES, "heal_1m")
 PROGRAMS = {"minio": minio_cluster.server_program, "garage": garage_cluster.server_program}
 
 
-def compare_with_peers() -> int:
+def main() -> int:
     """Run the command; return its exit code."""
     arguments = _arguments()
     if arguments.load:
         try:
             results = msgspec.json.decode(arguments.load.read_bytes(), type=Results)
         except (OSError, msgspec.DecodeError) as error:
-            sys.exit(f"--load: {arguments.load} is no result of --peers --json: {error}")
+            sys.exit(f"--load: {arguments.load} is no result of --json: {error}")
     else:
         results = _measure(arguments)
     print(tables := document(results), end="")
@@ -64,11 +66,14 @@ def compare_with_peers() -> int:
         arguments.write.write_text(tables)
     if arguments.chart:
         arguments.chart.write_text(chart(results) or sys.exit("--chart: no row has a ratio to a peer"))
-    return int(results.has_failed)
+    costlier = results.costlier_than(arguments.against) if arguments.against else {}
+    for case, ratio in costlier.items():
+        print(f"{case} costs {ratio:.2f} times the processor time that it did at {arguments.against}", file=sys.stderr)
+    return int(results.has_failed or bool(costlier))
 
 
 def _measure(arguments: argparse.Namespace) -> Results:
-    has_peers = not set(arguments.cases).isdisjoint(CASES_WITH_PEERS)
+    has_peers = not arguments.native and not set(arguments.cases).isdisjoint(CASES_WITH_PEERS)
     peers = [peer for peer in PEERS if has_peers and peer in arguments.only]
     programs = [find() for name, find in PROGRAMS.items() if any(peer.startswith(name) for peer in peers)]
     if "minio" in peers:
@@ -76,7 +81,7 @@ def _measure(arguments: argparse.Namespace) -> Results:
     if not is_optimised_build():
         print(SLOW_PYTHON, file=sys.stderr)
     options = Options(**{option.name: getattr(arguments, option.name) for option in fields(Options)})
-    command = f"`tools/dev bench peers {shlex.join(sys.argv[2:])}` at commit {git('describe', '--always', '--dirty')}"
+    command = f"`tools/dev bench peers {shlex.join(sys.argv[1:])}` at commit {git('describe', '--always', '--dirty')}"
     results, began_s = Results([command, heading(), *map(_version, programs)]), time.monotonic()
     arguments.data.mkdir(parents=True, exist_ok=True)
     try:
@@ -88,7 +93,7 @@ def _measure(arguments: argparse.Namespace) -> Results:
                 # A refill is timed from the node's start, and Python may not be allowed to write bytecode by itself.
                 compileall.compile_dir(source / "dynafs", quiet=1)
             touch_memory(arguments.touch_mib << 20)
-            systems = Systems(Path(work), sources, peers)
+            systems = Systems(Path(work), sources, peers, is_native=arguments.native)
             for cases, measure in GROUPS.values():
                 if chosen := [case for case in cases if case in arguments.cases]:
                     uvloop.run(measure(chosen, systems, options, results))
@@ -116,8 +121,8 @@ def _arguments() -> argparse.Namespace:
         "tools/dev bench peers", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     add, systems, names = parser.add_argument, (DYNAFS, *PEERS), (*GROUPS, *CASES)
-    add("--peers", action="store_true", help="this comparison")
-    add("--cases", type=_some_of(names), default=CASES, help=f"of {', '.join(names)}")
+    add("--native", action="store_true", help="use the native API: only dynafs, and only PUTs and GETs")
+    add("--cases", type=_some_of(names), help=f"of {', '.join(names)}")
     add("--only", type=_some_of(systems), default=systems, help=f"of {', '.join(systems)}; dynafs always runs")
     add("--against", metavar="REV", help="also measure this commit")
     for option in fields(Options):
@@ -130,7 +135,10 @@ def _arguments() -> argparse.Namespace:
     add("--write", type=Path, help="write the tables here, as Markdown")
     add("--chart", type=Path, help="write the ratios to the best peer here, as SVG")
     arguments = parser.parse_args()
-    arguments.cases = [case for name in arguments.cases for case in (GROUPS[name][0] if name in GROUPS else [name])]
+    chosen = arguments.cases or (LOADS if arguments.native else CASES)
+    arguments.cases = [case for name in chosen for case in (GROUPS[name][0] if name in GROUPS else [name])]
+    if arguments.native and not set(arguments.cases) <= set(LOADS):
+        parser.error(f"--cases: the native API has only {', '.join(LOADS)}")
     if arguments.page_files > 1000:
         parser.error("--page-files: S3 allows at most 1000")
     if arguments.against and not git("rev-parse", "--verify", f"{arguments.against}^{{commit}}"):
@@ -158,3 +166,7 @@ def _positive(text: str) -> int:
     if not text.isdecimal() or int(text) < 1:
         raise argparse.ArgumentTypeError("use a whole number from 1")
     return int(text)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
