@@ -27,7 +27,6 @@ from dynafs.coordinator.commit import UNSTAMPED, Committer
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import (
     NotFound,
-    NotSupported,
     OutcomeUnknown,
     Overloaded,
     PreconditionFailed,
@@ -260,9 +259,6 @@ class AccessKeys:
                 await self._commit(key_id, self._draft(changed), condition)
             except (PreconditionFailed, OutcomeUnknown):
                 continue
-            except NotSupported:
-                # An owner runs a version without conditional writes.
-                await self._commit(key_id, self._draft(changed))
             return changed
         raise Overloaded(f"too many clients change the key {key_id}")
 

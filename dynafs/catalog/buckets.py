@@ -23,7 +23,6 @@ from dynafs.errors import (
     BucketClosing,
     BucketExists,
     NotFound,
-    NotSupported,
     OutcomeUnknown,
     PolicyRefused,
     PreconditionFailed,
@@ -334,6 +333,3 @@ class Buckets:
             await self._committer.commit_if(key, draft, IF_ABSENT, self.own_quorum)
         except (PreconditionFailed, OutcomeUnknown):
             return  # another client has created it
-        except NotSupported:
-            # An owner runs a version without conditional writes. Buckets cannot be deleted then, either.
-            await self._committer.commit(key, draft, self.own_quorum)
