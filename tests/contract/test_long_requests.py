@@ -38,7 +38,7 @@ from tests.contract.write_requests import (
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 #: What the manual promises.
-WITHIN_S = 10
+WITHIN_S = 6
 OLD, NEW = random.Random(1).randbytes(40 * CHUNK_SIZE_BYTES), random.Random(2).randbytes(3 * CHUNK_SIZE_BYTES)
 FORM = {"Content-Type": "multipart/form-data; boundary=x"}
 

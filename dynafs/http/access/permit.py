@@ -19,7 +19,7 @@ from dynafs.access import AccessKey
 from dynafs.http.access.callers import Caller, Callers
 from dynafs.services import Services
 
-#: With the caches of keys and policies (5 s), well within the 10 s that the manual promises.
+#: With the 5 s for which keys and policies are cached, the 6 s that the manual promises.
 RECHECK_S = 1.0
 
 #: Raises Unauthorized or Forbidden unless a key may do something.
@@ -40,7 +40,7 @@ class Permit:
     def without_checks(self) -> "Permit":
         """Return a permit of the same caller that has passed nothing yet."""
         permit = Permit(self._services, self.caller)
-        permit._found_s = self._found_s
+        permit._found_s = permit._checked_s = self._found_s
         return permit
 
     async def key(self) -> AccessKey:
@@ -57,12 +57,11 @@ class Permit:
 
     async def recheck(self) -> None:
         """Raise what a new request would get, if the caller has lost a right. Raises ReadQuorumLost."""
-        now_s = self._services.clock.monotonic_s()
-        if now_s - self._checked_s >= RECHECK_S:
-            key = await self.key()
+        if self._services.clock.monotonic_s() - self._checked_s >= RECHECK_S:
+            key, found_s = await self.key(), self._found_s
             for check in list(self._passed.values()):
                 await check(key)
-            self._checked_s = now_s
+            self._checked_s = found_s
 
 
 #: Set by the servers once they know the caller of a request.
