@@ -4,9 +4,9 @@ Problem: nodes go down, disks lose data, writes stop half way. Missing copies mu
 them, and the space of unused data must be freed, without a leader and without removing anything still in use.
 
 Rule: hints deliver the writes that an owner missed (`handoff`). Hash trees find the copies that differ
-(`tree_comparison`, `leaf_exchange`, `anti_entropy`). A walk over all records confirms which chunks are in use
-(`record_walk`). A scrub reads and verifies every chunk (`scrub`). An empty disk is refilled before its node answers
-reads (`refill`). A chunk is removed when its references are dead and no record on any node lists it
+(`tree_descent`, `tree_comparison`, `leaf_exchange`, `anti_entropy`). A walk over all records confirms which chunks are
+in use (`record_walk`). A scrub reads and verifies every chunk (`scrub`). An empty disk is refilled before its node
+answers reads (`refill`). A chunk is removed when its references are dead and no record on any node lists it
 (`garbage_collection`, `reference_sweep`, `upload_lookup`, `manifest_scan`); a tombstone when every owner holds it
 (`tombstones`); a segment when most of it is dead, or when it compresses well (`compaction`).
 

@@ -8,6 +8,8 @@ each other owner, then the branches and leaves under roots that differ, then the
 per request and several requests at a time. Records are merged in both directions. A chunk that another owner lacks is
 sent by the first owner that has it, if a version still uses it. A node that refills its disk is left alone meanwhile.
 Between comparisons it is only asked whether it has finished: a refill can take a day, and comparisons delay clients.
+Partitions that a new owner pulls are not compared with it until the ring switches: the same work would be done twice,
+and crowd the pull out of the window.
 If a leaf differs but its entries are equal, the tree is wrong and its branch is recomputed. From time to time all
 branches are recomputed, and every record is compared with its tree.
 
@@ -26,11 +28,13 @@ from dynafs.config import HealingSettings
 from dynafs.healing.leaf_exchange import LeafExchange
 from dynafs.healing.transfer import Merge, Transfers
 from dynafs.healing.tree_comparison import TreeReader
+from dynafs.healing.tree_descent import Ranges
 from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
 from dynafs.ports import Clock, Store
 from dynafs.ring import BRANCH_LEAVES, LEAF_COUNT
+from dynafs.ring.transition import Step
 from dynafs.wire.messages import TREE_KINDS
 from dynafs.wire.records import record_digest
 
@@ -88,11 +92,12 @@ class AntiEntropy:
             if self._is_refilling(kind):
                 self._leave_out(kind, self._cluster.me)
                 continue
-            differing = await self._trees.differing_at(
-                kind, self._shared(), lambda _, error: job.note(error), partial(self._leave_out, kind)
+            await self._trees.in_batches(
+                kind, self._shared(), self._repair, lambda _, error: job.note(error), partial(self._leave_out, kind)
             )
-            repair = partial(self._exchange.repair, refilling=self._left_out.get(kind, ()))
-            await self._trees.in_batches(kind, differing, repair)
+
+    async def _repair(self, kind: str, batch: Ranges) -> None:
+        await self._exchange.repair(kind, batch, refilling=self._left_out.get(kind, ()))
 
     async def _may_wait(self, job: Job) -> bool:
         """Return whether this run is only due to refills, and all of them go on."""
@@ -117,11 +122,13 @@ class AntiEntropy:
         self.job.run_soon(REFILL_DELAYS * self._after_return_s)
 
     def _shared(self) -> dict[str, list[int]]:
-        """Return {peer that is up: partitions that both own}."""
+        """Return {peer that is up: partitions that both own}, without those that one of them is pulling."""
         view, me = self._cluster.view, self._cluster.me
-        owned = [one for one in range(view.partition_count) if me in view.owners_of(one)]
+        is_moving, partitions = view.state.step is Step.MOVING, range(view.partition_count)
+        owners = view.state.ring.owners if is_moving else [view.owners_of(one) for one in partitions]
+        owned = [one for one in partitions if me in owners[one]]
         peers = [node for node in self._cluster.others if self._cluster.is_up(node)]
-        return {node: [one for one in owned if node in view.owners_of(one)] for node in peers}
+        return {node: [one for one in owned if node in owners[one]] for node in peers}
 
     async def _rebuild(self, job: Job) -> None:
         """Recompute all branches; rewrite every record whose digest in the tree is wrong."""

@@ -8,6 +8,7 @@ from dynafs.coordinator.copies import send_copy
 from dynafs.errors import DynafsError
 from dynafs.healing.transfer import Merge, MissingCopy, Transfers, pull_record
 from dynafs.healing.tree_comparison import Leaf, TreeReader
+from dynafs.healing.tree_descent import Ranges
 from dynafs.healing.upload_lookup import Upload, UploadLookup
 from dynafs.jobs.job import Job
 from dynafs.jobs.window import Move
@@ -41,18 +42,18 @@ class LeafExchange:
         """Clear what was cached in an earlier run."""
         self._is_live.clear()
 
-    async def repair(self, kind: str, differing: Mapping[int, Sequence[str]], refilling: Collection[str] = ()) -> None:
+    async def repair(self, kind: str, batch: Ranges, refilling: Collection[str] = ()) -> None:
         """Repair differing leaves, here and at peers. Failures are noted; the next run finds the rest again.
 
-        differing: {leaf: peers where it differs}, at most LEAVES_MAX leaves. refilling: peers that refill their disks,
-        and so send nothing.
+        batch: at most LEAVES_MAX leaves. refilling: peers that refill their disks, and so send nothing.
         """
-        leaves = await self._trees.read_all(kind, differing, lambda _, error: self._job.note(error))
+        leaves = await self._trees.read_all(kind, batch, lambda _, error: self._job.note(error))
         await self._recount(kind, leaves)
         if kind == "records":
             await self._repair_records(leaves.values())
+            self._job.progress.advance(batch.part)
         else:
-            await self._repair_chunks(leaves.values(), refilling)
+            await self._repair_chunks(leaves.values(), batch.part, refilling)
 
     async def _recount(self, kind: str, leaves: Mapping[int, Leaf]) -> None:
         """Recompute the branches of leaves that differ although their entries are equal: one of the trees is wrong."""
@@ -79,7 +80,6 @@ class LeafExchange:
         pulls = (Move(partial(self._pull_record, node, key)) for (key, _), node in sources.items())
         await self._window.run(self._job, pulls)
         await self._window.run(self._job, self._record_sends(leaves))
-        self._job.progress.advance(len(leaves))
 
     async def _pull_record(self, node: str, key: bytes) -> int:
         return len(await pull_record(self._cluster, self._merge, node, key))
@@ -101,7 +101,7 @@ class LeafExchange:
             metrics.records_repaired.inc()
         return len(data)
 
-    async def _repair_chunks(self, leaves: Collection[Leaf], refilling: Collection[str]) -> None:
+    async def _repair_chunks(self, leaves: Collection[Leaf], part: float, refilling: Collection[str]) -> None:
         lacks: dict[bytes, list[str]] = {}
         for leaf in leaves:
             for chunk_id in leaf.own:
@@ -115,10 +115,10 @@ class LeafExchange:
         # One look-up for all chunks fills the cache.
         await self._live(references)
         sends = [(node, chunk_id, page) for chunk_id, page in first_pages.items() for node in lacks[chunk_id]]
-        part, size_of = len(leaves) / max(len(sends), 1), self._store.chunk_size_bytes
-        moves = (Move(partial(self._send_chunk, *one), size_of(one[1]), progress=part) for one in sends)
+        each, size_of = part / max(len(sends), 1), self._store.chunk_size_bytes
+        moves = (Move(partial(self._send_chunk, *one), size_of(one[1]), progress=each) for one in sends)
         await self._window.run(self._job, moves)
-        self._job.progress.advance(0 if sends else len(leaves))
+        self._job.progress.advance(0 if sends else part)
 
     def _is_sender(self, chunk_id: bytes, unable: Collection[str]) -> bool:
         """Return whether this node is the first owner that is up and able to send the chunk."""

@@ -1,27 +1,24 @@
 """Tree comparison: finds the leaves that differ at another node, and reads the entries of leaves."""
 
-import math
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from itertools import chain
 
 import msgspec
 
 from dynafs.errors import DynafsError
+from dynafs.healing.tree_descent import Descent, PeersAt, Ranges
 from dynafs.jobs.job import Job
 from dynafs.jobs.tasks import gather_bounded
-from dynafs.jobs.window import BATCHES_MAX, PAGE_ROWS_MIN, Window
+from dynafs.jobs.window import BATCHES_MAX, Window
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Store
-from dynafs.ring import BRANCH_LEAVES, file_hash, leaf_of, leaves_per_partition
-from dynafs.wire.messages import LEAVES_MAX, CompareTrees, ReadLeaves
+from dynafs.ring import LEAF_COUNT, file_hash, leaf_of, leaves_per_partition
+from dynafs.wire.messages import LEAVES_MAX, CompareTrees, Differing, ReadLeaves
 from dynafs.wire.messages.bulk import ROWS_MAX, reply_rows
 
 #: Ranges of leaves per comparison. Fewer while clients are slow.
 PAGE_RANGES = ROWS_MAX
-#: Leaves per range after that of a partition. In a sparse tree, the step between spares two thirds of the sums.
-FINER_SPANS = BRANCH_LEAVES, BRANCH_LEAVES // 8, 1
 #: Entries of one node that a batch should have in memory. Leaves grow with the amount of data.
 BATCH_ROWS = 4096
 #: Room in the window for a page of sums or entries.
@@ -64,85 +61,85 @@ class TreeReader:
         peers: Mapping[str, Sequence[int]],
         on_error: OnError,
         on_refilling: OnRefilling | None = None,
-    ) -> dict[int, list[str]]:
-        """Compare {peer: partitions}; return {leaf: peers where it differs}."""
-
-        async def compare(node: str) -> list[int]:
-            try:
-                return await self.differing(kind, node, peers[node], on_refilling)
-            except DynafsError as error:
-                on_error(node, error)
-                return []
-
-        differing: dict[int, list[str]] = {}
-        for node, leaves in zip(peers, await gather_bounded(map(compare, peers), BATCHES_MAX), strict=True):
-            for leaf in leaves:
-                differing.setdefault(leaf, []).append(node)
-        return differing
-
-    async def differing(
-        self, kind: str, node: str, partitions: Sequence[int], on_refilling: OnRefilling | None = None
-    ) -> list[int]:
-        """Return the leaves of these partitions that differ at a peer, ascending. Raises DynafsError.
+    ) -> PeersAt:
+        """Compare {peer: partitions}; return {leaf: peers where it differs}.
 
         on_refilling: if given, a peer that refills this kind of tree has no leaves that differ, and this is called.
         """
-        span = leaves_per_partition(self._cluster.view.partition_count)
-        firsts = await self._differing(kind, node, [one * span for one in partitions], span, on_refilling)
-        for finer in FINER_SPANS:
-            if finer < span and firsts:
-                inner = [leaf for first in firsts for leaf in range(first, first + span, finer)]
-                firsts, span = await self._differing(kind, node, inner, finer, on_refilling), finer
-        return firsts
+        descent = self._descent(kind, peers, on_error, on_refilling)
+        await descent.find(LEAF_COUNT)
+        return descent.found.peers
 
-    async def _differing(
-        self, kind: str, node: str, firsts: Sequence[int], span: int, on_refilling: OnRefilling | None
-    ) -> list[int]:
-        async def compare(some: Sequence[int]) -> list[int]:
-            sums = await self._store.tree_sums(kind, some, span)
-            rows = [(first.to_bytes(2, "big"), total) for first, total in zip(some, sums, strict=True)]
-            request = CompareTrees(kind, span, self._ring_version)
-            reply = (await self._cluster.call(node, request, msgspec.msgpack.encode(rows), is_bulk=True)).message
-            if self._job is not None:
-                self._job.status.items += len(some)
-            if reply.is_refilling and on_refilling is not None:
-                on_refilling(node)
-                return []
-            return [some[row] for row in reply.rows if 0 <= row < len(some)]
-
-        pages = _slices(firsts, partial(self._window.page_rows, PAGE_RANGES))
-        calls = (self._window.call(self._job, partial(compare, some), LISTING_BYTES) for some in pages)
-        at_once = min(math.ceil(len(firsts) / PAGE_ROWS_MIN), BATCHES_MAX)
-        return list(chain.from_iterable(await gather_bounded(calls, at_once)))
+    async def differing(self, kind: str, node: str, partitions: Sequence[int]) -> list[int]:
+        """Return the leaves of these partitions that differ at a peer, ascending. Raises DynafsError."""
+        return list(await self.differing_at(kind, {node: partitions}, _raise))
 
     async def in_batches(
         self,
         kind: str,
-        differing: Mapping[int, Sequence[str]],
-        work: Callable[[str, Mapping[int, Sequence[str]]], Awaitable[None]],
+        peers: Mapping[str, Sequence[int]],
+        work: Callable[[str, Ranges], Awaitable[None]],
+        on_error: OnError,
+        on_refilling: OnRefilling | None = None,
     ) -> None:
-        """Work on differing leaves, in batches. The work reads them with `read_all`, and advances the job's progress by
-        one per leaf."""
-        leaves = sorted(differing)
+        """Compare like `differing_at`, and meanwhile work on the leaves that differ, in batches. The work reads a batch
+        with `read_all`, and advances the job's progress by its part."""
+        descent, self._leaf_rows = self._descent(kind, peers, on_error, on_refilling), None
+
+        async def work_on_batches() -> None:
+            while await descent.find(self._batch_leaves()):
+                await work(kind, descent.found.take(self._batch_leaves()))
+
+        differs = await descent.find(self._batch_leaves())
         if self._job is not None:
-            self._job.progress.begin(kind, len(leaves))
-        self._leaf_rows = None
-        batches = ({leaf: differing[leaf] for leaf in some} for some in _slices(leaves, self._batch_leaves))
-        await gather_bounded((work(kind, batch) for batch in batches), min(len(leaves), BATCHES_MAX))
+            self._job.progress.begin(kind, 1 if differs else 0)
+        if differs:
+            await gather_bounded((work_on_batches() for _ in range(BATCHES_MAX)), BATCHES_MAX)
+
+    def _descent(
+        self, kind: str, peers: Mapping[str, Sequence[int]], on_error: OnError, on_refilling: OnRefilling | None
+    ) -> Descent:
+        async def compare_at(node: str, firsts: Sequence[int], span: int) -> set[int]:
+            ask = partial(self._compare, kind, node, firsts, span)
+            try:
+                reply = await self._window.call(self._job, ask, LISTING_BYTES)
+            except DynafsError as error:
+                # The peer is asked again for the next page: a descent can take a day, and a restart must not end it.
+                on_error(node, error)
+                return set()
+            if reply.is_refilling and on_refilling is not None:
+                on_refilling(node)
+                return set()
+            return {firsts[row] for row in reply.rows if 0 <= row < len(firsts)}
+
+        async def compare(page: Ranges) -> PeersAt:
+            asked = page.by_peer()
+            replies = (compare_at(node, firsts, page.span) for node, firsts in asked.items())
+            found = dict(zip(asked, await gather_bounded(replies, min(len(asked), BATCHES_MAX)), strict=True))
+            firsts = sorted(set[int]().union(*found.values()))
+            return {first: [node for node in page.peers[first] if first in found[node]] for first in firsts}
+
+        span = leaves_per_partition(self._cluster.view.partition_count)
+        return Descent(peers, span, compare, partial(self._window.page_rows, PAGE_RANGES))
+
+    async def _compare(self, kind: str, node: str, firsts: Sequence[int], span: int) -> Differing:
+        sums = await self._store.tree_sums(kind, firsts, span)
+        rows = [(first.to_bytes(2, "big"), total) for first, total in zip(firsts, sums, strict=True)]
+        request = CompareTrees(kind, span, self._ring_version)
+        answer = await self._cluster.call(node, request, msgspec.msgpack.encode(rows), is_bulk=True)
+        if self._job is not None:
+            self._job.status.items += len(firsts)
+        return answer.message
 
     def _batch_leaves(self) -> int:
         """Return how many leaves have about BATCH_ROWS entries: hashes fill all leaves evenly."""
         wanted = LEAVES_MAX / BATCHES_MAX if self._leaf_rows is None else BATCH_ROWS / max(self._leaf_rows, 1)
         return min(max(int(wanted), 1), LEAVES_MAX)
 
-    async def read_all(self, kind: str, differing: Mapping[int, Sequence[str]], on_error: OnError) -> dict[int, Leaf]:
-        """Return the entries of {leaf: peers}, at most LEAVES_MAX leaves. Raises StoreError."""
-        own = await self.read(kind, self._cluster.me, sorted(differing))
-        leaves = {number: Leaf(rows) for number, rows in own.items()}
-        numbers_of: dict[str, list[int]] = {}
-        for number in leaves:
-            for node in differing[number]:
-                numbers_of.setdefault(node, []).append(number)
+    async def read_all(self, kind: str, batch: Ranges, on_error: OnError) -> dict[int, Leaf]:
+        """Return the entries of at most LEAVES_MAX leaves. Raises StoreError."""
+        own = await self.read(kind, self._cluster.me, list(batch.peers))
+        leaves, numbers_of = {number: Leaf(rows) for number, rows in own.items()}, batch.by_peer()
 
         async def read_peer(node: str) -> dict[int, Rows]:
             try:
@@ -182,13 +179,8 @@ class TreeReader:
         return page, answer.message.is_end or not page
 
 
-def _slices(leaves: Sequence[int], next_size: Callable[[], int]) -> Iterator[Sequence[int]]:
-    """Yield consecutive slices. Each is sized when it is needed, by what the earlier ones have shown."""
-    start = 0
-    while start < len(leaves):
-        size = next_size()
-        yield leaves[start : start + size]
-        start += size
+def _raise(_node: str, error: DynafsError) -> None:
+    raise error
 
 
 def _sort_into(found: Mapping[int, Rows], kind: str, page: Sequence[tuple[bytes, bytes]]) -> tuple[list[int], bytes]:

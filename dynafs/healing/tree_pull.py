@@ -1,8 +1,9 @@
 """Tree pull: a node copies what other nodes have in some partitions and it lacks. Refills and ring changes use it.
 
-The leaves that differ are worked on in batches, several at a time. What more than one source has is fetched once, and
-the sources share the load; if one does not deliver, the next is asked. Records are merged, chunks are verified when
-they are stored. A partition is complete for a source when nothing that it listed is missing here, durably.
+The leaves that differ are worked on in batches, several at a time, while the comparison goes on. What more than one
+source has is fetched once, and the sources share the load; if one does not deliver, the next is asked. Records are
+merged, chunks are verified when they are stored. A partition is complete for a source when nothing that it listed is
+missing here, durably.
 """
 
 from collections.abc import Mapping, Sequence
@@ -12,6 +13,7 @@ from typing import NamedTuple
 from dynafs.errors import ChunkMissing, DynafsError, Promised, RingChanged
 from dynafs.healing.transfer import Merge, OfferedChunk, Transfers, offered_chunks, pull_record
 from dynafs.healing.tree_comparison import Rows, TreeReader, place_of
+from dynafs.healing.tree_descent import Ranges
 from dynafs.jobs.job import Job
 from dynafs.jobs.tasks import gather_bounded
 from dynafs.jobs.window import Move
@@ -50,8 +52,7 @@ class TreePull:
             asked = {node: partitions for node, partitions in sources.items() if node not in self.errors}
             # The comparison is the start of the phase.
             self._job.progress.begin(kind, sum(map(len, asked.values())))
-            differing = await self._trees.differing_at(kind, asked, self._give_up)
-            await self._trees.in_batches(kind, differing, self._pull_leaves)
+            await self._trees.in_batches(kind, asked, self._pull_leaves, self._give_up)
         return {
             node: [one for one in partitions if node not in self.errors and one not in self._failed[node]]
             for node, partitions in sources.items()
@@ -61,18 +62,18 @@ class TreePull:
         self._job.note(error)
         self.errors[node] = error
 
-    async def _pull_leaves(self, kind: str, differing: Mapping[int, Sequence[str]]) -> None:
+    async def _pull_leaves(self, kind: str, batch: Ranges) -> None:
         if self._cluster.view.version != self._view.version:
             raise RingChanged(self._cluster.view.version)
         holders: dict[_Entry, list[str]] = {}
-        for leaf in (await self._trees.read_all(kind, differing, self._give_up)).values():
+        for leaf in (await self._trees.read_all(kind, batch, self._give_up)).values():
             for node, rows in leaf.theirs.items():
                 for entry in _lacking(leaf.own, rows):
                     holders.setdefault(entry, []).append(node)
         if not holders:
-            self._job.progress.advance(len(differing))
+            self._job.progress.advance(batch.part)
             return
-        failed, part = dict[_Entry, list[str]](), len(differing) / len(holders)
+        failed, part = dict[_Entry, list[str]](), batch.part / len(holders)
         while holders:
             turns = _take_turns(holders)
             take = self._take_records if kind == "records" else self._take_chunks

@@ -12,7 +12,7 @@ from dynafs.errors import PeerRefused
 from dynafs.files import FileName
 from dynafs.healing import tree_comparison
 from dynafs.healing.tree_comparison import TreeReader
-from dynafs.ring import LEAF_COUNT, file_hash, leaf_of
+from dynafs.ring import LEAF_COUNT
 from dynafs.wire.messages import CompareTrees, ReadLeaves
 from tests.support.file_requests import put, stored_time
 
@@ -108,14 +108,19 @@ async def test_batches_shrink_as_leaves_fill_up(cluster, session: ClientSession,
     assert set(await asyncio.gather(*(put(session, cluster.file_url(f"demo/{one}?w=3"), b"x") for one in paths))) == {
         201
     }
-    differing = {leaf_of(file_hash(FileName("demo", one).key)): ["n2"] for one in paths}
     node, sizes = cluster.nodes["n1"], []
+    for name in cluster.names:
+        cluster.nodes[name].services.jobs["anti-entropy"].pause()
+    await asyncio.gather(*(node.store.put_record(FileName("demo", one).key, b"") for one in paths))
     trees = TreeReader(None, node.services.cluster, node.store, node.services.window)
 
-    async def work(kind: str, batch: dict) -> None:
-        leaves = await trees.read_all(kind, batch, lambda _, error: pytest.fail(error.message))
-        sizes.append(sum(len(one.theirs["n2"]) for one in leaves.values()))
+    def fail(_node: str, error) -> None:
+        pytest.fail(error.message)
 
-    await trees.in_batches("records", differing, work)
+    async def work(kind: str, batch) -> None:
+        leaves = await trees.read_all(kind, batch, fail)
+        sizes.append(sum(len(one.theirs["n2"].keys() - one.own.keys()) for one in leaves.values()))
+
+    await trees.in_batches("records", {"n2": range(node.services.cluster.view.partition_count)}, work, fail)
     assert sum(sizes) == len(paths)
     assert max(sizes) <= 8

@@ -1,0 +1,83 @@
+"""The descent through a tree: from partitions to the leaves that differ, only as far as the next batch needs.
+
+Each level has a queue of ranges to compare. The deepest queue that fills a page goes first, so the first leaves are
+known after a few requests, and the whole descent takes no more requests than one that goes level by level. It is also
+the cheapest way to fill an empty tree: the sums show the few leaves of a sparse tree that are worth reading, and in a
+dense one they cost less than one request for a hundred copies.
+"""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from itertools import islice, pairwise
+
+from dynafs.ring import BRANCH_LEAVES
+
+#: Leaves per range after that of a partition. In a sparse tree, the step between spares two thirds of the sums.
+FINER_SPANS = BRANCH_LEAVES, BRANCH_LEAVES // 8, 1
+
+#: {first leaf of a range: peers}, ascending
+PeersAt = dict[int, list[str]]
+
+
+@dataclass(slots=True)
+class Ranges:
+    """Ranges of `span` leaves, and the peers where each may differ. part: of the whole work, 0 to 1."""
+
+    span: int
+    peers: PeersAt = field(default_factory=dict)
+    part: float = 0.0
+
+    def take(self, count: int) -> "Ranges":
+        """Remove the first ranges, and return them with their part of the work."""
+        firsts = list(islice(self.peers, count))
+        part = self.part * len(firsts) / max(len(self.peers), 1)
+        self.part -= part
+        return Ranges(self.span, {first: self.peers.pop(first) for first in firsts}, part)
+
+    def by_peer(self) -> dict[str, list[int]]:
+        """Return {peer: the first leaves of its ranges}."""
+        firsts_of: dict[str, list[int]] = {}
+        for first, nodes in self.peers.items():
+            for node in nodes:
+                firsts_of.setdefault(node, []).append(first)
+        return firsts_of
+
+
+class Descent:
+    """Finds the leaves of some partitions that differ at peers. Several tasks may share it."""
+
+    def __init__(
+        self,
+        partitions_of: Mapping[str, Sequence[int]],
+        span: int,
+        compare: Callable[[Ranges], Awaitable[PeersAt]],
+        page_ranges: Callable[[], int],
+    ) -> None:
+        """span: leaves of a partition. compare: returns the ranges that differ. page_ranges: its limit now."""
+        roots: PeersAt = {}
+        for node, partitions in partitions_of.items():
+            for partition in partitions:
+                roots.setdefault(partition * span, []).append(node)
+        #: the leaves that differ, until they are taken
+        self.found = Ranges(1)
+        finer = (Ranges(one) for one in FINER_SPANS if one < span)
+        #: (a queue of ranges to compare, the queue for what is inside those that differ)
+        self._levels = list(pairwise([Ranges(span, dict(sorted(roots.items())), 1.0), *finer, self.found]))
+        self._compare, self._page_ranges, self._lock = compare, page_ranges, asyncio.Lock()
+
+    async def find(self, count: int) -> bool:
+        """Compare until `found` has this many leaves, or to the end; return whether it has any."""
+        async with self._lock:
+            while len(self.found.peers) < count and (levels := [one for one in self._levels if one[0].peers]):
+                page_ranges = self._page_ranges()
+                full = [one for one in levels if len(one[0].peers) >= page_ranges]
+                queue, inner = full[-1] if full else levels[0]
+                await self._descend(queue.take(page_ranges), inner)
+            return bool(self.found.peers)
+
+    async def _descend(self, page: Ranges, inner: Ranges) -> None:
+        differing = await self._compare(page)
+        for first, nodes in differing.items():
+            inner.peers |= dict.fromkeys(range(first, first + page.span, inner.span), nodes)
+        (inner if differing else self.found).part += page.part
