@@ -31,7 +31,7 @@ from dynafs.healing.tombstones import TombstoneReaper
 from dynafs.healing.transfer import MissingCopy, Transfers
 from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
 from dynafs.jobs.tasks import gather_bounded
-from dynafs.jobs.window import Move
+from dynafs.jobs.window import Move, Window
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Clock, Store
 from dynafs.ring import file_hash
@@ -70,11 +70,13 @@ class RecordWalk:
         jobs: JobRegistry,
         interval_s: float,
         histories: HistoryRepair,
+        check_window: Window,
     ) -> None:
+        """check_window: for confirmations, which restore no copy and must not hold up the moves that do."""
         self._cluster, self._store = cluster, store
         self._handoff, self._reaper, self._histories = handoff, reaper, histories
         self._files, self._transfers, self._window = files, transfers, transfers.window
-        self._clock, self._interval_s = clock, interval_s
+        self._clock, self._interval_s, self._check_window = clock, interval_s, check_window
         self.job = jobs.add("walk", self._walk, interval_s, UNLIMITED)
 
     def resume(self, delay_s: float) -> None:
@@ -138,7 +140,7 @@ class RecordWalk:
             return 0
 
         owners = [(node, some) for node, some in by_owner(self._cluster, ids) if self._cluster.is_up(node)]
-        await self._window.run(self.job, (Move(partial(confirm, *one)) for one in owners))
+        await self._check_window.run(self.job, (Move(partial(confirm, *one)) for one in owners))
         size_bytes = version.manifest.chunk_size_bytes if version.manifest else 0
         sends = (
             Move(partial(self._transfers.send_chunk, self.job, one), min(size_bytes, version.size_bytes))

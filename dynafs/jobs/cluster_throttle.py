@@ -2,7 +2,8 @@
 
 While transfers run, a node asks its peers for the shares of their throttles, and uses the smallest. The question also
 tells a peer that its latencies are not the normal ones now. A throttle reacts only after clients have waited, so in a
-cluster with clients transfers start at the smallest share.
+cluster with clients transfers start at the smallest share. Work that restores missing copies has a higher minimum,
+however slow clients are: until it is done, the data is one failure closer to being lost.
 """
 
 import asyncio
@@ -23,6 +24,9 @@ ASKED_MAX = 8
 REPLY_AGE_S = 2 * QUIET_S
 #: After the start, the share may double in this time.
 DOUBLING_S = 1.0
+#: Smallest share for work that restores copies. The window then still holds only one full chunk or one page of a
+#: listing, so no request waits for more than one short step.
+REPAIR_SHARE_MIN = 1 / 6
 #: Assumed for a peer whose version cannot tell.
 UNKNOWN_LOAD = Load(0.5, has_clients=False)
 
@@ -54,6 +58,10 @@ class ClusterThrottle:
             self._note(self._cluster.me, self._own_load())
             self._ask_peers()
         return self._share
+
+    def repair_share(self) -> float:
+        """Return the share for a transfer that restores missing copies."""
+        return max(self.share(), REPAIR_SHARE_MIN)
 
     def _ask_peers(self) -> None:
         peers = [node for node in self._cluster.others if self._cluster.is_up(node)]

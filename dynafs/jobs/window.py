@@ -1,4 +1,4 @@
-"""The window: all that the jobs of one node have in flight to and from its peers.
+"""The window: what the jobs of one node have in flight to and from its peers.
 
 Problem: one chunk at a time waits for a round trip and a sync each, and leaves disks and network idle. Too many at once
 take the memory, miss their deadlines on a slow link, and keep clients waiting.
@@ -10,6 +10,9 @@ slow ones (slow start: Jacobson 1988). The payload has such a limit of its own: 
 the bandwidth of a link. While clients are slow, the window and the pages of records and tree sums shrink with the
 square of the throttle's share, and each move is followed by a pause: short bursts delay a request less than long ones
 of the same average rate. One move always fits, so repair never starves.
+
+All that restores copies shares one window. The walk's confirmations have another, whose share may fall further: moves
+start in order and keep their place during their pause, so in the same window they would slow repair to their pace.
 """
 
 import asyncio
@@ -79,7 +82,7 @@ class _Limit:
 
 
 class Window:
-    """Runs the moves of all jobs of one node, in the order in which they come."""
+    """Runs the moves of several jobs of one node, in the order in which they come."""
 
     def __init__(self, share: Callable[[], float], timeout_s: float, calls_max: int) -> None:
         """share: of the full pace that clients leave. timeout_s: of a request. calls_max: to one peer; most of them are

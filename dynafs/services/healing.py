@@ -81,7 +81,7 @@ class HealingServices(GatewayServices):
         self.histories = HistoryRepair(self.buckets, self.lister, self.records, self.committer, store, jobs)
         self.walker = RecordWalk(
             self.cluster, store, self.handoff, self.reaper, self.files, transfers, clock, jobs, healing.walk_interval_s,
-            self.histories,
+            self.histories, self._check_window,
         )  # fmt: skip
         self.scrubber = Scrubber(store, self.chunks, jobs, healing.scrub_period_s)
         self.collector = GarbageCollector(self.cluster, store, self.chunks, self.handoff, clock, jobs, healing)

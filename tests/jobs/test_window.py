@@ -6,6 +6,8 @@ import random
 import pytest
 
 from dynafs.errors import PeerTimeout
+from dynafs.healing.tree_comparison import LISTING_BYTES
+from dynafs.jobs.cluster_throttle import REPAIR_SHARE_MIN
 from dynafs.jobs.job import Job, JobStatus
 from dynafs.jobs.window import WINDOW_BYTES_MAX, Move, Window
 from dynafs.sim.environment.clock import SimClock
@@ -74,6 +76,19 @@ def test_smallest_share_leaves_one_move_at_a_time_with_pauses(size_bytes: int) -
         await link.send(10, size_bytes)
         assert link.peak == 1
         assert link.loop.time() == pytest.approx(10 * 16 * 0.02, rel=0.01)
+
+    run_virtually(main())
+
+
+@pytest.mark.parametrize(("size_bytes", "peak"), [(100, 7), (LISTING_BYTES, 1), (MIB, 1)])
+def test_least_share_of_repair_keeps_steps_short(size_bytes: int, peak: int) -> None:
+    """Clients wait for one chunk, one page of a listing or a few small moves at most."""
+
+    async def main() -> None:
+        link = Link(share=REPAIR_SHARE_MIN)
+        await link.send(10 * peak, size_bytes)
+        assert link.peak == peak
+        assert link.loop.time() == pytest.approx(10 * 6 * 0.02, rel=0.01)
 
     run_virtually(main())
 

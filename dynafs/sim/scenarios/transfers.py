@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from dynafs.causality.stamp import hybrid_time
 from dynafs.files import FileName
+from dynafs.jobs.cluster_throttle import REPAIR_SHARE_MIN
 from dynafs.ring.change import Change
 from dynafs.sim.client import Target
 from dynafs.sim.deleting import delete_many
@@ -130,7 +131,7 @@ async def refill_resumes_after_a_power_cut(stage: Stage) -> None:
 
 @scenario(WorldOptions(network=DISTANT), faults=("lost_disk",))
 async def refill_gives_way_to_clients_of_a_source(stage: Stage) -> None:
-    """Only n1 has clients, and they become slow. The refill of n3 falls to its smallest share, and still ends."""
+    """Only n1 has clients, and they become slow. The refill of n3 falls to its least share, and still ends."""
     chunks, latency_s = await _fill(stage, 30), 0.002
 
     async def serve() -> None:
@@ -145,7 +146,8 @@ async def refill_gives_way_to_clients_of_a_source(stage: Stage) -> None:
     # Else it could end before any throttle has had enough samples.
     job.limit(4096)
     await asyncio.sleep(5.0)
-    expect(job.status.state == "busy" and job.status.share < 0.1, f"the refill ignores slow clients: {job.status}")
+    is_slowest = job.status.share == round(REPAIR_SHARE_MIN, 3)
+    expect(job.status.state == "busy" and is_slowest, f"the refill ignores slow clients: {job.status}")
     job.limit(None)
     await _until(lambda: _chunks(stage, "n3") == chunks, "the refill starves")
     clients.cancel()
