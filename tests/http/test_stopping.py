@@ -44,6 +44,44 @@ async def test_both_apis_stop_together(make_cluster, session: ClientSession) -> 
         await stopping
 
 
+@pytest.mark.parametrize("sent_bytes", [20, -4], ids=["in the headers", "in the body"])
+async def test_request_that_is_still_arriving_is_finished(make_cluster, session: ClientSession, sent_bytes) -> None:
+    """Its response ends the connection, and an idle connection does not delay the stop."""
+    cluster = make_cluster(timeouts={"shutdown_s": 60.0})
+    await cluster.start()
+    port = cluster.http_ports["n1"]
+    request = b"PUT /v1/files/demo/slow HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\nall of it"
+    response, upload = await asyncio.open_connection("127.0.0.1", port)
+    upload.write(request[:sent_bytes])
+    async with session.put(cluster.file_url("demo/other"), data=b"x") as other:
+        await other.read()
+    stopping = asyncio.create_task(cluster.stop("n1"))
+    with contextlib.closing(upload):
+        async with asyncio.timeout(10):
+            while await is_listening(port):
+                await asyncio.sleep(0.01)
+            upload.write(request[sent_bytes:])
+            received = await response.read()
+            await stopping
+    assert received.startswith(b"HTTP/1.1 201")
+    assert b"Connection: close" in received
+    async with session.get(cluster.file_url("demo/slow", "n2")) as stored:
+        assert await stored.read() == b"all of it"
+
+
+async def test_upload_that_never_ends_is_cut_off(make_cluster) -> None:
+    cluster = make_cluster(count=1, n=1, r=1, w=1, timeouts={"shutdown_s": 0.1})
+    await cluster.start()
+    response, upload = await asyncio.open_connection("127.0.0.1", cluster.http_ports["n1"])
+    upload.write(b"PUT /v1/files/demo/slow HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\nx")
+    with contextlib.closing(upload):
+        async with asyncio.timeout(10):
+            while not cluster.nodes["n1"].services.seats.held_bytes:
+                await asyncio.sleep(0.01)
+            await cluster.stop("n1")
+            assert await response.read() == b""
+
+
 async def test_client_that_is_accepted_during_the_end_is_cut_off(cluster) -> None:
     """The event loop passes a connection on a little later than it accepts it."""
     accept = accept_by(cluster.nodes["n1"])

@@ -36,6 +36,10 @@ LINGER_S = 1.0
 #: them. A quarter of this costs a download of 1 MiB a tenth more processor time.
 UNSENT_SIZE_BYTES_MAX = 1 << 20
 _TCP_NOTSENT_LOWAT = 25
+#: Pause between checks whether a stopping node has finished a request.
+FINISH_CHECK_S = 0.01
+#: Least time for a handler to clean up after its request was cut off.
+CLEANUP_S = 0.25
 
 
 class ClientConnection(web.RequestHandler):
@@ -43,8 +47,8 @@ class ClientConnection(web.RequestHandler):
 
     __slots__ = (
         "_end", "_events", "_handshake", "_head_size_bytes", "_header_timer", "_is_admitted", "_is_busy", "_is_cut",
-        "_is_half_closed", "_limits", "_next_id", "_payload", "_settings", "_size_bytes_max", "_socket", "_stall_timer",
-        "_unread_size_bytes", "address", "has_large_headers",
+        "_is_ending", "_is_half_closed", "_limits", "_next_id", "_payload", "_settings", "_size_bytes_max", "_socket",
+        "_stall_timer", "_unread_size_bytes", "address", "has_large_headers",
     )  # fmt: skip
 
     def __init__(
@@ -57,6 +61,8 @@ class ClientConnection(web.RequestHandler):
         self._socket: asyncio.Transport | None = None
         self._payload: StreamReader = EMPTY_PAYLOAD
         self._is_admitted = self._is_busy = self._is_cut = self._is_half_closed = False
+        #: the node stops, so the next response is the last one
+        self._is_ending = False
         self._head_size_bytes = 0
         self._header_timer: asyncio.TimerHandle | None = None
         self._stall_timer: asyncio.TimerHandle | None = None
@@ -244,6 +250,8 @@ class ClientConnection(web.RequestHandler):
         self, request: web.BaseRequest, resp: web.StreamResponse, start_time: float | None
     ) -> tuple[web.StreamResponse, bool]:
         """Send a response; afterwards the connection is idle or ends."""
+        if self._is_ending:
+            resp.force_close()
         done = await super().finish_response(request, resp, start_time)
         if self._messages and resp.keep_alive:
             self._payload = self._messages[-1][1]
@@ -266,6 +274,24 @@ class ClientConnection(web.RequestHandler):
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(LINGER_S):
                 await self._end
+
+    async def shutdown(self, timeout: float | None = 15.0) -> None:  # noqa: ASYNC109  aiohttp's signature
+        """Close the connection after the response to the request in flight, or after the timeout.
+
+        aiohttp ignores all further data once its own shutdown has begun, so it could never finish an upload.
+        """
+        self._is_ending, deadline_s = True, self._loop.time() + (timeout or 0.0)
+        while self._has_work and self._loop.time() < deadline_s:  # noqa: ASYNC110  no event for an empty buffer
+            await asyncio.sleep(FINISH_CHECK_S)
+        self.close()
+        await super().shutdown(max(deadline_s - self._loop.time(), CLEANUP_S))
+
+    @property
+    def _has_work(self) -> bool:
+        """Whether a request is arriving, being handled, or its response is not sent yet."""
+        if self.transport is None:
+            return False
+        return self._is_busy or self._header_timer is not None or self.transport.get_write_buffer_size() > 0
 
     def pause_writing(self) -> None:
         """Start to check that the client reads."""

@@ -57,6 +57,9 @@ class _Server(web.Server):
             # Accepted just before that.
             transport.abort()
 
+    def pre_shutdown(self) -> None:
+        """Leave connections open: each one finishes its request in `shutdown`."""
+
     async def shutdown(self, timeout: float | None = None) -> None:  # noqa: ASYNC109  aiohttp's signature
         """End all connections."""
         self._is_closed = True

@@ -55,7 +55,7 @@ class DirectConnection(ClientConnection):
             if self.transport is not None:
                 self.transport.pause_reading()
             return
-        if self._is_between_requests and not (self._is_busy or self._is_cut or self._is_closing):
+        if self._is_between_requests and not (self._is_busy or self._is_cut or self._is_closing or self._is_ending):
             respond = self._take(data)
             if respond is not None:
                 if not self._left_count:
@@ -156,13 +156,13 @@ class DirectConnection(ClientConnection):
 
     async def shutdown(self, timeout: float | None = 15.0) -> None:  # noqa: ASYNC109  aiohttp's signature
         """Close the connection after the response to the request under way, or after the timeout."""
-        self._is_closing = True
-        if self._direct is not None:
-            _, late = await asyncio.wait([self._direct], timeout=timeout)
-            if late:
-                self._direct.cancel()
-                self.force_close()
         await super().shutdown(timeout)
+        if self._direct is not None:
+            self._direct.cancel()
+
+    @property
+    def _has_work(self) -> bool:
+        return (self._direct is not None and not self._direct.done()) or super()._has_work
 
     def connection_lost(self, exc: BaseException | None) -> None:
         """Give up the connection's place."""
