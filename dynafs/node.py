@@ -1,8 +1,10 @@
 """The composition root: creates all parts of a node, starts and stops them."""
 
+import asyncio
 import importlib
 import os
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -115,8 +117,7 @@ class Node:
         # A ring change pins this node's key with those of its peers.
         self.keys.judge(name, identity.key, has_secret=True)
         credentials = self._credentials(self._ring_digest, identity, self.keys.judge)
-        others = {m.node: m.address for m in settings.cluster.members if m.node != name}
-        self.pool = PeerPool(credentials, others, settings.timeouts, clock, settings.limits.peer_calls_max)
+        self.pool = PeerPool(credentials, {}, settings.timeouts, clock, settings.limits.peer_calls_max)
         generation = directory.identity.generation
         self.services = Services(settings, self._ground(generation, caller))
         self.services.dispatcher.register(AskIntroduction, lambda peer, *_: self._introduce(peer))
@@ -127,16 +128,18 @@ class Node:
         credentials.is_upgrade_final = lambda: register.state.is_upgrade_final
         credentials.on_accepted = lambda peer: register.note_later_ring(name, peer.node, peer.ring_version)
         await self._start_gossip()
-        self._on_members(self.services.addresses)
         self.listener = PeerListener(
             credentials, settings.timeouts, self.keys.guard(self.services.gate.handle), self._on_peer_seen,
             settings.limits.receive_bytes, self.services.join_tokens.answer,
         )  # fmt: skip
         await self.listener.start(settings.peer_listen)
+        # Not earlier: a peer calls back as soon as this node connects.
+        self._on_members(self.services.addresses)
         self.services.start()
         self.discovery.start(settings.cluster.seeds, self._ask_at, self._on_members)
         if settings.node.advertise:
             self.own_address = OwnAddress(name, settings.node.advertise, self.services.consensus)
+        await self._meet_peers()
         self.http = HttpServer(self.services, descriptor_max)
         self.http_port = await self.http.start()
         self.prompt = Prompt(Path(settings.node.data_dir), self._names)
@@ -146,6 +149,14 @@ class Node:
             "node.started", http=settings.http.listen, peers=settings.peer_listen, data_dir=settings.node.data_dir,
             generation=generation, pid=os.getpid(), key=fingerprint(identity.key),
         )  # fmt: skip
+
+    async def _meet_peers(self) -> None:
+        """Wait until this node and its running peers are connected both ways. Whoever sees it ready may stop the next
+        node, and the others then depend on this one."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(self.settings.timeouts.connect_s):
+                await self.pool.wait_tried()
+                await self.services.surveyor.wait_reached()
 
     async def _load_ring(self, remembered: RingState | None) -> RingState:
         """Return the ring to start with. remembered: the one that is stored outside the index."""
@@ -184,7 +195,7 @@ class Node:
         membership = Liveness(node.name, register, self.pool.is_up, lambda: self.pool.wire_versions)
         _, port = split_address(node.advertise or self.settings.peer_listen)
         info = NodeInfo(port=str(port), zone=node.zone, wire=str(self._wire_version))
-        observer = GossipObserver(self.pool.hurry, self._on_gossip, membership.avoid)
+        observer = GossipObserver(self.pool.hurry, self._on_gossip, membership.avoid, membership.note_draining)
         self.gossip = Gossip(node.name, cluster.id, self._secrets, register.state.keys.gossip_salt, info, observer)
         return Ground(
             self.clock, self.store, self.pool, disk, register, membership, self.status, self.keys, self.gossip,
@@ -294,8 +305,8 @@ class Node:
 
         Members listed in the settings keep the address given there, and one that they have advertised in the ring.
         """
-        listed = {member.node for member in self.settings.cluster.members}
-        self.pool.introduce(addresses)
+        listed = {member.node: member.address for member in self.settings.cluster.members}
+        self.pool.introduce({**addresses, **listed})
         for node, address in addresses.items():
             if node not in listed:
                 self.pool.also_at(node, address)
@@ -334,12 +345,20 @@ class Node:
 
     async def stop(self) -> None:
         """Finish running requests and close everything. Safe after a failed start."""
-        for part in ("prompt", "http", "own_address", "discovery", "gossip", "listener", "services", "pool", "store"):
+        await self._close("prompt", "http")
+        if hasattr(self, "listener"):
+            timeouts = self.settings.timeouts
+            await self.services.committer.finish(min(timeouts.shutdown_s, 2 * timeouts.request_s))
+            await self.listener.dismiss_callers(min(timeouts.shutdown_s, timeouts.ping_timeout_s))
+        await self._close("own_address", "discovery", "gossip", "listener", "services", "pool", "store")
+        log.info("node.stopped")
+
+    async def _close(self, *parts: str) -> None:
+        for part in parts:
             service = getattr(self, part, None)
             if service is not None:
                 await service.close()
                 delattr(self, part)
-        log.info("node.stopped")
 
     def _names(self) -> dict[str, object]:
         """Return the names that a prompt starts with."""

@@ -107,8 +107,8 @@ class CommitForwarder:
         self._cluster, self._clock = cluster, clock
 
     async def forward(self, commit: CommitRequest | ChangeRequest, failures: dict[str, str]) -> Receipt:
-        """Send a commit to the first reachable coordinator. When nodes reject it as sent by an old ring, fetch theirs
-        and try again.
+        """Send a commit to the first coordinator that takes it. When nodes reject it as sent by an old ring, fetch
+        theirs and try again.
 
         failures: {node: error code} of nodes that cannot commit. Raises WriteQuorumLost, TooManySiblings.
         """
@@ -136,7 +136,7 @@ class CommitForwarder:
         untried = [
             node for node in coordinators(self._cluster, file_hash(commit.key), commit.policy) if node not in failures
         ]
-        for node in sorted(untried, key=lambda one: not self._cluster.is_up(one)):
+        for node in self._cluster.by_commit_preference(untried):
             try:
                 return await self._send(node, commit), False
             except (ClockSkewed, WriteQuorumLost) as error:

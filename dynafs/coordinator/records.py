@@ -91,11 +91,14 @@ class ReplicatedRecords:
         attempts: int = ATTEMPTS_MAX,
     ) -> Record:
         """Read by one view of the ring. started_s: loop time at which the client's read started. fast: a fast read
-        that had no result. attempts: how often to read while newer versions arrive."""
+        that had no result. attempts: how often to read while newer versions arrive or owners go down."""
         fold = await QuorumReader(self._cluster, ReadGoal(key, policy), view, self._latency.hedge_s, fast).run()
         self._note_latency(started_s)
         while nodes := fold.wanted_records():
             await self._fetch_whole(fold, key, nodes)
+            if fold.verdict is Verdict.PENDING and attempts > 1:
+                # An owner has failed since it sent its digest, and another one has not replied or was not asked.
+                return await self._read_by(key, policy, started_s, None, view, attempts - 1)
             if fold.verdict is not Verdict.MET:
                 raise ReadQuorumLost(fold.r, fold.answered, fold.failed)
         plan = fold.plan()

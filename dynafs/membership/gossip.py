@@ -80,11 +80,13 @@ class GossipMember(NamedTuple):
 
 class GossipObserver(NamedTuple):
     """Callbacks. on_alive: called with each node that joins or recovers. on_event: called after every event.
-    on_avoided: called with the set of all nodes that reads should try last."""
+    on_avoided: called with the set of all nodes that reads should try last. on_draining: called with the set of
+    all nodes that announce that they drain, this one included."""
 
     on_alive: Callable[[str], None] = lambda _: None
     on_event: Callable[[], None] = lambda: None
     on_avoided: Callable[[frozenset[str]], None] = lambda _: None
+    on_draining: Callable[[frozenset[str]], None] = lambda _: None
 
 
 class Gossip:
@@ -165,6 +167,7 @@ class Gossip:
         if info != self._info and self._gossip is not None:
             self._info = info
             await self._gossip.set_meta(msgspec.to_builtins(info))
+            self._refresh()
 
     async def use_new_secret(self) -> None:
         """Encrypt under the present secret, because all members have it."""
@@ -225,6 +228,8 @@ class Gossip:
         self.members = found
         self.avoided = frozenset(gone | {node for node, member in found.items() if member.is_avoided})
         self._observer.on_avoided(self.avoided)
+        infos = {self._me: self._info} | {node: member.info for node, member in found.items()}
+        self._observer.on_draining(frozenset(node for node, info in infos.items() if info.draining == "1"))
 
     async def close(self) -> None:
         """Announce that this node leaves, and stop."""

@@ -22,6 +22,8 @@ from dynafs.wire.ring import encode_ring_state
 #: Most nodes in one request, and how long newcomers and members may take to reach each other.
 NODES_MAX = 10_000
 CONNECT_MAX_S, CONNECT_PAUSE_S = 10.0, 0.2
+#: Pause between checks whether peers have connected to a node that starts.
+REACHED_PAUSE_S = 0.01
 
 
 class NodeReport(NamedTuple):
@@ -139,6 +141,14 @@ class StatusSurvey:
             if not gaps or self._clock.monotonic_s() > deadline_s:
                 return gaps
             await asyncio.sleep(CONNECT_PAUSE_S)
+
+    async def wait_reached(self) -> None:
+        """Return when all members that this node can call can call it, too. The caller sets the time limit."""
+        cluster = self._cluster
+        waiting = [node for node in cluster.others if cluster.is_up(node)] if cluster.is_member else []
+        while waiting:
+            waiting = [node for node, one in (await self.ask((cluster.me,), waiting)).items() if one.unreached]
+            await asyncio.sleep(REACHED_PAUSE_S if waiting else 0)
 
     async def check_newcomers(self, newcomers: Sequence[str]) -> None:
         """Raise NewcomerHoldsRecords if a node that is to join was a member before and has not sent its records to

@@ -11,6 +11,9 @@ it frees its place on both sides, silence beyond the ping timeout closes the con
 looks at both. Bodies are received straight into their final memory. A listener that holds too many received bytes stops
 reading until the disk caught up.
 
+A listener that stops announces it, and goes on serving. Its callers count it as down, and close each connection when
+its calls have ended. If the listener closed first, a request on its way would have an unknown outcome.
+
 A connection is sealed with keys that its handshake made (`credentials`, `wire/handshake`, `wire/seal`), unless it is a
 direct one between two loopback addresses.
 

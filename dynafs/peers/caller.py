@@ -65,7 +65,9 @@ class CallerConnection(FramedConnection):
         #: loop time from which `sweep` may have something to do
         self.due_s = math.inf
         self._problem = ""
-        self._is_pinged = self._is_over = False
+        self._is_pinged = self._is_over = self._is_dismissed = False
+        #: called when the peer announces that it stops
+        self.on_dismissed: Callable[[str], None] = lambda _: None
         #: loop time at which a call was last under way
         self._used_s = self._loop.time()
         #: resolves once the handshake is done
@@ -110,8 +112,10 @@ class CallerConnection(FramedConnection):
 
     @property
     def is_usable(self) -> bool:
-        """Whether a call can be made: the connection stands, or is being opened."""
-        return not self._is_over and (self._transport is None or not self._transport.is_closing())
+        """Whether a call can be made: the connection stands or is being opened, and its peer is not stopping."""
+        if self._is_over or self._is_dismissed:
+            return False
+        return self._transport is None or not self._transport.is_closing()
 
     def call(self, message: Question[Any], body: Body, timeout_s: float) -> "asyncio.Future[Answer[Any]]":
         """Send a request; the future fails with PeerError, and cancelling it frees the call's place."""
@@ -153,6 +157,15 @@ class CallerConnection(FramedConnection):
     def _on_done(self, request_id: int, future: "asyncio.Future[Answer[Any]]") -> None:
         if future.cancelled() and self._waiting.pop(request_id, None) is not None:
             self._recall(request_id)
+        if self._is_dismissed and not self._waiting:
+            self.close()
+
+    def _on_dismissed(self) -> None:
+        """Send no more calls, and close when those in flight have ended. Only this end knows when none is left."""
+        self._is_dismissed, self._problem = True, "the peer is stopping"
+        self.on_dismissed(self._problem)
+        if not self._waiting:
+            self.close()
 
     def _recall(self, request_id: int) -> None:
         """Have the peer drop a request, unless it was not sent yet."""
@@ -164,6 +177,8 @@ class CallerConnection(FramedConnection):
         own call only: the frames around it are whole."""
         self._is_pinged = False
         if frame.kind not in (FrameKind.REPLY, FrameKind.ERROR) or frame.request_id not in self._waiting:
+            if frame.kind is FrameKind.CANCEL:
+                self._on_dismissed()
             return
         try:
             if frame.kind is FrameKind.ERROR:

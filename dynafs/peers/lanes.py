@@ -4,6 +4,7 @@ import asyncio
 import math
 import random
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 
 from dynafs.config import TimeoutSettings, split_address
@@ -73,21 +74,18 @@ class Pauses:
         self._next_s = self._timeouts.reconnect_min_s
 
     async def wait(self, hurry: asyncio.Event) -> None:
-        """Take the next pause, or less of it when hurried."""
+        """Take the next pause, or less of it when hurried, also during the attempt before."""
         pause_s = self._next_s * self._jitter.uniform(0.5, 1.5)
         self._next_s = min(2 * self._next_s, self._timeouts.reconnect_max_s)
-        hurry.clear()
-        try:
+        with suppress(TimeoutError):
             await asyncio.wait_for(hurry.wait(), pause_s)
-        except TimeoutError:
-            return
 
 
 class ControlLane:
     """The connection to one peer that carries everything small, and the task that keeps it open."""
 
     def __init__(self, node: str, address: str, dialer: Dialer, on_change: Callable[[str], None]) -> None:
-        """on_change: called when a connection stands or ended."""
+        """on_change: called when `is_ready` may have changed."""
         self.node, self._dialer, self._on_change = node, dialer, on_change
         #: where the peer may be; the present one is tried until it fails, then the next
         self._addresses, self._place = [address], 0
@@ -95,6 +93,8 @@ class ControlLane:
         self.connection: CallerConnection | None = None
         self.problem = "not connected yet"
         self._hurry = asyncio.Event()
+        #: set when the first attempt to connect has ended, either way
+        self.tried = asyncio.Event()
         self._task = supervised(f"connection to {node}", self._keep_connected)
 
     @property
@@ -126,7 +126,11 @@ class ControlLane:
         while True:
             ended: asyncio.Future[str] = loop.create_future()
             connection = self._dialer.prepare(self.node, "control", partial(_resolve, ended))
-            if problem := await self._dialer.open(connection, self.address):
+            connection.on_dismissed = self._on_dismissed
+            self._hurry.clear()
+            problem = await self._dialer.open(connection, self.address)
+            self.tried.set()
+            if problem:
                 self._note(problem)
                 # There was no connecting here; it may work elsewhere.
                 self._place += 1
@@ -146,6 +150,10 @@ class ControlLane:
             self._drop()
             raise
         self._drop()
+
+    def _on_dismissed(self, problem: str) -> None:
+        self.problem = problem
+        self._on_change(self.node)
 
     def _drop(self) -> None:
         self.connection = None
@@ -239,6 +247,7 @@ class BulkLane:
             while problem and self._control.is_ready:
                 self._set_problem(problem)
                 await pauses.wait(self._hurry)
+                self._hurry.clear()
                 problem = await self._dialer.open(self._prepare(), self._control.address)
         finally:
             self._set_problem("")

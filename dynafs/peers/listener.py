@@ -51,6 +51,8 @@ class ListenerConnection(FramedConnection):
         #: unsent bytes at the last sweep
         self._unsent_bytes = 0
         self._is_joining = False
+        #: resolves when the connection has ended
+        self.lost: asyncio.Future[None] = self._loop.create_future()
 
     @property
     def _host(self) -> str:
@@ -207,6 +209,7 @@ class ListenerConnection(FramedConnection):
 
     def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002
         """Drop what was being served."""
+        self.lost.set_result(None)
         self._listener.connections.discard(self)
         self._listener.sweeper.discard(self)
         self._listener.strangers.discard(self)
@@ -253,11 +256,26 @@ class PeerListener:
         for connection in list(self.connections):
             connection.check()
 
+    async def dismiss_callers(self, timeout_s: float) -> None:
+        """Stop listening and announce that to all callers. Return when they have closed their connections, which they
+        do once their calls are answered. Older releases never do, so wait for `timeout_s` at most."""
+        await self._stop_accepting()
+        for connection in list(self.connections):
+            if connection.is_proved:
+                connection.send(FrameKind.CANCEL)
+            else:
+                connection.abort()
+        if self.connections:
+            await asyncio.wait([connection.lost for connection in self.connections], timeout=timeout_s)
+
+    async def _stop_accepting(self) -> None:
+        if self._server is not None and not self.is_closed:
+            self.is_closed = True
+            await stop_accepting(self._server)
+
     async def close(self) -> None:
         """Stop listening and end all connections."""
-        self.is_closed = True
-        if self._server is not None:
-            await stop_accepting(self._server)
+        await self._stop_accepting()
         for connection in list(self.connections):
             connection.abort()
         await asyncio.gather(*self.joins)

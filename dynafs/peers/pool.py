@@ -75,6 +75,11 @@ class PeerPool:
         """Return whether all kinds of calls to the peer can be sent."""
         return node in self._up
 
+    async def wait_tried(self) -> None:
+        """Return when the first attempt to connect to each peer has ended."""
+        for control, _ in list(self._lanes.values()):
+            await control.tried.wait()
+
     def problem(self, node: str) -> str:
         """Return why a peer is not up."""
         control, bulk = self._lanes[node]

@@ -44,6 +44,10 @@ class Membership(Protocol):
         """Return whether the node is expected to reply to calls."""
         ...
 
+    def is_draining(self, node: str) -> bool:
+        """Return whether a node has announced that it is going out of service."""
+        ...
+
     def wire_version(self, node: str) -> int:
         """Return the wire version of a node's last connection, 0 without one since this node started."""
         ...

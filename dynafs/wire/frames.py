@@ -44,6 +44,7 @@ class FrameKind(IntEnum):
     REQUEST = 2
     REPLY = 3
     ERROR = 4
+    #: from a caller: drop this request; from a listener: send no more requests
     CANCEL = 5
     PING = 6
     PONG = 7

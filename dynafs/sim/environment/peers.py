@@ -50,6 +50,8 @@ class _Link:
         self.life = 0
         self.received_at_s = 0.0
         self.is_pinged = False
+        #: the peer has announced that it stops
+        self.is_dismissed = False
         self.problem = "not connected yet"
         self.calls: dict[int, _Call] = {}
         self.retry: asyncio.TimerHandle | None = None
@@ -72,6 +74,8 @@ class SimPeers:
         self.handler: RequestHandler | None = None
         #: {peer: its wire version}
         self.wire_versions = dict.fromkeys(peers, WIRE_VERSION)
+        #: while this node stops: {peer that is still connected: resolves when it has closed}
+        self._dismissed: dict[str, asyncio.Future[None]] | None = None
 
     def start(self, handler: RequestHandler) -> None:
         """Serve requests with this handler, and connect to all peers."""
@@ -80,6 +84,14 @@ class SimPeers:
         for link in self._links.values():
             self._connect(link)
         self._loop.call_later(self._timeouts.ping_interval_s / 2, self._check_links)
+
+    async def dismiss_callers(self, timeout_s: float) -> None:
+        """See `PeerListener.dismiss_callers`."""
+        self._dismissed = {peer: self._loop.create_future() for peer, link in self._links.items() if link.life}
+        for peer in self._dismissed:
+            self._send(self._links[peer], FrameKind.HELLO, 0, b"stopping")
+        if self._dismissed:
+            await asyncio.wait(self._dismissed.values(), timeout=timeout_s)
 
     # Calls out
 
@@ -95,7 +107,7 @@ class SimPeers:
         """Send a request. The future fails with PeerError; cancelling it frees its place among the running calls."""
         future: asyncio.Future[Answer[Any]] = self._loop.create_future()
         link = self._links.get(node)
-        if link is None or not link.life:
+        if link is None or not self.is_up(node):
             future.set_exception(PeerUnreachable(node, link.problem if link else "no such peer"))
             return future
         if len(link.calls) >= self._calls_max:
@@ -125,7 +137,8 @@ class SimPeers:
 
     def is_up(self, node: str) -> bool:
         """Return whether calls to the peer can be sent."""
-        return bool(self._links[node].life)
+        link = self._links[node]
+        return bool(link.life) and not link.is_dismissed
 
     def _expire(self, link: _Link, request_id: int, timeout_s: float) -> None:
         self._settle(link, request_id, PeerTimeout(link.peer, timeout_s))
@@ -135,6 +148,12 @@ class SimPeers:
         if future.cancelled() and (call := link.calls.pop(request_id, None)) is not None:
             call.timer.cancel()
             self._send(link, FrameKind.CANCEL, request_id)
+        self._close_if_dismissed(link)
+
+    def _close_if_dismissed(self, link: _Link) -> None:
+        if link.is_dismissed and not link.calls:
+            self._send(link, FrameKind.HELLO, 0, b"closed")
+            self._go_down(link, link.problem)
 
     def _settle(self, link: _Link, request_id: int, outcome: Answer[Any] | PeerError) -> None:
         call = link.calls.pop(request_id, None)
@@ -166,7 +185,7 @@ class SimPeers:
         log.info("peer.connected", peer=link.peer)
 
     def _go_down(self, link: _Link, problem: str) -> None:
-        link.life, link.problem = 0, problem
+        link.life, link.problem, link.is_dismissed = 0, problem, False
         log.warning("peer.disconnected", peer=link.peer, reason=problem)
         for request_id in list(link.calls):
             self._settle(link, request_id, PeerUnreachable(link.peer, problem, is_sent=True))
@@ -222,11 +241,8 @@ class SimPeers:
     def _on_frame(self, link: _Link, source_life: int, frame: Frame) -> None:
         key = (link.peer, source_life, frame.request_id)
         match frame.kind:
-            case FrameKind.HELLO if frame.head == b"hello":
-                self._transmit(link.peer, source_life, FrameKind.HELLO, 0, b"welcome")
             case FrameKind.HELLO:
-                if not link.life:
-                    self._go_up(link, source_life)
+                self._on_hello(link, source_life, frame.head)
             case FrameKind.PING:
                 self._transmit(link.peer, source_life, FrameKind.PONG, 0)
             case FrameKind.REPLY:
@@ -239,6 +255,19 @@ class SimPeers:
                     answer.cancel()
             case FrameKind.REQUEST:
                 self._serve(key, frame)
+
+    def _on_hello(self, link: _Link, source_life: int, word: bytes) -> None:
+        """Handle a message that opens or closes a connection."""
+        match word:
+            case b"hello" if self._dismissed is None:
+                self._transmit(link.peer, source_life, FrameKind.HELLO, 0, b"welcome")
+            case b"welcome" if not link.life:
+                self._go_up(link, source_life)
+            case b"stopping" if link.life == source_life:
+                link.is_dismissed, link.problem = True, "the peer is stopping"
+                self._close_if_dismissed(link)
+            case b"closed" if self._dismissed and link.peer in self._dismissed:
+                self._dismissed.pop(link.peer).set_result(None)
 
     def _on_reply(self, link: _Link, frame: Frame) -> None:
         """Resolve a call. An invalid reply fails it."""

@@ -127,6 +127,13 @@ class SimNode:
         if is_dark:
             self.platter.cut_power()
 
+    async def finish(self) -> None:
+        """Do for other nodes what `Node.stop` does before the process ends."""
+        timeouts = self.services.settings.timeouts
+        await self.services.maintenance.finish(timeouts.drain_s)
+        await self.services.committer.finish(2 * timeouts.request_s)
+        await self.peers.dismiss_callers(timeouts.ping_timeout_s)
+
     def replace_disk(self) -> None:
         """Replace the platter by an empty one. The node must not be running."""
         assert self.life is None

@@ -1,5 +1,6 @@
 """The parts of a scenario: a world with one client, and functions that state what must hold."""
 
+import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
@@ -16,6 +17,7 @@ from dynafs.sim.errors import PromiseBroken, SimulationError
 from dynafs.sim.run import Outcome, run_script
 
 SMALL, MIDDLE, LARGE = 200, 4_000, 12_000
+POLLS_MAX = 20_000
 
 
 @dataclass
@@ -55,6 +57,15 @@ def expect(condition: object, message: str) -> None:
     """Raise PromiseBroken unless the condition holds."""
     if not condition:
         raise PromiseBroken("scenario", message)
+
+
+async def until(condition: Callable[[], object], poll_s: float = 0.0005) -> None:
+    """Wait for a condition. Raises PromiseBroken if it takes too long."""
+    for _ in range(POLLS_MAX):
+        if condition():
+            return
+        await asyncio.sleep(poll_s)
+    expect(condition=False, message="the moment that the scenario waits for never came")
 
 
 class _Scenario(NamedTuple):

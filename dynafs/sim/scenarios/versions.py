@@ -2,7 +2,6 @@
 
 import asyncio
 import random
-from collections.abc import Callable
 from itertools import permutations
 
 from dynafs.files import FileName
@@ -17,7 +16,7 @@ from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.world import HEALING
 from dynafs.sim.scenarios.conditions import SMALL_WORLD, restart_some
 from dynafs.sim.scenarios.ring import change, settled
-from dynafs.sim.scenarios.stage import Stage, chunk_count, expect, resume_jobs, scenario, stop_jobs
+from dynafs.sim.scenarios.stage import Stage, chunk_count, expect, resume_jobs, scenario, stop_jobs, until
 from dynafs.sim.versions.client import VersionChange, VersionClient
 from dynafs.sim.versions.log import MARKER, NULL
 from dynafs.sim.versions.workload import grow_old
@@ -25,7 +24,6 @@ from dynafs.sim.versions.workload import grow_old
 ENABLED, SUSPENDED = VersioningMode.ENABLED, VersioningMode.SUSPENDED
 GOVERNANCE, COMPLIANCE = RetentionMode.GOVERNANCE, RetentionMode.COMPLIANCE
 ONE_CHUNK = 900
-POLLS_MAX = 20_000
 
 
 async def _unversioned(stage: Stage) -> VersionClient:
@@ -51,26 +49,18 @@ async def _current(client: VersionClient) -> dict[str, str]:
     return {path: values[0] for path, values in (await _values(client)).items() if values[0] != MARKER}
 
 
-async def _until(condition: Callable[[], object], poll_s: float = 0.0005) -> None:
-    for _ in range(POLLS_MAX):
-        if condition():
-            return
-        await asyncio.sleep(poll_s)
-    expect(condition=False, message="the moment that the scenario waits for never came")
-
-
 async def _stored(stage: Stage, node: str, name: FileName) -> None:
     """Wait until a record changes at a node."""
     store = stage.world.nodes[node].store
     before = store.latest_record(name.key)
-    await _until(lambda: store.latest_record(name.key) != before)
+    await until(lambda: store.latest_record(name.key) != before)
 
 
 async def _split_owners(stage: Stage) -> tuple[str, ...]:
     """Cut the link between the first two owners of f, so that both decide its changes; return all owners."""
     world, owners = stage.world, stage.owners("f")
     world.network.cut(owners[:2], owners[:2])
-    await _until(lambda: not any(world.nodes[a].peers.is_up(b) for a, b in permutations(owners[:2])), poll_s=0.5)
+    await until(lambda: not any(world.nodes[a].peers.is_up(b) for a, b in permutations(owners[:2])), poll_s=0.5)
     return owners
 
 
@@ -276,7 +266,7 @@ async def old_versions_expire(stage: Stage) -> None:
         for name in world.names:
             apply_rules(world, name)
         # By its first removal, the job has listed all versions.
-        await _until(lambda: any(node.services.lifecycle.job.status.items for node in world.nodes.values()))
+        await until(lambda: any(node.services.lifecycle.job.status.items for node in world.nodes.values()))
         await client.change("n1", "undone", Purge(markers["undone"]))
         await asyncio.sleep(3.0)
     left = await _values(client)

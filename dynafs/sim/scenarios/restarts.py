@@ -1,0 +1,171 @@
+"""Planned restarts: clients of the other nodes see no error, although they never retry."""
+
+import asyncio
+import random
+from collections import Counter
+from collections.abc import Awaitable, Callable
+from itertools import count, pairwise, permutations
+
+from dynafs.files.versioning import VersioningMode
+from dynafs.sim.client import SimClient, Target
+from dynafs.sim.deleting import delete_many
+from dynafs.sim.environment.options import WorldOptions
+from dynafs.sim.scenarios.conditions import SMALL_WORLD
+from dynafs.sim.scenarios.stage import Stage, expect, scenario, stop_jobs, until
+from dynafs.sim.versions.client import VersionClient
+
+FIVE_NODES = WorldOptions(nodes=5, partitions=8)
+#: Outcomes of requests that are no failure of the cluster.
+ANSWERS = ("done", "none", "not_found", "precondition_failed")
+
+Request = Callable[[str, str], Awaitable[object]]
+
+
+@scenario(SMALL_WORLD)
+async def planned_restarts(stage: Stage) -> None:
+    """Three nodes restart one after the other, each as soon as the one before is ready, while clients compete for a few
+    files through the other nodes."""
+    await _Restarts(stage).run()
+
+
+@scenario(FIVE_NODES)
+async def planned_restarts_of_five_nodes(stage: Stage) -> None:
+    """As before, but plain writes are forwarded, too."""
+    await _Restarts(stage).run()
+
+
+@scenario(FIVE_NODES)
+async def stop_during_a_slow_commit(stage: Stage) -> None:
+    """An owner stops while a forwarded commit takes seconds there. It finishes that one, and leaves the next write to
+    another owner."""
+    world, (first, *others), gateway = stage.world, stage.owners("f"), stage.gateway("f")
+    expect(await stage.put(gateway, "f", "old"), "a write is refused though nothing is wrong")
+    world.network.clogged = {(first, node): world.loop.time() + 2.4 for node in others}
+    slow = asyncio.create_task(stage.put(gateway, "f", "slow"))
+    await asyncio.sleep(0.1)
+    stopping = asyncio.create_task(_stop(stage, first))
+    await asyncio.sleep(0.1)
+    expect(await stage.put(gateway, "f", "next") and not slow.done(), "a write waits for a node that stops")
+    expect(await slow, "a forwarded commit is cut off")
+    await stopping
+
+
+@scenario(SMALL_WORLD)
+async def stop_follows_a_start(stage: Stage) -> None:
+    """A node stops as soon as another one is back, while the third one has failed to connect to that one."""
+    await _stop(stage, "n1")
+    await asyncio.sleep(0.2)
+    starting = asyncio.create_task(_start(stage, "n1"))
+    # The attempt of n3, a second after its last one, is lost.
+    await asyncio.sleep(0.8)
+    stage.world.network.cut(["n3"], ["n1"])
+    await asyncio.sleep(0.1)
+    stage.world.network.heal()
+    await starting
+    await _stop(stage, "n2")
+    expect(await stage.put("n3", "f", "one"), "a write fails though two nodes are ready")
+
+
+@scenario(SMALL_WORLD)
+async def owner_stops_during_a_read(stage: Stage) -> None:
+    """A read has only the digest of the newest version when the owner that sent it stops. It asks the third owner."""
+    world, (first, second, third) = stage.world, stage.owners("f")
+    stop_jobs(stage, "anti-entropy", "walk", "handoff")
+    world.network.conditions.jitter_s = 0.0
+    expect(await stage.put(first, "f", "old"), "a write is refused though nothing is wrong")
+    world.network.cut([second], [first])
+    expect(await stage.put(second, "f", "new"), "two owners of three cannot write")
+    world.network.heal()
+    world.nodes[first].membership.avoid(frozenset({third}))
+    reading = asyncio.create_task(stage.get(first, "f"))
+    # By then the fast path has failed, and the second digest is on its way.
+    await asyncio.sleep(0.004)
+    world.kill(second)
+    expect(await reading and stage.last("f") == "new", "a read fails though two owners are up")
+
+
+async def _stop(stage: Stage, name: str) -> None:
+    await stage.client.ask(name, lambda _: stage.world.nodes[name].finish())
+    stage.world.kill(name)
+
+
+async def _start(stage: Stage, name: str) -> None:
+    """Start a node as `Node.start` does, and return as soon as it is ready."""
+    world, node = stage.world, stage.world.nodes[name]
+    world.start(name)
+    await until(lambda: all(node.peers.is_up(other) for other in world.names if other != name))
+    await stage.client.ask(name, lambda services: services.surveyor.wait_reached())
+    await until(lambda: node.services.readiness() == "ready")
+
+
+class _Restarts:
+    """Restarts three nodes under load."""
+
+    def __init__(self, stage: Stage) -> None:
+        self._stage, self._world = stage, stage.world
+        self._rng = random.Random(f"{stage.world.options.seed} restarts")  # noqa: S311
+        self._serving = list(stage.world.names)
+        self._in_flight = Counter[str]()
+        self._values = (f"v{number}" for number in count())
+        self._is_over = False
+
+    async def run(self) -> None:
+        stage, names = self._stage, self._world.names
+        network = self._world.network
+        # No message overtakes another one. That alone can leave the outcome of competing one-round writes unknown.
+        network.conditions.jitter_s = 0.0
+        network.slow = {link: self._rng.uniform(2.0, 3.9) for link in permutations(names, 2)}
+        await stage.client.ask("n1", lambda services: services.buckets.find_or_make("kept"))
+        versions = VersionClient(self._world, stage.history, "kept")
+        expect(await versions.set_mode("n1", VersioningMode.ENABLED), "versioning cannot be enabled")
+        clients = [asyncio.create_task(self._work(request)) for request in self._requests(versions)]
+        await self._withdraw(names[0])
+        await asyncio.sleep(0.1)
+        for name, following in pairwise([*names, names[0]][:4]):
+            await self._restart(name, following)
+        self._is_over = True
+        await asyncio.gather(*clients)
+        failed = {what: times for what, times in stage.history.counts.items() if not what.endswith(ANSWERS)}
+        expect(not failed, f"requests fail during planned restarts: {failed}")
+
+    def _requests(self, versions: VersionClient) -> list[Request]:
+        """Return what each client sends again and again, given a node and a new value."""
+        stage, rng = self._stage, self._rng
+
+        async def swap(node: str, value: str) -> None:
+            client, target = SimClient(self._world, stage.history, value), Target("demo", "swapped")
+            await client.get(node, target)
+            await client.put(node, target, value, 30, is_swap=True)
+
+        def delete(node: str, _: str) -> Awaitable[object]:
+            return delete_many(stage.client, node, [Target("demo", f"f{number}") for number in range(3)])
+
+        competing: list[Request] = [
+            swap,
+            lambda node, value: stage.put(node, "shared", value, 30),
+            lambda node, value: versions.put(node, f"f{rng.randrange(4)}", value),
+        ]
+        return [
+            *competing * 2,
+            delete,
+            lambda node, value: stage.put(node, f"f{rng.randrange(6)}", value, rng.choice([30, 1500])),
+            lambda node, _: stage.get(node, rng.choice(["shared", "f0"])),
+            lambda node, _: stage.client.list(node, "demo"),
+        ]
+
+    async def _work(self, request: Request) -> None:
+        while not self._is_over:
+            node = self._rng.choice(self._serving)
+            self._in_flight[node] += 1
+            await request(node, next(self._values))
+            self._in_flight[node] -= 1
+            await asyncio.sleep(self._rng.expovariate(1 / 0.01))
+
+    async def _withdraw(self, *nodes: str) -> None:
+        self._serving = [name for name in self._world.names if name not in nodes]
+        await until(lambda: not any(self._in_flight[name] for name in nodes))
+
+    async def _restart(self, name: str, following: str) -> None:
+        """Return as soon as the node is ready, when the following one has no clients."""
+        await _stop(self._stage, name)
+        await asyncio.gather(_start(self._stage, name), self._withdraw(name, following))

@@ -1,0 +1,51 @@
+"""A listener that stops: every call is either answered or known to be unsent."""
+
+import asyncio
+from collections.abc import AsyncIterator
+
+import pytest
+
+from dynafs.errors import PeerUnreachable
+from dynafs.peers.caller import CallerConnection
+from dynafs.ports import Answer
+from dynafs.wire.messages import ReadRecord, RecordReply, StoreChunk, Stored
+from tests.support.pairs import SealedPair as Pair
+
+SLOW = StoreChunk(bytes(32), bytes(16), b"")
+
+
+@pytest.fixture
+async def pair() -> AsyncIterator[Pair]:
+    made = Pair()
+    await made.open()
+    await made.wait_up()
+    yield made
+    await made.close()
+
+
+@pytest.mark.parametrize("is_bulk", [False, True])
+async def test_calls_in_flight_are_answered_and_later_ones_are_not_sent(pair: Pair, is_bulk: bool) -> None:
+    await pair.open_bulk()
+    # Both are still on their way when the listener begins to stop.
+    slow = pair.pool.call("b", SLOW, timeout_s=30, is_bulk=is_bulk)
+    quick = pair.pool.call("b", ReadRecord(b"k"), timeout_s=30, is_bulk=is_bulk)
+    stopping = asyncio.create_task(pair.listener.dismiss_callers(60))
+    await pair.wait_up(up=False)
+    with pytest.raises(PeerUnreachable, match="stopping") as refused:
+        await pair.pool.call("b", ReadRecord(b"k"), timeout_s=30)
+    assert not refused.value.is_sent
+    assert (await quick).message == RecordReply(b"k")
+    assert not stopping.done()
+    pair.service.gate.set()
+    assert await slow == Answer(Stored())
+    await asyncio.wait_for(stopping, 10)
+    await pair.stop_b()
+    await pair.start_b()
+    await pair.wait_up()
+
+
+async def test_caller_that_ignores_it_is_served_until_the_timeout(pair: Pair, monkeypatch) -> None:
+    """As older releases do."""
+    monkeypatch.setattr(CallerConnection, "_on_dismissed", lambda _: None)
+    await asyncio.wait_for(pair.listener.dismiss_callers(0.05), 10)
+    assert (await pair.pool.call("b", ReadRecord(b"k"), timeout_s=30)).message == RecordReply(b"k")
