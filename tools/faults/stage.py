@@ -78,6 +78,23 @@ async def until_whole(client: Client, within_s: float, *, deep: bool = False) ->
         raise
 
 
+async def drain(client: Client, name: str, within_s: float) -> None:
+    """Drain a node for a restart, as soon as the others can do without it."""
+    other = next(one for one in client.cluster.names if one != name)
+    reply: dict = {}
+
+    async def is_drained() -> bool:
+        nonlocal reply
+        reply = await client.json(other, f"/v1/nodes/{name}/drain?for_restart=true", "POST")
+        return "error" not in reply
+
+    try:
+        await until(is_drained, within_s, f"{name} is drained")
+    except SystemExit:
+        print_step(f"{other} refuses to drain {name}: {reply}")
+        raise
+
+
 async def load(client: Client, nodes: list[str], stop: asyncio.Event, names: str, workers: int = 6) -> None:
     """Put files of all sizes until `stop` is set."""
 

@@ -35,7 +35,7 @@ from tools.checkout import UnknownRevision, checked_out, default_revision, git
 from tools.faults.client import CLIENT_TIMEOUT, Client
 from tools.faults.code_versions import Incompatible, check_compatible, versions_of
 from tools.faults.progress import check, print_step
-from tools.faults.stage import until, until_whole
+from tools.faults.stage import drain, until, until_whole
 from tools.faults.upgrade_history import check_history, enable_versioning
 from tools.faults.upgrade_load import Load
 
@@ -55,7 +55,7 @@ class Upgrade:
         """Restart every node with the code of this checkout, then version a bucket that is being written."""
         await asyncio.sleep(self._pause_s)
         for name in self._cluster.names:
-            await self._drain(name)
+            await drain(self._client, name, DRAINED_S_MAX)
             self._load.serving.remove(name)
             codes = await self._cluster.stop(name)
             try:
@@ -83,22 +83,6 @@ class Upgrade:
             check(f"a bucket is versioned under load {refusal}", not refusal)
         else:
             check(f"{name} refuses versioning until {last} is upgraded", f"{last} first" in refusal)
-
-    async def _drain(self, name: str) -> None:
-        """Drain a node as soon as the others can do without it."""
-        other = next(one for one in self._cluster.names if one != name)
-        reply: dict = {}
-
-        async def is_drained() -> bool:
-            nonlocal reply
-            reply = await self._client.json(other, f"/v1/nodes/{name}/drain?for_restart=true", "POST")
-            return "error" not in reply
-
-        try:
-            await until(is_drained, DRAINED_S_MAX, f"{name} is drained")
-        except SystemExit:
-            print_step(f"{other} refuses to drain {name}: {reply}")
-            raise
 
 
 async def _start(cluster: ProcessCluster, source: Path, *names: str) -> None:
@@ -139,12 +123,8 @@ async def test(cluster: ProcessCluster, source: Path, old_wire: int, chosen: arg
         try:
             await _start_old(cluster, source)
             await load.fill(ARCHIVE_FILES)
-            async with asyncio.TaskGroup() as group:
-                group.create_task(load.run())
-                try:
-                    await Upgrade(cluster, client, load, chosen.seconds).run(old_wire)
-                finally:
-                    load.end()
+            async with load.running():
+                await Upgrade(cluster, client, load, chosen.seconds).run(old_wire)
             print_step(f"all nodes are upgraded; {dict(load.requests)} requests. {load.found()}")
             check(f"all copies exist after {await until_whole(client, WHOLE_S_MAX, deep=True):.1f} s", fact=True)
             count = await load.verify()

@@ -1,4 +1,4 @@
-"""Clients that use a cluster during an upgrade, and check every response.
+"""Clients that use a cluster while its nodes restart, and check every response.
 
 Each client has its own bucket and sends one request at a time, so it knows the right result of every read and listing
 through any node.
@@ -8,6 +8,8 @@ import asyncio
 import itertools
 import random
 from collections import Counter
+from collections.abc import AsyncIterator, Callable, Mapping
+from contextlib import asynccontextmanager
 from typing import Any, NamedTuple, Protocol
 
 import aiohttp
@@ -48,9 +50,10 @@ class Reply(NamedTuple):
 
     status: int
     body: bytes
-    #: the error code, and whether a write may have happened nevertheless
+    #: the error, and whether a write may have happened nevertheless
     code: str = ""
     is_unknown: bool = False
+    etag: str = ""
 
     @property
     def has_failed(self) -> bool:
@@ -70,8 +73,10 @@ class Load:
         self.failures: Counter[str] = Counter()
         #: responses that contradict confirmed writes
         self.wrong: list[str] = []
-        self._is_over = asyncio.Event()
-        self._clients = [self._client(f"client{number}", seed) for number in range(clients)]
+        self._is_over, self._answered = asyncio.Event(), asyncio.Event()
+        #: {node: requests in flight}
+        self._in_flight: Counter[str] = Counter()
+        self.clients = [self._client(f"client{number}", seed) for number in range(clients)]
         #: writes files at the beginning, and only reads them afterwards
         self._archive = self._client("archive", seed)
 
@@ -85,12 +90,37 @@ class Load:
     async def run(self) -> None:
         """Send requests until `end`."""
         async with asyncio.TaskGroup() as group:
-            for client in self._clients:
+            for client in self.clients:
                 group.create_task(client.work(self._is_over))
 
     def end(self) -> None:
         """Stop every client after its current request."""
         self._is_over.set()
+
+    @asynccontextmanager
+    async def running(self) -> AsyncIterator[None]:
+        """Send requests during a block."""
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self.run())
+            try:
+                yield
+            finally:
+                self.end()
+
+    async def wait_for_requests(self, count: int) -> None:
+        """Return when so many more requests have been sent."""
+        goal = self.requests.total() + count
+        await self._until(lambda: self.requests.total() >= goal)
+
+    async def withdraw(self, *nodes: str) -> None:
+        """Send requests to all nodes but these; return when they have answered those in flight."""
+        self.serving = [name for name in self._nodes.names if name not in nodes]
+        await self._until(lambda: not any(self._in_flight[name] for name in nodes))
+
+    async def _until(self, condition: Callable[[], bool]) -> None:
+        while not condition():
+            self._answered.clear()
+            await self._answered.wait()
 
     def found(self) -> str:
         """Return a summary of the problems so far."""
@@ -103,7 +133,7 @@ class Load:
 
         A request without a result counts as wrong, too.
         """
-        before, clients = self.failures.copy(), [*self._clients, self._archive]
+        before, clients = self.failures.copy(), [*self.clients, self._archive]
         for node in self._nodes.names:
             await asyncio.gather(*(client.verify(node) for client in clients))
         self.wrong += [f"{failure}, {count} times" for failure, count in (self.failures - before).items()]
@@ -118,24 +148,36 @@ class Load:
         await self._archive.verify(node)
 
     async def request(self, method: str, node: str, path: str, body: bytes | None = None) -> Reply:
+        """Send a request for a file or a listing of the native API."""
+        return await self.send(method, node, f"{self._nodes.url(node)}/v1/files/{path}", body)
+
+    async def send(
+        self, method: str, node: str, url: str, body: bytes | None = None, headers: Mapping[str, str] | None = None
+    ) -> Reply:
         """Send a request and count it. Errors other than 4xx are counted, too."""
         self.requests[method] += 1
-        reply = await self._send(method, f"{self._nodes.url(node)}/v1/files/{path}", body)
+        self._in_flight[node] += 1
+        reply = await self._send(method, url, body, headers)
+        self._in_flight[node] -= 1
+        self._answered.set()
         if reply.has_failed:
             self.failures[f"{method} at {node}: {reply.status or 'no response'} {reply.code}"] += 1
             await asyncio.sleep(RETRY_S)
         return reply
 
-    async def _send(self, method: str, url: str, body: bytes | None) -> Reply:
+    async def _send(self, method: str, url: str, body: bytes | None, headers: Mapping[str, str] | None) -> Reply:
         try:
-            async with self._session.request(method, url, data=body) as response:
+            async with self._session.request(method, url, data=body, headers=headers) as response:
                 received = await response.read()
                 if response.status < 400:
-                    return Reply(response.status, received)
+                    return Reply(response.status, received, etag=response.headers.get("ETag", ""))
+                if response.content_type.endswith("xml"):
+                    return Reply(response.status, b"", received.decode(), is_unknown=True)
                 error: dict[str, Any] = (await response.json())["error"]
         except (aiohttp.ClientError, TimeoutError, ValueError) as error:
             return Reply(0, b"", type(error).__name__, is_unknown=True)
-        return Reply(response.status, b"", error["code"], is_unknown=error.get("outcome") != "not_written")
+        code = f"{error['code']}: {error['message']}"
+        return Reply(response.status, b"", code, is_unknown=error.get("outcome") != "not_written")
 
 
 class LoadClient:
@@ -161,15 +203,16 @@ class LoadClient:
     async def work(self, is_over: asyncio.Event) -> None:
         """Send one request after another."""
         while not is_over.is_set():
-            (step,) = self._rng.choices(STEPS, STEP_WEIGHTS)
-            known = list(self.files)
-            if step == "list":
-                await self._list(self._node())
-            elif step == "put":
-                is_new = len(known) < FILES_MAX and self._rng.random() < 0.5
-                await self._put(self._new_path() if is_new or not known else self._rng.choice(known), self._node())
-            elif known:
-                await (self._get if step == "get" else self._delete)(self._rng.choice(known), self._node())
+            await self._step()
+
+    async def _step(self) -> None:
+        (step,) = self._rng.choices(STEPS, STEP_WEIGHTS)
+        if step == "list":
+            await self._list(self._node())
+        elif step == "put":
+            await self._put(self._target(), self._node())
+        elif self.files:
+            await (self._get if step == "get" else self._delete)(self._rng.choice(list(self.files)), self._node())
 
     async def verify(self, node: str) -> None:
         """Read everything through one node."""
@@ -183,11 +226,25 @@ class LoadClient:
     def _new_path(self) -> str:
         return f"folder{self._rng.randrange(3)}/{next(self._numbers)}"
 
-    async def _put(self, path: str, node: str) -> None:
+    def _target(self) -> str:
+        """Return a path to write: a new one, or that of a file."""
+        is_new = len(self.files) < FILES_MAX and self._rng.random() < 0.5
+        return self._new_path() if is_new or not self.files else self._rng.choice(list(self.files))
+
+    def _new_contents(self) -> Contents:
         (size_bytes,) = self._rng.choices(SIZES_BYTES, SIZE_WEIGHTS)
-        new = Contents(self._rng.randrange(2**32), size_bytes)
-        reply = await self._load.request("PUT", node, f"{self._bucket}/{path}", new.body())
-        if reply.status == 201:
+        return Contents(self._rng.randrange(2**32), size_bytes)
+
+    async def _request(self, method: str, node: str, path: str, body: bytes | None = None) -> Reply:
+        """Send a request for a file of this client."""
+        return await self._load.request(method, node, f"{self._bucket}/{path}", body)
+
+    async def _put(self, path: str, node: str) -> None:
+        new = self._new_contents()
+        self._note_write(path, new, node, await self._request("PUT", node, path, new.body()))
+
+    def _note_write(self, path: str, new: Contents | None, node: str, reply: Reply) -> None:
+        if reply.status in (200, 201):
             self.files[path] = new
         else:
             self._fail("PUT", path, node, reply)
@@ -214,7 +271,7 @@ class LoadClient:
 
     async def _get(self, path: str, node: str) -> None:
         right = self.files[path]
-        reply = await self._load.request("GET", node, f"{self._bucket}/{path}")
+        reply = await self._request("GET", node, path)
         if reply.has_failed:
             return
         found = reply.body if reply.status == 200 else reply.status
@@ -224,21 +281,23 @@ class LoadClient:
         )
 
     async def _list(self, node: str) -> None:
-        reply = await self._load.request("GET", node, self._bucket)
+        reply = await self._request_listing(node)
         if reply.has_failed:
             return
         right = {path for path, held in self.files.items() if held is not None}
         # The first file creates the bucket.
-        found = _paths(reply.body) if reply.status == 200 else set()
+        found = self._paths(reply.body) if reply.status == 200 else set()
         missing, unexpected = right - found, found - right - self._unknown
         is_right = not missing and not unexpected and (reply.status == 200 or not right)
         found_wrong = f"missing {sorted(missing)}, unexpected {sorted(unexpected)}"
         self._check(is_right, f"list {self._bucket} at {node}: {reply.status}, {found_wrong}")
 
+    async def _request_listing(self, node: str) -> Reply:
+        return await self._load.request("GET", node, self._bucket)
+
+    def _paths(self, listing: bytes) -> set[str]:
+        return {row["path"] for row in msgspec.json.decode(listing)["files"]}
+
     def _check(self, is_right: bool, problem: str) -> None:  # noqa: FBT001
         if not is_right:
             self._load.wrong.append(problem)
-
-
-def _paths(body: bytes) -> set[str]:
-    return {row["path"] for row in msgspec.json.decode(body)["files"]}

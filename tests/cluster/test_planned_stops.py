@@ -1,0 +1,97 @@
+"""Planned stops and starts of nodes, as clients of the other nodes see them. No request is sent twice."""
+
+import asyncio
+from pathlib import Path
+
+import pytest
+from aiohttp import ClientSession
+from botocore.credentials import Credentials
+
+from dynafs.access import AccessKey
+from dynafs.files import FileName
+from dynafs.ring import file_hash
+from tests.support.local_cluster import SECRET, LocalCluster
+from tests.support.one_shot import one_shot_session
+from tests.support.ports import free_port
+from tools.faults.client import CLIENT_TIMEOUT
+from tools.faults.mixed_load import mixed_load
+from tools.faults.upgrade_history import enable_versioning
+
+
+class S3Cluster(LocalCluster):
+    """All nodes offer S3. They are patient, since they share one event loop with their clients."""
+
+    def __init__(self, path: Path, count: int) -> None:
+        timeouts = {"request_s": 20.0, "shutdown_s": 20.0, "connect_s": 20.0, "ping_timeout_s": 20.0}
+        super().__init__(path, count, timeouts=timeouts)
+        self._s3_ports = {name: free_port() for name in self.names}
+
+    def settings(self, name: str, **changes: object):
+        return super().settings(name, s3={"listen": f"127.0.0.1:{self._s3_ports[name]}"}, **changes)
+
+    def s3_url(self, name: str) -> str:
+        return f"http://127.0.0.1:{self._s3_ports[name]}"
+
+
+async def until_ready(cluster: LocalCluster, name: str) -> None:
+    async with asyncio.timeout(30):
+        while cluster.nodes[name].services.readiness() != "ready":
+            await asyncio.sleep(0.001)
+
+
+@pytest.mark.parametrize("count", [3, 5])
+async def test_planned_stops_fail_no_request(tmp_path: Path, rng, count: int) -> None:
+    """Each node stops as soon as the one before is ready."""
+    cluster = S3Cluster(tmp_path, count)
+    try:
+        await cluster.start()
+        await cluster.nodes["n1"].services.access_keys.store(AccessKey(id="tester", grants={"*": ("admin",)}), SECRET)
+        async with one_shot_session(CLIENT_TIMEOUT) as session:
+            load = await mixed_load(cluster, session, rng.randrange(2**32), Credentials("tester", SECRET))
+            async with load.running():
+                await load.withdraw("n1")
+                await load.wait_for_requests(50)
+                for name, following in (("n1", "n2"), ("n2", "n3"), ("n3", "n1")):
+                    await cluster.stop(name)
+                    await load.withdraw(name, following)
+                    await load.wait_for_requests(30)
+                    await cluster.launch(name)
+                    await until_ready(cluster, name)
+            await load.verify()
+    finally:
+        await cluster.stop()
+    assert (dict(load.failures), load.wrong) == ({}, [])
+
+
+async def test_node_is_ready_only_when_its_peers_can_call_it(make_cluster) -> None:
+    """Whoever sees it ready may stop the next node, and the remaining one then depends on it."""
+    cluster = make_cluster(timeouts={"reconnect_min_s": 60.0, "reconnect_max_s": 60.0, "connect_s": 20.0})
+    await cluster.start()
+    await cluster.stop("n1")
+    await cluster.launch("n1")
+    await until_ready(cluster, "n1")
+    assert [cluster.nodes[name].pool.is_up("n1") for name in ("n2", "n3")] == [True, True]
+
+
+async def test_drained_owner_decides_no_changes(cluster: LocalCluster, session: ClientSession) -> None:
+    """So it may also be switched off, or run a release that stops without finishing them."""
+    name, services = FileName("demo", "f"), cluster.nodes["n1"].services
+    first, second, third = services.cluster.owners(file_hash(name.key))
+
+    async def decider(through: str) -> str:
+        async with session.put(cluster.file_url("demo/f", through), data=b"x") as response:
+            assert response.status == 201
+        return (await services.gateway.stat(name)).newest.stamp.actor.partition("-")[0]
+
+    async def until_decided_by(node: str) -> None:
+        async with asyncio.timeout(15):
+            while {await decider(through) for through in (first, second, third)} != {node}:
+                await asyncio.sleep(0.1)
+
+    await decider(first)
+    assert not await enable_versioning(session, cluster.url(), "demo")
+    await until_decided_by(first)
+    await services.maintenance.drain(first, for_restart=True)
+    await until_decided_by(second)
+    await services.maintenance.resume(first)
+    await until_decided_by(first)
