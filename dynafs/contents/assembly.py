@@ -14,6 +14,7 @@ from dynafs.contents.files import FileReader
 from dynafs.contents.outcomes import Outcomes
 from dynafs.contents.publish import Publisher, Target
 from dynafs.contents.references import RELEASED_IDS_MAX, ReferenceNotifier, all_chunk_ids
+from dynafs.coordinator.backdated_delete import BackdatedDeleter
 from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.coordinator.commit import UNSTAMPED, Committer
 from dynafs.coordinator.forwarding import Receipt
@@ -38,6 +39,7 @@ class AssemblyServices(NamedTuple):
     chunks: ReplicatedChunks
     references: ReferenceNotifier
     committer: Committer
+    backdated: BackdatedDeleter
     publisher: Publisher
     outcomes: Outcomes
     quotas: Quotas

@@ -1,20 +1,30 @@
 """Copies and moves of files.
 
-A move copies the file, then deletes the version that was copied: what another client stores meanwhile stays.
+Problem: a move is a copy and a delete, and other requests come between them. If two moves cross, each source has the
+same contents as before, but is now the other move's copy.
+
+Rule: a move deletes only the version that it has copied, which it knows by its upload id. The record of its idempotency
+key keeps that id for retries. The delete is conditional in a strong bucket, carries the context that was read in a
+keep-both bucket, and is backdated where the last writer wins (`coordinator.backdated_delete`).
+
+Tested in the simulator: clients move files between a few names, in every kind of bucket.
 """
 
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import NamedTuple
 
 import msgspec
 
+from dynafs.causality import Context
 from dynafs.contents.assembly import Assembly, AssemblyServices, Source
 from dynafs.contents.files import SEEN_SIZE_BYTES_MAX
+from dynafs.contents.outcomes import MoveSource
 from dynafs.contents.publish import Target
 from dynafs.contents.references import all_chunk_ids
 from dynafs.coordinator.forwarding import Receipt
-from dynafs.errors import FileChanged, NotFound, NotSupported, PreconditionFailed, RequestInvalid
-from dynafs.files import Record, Version
+from dynafs.errors import FileChanged, NotFound, PreconditionFailed, RequestInvalid
+from dynafs.files import Record, Version, VersionKind
 from dynafs.files.version import (
     CHECKSUM_FIELDS,
     CONTENT_FIELDS,
@@ -22,6 +32,7 @@ from dynafs.files.version import (
     MODIFIED_FIELD,
     PART_CHECKSUMS_FIELD,
     TAGS_FIELD,
+    UNSTAMPED,
 )
 from dynafs.files.write_condition import WriteCondition
 
@@ -84,7 +95,7 @@ async def copy_file(
     Raises NotFound, RequestInvalid for a file with concurrent versions, FileChanged, QuorumError, ChunkUnavailable, and
     what `Assembly.commit` raises.
     """
-    record, receipt = None, None
+    moved, receipt = None, None
     if target.request is not None:
         receipt = await services.outcomes.find(target.request)
     if receipt is None:
@@ -95,6 +106,10 @@ async def copy_file(
             )
         is_renamed = is_move and source.name.bucket == target.name.bucket
         version, target = record.files[0], target._replace(is_renamed=is_renamed)
+        if is_move:
+            seen = record.shown_context(SEEN_SIZE_BYTES_MAX) if source.keeps_both else {}
+            moved = MoveSource(version.upload_id, seen)
+            target = target._replace(request=target.request and target.request._replace(source=moved))
         if source.name == target.name:
             is_restored = is_by_id and version.history is not None
             target = target._replace(is_restored=True) if is_restored else _replacing_only(record, target)
@@ -102,7 +117,10 @@ async def copy_file(
     elif source.request is not None and await services.outcomes.find(source.request) is not None:
         return receipt
     if is_move:
-        await _delete_copied(services, source, receipt.version, record, attributes)
+        if target.request is not None:
+            # Even if this attempt has read the source: an earlier one may have overtaken it, and made the copy.
+            moved = await services.outcomes.source_of(target.request)
+        await _delete_copied(services, source, moved, receipt.version, attributes)
     return receipt
 
 
@@ -131,30 +149,30 @@ async def _copy(services: AssemblyServices, source: Target, version: Version, ta
 
 
 async def _delete_copied(
-    services: AssemblyServices, source: Target, copied: Version, record: Record | None, attributes: CopyAttributes
+    services: AssemblyServices, source: Target, moved: MoveSource | None, copy: Version, attributes: CopyAttributes
 ) -> None:
-    """Delete the source of a move if it still has the contents of the copy. record: as it was before the copy, None if
-    an earlier request has copied it. attributes: what the copy has instead."""
+    """Delete the source of a move if it is still the version that was copied. moved: None if that is unknown."""
     try:
-        current = await services.files.read(source.name, source.policy)
-        version = current.files[0]
-        is_same = (
-            (await _with_attributes(version, attributes)).contents == copied.contents
-            if record is None
-            else version.contents == record.files[0].contents
-        )
-        if not is_same:
+        version = await services.files.newest(source.name, source.policy)
+        if moved is None or version.upload_id != moved.upload_id:
             raise FileChanged(str(source.name))
-        # In a bucket that keeps concurrent versions, one that was stored since stays.
-        source = source._replace(replaces=(record or current).shown_context(SEEN_SIZE_BYTES_MAX))
-        if not source.policy.is_available:
-            source = source._replace(condition=WriteCondition(upload_id=version.upload_id))
-        try:
-            await services.publisher.delete(source)
-        except NotSupported:
-            # An owner runs a version without conditional writes, so the comparison above has to do.
-            await services.publisher.delete(source._replace(condition=None, request=None))
+        # In a versioned bucket, tags change without a new version.
+        if (await _with_attributes(version, attributes)).contents != copy.contents:
+            raise FileChanged(str(source.name))
+        await _delete_only(services, source, version, moved.context)
     except NotFound:
         return  # another client has deleted it
     except PreconditionFailed:
         raise FileChanged(str(source.name)) from None
+
+
+def _delete_only(services: AssemblyServices, source: Target, version: Version, seen: Context) -> Awaitable[Receipt]:
+    """Delete a version, but none that is written meanwhile."""
+    if source.keeps_both:
+        return services.publisher.delete(source._replace(replaces=seen))
+    if not source.policy.is_available:
+        return services.publisher.delete(source._replace(condition=WriteCondition(upload_id=version.upload_id)))
+    delete = partial(services.backdated.delete, source.name.key, version.stamp, source.policy)
+    if source.request is None:
+        return delete()
+    return services.outcomes.write_once(source.request, source.name, Version(UNSTAMPED, VersionKind.TOMBSTONE), delete)

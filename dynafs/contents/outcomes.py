@@ -62,12 +62,20 @@ WATCHED_MAX = 10_000
 DIGEST_SIZE_BYTES = 16
 
 
+class MoveSource(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The version that a move has copied. context: of its file at that time, in a keep-both bucket."""
+
+    upload_id: bytes
+    context: dict[str, int] = {}
+
+
 class RequestKey(NamedTuple):
     """The key of a request that may be repeated. id: of its record, different for each client. digest: of what is
-    requested; empty if the version that it writes shows that."""
+    requested; empty if the version that it writes shows that. source: what this attempt of a move copies."""
 
     id: str
     digest: bytes = b""
+    source: MoveSource | None = None
 
     @classmethod
     def of(cls, client: str, key: str, *request: object) -> Self:
@@ -79,6 +87,7 @@ class Attempt(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The record of a key: the latest attempt to carry out its request.
 
     before: stamp of the version that the file had. result: the version that the attempt wrote, without its bytes.
+    source: of a move; releases up to 0.2.0 ignore it, and do not write it.
     """
 
     bucket: str
@@ -89,6 +98,7 @@ class Attempt(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     before: Stamp | None = None
     result: Version | None = None
     stored_on: list[str] = []
+    source: MoveSource | None = None
 
     @property
     def name(self) -> FileName:
@@ -155,6 +165,7 @@ class Outcomes:
         attempt = Attempt(
             bucket=name.bucket, path=name.path, digest=digest, upload_id=draft.upload_id,
             began_unix_ms=self._clock.wall_ms(), before=None if before is None else before.stamp,
+            source=request.source,
         )  # fmt: skip
         begun, began_s = _draft(attempt), self._clock.monotonic_s()
         try:
@@ -179,6 +190,11 @@ class Outcomes:
         RequestUnderWay, OutcomeUnknown, QuorumError."""
         kept = await self._read(request.id)
         return None if kept is None else await self._result(kept, request.digest)
+
+    async def source_of(self, request: RequestKey) -> MoveSource | None:
+        """Return what a move that was carried out has copied, None if that is not recorded. Raises QuorumError."""
+        kept = await self._read(request.id)
+        return None if kept is None else kept.attempt.source
 
     async def show(self, request: RequestKey) -> tuple[FileName, Receipt] | None:
         """Return the file that a request has written, with the receipt; None if it has written none. Raises as `find`

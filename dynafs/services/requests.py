@@ -26,6 +26,7 @@ from dynafs.contents.outcomes import Outcomes
 from dynafs.contents.publish import Publisher
 from dynafs.contents.references import ReferenceNotifier
 from dynafs.contents.upload import Uploader
+from dynafs.coordinator.backdated_delete import BackdatedDeleter
 from dynafs.coordinator.blind_write import BlindWriter
 from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.coordinator.commit import Committer
@@ -92,8 +93,8 @@ class RequestServices(GroundServices):
         self.versions = VersionLister(self.lister)
         self._compose_access()
         self.assembly = AssemblyServices(
-            self.files, self.chunks, self.references, self.committer, publisher, self.outcomes, self.quotas, clock,
-            cluster.inline_limit_bytes, renew_after_s,
+            self.files, self.chunks, self.references, self.committer, BackdatedDeleter(self.cluster, clock), publisher,
+            self.outcomes, self.quotas, clock, cluster.inline_limit_bytes, renew_after_s,
         )  # fmt: skip
         self.uploads = UploadSessions(self.cluster, self.assembly, self.uploader, self.lister, self.own_quorum)
         self.open_uploads = OpenUploads(self.lister, self.own_quorum)

@@ -1,0 +1,44 @@
+"""Deletes of one version of a file in an available bucket where the last writer wins.
+
+Problem: such a bucket has no conditional writes, and a tombstone with a new stamp also wins over the writes that its
+node has not seen.
+
+Rule: the tombstone gets the stamp that directly follows the version's, so every later write wins over it. Its grace
+period counts from that stamp, so it is backdated by `BACKDATED_MS_MAX` at most. Of other writes, it can therefore win
+only over one that has been out of sight for longer than that.
+"""
+
+from dynafs.causality import Stamp
+from dynafs.causality.stamp import hybrid_time
+from dynafs.coordinator.blind_write import receipt_of
+from dynafs.coordinator.forwarding import Receipt
+from dynafs.coordinator.quorum_write import sloppy_writer
+from dynafs.files.version import Record, Version, VersionKind
+from dynafs.membership.cluster import Cluster
+from dynafs.ports import Clock
+from dynafs.quorum import QuorumPolicy
+from dynafs.ring import file_hash
+from dynafs.wire.messages import StoreRecord
+from dynafs.wire.records import encode_record
+
+BACKDATED_MS_MAX = 3_600_000
+#: Sorts before the actors of all nodes, whose writes therefore win a tie. Any node may use it: its tombstones have no
+#: upload id, so those with equal stamps are equal.
+ACTOR = "!backdated"
+
+
+class BackdatedDeleter:
+    """Deletes a version without the writes that follow it."""
+
+    def __init__(self, cluster: Cluster, clock: Clock) -> None:
+        self._cluster, self._clock = cluster, clock
+
+    async def delete(self, key: bytes, stamp: Stamp, policy: QuorumPolicy) -> Receipt:
+        """Store a tombstone over the version with this stamp at any W live nodes. Raises WriteQuorumLost."""
+        tombstone = Version(Stamp(self._time_after(stamp), ACTOR), VersionKind.TOMBSTONE)
+        record = encode_record(Record.of({stamp.actor: stamp.time}, [tombstone]))
+        fold = await sloppy_writer(self._cluster, file_hash(key), StoreRecord(key), record, policy).run()
+        return receipt_of(tombstone, fold)
+
+    def _time_after(self, stamp: Stamp) -> int:
+        return max(stamp.time + 1, hybrid_time(self._clock.wall_ms() - BACKDATED_MS_MAX))
