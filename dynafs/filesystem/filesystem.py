@@ -113,19 +113,25 @@ class DynafsFileSystem(ReadingFileSystem):
                 raise OSError(errno.EINVAL, "a file or folder cannot be moved onto or into itself", new)
 
         async def move(names: tuple[str, str]) -> None:
-            (source, target), key = names, token_hex(16)
+            source, target = names
             try:
                 async with self._as_file(source):
-                    await self.session.run(
-                        source, lambda client: client.move(*split(source), *split(target), request_key=key)
-                    )
+                    await self._move_one(source, target)
             except FileNotFoundError:
                 if not recursive:
                     raise
-                await self._copy_marker(source, target)
-                await self._delete_marker(source)
+                if not split(target)[1]:  # a bucket needs no marker
+                    await self._delete_marker(source)
+                    return
+                with suppress(FileNotFoundError):
+                    await self._move_one(source, target, suffix="/")
 
         await for_each([names for names in planned if split(names[0])[1]], move, MOVES_AT_ONCE)
+
+    async def _move_one(self, source: str, target: str, suffix: str = "") -> None:
+        """Move a file, or with the suffix "/" the marker of a folder."""
+        old, new, key = split(source + suffix), split(target + suffix), token_hex(16)
+        await self.session.run(source, lambda client: client.move(*old, *new, request_key=key))
 
     async def _rm_file(self, path: str, **_: Any) -> None:
         """Some S3 clients make a folder by an empty file whose name ends with a slash; delete that, too."""

@@ -9,6 +9,8 @@ import fsspec
 import pytest
 from fsspec.asyn import sync
 
+from dynafs.gateway import BodyInfo, Write
+from dynafs.gateway.files import FileGateway
 from tests.support.fsspec_coroutines import mv_file
 
 
@@ -86,6 +88,20 @@ def test_empty_folder_is_copied_moved_downloaded_and_removed(fs, folder: str, tm
         fs.rmdir(f"{folder}/b")
     fs.rmdir(f"{folder}/b/empty")
     assert fs.ls(folder, detail=False) == [f"{folder}/c"]
+
+
+def test_marker_that_is_stored_during_the_move_of_its_folder_stays(fs, folder: str, monkeypatch) -> None:
+    mark(fs, f"{folder}/a")
+    copy = FileGateway.copy
+
+    async def copy_and_mark(gateway, source, *arguments):
+        written = await copy(gateway, source, *arguments)
+        await gateway.put(Write(source.name), BodyInfo(0), b"")
+        return written
+
+    monkeypatch.setattr(FileGateway, "copy", copy_and_mark)
+    fs.mv(f"{folder}/a", f"{folder}/b", recursive=True)
+    assert fs.ls(folder, detail=False) == [f"{folder}/a", f"{folder}/b"]
 
 
 def test_folder_is_no_file(fs, folder: str, tmp_path) -> None:
