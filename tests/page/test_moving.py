@@ -129,6 +129,39 @@ async def test_move_goes_on_after_a_lost_response(open_page: OpenPage, expect: A
         assert await (await page.request.get(f"/v1/files/carried/new/{name}.txt")).text() == f"old/{name}.txt"
 
 
+async def test_move_replaces_only_what_was_asked_about(open_page: OpenPage, expect: Any, store: Store) -> None:
+    """The new name is free when the page looks, and taken when the move arrives."""
+    page = await open_page("/", expected=("status of 412",))
+    await store(page, "overtaken/a.txt", "mine")
+
+    async def store_first(route: Any) -> None:
+        await store(page, "overtaken/b.txt", "theirs")
+        await route.continue_()
+
+    await page.route("**/v1/copies", store_first, times=1)
+    await page.goto("/ui/files/overtaken/")
+    await _rename(page, "a.txt", "b.txt")
+    await expect(page.get_by_text("b.txt was stored meanwhile")).to_be_visible()
+    for name, text in (("a.txt", "mine"), ("b.txt", "theirs")):
+        assert await (await page.request.get(f"/v1/files/overtaken/{name}")).text() == text
+    await _rename(page, "a.txt", "b.txt")
+    await page.get_by_label("Replace them").check()
+    await page.get_by_role("dialog").get_by_role("button", name="Move").click()
+    await expect(page.get_by_role("row", name="a.txt")).to_have_count(0)
+    assert await (await page.request.get("/v1/files/overtaken/b.txt")).text() == "mine"
+
+
+async def test_file_moves_in_a_bucket_without_conditions(open_page: OpenPage, expect: Any, store: Store) -> None:
+    page = await open_page("/", expected=("status of 501",))
+    policy = {"consistency": "available"}
+    await page.request.put("/v1/buckets/unconditional", data=policy, headers={"X-Dynafs-Console": "1"})
+    await store(page, "unconditional/a.txt", "a")
+    await page.goto("/ui/files/unconditional/")
+    await _rename(page, "a.txt", "b.txt")
+    await expect(page.get_by_role("row", name="b.txt")).to_be_visible()
+    await expect(page.get_by_role("row", name="a.txt")).to_have_count(0)
+
+
 async def test_leaving_asks_while_files_move(open_page: OpenPage, expect: Any, store: Store) -> None:
     """The page moves them one by one, and would leave half a folder behind."""
     page = await open_page("/", expected=("dialog",))

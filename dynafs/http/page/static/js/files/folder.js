@@ -287,7 +287,7 @@ class Folder {
       return;
     }
     try {
-      const places = await placesFor(this.bucket, folder, files.map(({ path }) => folder + path), "Upload");
+      const { places } = (await placesFor(this.bucket, folder, files.map(({ path }) => folder + path), "Upload")) ?? {};
       if (!places) return;
       const placed = files.map(({ file, path }) => ({ file, path: places.get(folder + path) ?? "" }));
       this.context.transfers.add(this.bucket, "", placed.filter(({ path }) => path));

@@ -49,24 +49,32 @@ export async function renameEntry(bucket, entry, onchanged, isVersioned) {
  * @returns {Promise<number>} how many files moved
  */
 async function moveFiles(bucket, prefix, targets) {
-  const places = await placesFor(bucket, prefix, [...targets.keys()], "Move");
-  if (!places) return 0;
+  const answer = await placesFor(bucket, prefix, [...targets.keys()], "Move");
+  if (!answer) return 0;
+  const { places, replaced } = answer;
   // Without the page, the rest would stay where it was.
   const stay = (/** @type {Event} */ event) => event.preventDefault();
   addEventListener("beforeunload", stay);
   try {
-    await atOnce([...places.keys()], (target) => moveFile(bucket, /** @type {string} */ (targets.get(target)), /** @type {string} */ (places.get(target))));
+    await atOnce([...places.keys()], (target) => moveFile(bucket, /** @type {string} */ (targets.get(target)), /** @type {string} */ (places.get(target)), replaced.has(target)));
   } finally {
     removeEventListener("beforeunload", stay);
   }
   return places.size;
 }
 
-/** @param {string} bucket @param {string} from @param {string} to */
-function moveFile(bucket, from, to) {
+/** @param {string} bucket @param {string} from @param {string} to @param {boolean} mayReplace @returns {Promise<void>} */
+async function moveFile(bucket, from, to, mayReplace) {
   const json = { from_bucket: bucket, from_path: from, to_bucket: bucket, to_path: to, is_move: true };
-  const headers = { "Idempotency-Key": newRequestKey() };
-  return withRetries(() => call("POST", "/v1/copies", { json, headers }));
+  const headers = { "Idempotency-Key": newRequestKey(), ...(mayReplace ? {} : { "If-None-Match": "*" }) };
+  try {
+    await withRetries(() => call("POST", "/v1/copies", { json, headers }));
+  } catch (error) {
+    if (mayReplace || !(error instanceof ApiError)) throw error;
+    // An available bucket has no conditional writes.
+    if (error.status === 501) return moveFile(bucket, from, to, true);
+    throw error.status === 412 ? new ApiError(`${to} was stored meanwhile, so ${from} stays where it is.`, 412, error.code) : error;
+  }
 }
 
 /**

@@ -18,17 +18,18 @@ const SAFE_CHOICES = [
 ];
 
 /**
- * Return {path: where the file goes}, without those that are skipped; null when the question is not answered.
+ * Return `places`, {path: where the file goes} without those that are skipped, and `replaced`, the paths whose files
+ * may be replaced; null when the question is not answered.
  *
  * @param {string} bucket @param {string} prefix of all paths @param {string[]} paths @param {string} submit text of the button
- * @returns {Promise<Map<string, string> | null>}
+ * @returns {Promise<{places: Map<string, string>, replaced: Set<string>} | null>}
  */
 export async function placesFor(bucket, prefix, paths, submit) {
   await finishDeletions();
   const places = new Map(paths.map((path) => [path, path]));
   const taken = await takenPaths(bucket, prefix, paths);
   const inTheWay = paths.filter((path) => taken.has(path));
-  if (!inTheWay.length) return places;
+  if (!inTheWay.length) return { places, replaced: new Set() };
   const answer = await askWhat(inTheWay, paths.length, submit, fate(await readVersioning(bucket).catch(() => UNVERSIONED)));
   if (!answer) return null;
   // A new name must not be that of another one of these files, either.
@@ -41,7 +42,7 @@ export async function placesFor(bucket, prefix, paths, submit) {
       places.set(path, free);
     }
   }
-  return places;
+  return { places, replaced: new Set(answer === "replace" ? inTheWay : []) };
 }
 
 /** @param {string} bucket @param {string} prefix @param {string[]} paths @returns {Promise<Set<string>>} those that exist, and the names that `freePath` may not give them */
