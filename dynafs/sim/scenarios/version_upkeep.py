@@ -20,7 +20,7 @@ from dynafs.sim.versions.log import MARKER
 BUCKET = "kept"
 
 
-async def _client(stage: Stage, *, is_checked: bool = True) -> VersionClient:
+async def versioned_client(stage: Stage, *, is_checked: bool = True) -> VersionClient:
     """Return a client of a new versioned bucket. is_checked: False if only the script knows what may be removed."""
     await stage.put("n1", "other", "other")
     await stage.client.ask("n1", lambda services: services.buckets.find_or_make(BUCKET))
@@ -46,7 +46,7 @@ async def _expire(stage: Stage, days: int) -> None:
 @scenario(WorldOptions(nodes=4), faults=("lost_disk",))
 async def trees_repair_old_versions(stage: Stage) -> None:
     """Anti-entropy alone brings the chunks of noncurrent versions to a new disk."""
-    client = await _client(stage)
+    client = await versioned_client(stage)
     for number in range(4):
         await client.put("n1", "f", f"v{number}", MIDDLE)
     await client.delete("n1", "f")
@@ -61,7 +61,7 @@ async def trees_repair_old_versions(stage: Stage) -> None:
 @scenario()
 async def removed_marker_is_on_a_snapshot(stage: Stage) -> None:
     """A node returns from a snapshot with a marker and a version that were removed long ago. Another marker stays."""
-    client = await _client(stage)
+    client = await versioned_client(stage)
     ids = [await client.put("n1", "gone", "gone"), await client.delete("n1", "gone")]
     await client.put("n1", "f", "v")
     await client.delete("n1", "f")
@@ -82,7 +82,7 @@ async def removed_marker_is_on_a_snapshot(stage: Stage) -> None:
 @scenario(WorldOptions(nodes=5, founders=3), faults=("lost_disk",))
 async def recovery_loses_a_head(stage: Stage) -> None:
     """The only survivor has the rows of a file but not its head. The newest of them becomes current."""
-    world, client = stage.world, await _client(stage, is_checked=False)
+    world, client = stage.world, await versioned_client(stage, is_checked=False)
     for value in "abc":
         await client.put("n1", "f", value)
     await asyncio.sleep(1.0)
@@ -102,7 +102,7 @@ async def recovery_loses_a_head(stage: Stage) -> None:
 @scenario(WorldOptions(r=1, w=3))
 async def versions_expire_on_time(stage: Stage) -> None:
     """Days count from the successor, and locks outlast them. A clock that is years ahead changes nothing."""
-    world, client = stage.world, await _client(stage, is_checked=False)
+    world, client = stage.world, await versioned_client(stage, is_checked=False)
     await client.set_lock("n1")
     retention = Retention(RetentionMode.GOVERNANCE, world.nodes["n1"].clock.wall_ms() + 20 * DAY_MS)
     held = await client.put("n1", "f", "held", lock=Lock(legal_hold=True))
@@ -130,7 +130,7 @@ async def versions_expire_on_time(stage: Stage) -> None:
 @scenario()
 async def versions_change_after_they_are_judged(stage: Stage) -> None:
     """The job has listed old versions. Before it removes them, they are locked, promoted, or promoted and replaced."""
-    world, client = stage.world, await _client(stage, is_checked=False)
+    world, client = stage.world, await versioned_client(stage, is_checked=False)
     await client.set_lock("n1")
     paths = ("a", "b", "locked", "promoted", "replaced")
     old, new = [{path: await client.put("n1", path, value) for path in paths} for value in ("old", "new")]

@@ -49,6 +49,7 @@ from tests.sim.mutants.collection_plants import COLLECTION_PLANTS
 from tests.sim.mutants.compression_plants import COMPRESSION_PLANTS
 from tests.sim.mutants.condition_plants import CONDITION_PLANTS
 from tests.sim.mutants.copies_plants import COPIES_PLANTS
+from tests.sim.mutants.disk_plants import DISK_PLANTS
 from tests.sim.mutants.range_plants import RANGE_PLANTS
 from tests.sim.mutants.ring_plants import RING_PLANTS
 from tests.sim.mutants.rollback_plants import ROLLBACK_PLANTS
@@ -296,6 +297,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     **COMPRESSION_PLANTS,
     **CONDITION_PLANTS,
     **COPIES_PLANTS,
+    **DISK_PLANTS,
     **RANGE_PLANTS,
     **RING_PLANTS,
     **ROLLBACK_PLANTS,

@@ -1,0 +1,32 @@
+"""Bugs in dealing with damaged copies and full disks."""
+
+from dynafs.coordinator.history.head_goal import HeadGoal
+from dynafs.healing.handoff import Handoff
+from dynafs.rebalance import partition_pull
+from dynafs.storage.duplicates import DuplicateChecks
+from dynafs.wire.messages import ConfirmReferences
+
+
+def _trust_the_stored_copy(self, write, place):
+    return True
+
+
+async def _trust_the_index_of_the_owner(self, hint):
+    answer = await self._cluster.call(hint.target, ConfirmReferences(hint.chunk_id, hint.upload_id, hint.key))
+    return answer.message.states == ["present"]
+
+
+async def _trust_leftovers(job, store, view, node):
+    return True
+
+
+async def _force_every_row(self, version, stamp, *, is_delete):
+    await self._services.rows.store(self._name.row(version.internal_id), version, stamp, self.policy, is_forced=True)
+
+
+DISK_PLANTS = {
+    "duplicate-not-compared": [(DuplicateChecks, "_is_intact", _trust_the_stored_copy)],
+    "stray-dropped-for-damage": [(Handoff, "_has_chunk", _trust_the_index_of_the_owner)],
+    "leftovers-trusted": [(partition_pull, "verify_leftovers", _trust_leftovers)],
+    "every-row-forced": [(HeadGoal, "_archive", _force_every_row)],
+}
