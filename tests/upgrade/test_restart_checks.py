@@ -1,4 +1,4 @@
-"""The checks before a rolling restart, and upgrades from both releases, on real processes."""
+"""The checks before a rolling restart, and upgrades from every release, on real processes."""
 
 import asyncio
 import json
@@ -16,6 +16,7 @@ from tests.cli.in_process import dynafs
 from tests.cli.test_commands import dynafs as dynafs_process
 from tests.support.processes import ROOT, ProcessCluster
 from tests.support.releases import release
+from tests.support.stored_files import read_back, store
 
 RESTART = ("cluster", "restart", "--rolling", "--yes")
 FILES = {"empty": b"", "small": b"hello", "folder/large": os.urandom(2_500_000)}
@@ -134,6 +135,22 @@ async def test_rolling_upgrade_from_0b0fedb(nodes: ProcessCluster, tmp_path: Pat
     assert "n1, n2, n3 were not checked" in err
     assert "restarting n2 (2 of 3)" in err
     await assert_upgraded(nodes)
+
+
+async def test_rolling_upgrade_from_9cba1069_and_the_way_back(nodes: ProcessCluster, tmp_path: Path) -> None:
+    old = release("9cba1069", tmp_path)
+    await start(nodes, old)
+    for name in nodes.names:
+        install(nodes, name, ROOT)
+    code, out, err = await dynafs(*RESTART, url=nodes.url("n1"))
+    assert (code, out.count("is back after")) == (0, 3), err
+    assert err.count(f"can restart with dynafs {__version__}") == 3
+    await assert_upgraded(nodes)
+
+    newer = await store(nodes, {"newer": os.urandom(200_000)})
+    await nodes.stop()
+    await nodes.start(source=old)
+    await read_back(nodes, FILES | newer)
 
 
 async def test_upgrade_from_fdb88d9_takes_a_full_stop(nodes: ProcessCluster, tmp_path: Path, session) -> None:
