@@ -17,7 +17,7 @@ _CHUNK_SIZES = [1 << bits for bits in range(CHUNK_SIZE_BYTES_MIN.bit_length() - 
 
 
 class NewBucket(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """The policy that a bucket is made with. What is left out is the cluster's default.
+    """The consistency settings and chunk size of a new bucket. What is left out is the cluster's default.
 
     r, w: owners that a read asks and that must confirm a write, at most the cluster's n. consistency: "available" lets
     fallbacks count. conflict: what becomes of concurrent versions; "keep-both" needs "available".
@@ -37,7 +37,7 @@ NewBucketBody = Annotated[NewBucket, Meta(extra_json_schema={"if": _KEEP_BOTH, "
 
 
 class Bucket(Result, frozen=True):
-    """A bucket, its policy, its quota, what it holds, and the rules that delete its files.
+    """A bucket, its consistency settings (`policy`), its quota, what it holds, and the rules that delete its files.
 
     size_bytes: of all its files, with all their versions, without copies. files and size_bytes are null while no owner
     of some files can be reached, and for a key that may not list the whole bucket. Writes of the last moment may be

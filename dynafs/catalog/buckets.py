@@ -314,7 +314,7 @@ class Buckets:
         n = max(found.n, wanted.n)
         if _in_effect(found, n) != _in_effect(wanted, n):
             raise BucketExists(
-                f"bucket {bucket} exists with another policy, which cannot be changed",
+                f"bucket {bucket} exists with other consistency settings or chunk size, which cannot be changed",
                 bucket=bucket, policy=msgspec.structs.asdict(self.in_effect(found)),
             )  # fmt: skip
         return found

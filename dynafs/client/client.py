@@ -262,7 +262,7 @@ class DynafsClient(
                 yield file
 
     async def bucket(self, bucket: str) -> Bucket:
-        """Return a bucket with its policy and size."""
+        """Return a bucket with its consistency settings and size."""
         return await self.json("GET", f"/v1/buckets/{quoted(bucket, 'bucket')}", Bucket)
 
     async def make_bucket(self, bucket: str, policy: NewBucket | None = None) -> Bucket:
@@ -292,7 +292,7 @@ class DynafsClient(
                 yield name
 
     async def described_buckets(self) -> AsyncIterator[Bucket]:
-        """Yield all buckets with their policies and sizes."""
+        """Yield all buckets with their consistency settings and sizes."""
         async for page in pages(self, "/v1/buckets", {}, Buckets):
             for bucket in page.buckets:
                 yield bucket

@@ -198,7 +198,7 @@ class FileChanged(DynafsError):
 
 
 class BucketExists(DynafsError):
-    """The bucket exists with another policy. The policy of a bucket is fixed at its creation."""
+    """The bucket exists with other consistency settings or another chunk size. These are fixed at its creation."""
 
     code = "bucket_exists"
 
