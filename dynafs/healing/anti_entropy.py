@@ -26,6 +26,7 @@ from functools import partial
 
 from dynafs.config import HealingSettings
 from dynafs.healing.leaf_exchange import LeafExchange
+from dynafs.healing.rescue import RescueGuard
 from dynafs.healing.transfer import Merge, Transfers
 from dynafs.healing.tree_comparison import TreeReader
 from dynafs.healing.tree_descent import Ranges
@@ -55,13 +56,14 @@ class AntiEntropy:
         store: Store,
         merge: Merge,
         transfers: Transfers,
+        rescue: RescueGuard,
         is_refilling: Callable[[str], bool],
         clock: Clock,
         jobs: JobRegistry,
         settings: HealingSettings,
     ) -> None:
         """merge: merges a peer's record into the local one. is_refilling: see `TreeService`."""
-        self._is_refilling = is_refilling
+        self._rescue, self._is_refilling = rescue, is_refilling
         self._cluster, self._store, self._clock = cluster, store, clock
         self._after_return_s = settings.anti_entropy_after_return_s
         self._interval_s = settings.anti_entropy_interval_s
@@ -92,8 +94,9 @@ class AntiEntropy:
             if self._is_refilling(kind):
                 self._leave_out(kind, self._cluster.me)
                 continue
+            shared = await self._shared()
             await self._trees.in_batches(
-                kind, self._shared(), self._repair, lambda _, error: job.note(error), partial(self._leave_out, kind)
+                kind, shared, self._repair, lambda _, error: job.note(error), partial(self._leave_out, kind)
             )
 
     async def _repair(self, kind: str, batch: Ranges) -> None:
@@ -112,7 +115,7 @@ class AntiEntropy:
     async def _refilling_among(self, job: Job, kind: str, nodes: set[str]) -> set[str]:
         """Return those nodes that still refill a kind of tree. A peer tells in its reply about any partition."""
         found = {self._cluster.me} & nodes if self._is_refilling(kind) else set()
-        asked = {node: partitions[:1] for node, partitions in self._shared().items() if node in nodes}
+        asked = {node: partitions[:1] for node, partitions in (await self._shared()).items() if node in nodes}
         await self._trees.differing_at(kind, asked, lambda _, error: job.note(error), found.add)
         return found
 
@@ -121,13 +124,14 @@ class AntiEntropy:
         self._left_out.setdefault(kind, set()).add(node)
         self.job.run_soon(REFILL_DELAYS * self._after_return_s)
 
-    def _shared(self) -> dict[str, list[int]]:
+    async def _shared(self) -> dict[str, list[int]]:
         """Return {peer that is up: partitions that both own}, without those that one of them is pulling."""
+        # A node that does not know that it is out would fetch the tombstones of the files that it is to rescue.
+        peers = await self._rescue.checked_peers()
         view, me = self._cluster.view, self._cluster.me
         is_moving, partitions = view.state.step is Step.MOVING, range(view.partition_count)
         owners = view.state.ring.owners if is_moving else [view.owners_of(one) for one in partitions]
         owned = [one for one in partitions if me in owners[one]]
-        peers = [node for node in self._cluster.others if self._cluster.is_up(node)]
         return {node: [one for one in owned if node in owners[one]] for node in peers}
 
     async def _rebuild(self, job: Job) -> None:

@@ -35,6 +35,7 @@ from dynafs.healing.candidates import Candidates
 from dynafs.healing.handoff import Handoff
 from dynafs.healing.manifest_scan import ManifestScan
 from dynafs.healing.reference_sweep import ReferenceSweep
+from dynafs.healing.rescue import RescueGuard
 from dynafs.healing.upload_lookup import Found, UploadLookup
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.membership.cluster import Cluster
@@ -68,13 +69,14 @@ class GarbageCollector:
         store: Store,
         chunks: ReplicatedChunks,
         handoff: Handoff,
+        rescue: RescueGuard,
         clock: Clock,
         jobs: JobRegistry,
         settings: HealingSettings,
     ) -> None:
         self._cluster, self._store, self._handoff, self._clock = cluster, store, handoff, clock
         self._age_ms, self._grace_s = 1000 * settings.reference_age_s, settings.collection_grace_s
-        self._jobs = jobs
+        self._rescue, self._jobs = rescue, jobs
         self.job = jobs.add("collection", self._collect, settings.collection_interval_s)
         self._uploads = UploadLookup(cluster, self.job.note)
         self._scan = ManifestScan(cluster, store, chunks, self.job)
@@ -204,6 +206,8 @@ class GarbageCollector:
 
         start, end: their part of the queue. scans_took_s: duration of the earlier scans of this run.
         """
+        if not await self._rescue.may_collect():
+            return False
         began_s = self._clock.monotonic_s()
         try:
             await self._scan.note_uses(candidates)

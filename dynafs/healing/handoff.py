@@ -7,9 +7,10 @@ Rule: for each owner that fails, the coordinator of a write also sends it to a f
 or chunk and, in the same commit, a hint that names the owner. When the owner is up again, the fallback sends it
 everything, many at a time. It removes a hint only after the owner's ack, which means fsynced and verified,
 and its own copy when no hint for it is left. The index finds hints by their target, so they survive a restart. If a
-hint gets too old, or a fallback stores too much, the walk repairs the owner instead.
+hint gets too old while another owner is up, or a fallback stores too much, the walk repairs the owner instead.
 
-Records and chunks of other nodes that have no hint (left by a crash) get hints for all their owners.
+Records and chunks of other nodes that have no hint (left by a crash or a ring change) get hints for all their owners.
+`rescue` guards the copies of a node that may be out of the ring.
 
 Tested in the simulator: after every run no hint is left, and no copy is on a node that does not own it.
 """
@@ -21,6 +22,8 @@ from functools import partial
 from dynafs.config import HealingSettings
 from dynafs.coordinator.copies import repair_chunk, send_copy
 from dynafs.errors import ChunkMissing, PeerRefused, PeerTimeout, PeerUnreachable, RingOutdated
+from dynafs.files.history.upkeep import is_reapable
+from dynafs.healing.rescue import RescueGuard
 from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
 from dynafs.jobs.tasks import gather_bounded
 from dynafs.jobs.window import BATCHES_MAX, Move, Window
@@ -30,6 +33,7 @@ from dynafs.observe.events import get_logger
 from dynafs.ports import Clock, Hint, Reference, Store
 from dynafs.replica.hints import HintBook
 from dynafs.ring import file_hash
+from dynafs.storage.index.stored import stored_record
 from dynafs.wire.messages import ConfirmReferences, StatChunks, StoreChunk, StoreRecord
 
 log = get_logger()
@@ -43,13 +47,14 @@ class Handoff:
         cluster: Cluster,
         store: Store,
         hints: HintBook,
+        rescue: RescueGuard,
         window: Window,
         clock: Clock,
         jobs: JobRegistry,
         settings: HealingSettings,
     ) -> None:
         self._cluster, self._store, self._hints, self._clock = cluster, store, hints, clock
-        self._window, self._age_ms = window, 1000 * settings.hint_age_s
+        self._rescue, self._window, self._age_ms = rescue, window, 1000 * settings.hint_age_s
         self.job = jobs.add("handoff", self._hand_over, settings.handoff_interval_s, UNLIMITED)
 
     def on_peer_up(self) -> None:
@@ -71,8 +76,9 @@ class Handoff:
         count = size_bytes = 0
         async for page in self._hints.pages_for(target):
             await job.admit(0)
-            left, is_up = dict.fromkeys(page), self._cluster.is_up(target)
-            due = [one for one in page if is_up or self._is_old(one) or not self._is_for_owner(one)]
+            peers = set(await self._rescue.checked_peers())
+            left, is_up = dict.fromkeys(page), target in peers
+            due = [one for one in page if is_up or self._may_expire(one, peers) or not self._is_for_owner(one)]
             sizes = [one.size_bytes if is_up else 0 for one in due]
             moves = (
                 Move(partial(self._process, one, left), size, one.size_bytes, size)
@@ -84,6 +90,10 @@ class Handoff:
 
     def _is_old(self, hint: Hint) -> bool:
         return not hint.is_counted and not 0 <= self._clock.wall_ms() - hint.since_ms <= self._age_ms
+
+    def _may_expire(self, hint: Hint, peers: set[str]) -> bool:
+        """Return whether a hint is old, and one of the owners that have taken the write is among the peers."""
+        return self._is_old(hint) and not peers.isdisjoint(self._cluster.owners(hint.chunk_id or file_hash(hint.key)))
 
     def _is_for_owner(self, hint: Hint) -> bool:
         return hint.target in self._cluster.owners(hint.chunk_id or file_hash(hint.key))
@@ -135,9 +145,12 @@ class Handoff:
             # Collected or corrupt; the other owners have it.
             return True
         except PeerRefused as error:
-            if error.remote_code != RingOutdated.code:
+            # An owner that takes a member for a former one has yet to learn the ring.
+            if error.remote_code != RingOutdated.code or self._cluster.is_member:
                 raise
-            # This node is no member any more, and the file was deleted since.
+            # The file was deleted since this node was a member, or the cluster has lost it.
+            if not all(map(is_reapable, stored_record(self._store.read_record(hint.key)).versions)):
+                await self._rescue.keep()
             return True
 
     async def _has_chunk(self, hint: Hint) -> bool:
@@ -152,6 +165,7 @@ class Handoff:
 
     async def _drop_copy(self, hint: Hint) -> None:
         """Remove the local copy of a record or chunk that other nodes own, once no hint for it is left."""
+        await self._rescue.before_removal()
         owners = self._cluster.owners(hint.chunk_id or file_hash(hint.key))
         if self._cluster.me in owners or self._hints.has_hint(hint, owners):
             return

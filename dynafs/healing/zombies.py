@@ -18,10 +18,10 @@ from contextlib import suppress
 
 import msgspec
 
-from dynafs.causality.version_set import covers
 from dynafs.errors import ReplicaIncomplete, StoreCorrupt
-from dynafs.files.history.upkeep import is_reapable
+from dynafs.files.history.upkeep import is_reapable, may_be_deleted
 from dynafs.files.version import Record, Version
+from dynafs.healing.rescue import RescueGuard
 from dynafs.membership import DiskHistory
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
@@ -41,10 +41,12 @@ PAGE_RECORDS = 256
 class ZombieSweep:
     """Removes the zombies from one node's disk."""
 
-    def __init__(self, cluster: Cluster, store: Store, disk: DiskHistory, clock: Clock, grace_s: float) -> None:
+    def __init__(
+        self, cluster: Cluster, store: Store, disk: DiskHistory, rescue: RescueGuard, clock: Clock, grace_s: float
+    ) -> None:
         """grace_s: minimum age of a reaped tombstone."""
         self._cluster, self._store, self._disk, self._clock, self._grace_s = cluster, store, disk, clock, grace_s
-        self._after, self._removed = b"", 0
+        self._rescue, self._after, self._removed = rescue, b"", 0
 
     @property
     def _reapable_ms(self) -> int:
@@ -94,9 +96,11 @@ class ZombieSweep:
             theirs = {node: copies[node][key] for node in owners if node in intact}
             evidence = [one for node, one in theirs.items() if len(theirs) == len(owners) or not intact[node].is_full]
             old = _old_files(self._store.latest_record(key), reaped_ms)
-            if found := [version for version in old if _is_zombie(version, theirs.values(), evidence)]:
+            if found := [version for version in old if _is_zombie(version, theirs.values(), evidence, reaped_ms)]:
                 zombies[key] = found
-        if zombies and not self._removed:
+        if zombies and not self._cluster.is_member:
+            await self._rescue.keep()
+        elif zombies and not self._removed:
             await self._store.progress.set_aside()
         self._removed += len(zombies)
         await asyncio.gather(*(self._remove(key, versions) for key, versions in zombies.items()))
@@ -125,11 +129,6 @@ def _old_files(data: bytes, reaped_ms: int) -> list[Version]:
     return []
 
 
-def _is_zombie(version: Version, intact: Collection[Record], evidence: Collection[Record]) -> bool:
+def _is_zombie(version: Version, intact: Collection[Record], evidence: Collection[Record], reaped_ms: int) -> bool:
     is_held = any(version in record.versions for record in intact)
-    return not is_held and any(_is_forgotten(version, record) for record in evidence)
-
-
-def _is_forgotten(version: Version, theirs: Record) -> bool:
-    """Return whether another owner's record is missing or was created anew after this version."""
-    return not covers(theirs.context, version.stamp) and all(one.stamp > version.stamp for one in theirs.versions)
+    return not is_held and any(may_be_deleted(version, record, reaped_ms) for record in evidence)

@@ -11,7 +11,7 @@ import msgspec
 
 from dynafs.causality.stamp import hybrid_time
 from dynafs.causality.version_set import covers
-from dynafs.errors import DynafsError, NewerStored, Promised, Replaced, RingOutdated
+from dynafs.errors import DynafsError, NewerStored, Promised, Replaced
 from dynafs.files.history.upkeep import needs_room, survives
 from dynafs.files.validity import check_record
 from dynafs.files.version import Record, Version
@@ -45,6 +45,8 @@ CONTEXT_IN_HEAD_SIZE_BYTES_MAX = 32 << 10
 OnReplaced = Callable[[bytes, Iterable[Version]], None]
 #: Called with the key of a record that could not be copied to this node because of a promise.
 OnBlocked = Callable[[bytes], None]
+#: Called with a key and a record from a node outside the ring; raises DynafsError if it must not be stored.
+CheckFormer = Callable[[bytes, Record], Awaitable[None]]
 
 
 class Origin(Enum):
@@ -71,10 +73,9 @@ class RecordService:
         promises: PromiseBook,
         on_replaced: OnReplaced,
         on_blocked: OnBlocked,
-        tombstone_grace_s: float,
+        check_former: CheckFormer,
     ) -> None:
-        """tombstone_grace_s: after which an owner may no longer have the tombstone of a file."""
-        self._grace_ms = 1000 * tombstone_grace_s
+        self._check_former = check_former
         self._store, self._stamps, self._fence, self._hints, self._promises = store, stamps, fence, hints, promises
         self._on_replaced, self._on_blocked, self._digests = on_replaced, on_blocked, RecordDigests()
 
@@ -131,7 +132,7 @@ class RecordService:
         """Merge a record into the local one, and store the hint of the request."""
         self._fence.check(request.ring_version)
         if not request.ring_version and not self._fence.is_member(peer):
-            self._check_is_known(request.key, bytes(body))
+            return Storing(asyncio.ensure_future(self._store_checked(request, bytes(body))))
         return Storing(self._fence.track(self._store_record(request, bytes(body))))
 
     def store_writes(self, peer: str, request: StoreWrites, body: bytes | bytearray) -> Storing:
@@ -153,13 +154,11 @@ class RecordService:
             if error is not None:
                 raise error
 
-    def _check_is_known(self, key: bytes, data: bytes) -> None:
-        """Refuse an old copy from a former member of the ring if there is no record here: the file may have been
-        deleted, and tombstones are kept for members only. Raises RingOutdated."""
-        newest = decode_record(data).newest
-        is_old = newest is not None and self._stamps.wall_ms() - newest.stamp.wall_ms > self._grace_ms
-        if is_old and not self._store.latest_record(key):
-            raise RingOutdated("the sender is no member of the ring, and the file may have been deleted since")
+    async def _store_checked(self, request: StoreRecord, data: bytes) -> None:
+        incoming = decode_record(data)
+        check_record(request.key, incoming)
+        await self._check_former(request.key, incoming)
+        await self._fence.track(self._store_record(request, data))
 
     def _store_record(self, request: StoreRecord, data: bytes) -> "asyncio.Future[None]":
         if not request.hint_for:

@@ -8,11 +8,13 @@ from dynafs.expiry.lifecycle import LifecycleKeeper
 from dynafs.healing.anti_entropy import AntiEntropy
 from dynafs.healing.bulk_refill import BulkRefill
 from dynafs.healing.compaction import Compactor
+from dynafs.healing.former_records import FormerRecords
 from dynafs.healing.garbage_collection import GarbageCollector
 from dynafs.healing.handoff import Handoff
 from dynafs.healing.histories import HistoryRepair
 from dynafs.healing.record_walk import RecordWalk
 from dynafs.healing.refill import Refill
+from dynafs.healing.rescue import RescueGuard
 from dynafs.healing.scrub import Scrubber
 from dynafs.healing.tombstones import TombstoneReaper
 from dynafs.healing.transfer import Transfers
@@ -43,9 +45,10 @@ class HealingServices(GatewayServices):
     def _compose_replica(self) -> None:
         """Create what answers peers."""
         store, clock, healing, fence = self._store, self.clock, self.settings.healing, self.fence
+        former = FormerRecords(store, self.disk, fence, self.records, self.own_quorum, clock, self.settings)
         self.record_service = RecordService(
             store, self.stamps, fence, self._hints, self._promises, self.references.on_replaced,
-            self._promised.free_later, healing.tombstone_grace_s,
+            self._promised.free_later, former.check,
         )  # fmt: skip
         self._rows = RowService(store, fence, self.settings.limits.listing_rows_max)
         self._manifests = ManifestService(store, fence, self._hints)
@@ -56,7 +59,8 @@ class HealingServices(GatewayServices):
         #: merges a record that other owners already have into the local one
         self._merge = partial(self.record_service.merge_record, is_old=True)
         founding = Founding(self.cluster, self.register, self.settings)
-        zombies = ZombieSweep(self.cluster, store, self.disk, clock, healing.tombstone_grace_s)
+        self._rescue = RescueGuard(self.cluster, self.register, self.consensus, store)
+        zombies = ZombieSweep(self.cluster, store, self.disk, self._rescue, clock, healing.tombstone_grace_s)
         merge = partial(self._merge, origin=Origin.REFILL)
         self._transfers = Transfers(self.cluster, store, self.chunks, self.window)
         bulk = self._bulk_refill = BulkRefill(self.cluster, store, self.disk, self._transfers, merge, self.jobs)
@@ -69,7 +73,7 @@ class HealingServices(GatewayServices):
     def _compose_healing(self) -> None:
         """Create the background repair and cleaning jobs."""
         healing, clock, store, jobs = self.settings.healing, self.clock, self._store, self.jobs
-        self.handoff = Handoff(self.cluster, store, self._hints, self.window, clock, jobs, healing)
+        self.handoff = Handoff(self.cluster, store, self._hints, self._rescue, self.window, clock, jobs, healing)
         self.expiry = LeftoverKeeper(self.cluster, self.lister, self.files, self.committer, jobs, self.own_quorum)
         self.lifecycle = LifecycleKeeper(
             self.cluster, store, self.lister, self.buckets, self.bucket_settings, self.files, self.uploads,
@@ -77,12 +81,16 @@ class HealingServices(GatewayServices):
         )  # fmt: skip
         self.reaper = TombstoneReaper(self.cluster, store, self.disk, self._promises, clock, healing.tombstone_grace_s)
         transfers, is_refilling = self._transfers, self._bulk_refill.is_fetching
-        self.anti_entropy = AntiEntropy(self.cluster, store, self._merge, transfers, is_refilling, clock, jobs, healing)
+        self.anti_entropy = AntiEntropy(
+            self.cluster, store, self._merge, transfers, self._rescue, is_refilling, clock, jobs, healing
+        )
         self.histories = HistoryRepair(self.buckets, self.lister, self.records, self.committer, store, jobs)
         self.walker = RecordWalk(
             self.cluster, store, self.handoff, self.reaper, self.files, transfers, clock, jobs, healing.walk_interval_s,
             self.histories, self._check_window,
         )  # fmt: skip
         self.scrubber = Scrubber(store, self.chunks, jobs, healing.scrub_period_s)
-        self.collector = GarbageCollector(self.cluster, store, self.chunks, self.handoff, clock, jobs, healing)
+        self.collector = GarbageCollector(
+            self.cluster, store, self.chunks, self.handoff, self._rescue, clock, jobs, healing
+        )
         self.compactor = Compactor(store, jobs, healing.compaction_interval_s)

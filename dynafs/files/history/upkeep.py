@@ -1,11 +1,20 @@
 """What a replica can tell about versions from one record alone: what it must keep, free, and accept on a full disk."""
 
-from dynafs.files.version import Version
+from dynafs.causality.version_set import covers
+from dynafs.files.version import Record, Version
 
 
 def is_reapable(version: Version) -> bool:
     """Return whether this is a plain tombstone, which means the same as no record at all."""
     return not version.is_file and (version.history is None or not version.history.is_needed)
+
+
+def may_be_deleted(version: Version, owned: Record, reaped_ms: int) -> bool:
+    """Return whether a version from an outdated disk may have had a tombstone that is gone: it is old enough, and an
+    owner's record is missing or was created anew after it. reaped_ms: the time of the newest reaped tombstone."""
+    stamp = version.stamp
+    is_unknown = not covers(owned.context, stamp) and all(one.stamp > stamp for one in owned.versions)
+    return is_unknown and stamp.wall_ms <= reaped_ms
 
 
 def survives(version: Version, successor: Version | None) -> bool:

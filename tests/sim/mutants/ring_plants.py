@@ -6,13 +6,14 @@ from typing import Any
 
 from dynafs.causality import Stamp
 from dynafs.coordinator.decision import Decider, Goal
+from dynafs.files import Record
+from dynafs.healing.former_records import FormerRecords
 from dynafs.healing.tree_pull import TreePull
 from dynafs.membership import RingConsensus, RingRegister
 from dynafs.membership.founding import Founding
 from dynafs.rebalance.promise_settlement import PromiseSettlement
 from dynafs.rebalance.rebalancer import Rebalancer
 from dynafs.replica.fence import Fence
-from dynafs.replica.records import RecordService
 from dynafs.ring.paxos import Proposal
 from dynafs.ring.transition import RingState
 from dynafs.ring.view import RingView
@@ -61,7 +62,7 @@ async def _settle_nothing(self: PromiseSettlement, view: RingView) -> None:
     self._promises.note_settled(view.version)
 
 
-def _trust_former_members(self: RecordService, key: bytes, data: bytes) -> None:
+async def _trust_former_members(self: FormerRecords, key: bytes, incoming: Record) -> None:
     """Take old files from a node that was removed from the ring."""
 
 
@@ -101,7 +102,7 @@ RING_PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     "old-version-accepted": [(Fence, "check", _accept_any_version)],
     "promises-not-settled": [(PromiseSettlement, "settle", _settle_nothing)],
     "promises-of-old-owners": [(Decider, "_prepare", _prepare_by_readers)],
-    "former-members-trusted": [(RecordService, "_check_is_known", _trust_former_members)],
+    "former-members-trusted": [(FormerRecords, "check", _trust_former_members)],
     "votes-not-renewed": [(RingRegister, "is_abstaining", property(_vote_no_more))],
     "abstainers-make-a-majority": [(Proposal, "_is_quorum", _count_abstainers)],
     "founded-at-once": [(Founding, "is_allowed", _found_at_once)],
