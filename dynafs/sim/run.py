@@ -28,6 +28,7 @@ from dynafs.sim.checks.chunks_in_use import ChunksInUseKept
 from dynafs.sim.checks.copies_made import CopiesMade
 from dynafs.sim.checks.history import History
 from dynafs.sim.checks.leftovers import leftovers
+from dynafs.sim.checks.nothing_revived import NothingRevived
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.deleting import delete_step
 from dynafs.sim.environment.caps import capped
@@ -335,12 +336,13 @@ async def _wait_quiet(world: World) -> None:
 
 
 async def _watch_limits(world: World, *, is_intact: bool) -> None:
-    decisions, chunks, copies = Decisions(), ChunksInUseKept(world), CopiesMade(world)
+    decisions, chunks, copies, revived = Decisions(), ChunksInUseKept(world), CopiesMade(world), NothingRevived(world)
     for turn in count():
         if turn % CHUNKS_EVERY == 0:
             chunks.check()
             if is_intact:
                 copies.check()
+                revived.check()
         check_limits(world)
         for name in world.running:
             decisions.add(world.nodes[name].services.consensus.state)
