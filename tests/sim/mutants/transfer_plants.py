@@ -6,10 +6,12 @@ from dynafs.coordinator import quorum_write
 from dynafs.errors import Promised
 from dynafs.healing import tree_pull
 from dynafs.healing.anti_entropy import AntiEntropy
+from dynafs.healing.tree_descent import Descent
 from dynafs.jobs.cluster_throttle import ClusterThrottle
 from dynafs.jobs.window import Window
+from dynafs.ring import LEAF_COUNT
 
-_run, _take_turns = Window.run, tree_pull._take_turns
+_run, _take_turns, _find = Window.run, tree_pull._take_turns, Descent.find
 
 
 async def _run_without_waiting(self, job, moves):
@@ -52,6 +54,19 @@ def _take_for_real(error):
     return Promised(0)
 
 
+async def _compare_all_first(self, count):
+    """Copy nothing before the whole tree is compared."""
+    return await _find(self, LEAF_COUNT)
+
+
+def _share_with_new_owners(self):
+    """Compare partitions with an owner that is pulling them."""
+    view, me = self._cluster.view, self._cluster.me
+    owned = [one for one in range(view.partition_count) if me in view.owners_of(one)]
+    peers = filter(self._cluster.is_up, self._cluster.others)
+    return {node: [one for one in owned if node in view.owners_of(one)] for node in peers}
+
+
 TRANSFER_PLANTS = {
     "batch-done-before-durable": [(Window, "run", _run_without_waiting)],
     "failed-move-counted": [(Window, "run", _run_without_failures)],
@@ -60,4 +75,7 @@ TRANSFER_PLANTS = {
     "trees-compared-throughout-refill": [(AntiEntropy, "_may_wait", _never_wait)],
     "end-of-refill-missed": [(AntiEntropy, "_refilling_among", _all_still_refill)],
     "wiped-owner-left-behind": [(quorum_write, "promise_in", _take_for_real)],
+    "compared-before-copying": [(Descent, "find", _compare_all_first)],
+    "least-share-ignored": [(ClusterThrottle, "repair_share", ClusterThrottle.share)],
+    "pull-done-twice": [(AntiEntropy, "_shared", _share_with_new_owners)],
 }
