@@ -8,7 +8,7 @@ from typing import NamedTuple
 import msgspec
 
 from dynafs.api.operating.jobs import RunningTransfer
-from dynafs.errors import DynafsError, NewcomerHoldsRecords, failure_code
+from dynafs.errors import DynafsError, NewcomerHoldsRecords, NodesApart, failure_code
 from dynafs.membership import DiskHistory, RingRegister, SelfStatus
 from dynafs.membership.cluster import Cluster
 from dynafs.operations.disk_status import disk_status
@@ -152,9 +152,15 @@ class StatusSurvey:
 
     async def check_newcomers(self, newcomers: Sequence[str]) -> None:
         """Raise NewcomerHoldsRecords if a node that is to join was a member before and has not sent its records to
-        their owners yet: they may be of files that were deleted since."""
+        their owners yet: they may be of files that were deleted since. Raises NodesApart if it does not answer."""
         for node in newcomers:
-            if (await self._survey_node(node, AskStatus())).has_old_records:
+            # With its old ring, it would take itself for a member and its records for current.
+            await self._send_ring(node)
+            report = await self._survey_node(node, AskStatus())
+            if report.problem:
+                gap = f"{node} does not answer ({report.problem})"
+                raise NodesApart(f"{gap}; nothing was changed", gaps=[gap])
+            if report.has_old_records:
                 raise NewcomerHoldsRecords(node)
 
     async def _send_ring(self, node: str) -> None:

@@ -54,8 +54,10 @@ def propose(world: World, name: str, state: RingState) -> "asyncio.Task[None]":
     services = node.services
 
     async def order() -> None:
-        members = services.cluster.view.nodes
-        await services.surveyor.check_newcomers([one for one in state.nodes if one not in members])
+        cluster = services.cluster
+        # One that is down stands for a newcomer that fails right after the check.
+        newcomers = [one for one in state.nodes if one not in cluster.view.nodes and cluster.is_up(one)]
+        await services.surveyor.check_newcomers(newcomers)
         await services.consensus.propose(state)
 
     task = world.loop.create_task(order(), context=node.life.context.copy())
