@@ -11,8 +11,9 @@ import msgspec
 
 from dynafs.catalog.quotas import Quotas
 from dynafs.contents.files import FileReader
+from dynafs.contents.lease import Lease, LeaseTerms
 from dynafs.contents.outcomes import Outcomes
-from dynafs.contents.publish import Publisher, Target
+from dynafs.contents.publish import Held, Publisher, Target
 from dynafs.contents.references import RELEASED_IDS_MAX, ReferenceNotifier, all_chunk_ids
 from dynafs.coordinator.backdated_delete import BackdatedDeleter
 from dynafs.coordinator.chunks import ReplicatedChunks
@@ -32,8 +33,7 @@ class Source(NamedTuple):
 
 
 class AssemblyServices(NamedTuple):
-    """What an assembly uses. inline_limit_bytes: size up to which contents are in the record. renew_after_s: age
-    at which references are renewed before the commit."""
+    """What an assembly uses. inline_limit_bytes: size up to which contents are in the record."""
 
     files: FileReader
     chunks: ReplicatedChunks
@@ -45,7 +45,7 @@ class AssemblyServices(NamedTuple):
     quotas: Quotas
     clock: Clock
     inline_limit_bytes: int
-    renew_after_s: float
+    lease_terms: LeaseTerms
 
 
 class Assembly:
@@ -56,7 +56,7 @@ class Assembly:
         self._upload_id = services.clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
         self._ids: list[bytes] = []
         self._is_offered = False
-        self._started_s = services.clock.monotonic_s()
+        self._lease = Lease(services.lease_terms, services.clock)
 
     async def __aenter__(self) -> Self:
         """Return the assembly itself."""
@@ -100,11 +100,13 @@ class Assembly:
         )
         await self._renew(draft)
         self._is_offered = True
-        return await self._services.publisher.publish(target, draft, self._release)
+        return await self._services.publisher.publish(target, draft, Held(self._lease, self._release))
 
     async def _renew(self, draft: Version) -> None:
         """Renew the references of a slow assembly: until the commit, no record protects its chunks."""
         services, key = self._services, self._target.name.key
-        if services.clock.monotonic_s() - self._started_s > services.renew_after_s:
+        if not self._lease.is_due:
+            return
+        with self._lease.renewal():
             async for ids in all_chunk_ids(services.files, key, draft):
                 await services.references.renew(key, self._upload_id, ids, self._target.policy)

@@ -8,6 +8,7 @@ from dynafs.admission.budget import ByteBudget
 from dynafs.admission.chunk_buffer import ChunkBuffer
 from dynafs.admission.reservation import Client, Reservation
 from dynafs.contents.digests import BodyDigests, ExpectedDigest
+from dynafs.contents.lease import Lease, LeaseTerms
 from dynafs.contents.publish import Target
 from dynafs.contents.references import ReferenceNotifier
 from dynafs.coordinator.chunks import ChunkBytes, ReplicatedChunks
@@ -85,7 +86,7 @@ class UploadPlan(NamedTuple):
 
 class ChunkerServices(NamedTuple):
     """What a chunker uses. sending: budget for chunks on their way to owners. chunks_in_flight: how many of them one
-    upload may have. renew_after_s: interval at which a long upload renews the references to its chunks."""
+    upload may have."""
 
     chunks: ReplicatedChunks
     references: ReferenceNotifier
@@ -93,7 +94,7 @@ class ChunkerServices(NamedTuple):
     sending: ByteBudget
     inline_limit_bytes: int
     chunks_in_flight: int
-    renew_after_s: float
+    lease_terms: LeaseTerms
 
 
 class Chunker:
@@ -109,7 +110,7 @@ class Chunker:
         self._ids: list[bytes] = []
         #: ids of all chunks offered to owners, manifest pages included
         self._all_ids: list[bytes] = []
-        self._confirmed_s = services.clock.monotonic_s()
+        self.lease = Lease(services.lease_terms, services.clock)
         #: chunks being stored, in the order of the file
         self._sends: dict[asyncio.Task[None], None] = {}
         #: reservations of tasks that have not started: a task cancelled before its first step cannot release its own
@@ -209,13 +210,12 @@ class Chunker:
     async def _renew(self) -> None:
         """In a long upload, check that all chunks are still stored, and renew their references so that they are not
         collected before the commit."""
-        services, now_s = self._services, self._services.clock.monotonic_s()
-        if now_s - self._confirmed_s <= services.renew_after_s:
+        if not self.lease.is_due:
             return
-        while self._sends:
-            await self._reap(asyncio.FIRST_EXCEPTION)
-        await services.references.renew(self._key, self._upload_id, self._all_ids, self._plan.target.policy)
-        self._confirmed_s = now_s
+        with self.lease.renewal():
+            while self._sends:
+                await self._reap(asyncio.FIRST_EXCEPTION)
+            await self._services.references.renew(self._key, self._upload_id, self._all_ids, self._plan.target.policy)
 
     def abandon(self) -> None:
         """Release all chunks of an upload that was not committed."""

@@ -9,6 +9,7 @@ import msgspec
 from dynafs.catalog.quotas import Quotas
 from dynafs.causality import Context
 from dynafs.contents.files import FileReader
+from dynafs.contents.lease import Lease
 from dynafs.contents.outcomes import Outcomes, RequestKey
 from dynafs.coordinator.commit import UNSTAMPED, Committer
 from dynafs.coordinator.forwarding import Receipt
@@ -58,6 +59,13 @@ class Target(NamedTuple):
     recheck: Recheck | None = None
 
 
+class Held(NamedTuple):
+    """The chunks of a draft. release: frees them; called only if it is certain that no node has the draft."""
+
+    lease: Lease
+    release: Callable[[], None]
+
+
 class Publisher:
     """Makes new versions and deletes visible. One per node."""
 
@@ -80,35 +88,31 @@ class Publisher:
         self,
         target: Target,
         draft: Version,
-        release: Callable[[], None] | None = None,
+        held: Held | None = None,
         context: Awaitable[Context] | None = None,
     ) -> Receipt:
         """Commit a draft as the newest version of the target. A retry gets the receipt of its first attempt.
 
-        release: frees the draft's chunks; called only if it is certain that no node has the draft. context: see
-        `Committer.begin_context`. Raises QuotaExceeded, and what `Committer.commit`, `Committer.commit_if` and
-        `Outcomes.write_once` raise.
+        held: None without chunks. context: see `Committer.begin_context`. Raises QuotaExceeded, and what
+        `target.recheck`, `Lease.commit`, `Committer.commit`, `Committer.commit_if` and `Outcomes.write_once` raise.
         """
         if target.lock != NO_LOCK:
             draft = msgspec.structs.replace(draft, history=History(lock=target.lock))
+        is_begun, lease = False, None if held is None or draft.manifest is None else held.lease
         try:
             if target.recheck is not None:
                 await target.recheck()
-        except DynafsError:
-            if release is not None:
-                release()
-            raise
-        try:
+            is_begun = True
             if target.request is None:
-                return await self._commit(target, draft, context)
-            commit = partial(self._commit, target, draft, context)
+                return await self._commit(target, draft, lease, context)
+            commit = partial(self._commit, target, draft, lease, context)
             receipt = await self._outcomes.write_once(target.request, target.name, draft, commit)
         except DynafsError as error:
-            if release is not None and _is_not_written(error):
-                release()
+            if held is not None and (not is_begun or _is_not_written(error)):
+                held.release()
             raise
-        if release is not None and receipt.version.upload_id != draft.upload_id:
-            release()
+        if held is not None and receipt.version.upload_id != draft.upload_id:
+            held.release()
         return receipt
 
     async def delete(self, target: Target) -> Receipt:
@@ -121,11 +125,18 @@ class Publisher:
         delete = partial(self._delete, target, tombstone.upload_id)
         return await self._outcomes.write_once(target.request, target.name, tombstone, delete)
 
-    async def _commit(self, target: Target, draft: Version, context: Awaitable[Context] | None) -> Receipt:
+    async def _commit(
+        self, target: Target, draft: Version, lease: Lease | None, context: Awaitable[Context] | None
+    ) -> Receipt:
         await self._check_quota(target, draft.size_bytes)
+        if lease is None:
+            return await self._offer(target, draft, context)
+        return await lease.commit(partial(self._offer, target, draft, context), target.policy)
+
+    def _offer(self, target: Target, draft: Version, context: Awaitable[Context] | None) -> Awaitable[Receipt]:
         if target.condition is not None:
-            return await self._committer.commit_if(target.name.key, draft, target.condition, target.policy)
-        return await self._committer.commit(target.name.key, draft, target.policy, context, seen=target.replaces)
+            return self._committer.commit_if(target.name.key, draft, target.condition, target.policy)
+        return self._committer.commit(target.name.key, draft, target.policy, context, seen=target.replaces)
 
     async def _delete(self, target: Target, upload_id: bytes = b"") -> Receipt:
         if target.marks_missing:

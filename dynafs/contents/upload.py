@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator
 from dynafs.admission.budget import ByteBudget
 from dynafs.admission.chunk_buffer import ChunkBuffer
 from dynafs.contents.chunker import Chunker, ChunkerServices, UploadPlan, size_mismatch
-from dynafs.contents.publish import Publisher
+from dynafs.contents.publish import Held, Publisher
 from dynafs.coordinator.commit import Committer
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
@@ -49,7 +49,7 @@ class Uploader:
                 chunker.abandon()
                 raise
             else:
-                return await self._publisher.publish(target, draft, chunker.abandon, context)
+                return await self._publisher.publish(target, draft, Held(chunker.lease, chunker.abandon), context)
             finally:
                 if context is not None:
                     context.cancel()

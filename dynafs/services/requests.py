@@ -22,6 +22,7 @@ from dynafs.config import Settings
 from dynafs.contents.assembly import AssemblyServices
 from dynafs.contents.chunker import ChunkerServices
 from dynafs.contents.files import FileReader
+from dynafs.contents.lease import LeaseTerms
 from dynafs.contents.outcomes import Outcomes
 from dynafs.contents.publish import Publisher
 from dynafs.contents.references import ReferenceNotifier
@@ -75,10 +76,10 @@ class RequestServices(GroundServices):
         self.downloads = ByteBudget("download", limits.download_bytes, wait_s)
         self.files = FileReader(self.records, self.committer, self.chunks, self.downloads, limits.download_chunks_ahead)
         self.references = ReferenceNotifier(self.cluster, self.files, self.chunks)
-        renew_after_s = settings.healing.collection_grace_s / 2
+        lease_terms = LeaseTerms.of(settings)
         chunker = ChunkerServices(
             self.chunks, self.references, clock, self.sending,
-            cluster.inline_limit_bytes, limits.upload_chunks_in_flight, renew_after_s,
+            cluster.inline_limit_bytes, limits.upload_chunks_in_flight, lease_terms,
         )  # fmt: skip
         #: quorum of the cluster's own records
         self.own_quorum = self.buckets.own_quorum
@@ -94,7 +95,7 @@ class RequestServices(GroundServices):
         self._compose_access()
         self.assembly = AssemblyServices(
             self.files, self.chunks, self.references, self.committer, BackdatedDeleter(self.cluster, clock), publisher,
-            self.outcomes, self.quotas, clock, cluster.inline_limit_bytes, renew_after_s,
+            self.outcomes, self.quotas, clock, cluster.inline_limit_bytes, lease_terms,
         )  # fmt: skip
         self.uploads = UploadSessions(self.cluster, self.assembly, self.uploader, self.lister, self.own_quorum)
         self.open_uploads = OpenUploads(self.lister, self.own_quorum)

@@ -1,0 +1,78 @@
+"""Leases: how long the references of an upload protect its chunks, which no record lists until the commit.
+
+Problem: an owner may remove a chunk a collection grace after its reference was last confirmed. An upload can take
+longer than that, and its node can stand still at any point. A commit would then replace a good file by one without
+contents.
+
+Rule: references are renewed after half the grace, and the commit must end within three quarters of it. One that is
+overdue does not begin, is cancelled, or is not acknowledged. The wall clock counts, too: the monotonic one stops while
+a machine is suspended.
+
+Alternatives: owners could refuse a commit after a time in its message, but a gateway whose clock is behind could then
+store no file. A request that a frozen gateway sends when it wakes meets a connection that its peer has long closed.
+
+Tested in the simulator, with a gateway that stands still until its chunks are collected.
+"""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager, suppress
+from typing import NamedTuple, Self
+
+from dynafs.config import Settings
+from dynafs.coordinator.forwarding import Receipt
+from dynafs.errors import WriteQuorumLost
+from dynafs.ports import Clock
+from dynafs.quorum import QuorumPolicy
+
+
+class LeaseTerms(NamedTuple):
+    """The times of one node's leases, from the last confirmation of their references."""
+
+    node: str
+    renew_after_s: float
+    lasts_s: float
+
+    @classmethod
+    def of(cls, settings: Settings) -> Self:
+        """Return the terms by a node's settings. However short the grace, a commit has the time of one request."""
+        grace_s = settings.healing.collection_grace_s
+        return cls(settings.node.name, grace_s / 2, grace_s / 2 + max(grace_s / 4, settings.timeouts.request_s))
+
+
+class Lease:
+    """The age of one upload's references. It begins before the first of them is created."""
+
+    def __init__(self, terms: LeaseTerms, clock: Clock) -> None:
+        self._terms, self._clock = terms, clock
+        self._since = self._now()
+
+    def _now(self) -> tuple[float, float]:
+        return self._clock.monotonic_s(), self._clock.wall_ms() / 1000
+
+    def _age_s(self) -> float:
+        return max(now_s - since_s for now_s, since_s in zip(self._now(), self._since, strict=True))
+
+    @property
+    def is_due(self) -> bool:
+        """Whether the references must be renewed."""
+        return self._age_s() > self._terms.renew_after_s
+
+    @contextmanager
+    def renewal(self) -> Iterator[None]:
+        """Enclose the renewal of all references. It counts from its beginning, and only if it succeeds."""
+        began = self._now()
+        yield
+        self._since = began
+
+    async def commit(self, commit: Callable[[], Awaitable[Receipt]], policy: QuorumPolicy) -> Receipt:
+        """Run a commit within the lease. Raises WriteQuorumLost if it is overdue, and what `commit` raises."""
+        left_s = self._terms.lasts_s - self._age_s()
+        if left_s > 0:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(left_s):
+                    receipt = await commit()
+                if self._age_s() < self._terms.lasts_s:
+                    return receipt
+        outcome = "unknown" if left_s > 0 else "not_written"
+        raise WriteQuorumLost(policy.w, [], {self._terms.node: "commit_overdue"}, outcome)
