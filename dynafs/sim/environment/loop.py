@@ -84,6 +84,8 @@ class SimLoop(asyncio.AbstractEventLoop):
         #: (virtual time, sequence number, callback)
         self._timers: list[tuple[float, int, _Handle]] = []
         self._asked = 0
+        #: {life that stands still: its callbacks that have become ready}
+        self._frozen: dict[Life | None, list[_Handle]] = {}
         self._is_running = self._is_closed = self._is_stopping = False
         self._on_exception: Callable[[asyncio.AbstractEventLoop, dict[str, Any]], object] | None = None
 
@@ -153,12 +155,20 @@ class SimLoop(asyncio.AbstractEventLoop):
         handle = self._ready.popleft()
         if handle.is_cancelled:
             return
+        if self._frozen and (held := self._frozen.get(handle.context.get(current_life))) is not None:
+            held.append(handle)
+            return
         try:
             handle.context.run(handle.callback, *handle.args)
         except (SystemExit, KeyboardInterrupt):
             raise
         except BaseException as error:  # noqa: BLE001  errors in callbacks are reported, as asyncio does
             self.call_exception_handler({"message": f"exception in {handle.callback}", "exception": error})
+
+    def freeze(self, life: Life, seconds: float) -> None:
+        """Run none of a life's callbacks for a while; then run them in the order in which they became ready."""
+        self._frozen[life] = []
+        self.call_later(seconds, lambda: self._ready.extend(self._frozen.pop(life)), context=Context())
 
     def _move_clock(self) -> None:
         timers = self._timers
