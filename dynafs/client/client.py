@@ -103,6 +103,7 @@ class DynafsClient(
         *,
         content_type: str = "",
         metadata: Mapping[str, str] | None = None,
+        if_match: str | None = None,
         is_new: bool = False,
         resume: str = "",
         on_begin: Callable[[str], object] = lambda _: None,
@@ -110,10 +111,10 @@ class DynafsClient(
     ) -> StoredFile:
         """Store a local file, also while nodes restart: what fails is sent again for about a minute.
 
-        Large files go in parts, several at once. content_type, is_new: see `put`. on_begin: called with the id of an
-        upload in parts. resume: such an id, to send only what is missing. on_progress: called with sizes in bytes,
-        negative for what is sent again. Unlike `put`, it may replace what another client stored meanwhile. Raises
-        OSError, SourceChanged.
+        Large files go in parts, several at once. content_type, if_match, is_new: see `put`. on_begin: called with the
+        id of an upload in parts. resume: such an id, to send only what is missing. on_progress: called with sizes in
+        bytes, negative for what is sent again. Unlike `put`, it may replace what another client stored meanwhile.
+        Raises OSError, SourceChanged.
         """
         with open_source(file) as source:
             if source.size_bytes is not None and source.size_bytes > part_upload.PART_SIZE_BYTES:
@@ -121,13 +122,14 @@ class DynafsClient(
                 wanted = NewUpload(bucket=bucket, path=path, content_type=kind, metadata=dict(metadata or {}))
                 opened = part_upload.OpenFile.of(source.descriptor, str(file))
                 sending = part_upload.PartUpload(self, opened, on_progress)
-                return await sending.run(wanted, resume, on_begin, is_new=is_new)
-        request_key = token_hex(16) if is_new else None  # else the second attempt could be refused by the first one
+                return await sending.run(wanted, resume, on_begin, if_match=if_match, is_new=is_new)
+        # Without a key, the second attempt could be refused because of the first one.
+        request_key = token_hex(16) if is_new or if_match is not None else None
 
         async def send() -> StoredFile:
             with attempt(on_progress) as note:
                 return await self.put(
-                    bucket, path, file, content_type=content_type, metadata=metadata, is_new=is_new,
+                    bucket, path, file, content_type=content_type, metadata=metadata, if_match=if_match, is_new=is_new,
                     request_key=request_key, on_progress=note,
                 )  # fmt: skip
 
@@ -309,10 +311,19 @@ class DynafsClient(
         return found
 
     async def delete(
-        self, bucket: str, path: str, *, if_match: str | None = None, request_key: str | None = None
+        self,
+        bucket: str,
+        path: str,
+        *,
+        context: str | None = None,
+        if_match: str | None = None,
+        request_key: str | None = None,
     ) -> str | None:
-        """Delete a file; return the id of its delete marker in a versioned bucket. if_match, request_key: see `put`."""
+        """Delete a file; return the id of its delete marker in a versioned bucket. context, if_match, request_key: see
+        `put`."""
         file, headers = FileName(bucket, path), write_terms(if_match, request_key=request_key)
+        if context is not None:
+            headers[fields.CONTEXT] = context
         async with self.request(
             "DELETE", _files(bucket, path), statuses=(204,), headers=headers, file=file
         ) as response:

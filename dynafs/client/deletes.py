@@ -1,7 +1,7 @@
 """Deleting many files: with few requests, or one by one at a node of a release without that route."""
 
 import asyncio
-from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from itertools import starmap
 
 import msgspec
@@ -26,6 +26,7 @@ from dynafs.errors import (
     AnswerUnexpected,
     DynafsError,
     NotFound,
+    PreconditionFailed,
     RateLimited,
     RequestInvalid,
     ServerRefused,
@@ -152,12 +153,14 @@ async def delete_all(
     paths: Sequence[str],
     on_end: Callable[[str, DynafsError | None], object],
     is_temporary: Callable[[DynafsError], bool] = retries.may_pass,
+    etags: Mapping[str, str] | None = None,
 ) -> None:
     """Delete files with distinct paths, each as `delete_with_retries` does, and pass its last error or None to
-    `on_end`, which may raise it to stop. Raises AnswerUnexpected."""
+    `on_end`, which may raise it to stop. etags: {path: the ETag that its file must have}; a missing file is then no
+    error. Raises AnswerUnexpected."""
     for start in range(0, len(paths), DELETES_MAX):
         maybe_gone: set[str] = set()
-        errors = await _attempt(client, bucket, paths[start : start + DELETES_MAX], maybe_gone)
+        errors = await _attempt(client, bucket, paths[start : start + DELETES_MAX], maybe_gone, etags)
         pauses_s = iter(retries.PAUSES_S)
         while errors:
             pause_s, again = next(pauses_s, None), []
@@ -171,7 +174,7 @@ async def delete_all(
             if pause_s is None or not again:
                 break
             await asyncio.sleep(pause_s)
-            errors = await _attempt(client, bucket, again, maybe_gone)
+            errors = await _attempt(client, bucket, again, maybe_gone, etags)
             if any(error is None or _is_refusal(error, NotFound) for error in errors.values()):
                 pauses_s = iter(retries.PAUSES_S)  # under a rate limit, each attempt deletes only some
 
@@ -181,18 +184,21 @@ def _is_refusal(error: DynafsError, kind: type[DynafsError]) -> bool:
 
 
 async def _attempt(
-    client: DeleteCalls, bucket: str, paths: Sequence[str], maybe_gone: Container[str]
+    client: DeleteCalls, bucket: str, paths: Sequence[str], maybe_gone: Container[str], etags: Mapping[str, str] | None
 ) -> dict[str, DynafsError | None]:
     """Return {path: its error}. The error of a whole request is that of each file without an outcome. maybe_gone:
     paths that an earlier attempt may have deleted, so that a missing file is a success."""
     errors: dict[str, DynafsError | None] = {}
 
     def note(result: DeleteResult) -> None:
-        is_gone = result.path in maybe_gone and result.error is not None and result.error.code == NotFound.code
+        code = result.error and result.error.code
+        is_gone = result.path in maybe_gone and code == NotFound.code
+        is_gone |= code == PreconditionFailed.code and result.evidence.get("etag") is None
         errors[result.path] = None if is_gone else refusal_of(result)
 
     try:
-        await client.delete_many(bucket, paths, on_result=note)
+        files = paths if etags is None else [FileToDelete(path, if_match=etags[path]) for path in paths]
+        await client.delete_many(bucket, files, on_result=note)
     except (ServerRefused, ServerUnreachable) as error:
         return {path: errors.get(path, error) for path in paths}
     return errors

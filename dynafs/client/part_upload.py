@@ -65,12 +65,18 @@ class PartUpload:
         self._calls, self._file, self._on_progress = calls, file, on_progress
 
     async def run(
-        self, wanted: NewUpload, resume: str, on_begin: Callable[[str], object], *, is_new: bool = False
+        self,
+        wanted: NewUpload,
+        resume: str,
+        on_begin: Callable[[str], object],
+        *,
+        if_match: str | None = None,
+        is_new: bool = False,
     ) -> StoredFile:
         """Send the file, and return it when it is stored.
 
-        resume: id of an earlier upload to go on with, or empty. on_begin: called with the id of a new upload. is_new:
-        store it only if there is no such file. Raises SourceChanged, ContentMismatch, DynafsError.
+        resume: id of an earlier upload to go on with, or empty. on_begin: called with the id of a new upload.
+        if_match, is_new: see `DynafsClient.put`. Raises SourceChanged, ContentMismatch, DynafsError.
         """
         upload = await self._resumed(wanted, resume) if resume else None
         if upload is None:
@@ -89,7 +95,7 @@ class PartUpload:
             with suppress(DynafsError):  # what is left expires
                 await self._calls.abort_upload(upload.id)
             raise
-        return await with_retries(lambda: self._calls.complete_upload(upload.id, is_new=is_new))
+        return await with_retries(lambda: self._calls.complete_upload(upload.id, if_match=if_match, is_new=is_new))
 
     async def _resumed(self, wanted: NewUpload, resume: str) -> Upload | None:
         """Return an earlier upload if it can go on."""

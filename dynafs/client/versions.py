@@ -83,11 +83,20 @@ class VersionCalls(Connection):
                 yield version
 
     async def purge(
-        self, bucket: str, path: str, version_id: str, *, if_match: str | None = None, bypass_governance: bool = False
+        self,
+        bucket: str,
+        path: str,
+        version_id: str,
+        *,
+        if_match: str | None = None,
+        is_marker: bool = False,
+        bypass_governance: bool = False,
     ) -> None:
-        """Remove a version or delete marker for good. If it was current, the next older one becomes current."""
+        """Remove a version or delete marker for good. If it was current, the next older one becomes current.
+        if_match: only if it has this ETag. is_marker: only if it is a delete marker."""
         query = version_query(version_id or "", bypass_governance=bypass_governance)  # None must not delete the file
-        target, file, headers = f"/v1/files/{quoted_name(bucket, path)}", FileName(bucket, path), write_terms(if_match)
+        target, file = f"/v1/files/{quoted_name(bucket, path)}", FileName(bucket, path)
+        headers = write_terms(if_match, is_new=is_marker)
         async with self.request("DELETE", target, statuses=(204,), headers=headers, query=query, file=file):
             return
 

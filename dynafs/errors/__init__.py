@@ -22,6 +22,7 @@ from dynafs.errors.client import (
     ServerUnreachable,
     SiblingsFound,
     SourceChanged,
+    TargetChanged,
 )
 from dynafs.errors.config import (
     ConfigError,
@@ -223,6 +224,7 @@ __all__ = [
     "StoreFailed",
     "StoreFull",
     "StoreRefused",
+    "TargetChanged",
     "TargetTooLong",
     "TooManyActors",
     "TooManySiblings",

@@ -46,6 +46,15 @@ class SourceChanged(DynafsError):
     code = "source_changed"
 
 
+class TargetChanged(DynafsError):
+    """A file that a command would replace or delete was written after the command had looked at it, and stays."""
+
+    code = "target_changed"
+
+    def __init__(self) -> None:
+        super().__init__("it changed after it was compared, and is left as it is")
+
+
 class ContentMismatch(DynafsError):
     """The received bytes do not match the version that the node announced."""
 

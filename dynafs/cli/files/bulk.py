@@ -10,7 +10,7 @@ from dynafs.cli.terminal import item_bar, transfer_bar
 from dynafs.client import DynafsClient
 from dynafs.client.deletes import delete_all
 from dynafs.client.requests.retries import asks_for_patience, for_each
-from dynafs.errors import DynafsError, ServerUnreachable
+from dynafs.errors import DynafsError, PreconditionFailed, ServerRefused, ServerUnreachable, TargetChanged
 from dynafs.files import FileName
 
 FILES_AT_ONCE = 8
@@ -41,8 +41,11 @@ class Outcome(NamedTuple):
         return max(map(exit_code, self.errors.values()), default=0)
 
 
-async def run_deletes(client: DynafsClient, files: Mapping[str, FileName]) -> Outcome:
-    """Delete files of buckets, as `run_steps` would one by one. files: {name for messages: file}."""
+async def run_deletes(
+    client: DynafsClient, files: Mapping[str, FileName], etags: Mapping[str, str] | None = None
+) -> Outcome:
+    """Delete files of buckets, as `run_steps` would one by one. files: {name for messages: file}. etags: see
+    `delete_all`."""
     errors: dict[str, DynafsError | OSError] = {}
     names_of: dict[str, dict[str, str]] = {}
     for name, file in files.items():
@@ -53,13 +56,15 @@ async def run_deletes(client: DynafsClient, files: Mapping[str, FileName]) -> Ou
         def end(names: Mapping[str, str], path: str, error: DynafsError | None) -> None:
             if isinstance(error, ServerUnreachable):
                 raise error
+            if isinstance(error, ServerRefused) and error.remote_code == PreconditionFailed.code:
+                error = TargetChanged()
             if error is not None:
                 errors[names[path]] = error
                 _complain_of(names[path], error)
             bar.advance(shown, 1)
 
         for bucket, names in names_of.items():
-            await delete_all(client, bucket, list(names), partial(end, names), asks_for_patience)
+            await delete_all(client, bucket, list(names), partial(end, names), asks_for_patience, etags)
     return Outcome([error_json(errors[name]) if name in errors else asdict(files[name]) for name in files], errors)
 
 

@@ -1,6 +1,6 @@
 """The two directions of `mirror`: from a local folder to a bucket, and back."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -20,15 +20,20 @@ from dynafs.cli.files.local_tree import (
     state_of,
 )
 from dynafs.cli.files.mirror import Findings, Report, Wish, in_the_way, mirror, siblings_of
-from dynafs.cli.files.upload import upload_file
+from dynafs.cli.files.unchanged import LocalCheck, check_remote, on_condition
+from dynafs.cli.files.upload import replace_file, upload_file
 from dynafs.cli.history.options import Gaps
 from dynafs.cli.output import message_of
 from dynafs.cli.terminal import err
 from dynafs.client import DynafsClient
 from dynafs.client.destination import draft
-from dynafs.errors import NotFound
+from dynafs.client.requests.retries import asks_for_patience, with_retries
+from dynafs.errors import NotFound, ServerRefused, TargetChanged
 from dynafs.files import FileName
-from dynafs.files.content_type import guess_content_type
+from dynafs.files.policy import BucketPolicy
+
+#: Stands for the policy of a bucket that its first file creates. Its quorums do not matter here.
+_NEW_BUCKET = BucketPolicy(r=1, w=1)
 
 
 class Up:
@@ -38,31 +43,79 @@ class Up:
 
     def __init__(
         self, client: DynafsClient, folder: Folder, files: dict[str, LocalFile], checksums: Checksums,
-        seen: set[str],
+        listed: Mapping[str, ListedFile], policy: BucketPolicy,
     ) -> None:  # fmt: skip
-        """seen: names whose present version a write has to replace, in a bucket that keeps concurrent versions."""
+        """listed: the folder's files, by name."""
         self._client, self._folder, self._files, self._checksums = client, folder, files, checksums
-        self._seen = seen
+        self._listed, self._policy = listed, policy
 
     async def transfer(self, name: str, on_progress: Progress) -> None:
         """Upload a file."""
-        client, (bucket, prefix, _), file = self._client, self._folder, self._files[name]
-        path = prefix + name
-        if name in self._seen:
-            async with client.open(bucket, path) as present:
-                context = present.context
-            stored = await client.put(
-                bucket, path, Path(file.path), content_type=guess_content_type(path), context=context,
-                on_progress=on_progress,
-            )  # fmt: skip
+        bucket, path, file = self._folder.bucket, self._folder.prefix + name, Path(self._files[name].path)
+        if (context := await self._context(name)) is None:
+            stored = await upload_file(self._client, file, bucket, path, on_progress)
         else:
-            stored = await upload_file(client, Path(file.path), bucket, path, on_progress)
-        self._checksums.keep(name, file.state, stored.etag)
+            stored = await self._client.put(bucket, path, file, context=context, on_progress=on_progress)
+        self._checksums.keep(name, self._files[name].state, stored.etag)
+
+    async def _context(self, name: str) -> str | None:
+        """Return the context of the version that a write has to replace, in a bucket that keeps concurrent versions."""
+        if name not in self._listed or not self._policy.keeps_both:
+            return None
+        async with self._client.open(self._folder.bucket, self._folder.prefix + name) as present:
+            return present.context
 
     async def delete(self, names: Sequence[str]) -> Outcome:
         """Delete files of the bucket."""
         bucket, prefix, _ = self._folder
         return await run_deletes(self._client, {name: FileName(bucket, prefix + name) for name in names})
+
+
+class SparingUp(Up):
+    """Replaces and deletes only the files that were listed: by a condition, or in an available bucket, which has none,
+    by looking again first."""
+
+    async def transfer(self, name: str, on_progress: Progress) -> None:
+        """Upload a file. Raises TargetChanged unless what was written meanwhile is equal to it."""
+        try:
+            await (super().transfer if self._policy.is_available else self._transfer_if)(name, on_progress)
+        except TargetChanged:
+            # That may be the work of an earlier attempt, whose response was lost.
+            present = await list_folder(self._client, self._folder, [name])
+            comparison = Comparison(self._client, self._folder, self._policy, self._checksums)
+            if name in siblings_of(present) or not await comparison.equal_names({name: self._files[name]}, present):
+                raise
+
+    async def _transfer_if(self, name: str, on_progress: Progress) -> None:
+        (bucket, prefix, _), file, listed = self._folder, self._files[name], self._listed.get(name)
+        with on_condition():
+            stored = await replace_file(
+                self._client, Path(file.path), bucket, prefix + name, listed.etag if listed else None, on_progress
+            )
+        self._checksums.keep(name, file.state, stored.etag)
+
+    async def _context(self, name: str) -> str | None:
+        look = partial(check_remote, self._client, self._folder.bucket, self._folder.prefix + name)
+        return await with_retries(partial(look, self._listed.get(name)))
+
+    async def delete(self, names: Sequence[str]) -> Outcome:
+        """Delete files of the bucket. One that is gone already is no error."""
+        if self._policy.is_available:
+            return await run_steps("delete", [Step(name, 0, partial(self._delete, name)) for name in names])
+        files = {name: FileName(self._folder.bucket, self._listed[name].path) for name in names}
+        return await run_deletes(
+            self._client, files, {file.path: self._listed[name].etag for name, file in files.items()}
+        )
+
+    async def _delete(self, name: str, _: Progress) -> None:
+        delete = partial(
+            self._client.delete, self._folder.bucket, self._listed[name].path, context=await self._context(name)
+        )
+        try:
+            await with_retries(delete, asks_for_patience)
+        except ServerRefused as error:
+            if error.remote_code != NotFound.code:
+                raise
 
 
 class Down:
@@ -71,9 +124,11 @@ class Down:
     has_folders = True
 
     def __init__(
-        self, client: DynafsClient, folder: Folder, root: Path, checksums: Checksums, listed: Mapping[str, ListedFile]
-    ) -> None:
-        """listed: the folder's files and folder markers, by name."""
+        self, client: DynafsClient, folder: Folder, root: Path, checksums: Checksums, listed: Mapping[str, ListedFile],
+        check: Callable[[str], None],
+    ) -> None:  # fmt: skip
+        """listed: the folder's files and folder markers, by name. check: raises if a local file has to stay."""
+        self._check = check
         self._listed, self._marked = listed, {root / name for name in listed if is_marker(name)}
         self._client, self._folder, self._root, self._checksums = client, folder, root, checksums
 
@@ -88,6 +143,7 @@ class Down:
             file = await self._client.download(
                 self._folder.bucket, listed.path, opened.write, version_id=version_id, on_progress=on_progress
             )
+            self._check(name)
         self._checksums.keep(name, state_of(str(place)), file.etag, is_own=True)
 
     async def delete(self, names: Sequence[str]) -> Outcome:
@@ -96,6 +152,7 @@ class Down:
 
     async def _delete(self, name: str, _: Progress) -> None:
         place = self._root / name
+        self._check(name)
         place.unlink()
         with suppress(OSError):  # a folder with other files stays
             for folder in place.parents:
@@ -110,20 +167,20 @@ async def upload_tree(
     """Upload what differs. under: beginnings of the names that `local` has. roots: where its files are from."""
     checksums, policy = checksums_of(roots), await policy_of(client, folder.bucket)
     remote: dict[str, ListedFile] = {}
-    equal, seen = set[str](), set[str]()
+    equal = set[str]()
     try:
         if policy is not None:
             with err.waiting(f"comparing with {folder}"):
                 remote = await list_folder(client, folder, under)
                 equal = await Comparison(client, folder, policy, checksums).equal_names(local.files, remote)
-            seen = set(remote) if policy.keeps_both else seen
         apart = {name: reason for name, reason in siblings_of(remote).items() if name in local.files}
         found = Findings(
             source={name: file.size_bytes for name, file in local.files.items()},
             target={name for name in remote if name not in local.folders and not local.protects(name)},
             equal=equal.difference(apart), skipped=local.skipped, failed=local.failed | apart,
         )  # fmt: skip
-        return await mirror(Up(client, folder, local.files, checksums, seen), found, wish)
+        kind = SparingUp if wish.spares_changes else Up
+        return await mirror(kind(client, folder, local.files, checksums, remote, policy or _NEW_BUCKET), found, wish)
     finally:
         checksums.save()
 
@@ -144,7 +201,8 @@ async def download_tree(client: DynafsClient, folder: Folder, root: Path, wish: 
             equal = await Comparison(client, folder, policy, checksums).equal_names(local.files, remote)
         found = _plan_download(root, local, remote, equal, wish)
         found.failed.update({path.removeprefix(folder.prefix): gaps.REASON for path in gaps.unavailable})
-        report, code = await mirror(Down(client, folder, root, checksums, listed), found, wish)
+        check = LocalCheck(root, local) if wish.spares_changes else lambda _: None
+        report, code = await mirror(Down(client, folder, root, checksums, listed, check), found, wish)
         report.skipped.update(_make_folders(root, markers, wish))
         return report, code
     finally:

@@ -18,10 +18,12 @@ from dynafs.files.name import folders_of
 
 
 class Wish(NamedTuple):
-    """How to go about it. is_dry_run: only report what would be done. deletes: delete what only the target has."""
+    """How to go about it. is_dry_run: only report what would be done. deletes: delete what only the target has.
+    spares_changes: leave a file of the target alone if it was written after the comparison."""
 
     is_dry_run: bool = False
     deletes: bool = False
+    spares_changes: bool = False
 
 
 class Report(msgspec.Struct, frozen=True, kw_only=True):

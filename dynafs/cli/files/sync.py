@@ -37,7 +37,7 @@ def sync(
     One of the two is a local folder, the other one a folder of a bucket.
     """
     source, target = expand_home(source), expand_home(target)
-    wish = Wish(dry_run, delete)
+    wish = Wish(dry_run, delete, spares_changes=True)
     is_upload = _is_local(source, target)
 
     async def work(client: DynafsClient) -> tuple[Report, int]:

@@ -4,6 +4,7 @@ One small file for each upload in parts lies in the user's state directory. Its 
 where, its contents are the id of the upload. A local file that has changed since has another name and begins again.
 """
 
+import asyncio
 import os
 import time
 from collections.abc import Callable
@@ -13,8 +14,10 @@ from pathlib import Path
 from blake3 import blake3
 
 from dynafs.api.files import StoredFile
-from dynafs.client import DynafsClient
+from dynafs.client import DynafsClient, part_upload
+from dynafs.client.requests.retries import attempt, may_pass, with_retries
 from dynafs.config.user_files import user_path
+from dynafs.errors import DynafsError, OutcomeUnknown, ServerRefused
 from dynafs.files.content_type import guess_content_type
 
 #: Nodes delete what is left of an upload after this time.
@@ -22,17 +25,39 @@ LIFETIME_S = 7 * 24 * 3600
 
 
 async def upload_file(
-    client: DynafsClient, file: Path, bucket: str, path: str, on_progress: Callable[[int], object]
-) -> StoredFile:
+    client: DynafsClient, file: Path, bucket: str, path: str, on_progress: Callable[[int], object],
+    *, if_match: str | None = None, is_new: bool = False,
+) -> StoredFile:  # fmt: skip
     """Store a local file, as `DynafsClient.upload` does, and go on with an earlier upload of it. Raises likewise."""
     place = _place_of(file, f"{bucket}/{path}")
     stored = await client.upload(
         bucket, path, file, content_type=guess_content_type(path), resume=_find(place),
-        on_begin=lambda upload_id: _keep(place, upload_id), on_progress=on_progress,
+        on_begin=lambda upload_id: _keep(place, upload_id), on_progress=on_progress, if_match=if_match, is_new=is_new,
     )  # fmt: skip
     with suppress(OSError):
         place.unlink()
     return stored
+
+
+async def replace_file(
+    client: DynafsClient, file: Path, bucket: str, path: str, etag: str | None, on_progress: Callable[[int], object]
+) -> StoredFile:
+    """Store a local file over the one with this ETag, or with None, where there is none. A retry may fail this
+    condition because of an earlier attempt. Raises like `upload_file`."""
+    if (await asyncio.to_thread(file.stat)).st_size > part_upload.PART_SIZE_BYTES:
+        return await upload_file(client, file, bucket, path, on_progress, if_match=etag, is_new=etag is None)
+
+    async def send() -> StoredFile:
+        # `DynafsClient.upload` would add an idempotency key, which costs two more writes for each small file.
+        with attempt(on_progress) as note:
+            return await client.put(bucket, path, file, if_match=etag, is_new=etag is None, on_progress=note)
+
+    return await with_retries(send, _may_repeat)
+
+
+def _may_repeat(error: DynafsError) -> bool:
+    """The condition lets at most one attempt take effect."""
+    return may_pass(error) or (isinstance(error, ServerRefused) and error.remote_code == OutcomeUnknown.code)
 
 
 def _place_of(file: Path, target: str) -> Path:

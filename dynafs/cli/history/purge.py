@@ -7,15 +7,16 @@ from typing import NamedTuple
 
 from dynafs.api.versions import VersionEntry
 from dynafs.cli.files.bulk import Outcome, Progress, Step, run_steps
+from dynafs.cli.files.unchanged import on_condition
 from dynafs.cli.history.locks import locks_of
 from dynafs.cli.output import human_size, split_target
 from dynafs.cli.terminal import out
 from dynafs.client import DynafsClient
 from dynafs.client.folders import list_permitted
 from dynafs.client.requests.retries import asks_for_patience, delete_with_retries
-from dynafs.errors import NotFound, ServerRefused, VersionLocked
+from dynafs.errors import NotFound, NotSupported, ServerRefused, VersionLocked
 from dynafs.files import FileName
-from dynafs.files.history.ids import check_version_id
+from dynafs.files.history.ids import NULL_ID, check_version_id
 
 #: The versions of each file, newest first.
 Histories = dict[FileName, list[VersionEntry]]
@@ -60,13 +61,12 @@ class Purge(NamedTuple):
 
     async def _remove(self, client: DynafsClient, name: FileName, versions: list[VersionEntry], _: Progress) -> object:
         """Remove the latest version last, and only if no other stays: an old one would become current."""
-        purge = partial(client.purge, name.bucket, name.path, bypass_governance=self.bypass_governance)
         locked = None
         for one in reversed(versions):
             if locked is not None and one.is_latest:
                 break
             try:
-                await delete_with_retries(partial(purge, one.version_id), asks_for_patience)
+                await delete_with_retries(partial(self._purge, client, name, one), asks_for_patience)
             except ServerRefused as error:
                 if error.remote_code == VersionLocked.code:
                     locked = error
@@ -75,6 +75,19 @@ class Purge(NamedTuple):
         if locked is not None:
             raise locked
         return purge_json(name, versions)
+
+    async def _purge(self, client: DynafsClient, name: FileName, one: VersionEntry) -> None:
+        """Remove one version. The id "null" may name a newer one by now, so it takes a condition."""
+        purge = partial(client.purge, name.bucket, name.path, one.version_id, bypass_governance=self.bypass_governance)
+        if one.version_id != NULL_ID:
+            return await purge()
+        try:
+            with on_condition():
+                await purge(if_match=one.etag or None, is_marker=one.is_delete_marker)
+        except ServerRefused as error:
+            if error.remote_code != NotSupported.code:
+                raise
+            await purge()  # an available bucket has no conditions
 
 
 def purge_json(name: FileName, versions: list[VersionEntry]) -> object:
