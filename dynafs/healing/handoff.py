@@ -65,7 +65,8 @@ class Handoff:
         targets, total_bytes = await self._store.hint_targets(), 0
         for target in filter(self._cluster.is_up, targets):
             async for page in self._hints.pages_for(target):
-                await job.step()
+                # No pause for clients: every delivery waits for this count.
+                await job.admit(0)
                 total_bytes += sum(hint.size_bytes for hint in page)
         job.progress.begin("hints", total_bytes)
         left = await gather_bounded((self._empty(job, one) for one in targets), min(len(targets), BATCHES_MAX))

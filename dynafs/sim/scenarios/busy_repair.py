@@ -132,7 +132,7 @@ async def busy_cluster_delivers_hints(stage: Stage) -> None:
     async with _slow_clients(stage):
         stage.world.start("n4")
         stop_jobs(stage, "anti-entropy")
-        await _expect_copies(stage, "handoff", next_s=20, all_s=65)
+        await _expect_copies(stage, "handoff", next_s=6, all_s=55)
 
 
 @scenario(BUSY)
