@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from tools.deploy.pods import Network, Pod
+from tools.deploy.pods import Container, Network, Pod
 from tools.deploy.processes import CONFIGS, CommandFailed, run, stop, wait_until
 
 CHART = CONFIGS / "helm/dynafs"
@@ -32,21 +32,23 @@ REFUSED = {
 }
 
 
-def _render(release: str, values: str) -> Any:
-    """Lint, render and validate the chart; return its StatefulSet."""
+def _render(release: str, values: str) -> dict[str, Any]:
+    """Lint, render and validate the chart; return {kind: its last manifest}."""
     options = ("--namespace", "storage", "--set", REQUIRED, "--set", values)
     manifests = list(importlib.import_module("yaml").safe_load_all(run("helm", "template", release, CHART, *options)))
     run("helm", "lint", "--strict", CHART, *options)
     schemas = importlib.import_module("kubernetes_validate.utils")
-    [stateful_set] = (one for one in manifests if one["kind"] == "StatefulSet")
+    kinds = {one["kind"]: one for one in manifests}
+    labels = {
+        kind: one["spec"]["template"]["metadata"]["labels"] for kind, one in kinds.items() if "template" in one["spec"]
+    }
     for manifest in manifests:
         schemas.validate(manifest, schemas.latest_version(), strict=True)
-        selector = manifest["spec"]["selector"]
-        assert (
-            selector.get("matchLabels", selector).items()
-            <= stateful_set["spec"]["template"]["metadata"]["labels"].items()
-        )
-    return stateful_set
+        if manifest["kind"] != "Job":
+            selector = manifest["spec"]["selector"]
+            wanted = selector.get("matchLabels", selector).items()
+            assert [kind for kind, held in labels.items() if wanted <= held.items()] == ["StatefulSet"]
+    return kinds
 
 
 def _refusal(values: str) -> str:
@@ -88,14 +90,33 @@ def _trust_new_key(pod: Pod) -> str:
     return ""
 
 
+def _check_upgrade_hook(job: Container, pods: list[Pod]) -> None:
+    """The hook fails while one of these pods is down, and names it."""
+    wait_until("the upgrade check passes", job.run)
+    for pod in pods:
+        stop(pod.process)
+        try:
+            output = job.run()
+        except CommandFailed as error:
+            output = str(error).partition("\n")[2].strip()
+        else:
+            raise AssertionError(f"the upgrade check passes without {pod.name}: {output}")
+        assert pod.name in output, output
+        print(f"the upgrade check fails: {output}")
+        _start(pod)
+        wait_until("the upgrade check passes again", job.run)
+
+
 def _check_cluster(network: Network, work: Path) -> None:
     installed, scaled = _render("dynafs", "replicas=3"), _render("dynafs", "replicas=4")
-    assert installed["spec"] | {"replicas": 4} == scaled["spec"], "scaling must not restart the pods"
-    pods = [Pod(scaled, ordinal, network, work) for ordinal in range(4)]
+    nodes = scaled["StatefulSet"]
+    assert installed["StatefulSet"]["spec"] | {"replicas": 4} == nodes["spec"], "scaling must not restart the pods"
+    pods = [Pod(nodes, ordinal, network, work) for ordinal in range(4)]
     first, added, contents = pods[0], pods[3], secrets.token_hex(1_000_000)
     _start(*pods[:3])
     (work / "file").write_text(contents)
     first.dynafs("put", work / "file", "demo/file")
+    _check_upgrade_hook(Container("check", installed["Job"], network, work), pods[:2])
 
     _start(added)
     wait_until("an added pod is staged", lambda: first.dynafs("ring", "stage", "join", added.name))
@@ -119,14 +140,19 @@ def _check_cluster(network: Network, work: Path) -> None:
 
 
 def check(work: Path) -> None:
-    """Check invalid values, a single pod without TLS, and a cluster that grows, moves and loses a volume."""
+    """Check invalid values, a single pod without TLS, the upgrade hook, and a cluster that grows, moves and loses a
+    volume."""
     sys.path.append(str(work / LIBRARIES))
     for values, reason in REFUSED.items():
         assert reason in _refusal(values), values
     print(f"{len(REFUSED)} invalid sets of values are refused")
     _make_secrets(work)
     network = Network(work)
-    single = Pod(_render("single", SINGLE), 0, network, work)
+    assert "Job" not in _render("dynafs", "upgradeCheck.skip=true")
+    assert "Job" in _render("dynafs", "upgradeCheck=null,tls.existingSecret=,plainHttp=true")
+    alone = _render("single", SINGLE)
+    assert "Job" not in alone, "a broken single pod must not block its own repair"
+    single = Pod(alone["StatefulSet"], 0, network, work)
     _start(single)
     single.dynafs("key", "create", "admin", "--allow", "*=admin")
     stop(single.process)

@@ -1,4 +1,4 @@
-"""Runs the pods of a rendered StatefulSet as processes, each start in a new network namespace with a new address."""
+"""Runs the pods of a rendered chart as processes, each start in a new network namespace with a new address."""
 
 import itertools
 import re
@@ -43,31 +43,25 @@ class Network:
         self._hosts.write_text("".join(f"{address} {host}\n" for host, address in self._addresses.items()))
 
 
-class Pod:
-    """One pod. Its volumes are folders that outlive its process."""
+class Container:
+    """The only container of a pod. Its volumes are folders that outlive its process."""
 
-    process: subprocess.Popen[bytes]
-
-    def __init__(self, stateful_set: Any, ordinal: int, network: Network, work: Path) -> None:
-        """work: has a folder for each Secret."""
-        metadata, spec = stateful_set["metadata"], stateful_set["spec"]
-        self.name = f"{metadata['name']}-{ordinal}"
-        self.host = f"{self.name}.{spec['serviceName']}.{metadata['namespace']}.svc.cluster.local"
+    def __init__(self, name: str, owner: Any, network: Network, work: Path) -> None:
+        """owner: a StatefulSet or a Job. work: has a folder for each Secret."""
+        self.name, self.volumes, spec = name, work / name, owner["spec"]["template"]["spec"]
         self._network, self._ip, self._environment = network, "", dict[str, str]()
-        [self._container] = spec["template"]["spec"]["containers"]
-        self.volumes = work / self.name
+        [self._container] = spec["containers"]
         self._mounts = {one["mountPath"]: self.volumes / one["name"] for one in self._container["volumeMounts"]}
-        for volume in spec["template"]["spec"]["volumes"]:
+        for volume in spec["volumes"]:
             if secret := volume.get("secret"):
-                for file in shutil.copytree(work / secret["secretName"], self.volumes / volume["name"]).iterdir():
-                    file.chmod(secret["defaultMode"])
+                _mount_secret(secret, work / secret["secretName"], self.volumes / volume["name"])
 
     def _expanded(self, text: str) -> str:
         text = re.sub("|".join(self._mounts), lambda found: str(self._mounts[found[0]]), text)
         return re.sub(r"\$\((\w+)\)", lambda found: self._environment[found[1]], text)
 
-    def start(self) -> None:
-        """Start the container. Its name resolves to the new address only afterwards, as with a DNS cache."""
+    def _prepare(self) -> tuple[str, ...]:
+        """Take a new address and set the variables; return the command."""
         if self._ip:
             run("ip", "netns", "delete", self._ip)
         self._ip = self._network.add_host()
@@ -76,8 +70,26 @@ class Pod:
         for one in self._container["env"]:
             value = one.get("value") or fields[one["valueFrom"]["fieldRef"]["fieldPath"]]
             self._environment[one["name"]] = self._expanded(value)
-        command = ("ip", "netns", "exec", self._ip, *DYNAFS, *map(self._expanded, self._container["args"]))
-        self.process = start(self.name, *command, env=self._environment)
+        return ("ip", "netns", "exec", self._ip, *DYNAFS, *map(self._expanded, self._container["args"]))
+
+    def run(self) -> str:
+        """Run the container to its end, as a Job does; return its output. Raises CommandFailed."""
+        return run(*self._prepare(), env=self._environment)
+
+
+class Pod(Container):
+    """One pod of a StatefulSet."""
+
+    process: subprocess.Popen[bytes]
+
+    def __init__(self, stateful_set: Any, ordinal: int, network: Network, work: Path) -> None:
+        metadata = stateful_set["metadata"]
+        super().__init__(f"{metadata['name']}-{ordinal}", stateful_set, network, work)
+        self.host = f"{self.name}.{stateful_set['spec']['serviceName']}.{metadata['namespace']}.svc.cluster.local"
+
+    def start(self) -> None:
+        """Start the container. Its name resolves to the new address only afterwards, as with a DNS cache."""
+        self.process = start(self.name, *self._prepare(), env=self._environment)
         self.wait_for("startupProbe")
         self._network.publish(self.host, self._ip)
 
@@ -91,3 +103,10 @@ class Pod:
     def dynafs(self, *arguments: str | Path) -> str:
         """Do what `kubectl exec POD -- dynafs` does."""
         return run("ip", "netns", "exec", self._ip, *DYNAFS, *arguments, env=self._environment)
+
+
+def _mount_secret(secret: Any, source: Path, target: Path) -> None:
+    target.mkdir(parents=True)
+    for item in secret.get("items") or [{"key": file.name, "path": file.name} for file in source.iterdir()]:
+        shutil.copy(source / item["key"], target / item["path"])
+        (target / item["path"]).chmod(secret["defaultMode"])

@@ -20,6 +20,48 @@ app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 
+{{/* What the pods of nodes and of the upgrade check have in common. */}}
+{{- define "dynafs.pod" -}}
+automountServiceAccountToken: false
+# Their DYNAFS_* variables would look like settings.
+enableServiceLinks: false
+imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+nodeSelector: {{ toJson .Values.nodeSelector }}
+tolerations: {{ toJson .Values.tolerations }}
+priorityClassName: {{ quote .Values.priorityClassName }}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+{{- end }}
+
+{{- define "dynafs.container" -}}
+image: {{ print .Values.image.repository ":" (.Values.image.tag | default .Chart.AppVersion) | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/* The variables with which the `dynafs` command reaches a pod. Takes a list: the context, and the pod's name. */}}
+{{- define "dynafs.clientEnv" -}}
+{{- $pod := last . }}
+{{- with first . -}}
+- name: DYNAFS_URL
+  value: {{ .Values.plainHttp | ternary "http" "https" }}://{{ $pod }}.{{ include "dynafs.domain" . }}:8080
+- name: DYNAFS_TOKEN
+  value: "@/etc/dynafs/secrets/http-token"
+{{- if .Values.tls.existingSecret }}
+- name: DYNAFS_CA
+  value: /etc/dynafs/tls/{{ .Values.tls.caKey }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{- define "dynafs.validate" -}}
 {{- if not .Values.image.repository }}
   {{- fail "set image.repository: no image is published, so build the Dockerfile and push it to your registry" }}

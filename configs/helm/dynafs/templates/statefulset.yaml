@@ -9,7 +9,8 @@ metadata:
 spec:
   serviceName: {{ include "dynafs.name" . }}-peers
   replicas: {{ .Values.replicas }}
-  # No pod is ready without a quorum, so they must start together. Updates still go one pod at a time.
+  # No pod is ready without a quorum, so they must start together. Updates still go one pod at a time, but
+  # without a look at the pods that are not updated yet: see upgrade-check.yaml.
   podManagementPolicy: Parallel
   minReadySeconds: 30
   selector:
@@ -19,21 +20,8 @@ spec:
       labels: {{- include "dynafs.labels" . | nindent 8 }}
       annotations: {{ toJson .Values.podAnnotations }}
     spec:
-      automountServiceAccountToken: false
-      # Their DYNAFS_* variables would look like settings.
-      enableServiceLinks: false
+      {{- include "dynafs.pod" . | nindent 6 }}
       terminationGracePeriodSeconds: 60
-      imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
-      nodeSelector: {{ toJson .Values.nodeSelector }}
-      tolerations: {{ toJson .Values.tolerations }}
-      priorityClassName: {{ quote .Values.priorityClassName }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
-        fsGroup: 10001
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
       affinity:
         podAntiAffinity:
           {{- $pods := dict "matchLabels" (include "dynafs.selector" . | fromYaml) }}
@@ -47,8 +35,7 @@ spec:
           {{- end }}
       containers:
         - name: dynafs
-          image: {{ print .Values.image.repository ":" (.Values.image.tag | default .Chart.AppVersion) | quote }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "dynafs.container" . | nindent 10 }}
           args: {{- include "dynafs.args" . | nindent 12 }}
           env:
             - name: POD_NAME
@@ -59,14 +46,7 @@ spec:
             - name: DYNAFS_DATA
               value: /data/node
             # For the `dynafs` command in the pod.
-            - name: DYNAFS_URL
-              value: {{ lower $scheme }}://$(POD_NAME).{{ include "dynafs.domain" . }}:8080
-            - name: DYNAFS_TOKEN
-              value: "@/etc/dynafs/secrets/http-token"
-            {{- if .Values.tls.existingSecret }}
-            - name: DYNAFS_CA
-              value: /etc/dynafs/tls/{{ .Values.tls.caKey }}
-            {{- end }}
+            {{- include "dynafs.clientEnv" (list . "$(POD_NAME)") | nindent 12 }}
           ports:
             - {name: api, containerPort: 8080}
             - {name: s3, containerPort: 8480}
@@ -97,10 +77,6 @@ spec:
             preStop:
               exec: {command: [sleep, "5"]}
           resources: {{ toJson .Values.resources }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: tmp, mountPath: /tmp}

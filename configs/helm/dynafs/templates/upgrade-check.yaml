@@ -1,0 +1,60 @@
+{{- /* With --reuse-values, a release of an older chart lacks these values. */}}
+{{- $check := .Values.upgradeCheck | default dict }}
+{{- $name := include "dynafs.name" . }}
+{{- if and (gt (int .Values.replicas) 1) (not $check.skip) -}}
+# A rollout deletes a pod even while another one is down, and ignores the disruption budget.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}-check
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "dynafs.labels" . | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  # A node that has just come back may need a moment to get what it missed.
+  backoffLimit: 2
+  # Within Helm's default timeout, also if the image cannot be pulled.
+  activeDeadlineSeconds: 240
+  ttlSecondsAfterFinished: 86400
+  template:
+    metadata:
+      # Not the labels of nodes: Services, the disruption budget and the anti-affinity select those.
+      labels:
+        app.kubernetes.io/name: dynafs-check
+        app.kubernetes.io/instance: {{ .Release.Name | quote }}
+      annotations: {{ $check.podAnnotations | default dict | toJson }}
+    spec:
+      {{- include "dynafs.pod" . | nindent 6 }}
+      restartPolicy: Never
+      containers:
+        - name: check
+          {{- include "dynafs.container" . | nindent 10 }}
+          args: [ring, check]
+          # The certificate need not cover the Service's name. If this pod is down, the check must fail anyway.
+          env: {{- include "dynafs.clientEnv" (list . (print $name "-0")) | nindent 12 }}
+          resources:
+            requests: {cpu: 100m, memory: 128Mi}
+            limits: {memory: 256Mi}
+          volumeMounts:
+            - {name: secrets, mountPath: /etc/dynafs/secrets, readOnly: true}
+            {{- if .Values.tls.existingSecret }}
+            - {name: tls, mountPath: /etc/dynafs/tls, readOnly: true}
+            {{- end }}
+      # Without the cluster secret and the private key.
+      volumes:
+        - name: secrets
+          secret:
+            secretName: {{ quote .Values.existingSecret }}
+            defaultMode: 288
+            items: [{key: http-token, path: http-token}]
+        {{- with .Values.tls.existingSecret }}
+        - name: tls
+          secret:
+            secretName: {{ quote . }}
+            defaultMode: 288
+            items: [{key: {{ quote $.Values.tls.caKey }}, path: {{ quote $.Values.tls.caKey }}}]
+        {{- end }}
+{{- end }}
