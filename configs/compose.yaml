@@ -21,7 +21,7 @@ x-node: &node
     DYNAFS_HEALTH_URL: https://127.0.0.1:8080/healthz
   secrets: [cluster_secret, http_token, tls_certificate, tls_key]
   restart: always
-  stop_grace_period: 20s
+  stop_grace_period: 30s
   networks: [cluster]
   read_only: true
   tmpfs: ["/tmp:size=64m,mode=1777"]

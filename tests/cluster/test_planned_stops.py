@@ -13,6 +13,7 @@ from dynafs.ring import file_hash
 from tests.support.local_cluster import SECRET, LocalCluster
 from tests.support.one_shot import one_shot_session
 from tests.support.ports import free_port
+from tests.support.proxy import Proxy
 from tools.faults.client import CLIENT_TIMEOUT
 from tools.faults.mixed_load import mixed_load
 from tools.faults.upgrade_history import enable_versioning
@@ -65,12 +66,18 @@ async def test_planned_stops_fail_no_request(tmp_path: Path, rng, count: int) ->
 
 async def test_node_is_ready_only_when_its_peers_can_call_it(make_cluster) -> None:
     """Whoever sees it ready may stop the next node, and the remaining one then depends on it."""
-    cluster = make_cluster(timeouts={"reconnect_min_s": 60.0, "reconnect_max_s": 60.0, "connect_s": 20.0})
-    await cluster.start()
-    await cluster.stop("n1")
-    await cluster.launch("n1")
-    await until_ready(cluster, "n1")
-    assert [cluster.nodes[name].pool.is_up("n1") for name in ("n2", "n3")] == [True, True]
+    cluster = make_cluster(timeouts={"connect_s": 20.0})
+    slow = Proxy(cluster.peer_ports["n1"])
+    cluster.addresses["n3", "n1"] = await slow.start()
+    try:
+        await cluster.start()
+        await cluster.stop("n1")
+        slow.delay_s = 0.5
+        await cluster.launch("n1")
+        await until_ready(cluster, "n1")
+        assert [cluster.nodes[name].pool.is_up("n1") for name in ("n2", "n3")] == [True, True]
+    finally:
+        await slow.close()
 
 
 async def test_drained_owner_decides_no_changes(cluster: LocalCluster, session: ClientSession) -> None:

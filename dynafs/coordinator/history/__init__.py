@@ -4,7 +4,7 @@ Problem: a change touches two records, the head and a row, and a node can stop b
 
 Rule: one decision of the head carries the whole change (`head_goal`). Between its promise and its accept, the owner
 stores the rows that the next head relies on (`rows`). The changes of a file take turns at its first live owner
-(`writer`), so that they queue instead of competing.
+that does not drain (`writer`), so that they queue instead of competing.
 
 Alternatives: see docs/internals/versioning.md.
 
