@@ -143,8 +143,8 @@ class Handoff:
         except (PeerUnreachable, PeerTimeout):
             return False
         except ChunkMissing:
-            # Collected or corrupt; the other owners have it.
-            return True
+            # Collected or corrupt. A read error may pass, and a counted copy may be the only one.
+            return not (hint.is_counted and self._store.chunk_state(hint.chunk_id) == "quarantined")
         except PeerRefused as error:
             # An owner that takes a member for a former one has yet to learn the ring.
             if error.remote_code != RingOutdated.code or self._cluster.is_member:

@@ -1,5 +1,6 @@
 """Damage that nobody has found yet, on real nodes: good bytes that arrive are never dropped in its favour."""
 
+import errno
 import os
 
 import pytest
@@ -8,6 +9,7 @@ from dynafs.files import FileName
 from dynafs.ports import Hint
 from dynafs.wire.segments import chunk_id_of
 from tests.healing.test_missing_references import SINGLE, until
+from tests.storage.test_disk_errors import failing
 from tests.support.file_requests import get, put
 
 BODY = os.urandom(100_000)
@@ -55,16 +57,34 @@ async def pair(make_cluster, session):
 
 
 async def hand_off(cluster, owner, other) -> None:
-    node = cluster.nodes[other]
-    reference = node.store.reference_of(CHUNK_ID)
-    await node.store.put_hint(Hint(owner, reference.key, CHUNK_ID, reference.upload_id, is_counted=True))
-    node.services.handoff.job.run_now()
-    await until(lambda: node.store.chunk_state(CHUNK_ID) == "missing")
+    """Give the stray copy a hint, and run the handoff once."""
+    store, job = cluster.nodes[other].store, cluster.nodes[other].services.handoff.job
+    reference = store.reference_of(CHUNK_ID)
+    await store.put_hint(Hint(owner, reference.key, CHUNK_ID, reference.upload_id, is_counted=True))
+    await until(lambda: job.status.state == "idle")
+    runs = job.status.runs
+    job.run_now()
+    await until(lambda: job.status.runs > runs)
 
 
-async def test_stray_copy_is_dropped_only_for_an_intact_one(pair, session) -> None:
+async def test_stray_copy_is_dropped_only_for_an_intact_one(pair) -> None:
     cluster, owner, other = pair
     damage(cluster, owner)
+    await hand_off(cluster, owner, other)
+    assert cluster.nodes[other].store.chunk_state(CHUNK_ID) == "missing"
+    assert await cluster.nodes[owner].store.read_chunk(CHUNK_ID) == BODY
+
+
+async def test_passing_read_error_does_not_drop_a_copy_that_the_owner_lacks(pair, monkeypatch) -> None:
+    cluster, owner, other = pair
+    cluster.rows(owner).delete("chunks", CHUNK_ID)
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "preadv", failing(errno.EIO))
+        patch.setattr("dynafs.storage.chunk_table.REREAD_PAUSE_S", 0.0)
+        await hand_off(cluster, owner, other)
+        await until(lambda: cluster.nodes[other].store.chunk_state(CHUNK_ID) != "present")
+        await hand_off(cluster, owner, other)
+    assert cluster.nodes[other].store.chunk_state(CHUNK_ID) == "quarantined"
     await hand_off(cluster, owner, other)
     assert await cluster.nodes[owner].store.read_chunk(CHUNK_ID) == BODY
 
