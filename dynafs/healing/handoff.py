@@ -80,6 +80,9 @@ class Handoff:
             peers = set(await self._rescue.checked_peers())
             left, is_up = dict.fromkeys(page), target in peers
             due = [one for one in page if is_up or self._may_expire(one, peers) or not self._is_for_owner(one)]
+            if due:
+                # If this fails, the hints stay for the next run.
+                await self._rescue.before_removal()
             sizes = [one.size_bytes if is_up else 0 for one in due]
             moves = (
                 Move(partial(self._process, one, left), size, one.size_bytes, size)
@@ -166,6 +169,7 @@ class Handoff:
 
     async def _drop_copy(self, hint: Hint) -> None:
         """Remove the local copy of a record or chunk that other nodes own, once no hint for it is left."""
+        # Again: the node may have learned the ring since the page began.
         await self._rescue.before_removal()
         owners = self._cluster.owners(hint.chunk_id or file_hash(hint.key))
         if self._cluster.me in owners or self._hints.has_hint(hint, owners):

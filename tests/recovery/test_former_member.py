@@ -1,6 +1,7 @@
 """A node that was taken out of the ring while it was down is started with its old data."""
 
 import asyncio
+import errno
 import os
 import shutil
 from pathlib import Path
@@ -10,6 +11,7 @@ import pytest
 from dynafs.client import DynafsClient
 from dynafs.export.run import export_files
 from dynafs.files import FileName
+from dynafs.storage import posix_root
 from tests.rebalance.test_rebalancer import commit, post, wait_over
 from tests.support.file_requests import get, put
 
@@ -39,11 +41,11 @@ async def delete_all(session, cluster, *, is_forgotten=True) -> None:
     await until(lambda: not any(node.store.read_record(key) for node in cluster.nodes.values() for key in keys))
 
 
-async def hand_over(cluster) -> None:
+async def hand_over(cluster, *, with_chunks=True) -> None:
     """Wait until n4 has no records and no chunks."""
     store = cluster.nodes["n4"].store
     async with asyncio.timeout(30):
-        while (await store.scan_records(b"", 1)).rows or await store.scan_chunks(b"", 1):
+        while (await store.scan_records(b"", 1)).rows or (with_chunks and await store.scan_chunks(b"", 1)):
             await asyncio.sleep(0.05)
 
 
@@ -137,6 +139,29 @@ async def test_old_machine_without_peers_keeps_hinted_copies(make_cluster, sessi
     await cluster.stop("n4")
     assert before.keys() >= set(PATHS[::2])
     assert before.items() <= files.items()
+    assert exported(cluster.path / "n4", tmp_path / "after") == before
+
+
+async def test_old_machine_removes_nothing_until_it_can_keep_it(make_cluster, session, tmp_path, monkeypatch) -> None:
+    cluster = make_cluster(count=4, healing={"handoff_interval_s": 0.2})
+    await cluster.start()
+    await fill(session, cluster)
+    await cluster.stop("n4")
+    before = exported(cluster.path / "n4", tmp_path / "before")
+    await take_out_n4(session, cluster)
+    await delete_all(session, cluster, is_forgotten=False)
+
+    def no_space(_):
+        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+    with monkeypatch.context() as patch:
+        patch.setattr(posix_root, "new_aside", no_space)
+        await cluster.launch("n4")
+        handoff = cluster.nodes["n4"].services.handoff.job.status
+        await until(lambda: handoff.failures >= 3)
+        assert "set the old data aside" in handoff.last_error
+    await hand_over(cluster, with_chunks=False)
+    await cluster.stop("n4")
     assert exported(cluster.path / "n4", tmp_path / "after") == before
 
 
