@@ -12,6 +12,7 @@ from dynafs.ring.transition import Step
 from dynafs.sim.checks.history import History, LooseWrite, SeenListing
 from dynafs.sim.checks.leftovers import leftovers
 from dynafs.sim.checks.linearizability import Operation, first_violation, is_linearizable
+from dynafs.sim.checks.moved_files import MovedFilesKept
 from dynafs.sim.checks.segments import CompressionDeclared
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken
@@ -174,7 +175,8 @@ class Converged:
 
     def check(self, world: World, history: History) -> None:
         """Read every platter."""
-        for file in sorted({*history.files, *records_in(world, {*SYSTEM_BUCKETS, *history.versioned})}):
+        moved = {name.bucket for names in history.moved.values() for name in names}
+        for file in sorted({*history.files, *records_in(world, {*SYSTEM_BUCKETS, *history.versioned, *moved})}):
             records = held_by_owners(world, file)
             if len(set(records.values())) > 1:
                 records_shown = {name: decode_record(data) for name, data in records.items()}
@@ -298,7 +300,7 @@ def all_checkers(faults: Sequence[str]) -> list[Checker]:
     again.
     """
     return [
-        NoErrors(faults), Linearizable(), NothingLost(), AvailableKept(), StampsOrdered(),
+        NoErrors(faults), Linearizable(), NothingLost(), AvailableKept(), MovedFilesKept(), StampsOrdered(),
         ListingsComplete(), VersionsKept(), Converged(), NothingPending(), CompressionDeclared(),
     ]  # fmt: skip
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 
 from crc32c import crc32c
 
+from dynafs.files import FileName
 from dynafs.sim.checks.linearizability import Operation
 from dynafs.sim.versions.log import BucketLog
 
@@ -54,6 +55,8 @@ class History:
     loose: dict[str, list[LooseWrite]] = field(default_factory=dict)
     #: {versioned bucket: its requests}; its files are not among `files`
     versioned: dict[str, BucketLog] = field(default_factory=dict)
+    #: {value: the names between which clients move its file}; these are not among `files`
+    moved: dict[str, list[FileName]] = field(default_factory=dict)
     #: {kind of outcome: count}, for the summary
     counts: dict[str, int] = field(default_factory=dict)
 
