@@ -26,9 +26,14 @@ class Decisions:
     def __init__(self) -> None:
         self._states: dict[int, RingState] = {}
         self._epochs: dict[int, bytes] = {}
+        #: {id: state}; the same objects come ten times a second, and comparing rings is slow
+        self._seen: dict[int, RingState] = {}
 
     def add(self, state: RingState) -> None:
         """Add a state that a node has adopted. Raises PromiseBroken."""
+        if id(state) in self._seen:
+            return
+        self._seen[id(state)] = state
         known = self._states.setdefault(state.version, state)
         if known is state:
             return
