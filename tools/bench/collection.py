@@ -134,7 +134,6 @@ async def measure_all(work: Path, chosen: argparse.Namespace) -> dict[str, Figur
     sources = {chosen.against: checked_out(chosen.against, work / "source")} if chosen.against else {}
     sources["this checkout"], found = ROOT, dict[str, Figures]()
     cluster, files = ProcessCluster(work / "cluster", 1, healing=HEALING), chosen.chunks // FILE_CHUNKS
-    cluster.is_forked = False  # a forked node shares memory with its parent
     try:
         await cluster.start(source=next(iter(sources.values())))
         send(f"{cluster.url('n1')}/v1/buckets/{BUCKET}", "PUT")

@@ -25,7 +25,6 @@ async def _write(client: DynafsClient, numbers: range, size_bytes: int) -> None:
 async def measure(folder: Path, count: int, size_bytes: int) -> str:
     """Fill a new node with random files, and return what they cost."""
     cluster = ProcessCluster(folder, 1)
-    cluster.is_forked = False  # a forked node shares memory with its parent
     try:
         await cluster.start()
         pid = cluster.processes["n1"].pid

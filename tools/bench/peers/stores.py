@@ -70,7 +70,6 @@ class DynafsStore(Store):
 
     def __init__(self, name: str, folder: Path, source: Path = ROOT, nodes: int = 3) -> None:
         self.cluster, self.source = ProcessCluster(folder, nodes, has_s3=True), source
-        self.cluster.is_forked = False  # a forked node starts sooner than a real one, and shares its memory
         self.native_urls = [self.cluster.url(node) for node in self.cluster.names]
         urls = [self.cluster.s3_url(node) for node in self.cluster.names]
         super().__init__(name, folder, urls, Signer(KEY_ID, read_plan(folder).s3_secret))
