@@ -50,6 +50,7 @@ from tests.sim.mutants.compression_plants import COMPRESSION_PLANTS
 from tests.sim.mutants.condition_plants import CONDITION_PLANTS
 from tests.sim.mutants.copies_plants import COPIES_PLANTS
 from tests.sim.mutants.disk_plants import DISK_PLANTS
+from tests.sim.mutants.former_plants import FORMER_PLANTS
 from tests.sim.mutants.move_plants import MOVE_PLANTS
 from tests.sim.mutants.range_plants import RANGE_PLANTS
 from tests.sim.mutants.ring_plants import RING_PLANTS
@@ -300,6 +301,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     **COPIES_PLANTS,
     **DISK_PLANTS,
     **MOVE_PLANTS,
+    **FORMER_PLANTS,
     **RANGE_PLANTS,
     **RING_PLANTS,
     **ROLLBACK_PLANTS,
