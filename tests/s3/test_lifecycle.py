@@ -57,6 +57,30 @@ async def test_rules_come_back_and_delete_files(own) -> None:
         await client.get_bucket_lifecycle_configuration(Bucket="own")
 
 
+async def test_file_written_again_with_the_same_contents_outlives_the_run(own, monkeypatch) -> None:
+    """The run has judged the earlier version, whose ETag is the same."""
+    server, client = own
+    for key in ("logs/a", "logs/b"):
+        await client.put_object(Bucket="own", Key=key, Body=b"x")
+    services = server.cluster.nodes["n1"].services
+    delete_if = services.files.delete_if
+
+    async def write_first(name, *arguments):
+        if name.path == "logs/a":
+            await client.put_object(Bucket="own", Key=name.path, Body=b"x")
+        return await delete_if(name, *arguments)
+
+    monkeypatch.setattr(services.files, "delete_if", write_first)
+    await put_rules(client, RULES[0])
+    services.lifecycle.job.run_now()
+    async with asyncio.timeout(30):
+        while "logs/b" in (
+            keys := [one["Key"] for one in (await client.list_objects_v2(Bucket="own")).get("Contents", ())]
+        ):
+            await asyncio.sleep(0.02)
+    assert keys == ["logs/a"]
+
+
 async def test_uploads_show_when_they_end(own) -> None:
     """In whole days from their beginning."""
     _, client = own
