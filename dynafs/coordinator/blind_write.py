@@ -9,8 +9,8 @@ refuse because they have a newer version and never had this one, it can never be
 two rounds. After any other refusal it may have been read, or may still be. Then the decision about a promised stamp
 shows whether it took effect (`decision`).
 
-This needs one set of owners, all up, and R = W = the smallest majority. With other numbers, two concurrent writes could
-each keep the other from W acks and from W refusals.
+This needs one set of owners, all up and none about to stop, and R = W = the smallest majority. With other numbers, two
+concurrent writes could each keep the other from W acks and from W refusals.
 
 Tested by the model in `tests/model`, and by the simulator with planted bugs. `docs/internals/blind-writes.md` has the
 argument.
@@ -73,7 +73,8 @@ class BlindWriter:
             and policy.at(cluster.view.n).is_least_majority
             and cluster.view.is_stable
             and self._stamps.is_checked
-            and all(map(cluster.is_up, cluster.owners(file_hash(key))))
+            and all(map(cluster.is_up, owners := cluster.owners(file_hash(key))))
+            and cluster.membership.draining.isdisjoint(owners)
         )
 
     async def write_at_once(self, commit: CommitRequest) -> Receipt | None:

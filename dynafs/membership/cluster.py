@@ -87,7 +87,7 @@ class Cluster:
     def by_commit_preference(self, nodes: Iterable[str]) -> list[str]:
         """Return nodes in the order in which a commit should try them: as given, but those that drain after the other
         live ones. Unlike the read order it is the same at all nodes, so that the writes of a file meet at one owner."""
-        return sorted(nodes, key=lambda node: (not self.is_up(node), self.membership.is_draining(node)))
+        return sorted(nodes, key=lambda node: (not self.is_up(node), node in self.membership.draining))
 
     def note_unanswered(self, nodes: Iterable[str], waited_s: float) -> None:
         """Count a reply still missing after `waited_s` as a latency of that length, so that reads try slow nodes

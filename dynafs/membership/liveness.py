@@ -24,7 +24,8 @@ class Liveness:
         #: the oldest version, and the ring and the versions that it is from
         self._oldest: tuple[int, RingView | None, Mapping[str, int]] = (0, None, {})
         self._avoided: frozenset[str] = frozenset()
-        self._draining: frozenset[str] = frozenset()
+        #: the nodes that have announced that they are going out of service
+        self.draining: frozenset[str] = frozenset()
 
     def avoid(self, nodes: frozenset[str]) -> None:
         """Set the nodes that reads should try last although they can be called; replaces the previous set."""
@@ -32,15 +33,11 @@ class Liveness:
 
     def note_draining(self, nodes: frozenset[str]) -> None:
         """Set the nodes that announce that they drain; replaces the previous set."""
-        self._draining = nodes
+        self.draining = nodes
 
     def is_up(self, node: str) -> bool:
         """Return whether the node can be called. This node always can."""
         return node == self.me or self._is_peer_up(node)
-
-    def is_draining(self, node: str) -> bool:
-        """Return whether a node has announced that it is going out of service."""
-        return node in self._draining
 
     def wire_version(self, node: str) -> int:
         """Return the wire version of a node's last connection, 0 without one since this node started."""

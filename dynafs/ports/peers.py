@@ -44,8 +44,9 @@ class Membership(Protocol):
         """Return whether the node is expected to reply to calls."""
         ...
 
-    def is_draining(self, node: str) -> bool:
-        """Return whether a node has announced that it is going out of service."""
+    @property
+    def draining(self) -> frozenset[str]:
+        """The nodes that have announced that they are going out of service."""
         ...
 
     def wire_version(self, node: str) -> int:

@@ -10,6 +10,7 @@ from botocore.credentials import Credentials
 from dynafs.access import AccessKey
 from dynafs.files import FileName
 from dynafs.ring import file_hash
+from tests.http.test_blind_writes import put, writes
 from tests.support.local_cluster import SECRET, LocalCluster
 from tests.support.one_shot import one_shot_session
 from tests.support.ports import free_port
@@ -102,3 +103,18 @@ async def test_drained_owner_decides_no_changes(cluster: LocalCluster, session: 
     await until_decided_by(second)
     await services.maintenance.resume(first)
     await until_decided_by(first)
+
+
+async def test_writes_take_two_rounds_while_an_owner_is_drained(cluster: LocalCluster, session: ClientSession) -> None:
+    """Competing writes in one round would have an unknown outcome at the moment that it is switched off."""
+
+    async def until_rounds(rounds: str) -> None:
+        before = writes(rounds)
+        async with asyncio.timeout(15):
+            while writes(rounds) == before:
+                await put(session, cluster.file_url("demo/f"), b"x")
+                await asyncio.sleep(0.05)
+
+    await until_rounds("one")
+    await cluster.nodes["n1"].services.maintenance.drain("n2", for_restart=True)
+    await until_rounds("two")

@@ -74,7 +74,7 @@ class Restarts:
         )
         assert process.stderr is not None
         async for line in process.stderr:
-            print_step(f"{line.decode().strip()}. {self._load.found()}")
+            print_step(line.decode().strip())
             if found := re.match(rb"restarting \S+ \((\d+) of", line):
                 await self._load.withdraw(*names[int(found[1]) - 1 :][:2])
         check("the rolling restart succeeds", await process.wait() == 0)
