@@ -53,6 +53,7 @@ from tests.sim.mutants.disk_plants import DISK_PLANTS
 from tests.sim.mutants.former_plants import FORMER_PLANTS
 from tests.sim.mutants.move_plants import MOVE_PLANTS
 from tests.sim.mutants.range_plants import RANGE_PLANTS
+from tests.sim.mutants.restart_plants import RESTART_PLANTS
 from tests.sim.mutants.ring_plants import RING_PLANTS
 from tests.sim.mutants.rollback_plants import ROLLBACK_PLANTS
 from tests.sim.mutants.transfer_plants import TRANSFER_PLANTS
@@ -303,6 +304,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     **MOVE_PLANTS,
     **FORMER_PLANTS,
     **RANGE_PLANTS,
+    **RESTART_PLANTS,
     **RING_PLANTS,
     **ROLLBACK_PLANTS,
     **TRANSFER_PLANTS,

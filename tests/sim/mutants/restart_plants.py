@@ -1,0 +1,39 @@
+"""Bugs in planned restarts: each leaves out one step that keeps requests from failing."""
+
+import asyncio
+
+from dynafs.coordinator.commit import Committer
+from dynafs.coordinator.records import ReplicatedRecords
+from dynafs.operations.node_status import StatusSurvey
+from dynafs.sim.environment.peers import SimPeers
+
+_read_by = ReplicatedRecords._read_by
+
+
+async def _skip(*_: object) -> None:
+    """Go on at once."""
+
+
+async def _only_refuse(self: Committer, timeout_s: float) -> None:
+    """Stop without waiting for the commits of gateways."""
+    self._is_stopping = True
+
+
+async def _only_wait(self: Committer, timeout_s: float) -> None:
+    """Take further commits while waiting for the earlier ones."""
+    if self._serving:
+        await asyncio.wait(self._serving, timeout=timeout_s)
+
+
+async def _read_once(self: ReplicatedRecords, key, policy, started_s, fast, view, attempts=1):
+    """Give up when an owner fails between the two rounds of a read."""
+    return await _read_by(self, key, policy, started_s, fast, view, 1)
+
+
+RESTART_PLANTS = {
+    "commits-cut-off": [(Committer, "finish", _only_refuse)],
+    "commits-taken-while-stopping": [(Committer, "finish", _only_wait)],
+    "callers-not-dismissed": [(SimPeers, "dismiss_callers", _skip)],
+    "ready-before-reached": [(StatusSurvey, "wait_reached", _skip)],
+    "read-not-repeated": [(ReplicatedRecords, "_read_by", _read_once)],
+}
