@@ -162,8 +162,9 @@ async def _delete_copied(
         await _delete_only(services, source, version, moved.context)
     except NotFound:
         return  # another client has deleted it
-    except PreconditionFailed:
-        raise FileChanged(str(source.name)) from None
+    except PreconditionFailed as error:
+        if error.evidence["etag"] is not None:  # without one, another client has deleted it
+            raise FileChanged(str(source.name)) from None
 
 
 def _delete_only(services: AssemblyServices, source: Target, version: Version, seen: Context) -> Awaitable[Receipt]:

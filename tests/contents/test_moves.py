@@ -204,3 +204,14 @@ async def test_move_onto_itself_or_onto_an_equal_file(site):
         assert await site.move(0, a, a) == "request_invalid"
         assert await site.move(0, a, b) == "moved"
         assert await site.contents(a, b) == {b: BODY}
+
+
+@pytest.mark.parametrize("when", ["after the copy", "before the delete"])
+async def test_two_clients_make_the_same_move(site, when):
+    """The slower one finds the source deleted, which is no change that it has to report."""
+    for kind in KINDS:
+        a, b = f"{kind}/a", f"{kind}/b"
+        await site.put(a)
+        async with site.interrupted(0, a, lambda a=a, b=b: site.move(1, a, b), when):
+            assert await site.move(0, a, b) == "moved", kind
+        assert await site.contents(a, b) == {b: BODY}
