@@ -3,9 +3,9 @@
 Problem: such a bucket has no conditional writes, and a tombstone with a new stamp also wins over the writes that its
 node has not seen.
 
-Rule: the tombstone gets the stamp that directly follows the version's, so every later write wins over it. Its grace
-period counts from that stamp, so it is backdated by `BACKDATED_MS_MAX` at most. Of other writes, it can therefore win
-only over one that has been out of sight for longer than that.
+Rule: the tombstone gets the stamp that directly follows the version's, so every later write wins over it. It is
+backdated by `BACKDATED_MS_MAX` at most, so that its stamp still shows when its grace period is over. Of other writes,
+it can therefore win only over one that has been out of sight for longer than that.
 """
 
 from dynafs.causality import Stamp
@@ -25,6 +25,11 @@ BACKDATED_MS_MAX = 3_600_000
 #: Sorts before the actors of all nodes, whose writes therefore win a tie. Any node may use it: its tombstones have no
 #: upload id, so those with equal stamps are equal.
 ACTOR = "!backdated"
+
+
+def written_by_ms(stamp: Stamp) -> int:
+    """Return the latest time at which the tombstone with this stamp may have been written."""
+    return stamp.wall_ms + (BACKDATED_MS_MAX if stamp.actor == ACTOR else 0)
 
 
 class BackdatedDeleter:

@@ -18,6 +18,7 @@ from collections.abc import Sequence
 
 import msgspec
 
+from dynafs.coordinator.backdated_delete import written_by_ms
 from dynafs.errors import DynafsError, StoreCorrupt
 from dynafs.files.history.upkeep import is_reapable
 from dynafs.membership import DiskHistory
@@ -85,7 +86,7 @@ class TombstoneReaper:
         if not versions or not all(map(is_reapable, versions)):
             return False
         # The promise goes with the record, so it has to be as old.
-        newest_ms = max(promised_ms, *(one.stamp.wall_ms for one in versions))
+        newest_ms = max(promised_ms, *(written_by_ms(one.stamp) for one in versions))
         return self._clock.wall_ms() - newest_ms > self._grace_ms
 
     async def _objections(self, node: str, digests: dict[bytes, bytes]) -> list[bytes]:

@@ -8,6 +8,7 @@ from itertools import count
 
 from dynafs.causality import Stamp
 from dynafs.config.sections import DAY_S
+from dynafs.coordinator.backdated_delete import BACKDATED_MS_MAX
 from dynafs.errors import DynafsError
 from dynafs.files import BucketPolicy
 from dynafs.sim.aging import apply_rules, store_old_files
@@ -230,6 +231,9 @@ async def settle(world: World, history: History) -> None:
 async def clear_up(world: World, history: History) -> None:
     """Take a census, then wait until all garbage is removed."""
     await _take_census(world)
+    if history.moved:
+        await _wait_quiet(world)
+        world.sleep(BACKDATED_MS_MAX / 1000 / DAY_S)  # backdated tombstones stay that much longer
     if history.versioned:
         await wait_for(RowsAccounted(), CONVERGE_MAX_S, world, history)
         await _skip_tombstone_grace(world)

@@ -6,8 +6,10 @@ from itertools import count
 import msgspec
 from aiohttp import ClientSession
 
+from dynafs.api.buckets import NewBucket
 from dynafs.causality import Stamp
 from dynafs.causality.stamp import hybrid_time
+from dynafs.client import DynafsClient
 from dynafs.files import FileName
 from dynafs.wire.messages import PrepareRecord
 from dynafs.wire.records import record_digest
@@ -31,3 +33,23 @@ async def test_promise_that_is_made_meanwhile_stays(make_cluster, session: Clien
         if not store.read_record(key):
             break
     assert store.promise(key)
+
+
+async def test_backdated_tombstone_of_a_move_gets_its_whole_grace(make_cluster, monkeypatch) -> None:
+    """Otherwise a repair that is under way would bring the source back."""
+    cluster = make_cluster(count=1, n=1, r=1, w=1, healing={"tombstone_grace_s": 1800, "walk_interval_s": 3600})
+    await cluster.start()
+    services, key = cluster.nodes["n1"].services, FileName("loose", "old").key
+    wall_ms = services.clock.wall_ms
+
+    def skip_to(minutes: int) -> None:
+        monkeypatch.setattr(services.clock, "wall_ms", lambda: wall_ms() + minutes * 60_000)
+
+    async with DynafsClient(cluster.url()) as client:
+        await client.make_bucket("loose", NewBucket(consistency="available"))
+        await client.put("loose", "old", b"x")
+        skip_to(120)
+        await client.move("loose", "old", "loose", "new")
+    for minutes, reaped in ((120, 0), (149, 0), (151, 1)):
+        skip_to(minutes)
+        assert await services.reaper.reap([key]) == reaped, minutes
