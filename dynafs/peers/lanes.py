@@ -78,7 +78,9 @@ class Pauses:
         pause_s = self._next_s * self._jitter.uniform(0.5, 1.5)
         self._next_s = min(2 * self._next_s, self._timeouts.reconnect_max_s)
         with suppress(TimeoutError):
-            await asyncio.wait_for(hurry.wait(), pause_s)
+            # Not `wait_for`: in Python 3.11 it swallows a cancellation that comes when the event is set.
+            async with asyncio.timeout(pause_s):
+                await hurry.wait()
 
 
 class ControlLane:
