@@ -17,7 +17,7 @@ async def test_pool_closes_just_after_a_connection_has_ended(turns: int) -> None
     pair.pool.hurry("b")
     for connection in list(pair.listener.connections):
         connection.abort()
-    while pair.pool.is_up("b"):  # noqa: ASYNC110  counts turns of the loop
+    while pair.pool.is_up("b"):
         await asyncio.sleep(0)
     for _ in range(turns):
         await asyncio.sleep(0)
