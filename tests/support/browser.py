@@ -7,8 +7,8 @@ from pathlib import Path
 
 from playwright.async_api import Browser, BrowserContext, Page, async_playwright, expect
 
-#: Where Debian, Ubuntu and others put it, the best first.
-PROGRAMS = ("chromium", "chromium-browser", "google-chrome")
+#: Where Debian, Ubuntu and others put it, the best first: the shell opens a page in a quarter of the processor time.
+PROGRAMS = ("chromium-headless-shell", "chromium", "chromium-browser", "google-chrome")
 #: Under load, a page takes seconds for what needs milliseconds.
 WAIT_MS_MAX = 20_000
 expect.set_options(timeout=WAIT_MS_MAX)
