@@ -260,7 +260,8 @@ class Unreachable:
 
 async def test_unreachable_owners_are_probed_once_per_backoff(monkeypatch: pytest.MonkeyPatch) -> None:
     """Behind a proxy no request waits for the addresses of owners."""
-    monkeypatch.setattr(routing, "BACKOFF_MIN_S", 10.0)
+    monkeypatch.setattr(routing, "BACKOFF_MIN_S", 30.0)
+    monkeypatch.setattr(routing, "LEARN_PAUSE_S", 30.0)
     table = json_body(description(("10.0.0.1:80", "a"), ("10.0.0.2:80", "b"))).partition(b"\r\n\r\n")[2]
     network = Unreachable(Placement.decode(table, is_near=False))
     one = Routing("http://proxy", network)

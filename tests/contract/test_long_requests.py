@@ -286,7 +286,7 @@ async def download(one, kind: str) -> bytes:
 @pytest.mark.parametrize("kind", ["native", "s3", "zip"])
 async def test_download_lasts_as_long_as_its_rights(one, kind, change) -> None:
     await put(one._replace(data=OLD))
-    request = during(one, download(one, kind), services_of(one).chunks, "read", change, skipped=20)
+    request = during(one, download(one, kind), services_of(one).files, "read_span", change, skipped=20)
     if change is keep:
         assert await request == OLD
     else:

@@ -56,7 +56,10 @@ class LocalCluster:
             healing=HealingSettings(anti_entropy_interval_s=3600, anti_entropy_after_return_s=3600),
             # The disk of the machine that runs the tests may be nearly full.
             storage=StorageSettings(soft_mark=1.0, hard_mark=1.0, reserve_mark=1.0),
-            timeouts=TimeoutSettings(request_s=2.0, shutdown_s=0.5, reconnect_max_s=0.2, hedge_min_ms=200),
+            # The nodes share the test's event loop: when the test holds it up, all of them are silent.
+            timeouts=TimeoutSettings(
+                request_s=2.0, shutdown_s=0.5, reconnect_max_s=0.2, hedge_min_ms=200, ping_timeout_s=20.0
+            ),
         )
         for section, values in {**self.changes, **changes}.items():
             part = msgspec.structs.replace(getattr(settings, section), **values)
