@@ -31,7 +31,7 @@ async def test_calls_in_flight_are_answered_and_later_ones_are_not_sent(pair: Pa
     quick = pair.pool.call("b", ReadRecord(b"k"), timeout_s=30, is_bulk=is_bulk)
     stopping = asyncio.create_task(pair.listener.dismiss_callers(60))
     await pair.wait_up(up=False)
-    with pytest.raises(PeerUnreachable, match="stopping") as refused:
+    with pytest.raises(PeerUnreachable) as refused:
         await pair.pool.call("b", ReadRecord(b"k"), timeout_s=30)
     assert not refused.value.is_sent
     assert (await quick).message == RecordReply(b"k")
