@@ -15,6 +15,7 @@ writes, beside blind ones that ignore them, and promises nothing for files that 
 Tested by the model in `tests/model`, by the simulator with planted bugs, and with real nodes.
 """
 
+import asyncio
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import NamedTuple
@@ -54,6 +55,10 @@ ATTEMPTS_MAX = 12
 
 #: So long after a conditional write of a file, another one is likely to meet others.
 CONTENDED_MS = 10_000
+#: How long after another node's promise an attempt waits for its version, and the pause between checks.
+GIVE_WAY_MS, GIVE_WAY_PAUSE_S = 500, 0.005
+#: Attempts of a decision that give way. After these it is likely to be the one that has waited longest.
+GIVING_WAY_ATTEMPTS = 2
 
 #: Returns the version to write above the newest one (None: the file never existed), or None to leave that one.
 Judge = Callable[[Version | None], Version | None]
@@ -79,6 +84,9 @@ class Goal:
     is_forced: as in StoreRecord.
     """
 
+    #: whether its attempts wait for those of other nodes; only for goals that take turns at their own node
+    gives_way = False
+
     def __init__(
         self,
         key: bytes,
@@ -97,6 +105,8 @@ class Goal:
         self._read = set[Stamp]()
         #: the next stamp must exceed this hybrid time
         self.above = 0
+        #: whether another write was in the way of an attempt
+        self.is_contended = False
 
     async def wanted(self, standing: "Standing", stamp: Stamp) -> Version | None:  # noqa: ARG002  for subclasses
         """Return the version to write under a promised stamp, None to leave the one that stands. May take one request
@@ -194,6 +204,8 @@ class Decider:
         took_s = 0.0
         for attempt in range(ATTEMPTS_MAX):
             await pause_before(attempt, took_s, self._clock)
+            if goal.gives_way and attempt < GIVING_WAY_ATTEMPTS:
+                await self._give_way(goal.key, deadline_s)
             started_s = self._cluster.loop.time()
             if not self._stamps.is_checked:
                 await self._check_clock(goal, view)
@@ -207,10 +219,25 @@ class Decider:
                 self._stamps.note_checked(offset_ms)
             if standing is not None and (decision := await self._settle(goal, stamp, standing, view)) is not None:
                 return decision
-            took_s = self._cluster.loop.time() - started_s
+            took_s, goal.is_contended = self._cluster.loop.time() - started_s, True
             if started_s + took_s > deadline_s:
                 break
         raise _lost(goal, view, [], dict.fromkeys(view.readers(file_hash(goal.key)), Promised.code))
+
+    async def _give_way(self, key: bytes, deadline_s: float) -> None:
+        """Wait a moment for an attempt that another node has begun.
+
+        Two owners compete while the changes of a file move from one to the other, as in a restart. The one with a
+        steady stream would keep interrupting the last change of the other, until its outcome is unknown.
+        """
+        promised, loop = self._promises.of(key), self._cluster.loop
+        # The promise may be from a clock that is ahead.
+        deadline_s = min(deadline_s, loop.time() + GIVE_WAY_MS / 1000)
+        while promised.actor != self._stamps.actor and loop.time() < deadline_s:
+            is_recent = promised.time > hybrid_time(self._clock.wall_ms() - GIVE_WAY_MS)
+            if not is_recent or self._promises.is_used(key, promised):
+                return
+            await asyncio.sleep(GIVE_WAY_PAUSE_S)
 
     async def _check_clock(self, goal: Goal, view: RingView) -> None:
         """Have another owner check this node's clock before it makes a stamp: if it is far ahead, the others reject the
@@ -233,7 +260,7 @@ class Decider:
         needed = [one.needed if goal.offered else one.r for one in quorums]
         fold = WriteFold(max(needed), *sets, needed=needed)
         request = PrepareRecord(goal.key, stamp, view.version)
-        promises = PromiseRound(self._cluster, request, fold)
+        promises = PromiseRound(self._cluster, request, fold, is_retry=goal.is_contended)
         await promises.run()
         if fold.verdict is not Verdict.MET:
             _check_is_contended(goal, view, fold)

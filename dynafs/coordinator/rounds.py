@@ -20,14 +20,14 @@ class PromiseRound:
     """Asks nodes that a fold waits for to promise a stamp, until enough have.
 
     Only as many are asked as have to promise, since each promise costs a write to its disk; all of them when one
-    refuses, fails or is slow, and while the ring changes.
+    refuses, fails or is slow, while the ring changes, and in a retry, so that the competitor learns of it.
     """
 
-    def __init__(self, cluster: Cluster, request: PrepareRecord, fold: WriteFold) -> None:
+    def __init__(self, cluster: Cluster, request: PrepareRecord, fold: WriteFold, *, is_retry: bool) -> None:
         self._cluster, self._request, self._fold = cluster, request, fold
         self._unasked = list(cluster.by_read_preference(fold.waiting))
         #: whether only as many nodes are asked as have to promise
-        self._is_sparing = cluster.view.is_stable
+        self._is_sparing = not is_retry and cluster.view.is_stable
         self._decided: asyncio.Future[None] = cluster.loop.create_future()
         self.replies: dict[str, Answer[RecordReply]] = {}
         self.errors: dict[str, BaseException] = {}

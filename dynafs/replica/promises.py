@@ -19,7 +19,7 @@ from dynafs.errors import Promised, RingBehind
 from dynafs.files.version import Record
 from dynafs.membership import DiskHistory
 from dynafs.ports import Store
-from dynafs.storage.index.stored import decode_stored
+from dynafs.storage.index.stored import decode_stored, stored_record
 
 _decoder = msgspec.msgpack.Decoder(Stamp)
 NONE = Stamp(0, "")
@@ -36,6 +36,11 @@ class PromiseBook:
         """Return the highest promise about a file. Raises StoreCorrupt."""
         data = self._store.promise(key)
         return decode_stored("promise", _decoder.decode, data) if data else NONE
+
+    def is_used(self, key: bytes, promised: Stamp) -> bool:
+        """Return whether this node holds the version with a promised stamp, or a later one."""
+        newest = stored_record(self._store.latest_record(key)).newest
+        return newest is not None and newest.stamp >= promised
 
     def is_settled(self, ring_version: int) -> bool:
         """Return whether no promise from before this ring state can still lead to a write."""

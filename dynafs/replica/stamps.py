@@ -23,6 +23,11 @@ class StampSource:
         #: `offset_ms` when another node last checked the wall clock
         self._checked_ms = -math.inf
 
+    @property
+    def actor(self) -> str:
+        """The name in this node's stamps."""
+        return self._hybrid.actor
+
     def wall_ms(self) -> int:
         """Return this node's clock in milliseconds since 1970."""
         return self._clock.wall_ms()

@@ -41,6 +41,8 @@ class HeadGoal(Goal):
     neither a result nor a refusal.
     """
 
+    gives_way = True
+
     def __init__(
         self,
         services: HeadServices,

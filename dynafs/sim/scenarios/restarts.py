@@ -67,6 +67,22 @@ async def stop_follows_a_start(stage: Stage) -> None:
 
 
 @scenario(SMALL_WORLD)
+async def busy_file_moves_to_another_owner(stage: Stage) -> None:
+    """A draining owner has one last change of a versioned file, and is slow. The next owner has a stream of them."""
+    world, (first, *others) = stage.world, stage.owners("f")
+    versions = await _versioned(stage, "demo")
+    world.network.conditions.jitter_s = 0.0
+    world.network.slow = {(node, first): 40.0 for node in others}
+    world.nodes[others[0]].membership.note_draining(frozenset({first}))
+    last = asyncio.create_task(versions.put(first, "f", "last"))
+    for number in count():
+        expect(await versions.put(others[0], "f", f"v{number}"), "a write of the next owner fails")
+        if last.done():
+            break
+    expect(await last, "the last write of the draining owner fails")
+
+
+@scenario(SMALL_WORLD)
 async def owner_stops_during_a_read(stage: Stage) -> None:
     """A read has only the digest of the newest version when the owner that sent it stops. It asks the third owner."""
     world, (first, second, third) = stage.world, stage.owners("f")
@@ -82,6 +98,13 @@ async def owner_stops_during_a_read(stage: Stage) -> None:
     await asyncio.sleep(0.004)
     world.kill(second)
     expect(await reading and stage.last("f") == "new", "a read fails though two owners are up")
+
+
+async def _versioned(stage: Stage, bucket: str) -> VersionClient:
+    await stage.client.ask("n1", lambda services: services.buckets.find_or_make(bucket))
+    versions = VersionClient(stage.world, stage.history, bucket)
+    expect(await versions.set_mode("n1", VersioningMode.ENABLED), "versioning cannot be enabled")
+    return versions
 
 
 async def _stop(stage: Stage, name: str) -> None:
@@ -115,9 +138,7 @@ class _Restarts:
         # No message overtakes another one. That alone can leave the outcome of competing one-round writes unknown.
         network.conditions.jitter_s = 0.0
         network.slow = {link: self._rng.uniform(2.0, 3.9) for link in permutations(names, 2)}
-        await stage.client.ask("n1", lambda services: services.buckets.find_or_make("kept"))
-        versions = VersionClient(self._world, stage.history, "kept")
-        expect(await versions.set_mode("n1", VersioningMode.ENABLED), "versioning cannot be enabled")
+        versions = await _versioned(stage, "kept")
         clients = [asyncio.create_task(self._work(request)) for request in self._requests(versions)]
         await self._withdraw(names[0])
         await asyncio.sleep(0.1)

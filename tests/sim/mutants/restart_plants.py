@@ -3,6 +3,7 @@
 import asyncio
 
 from dynafs.coordinator.commit import Committer
+from dynafs.coordinator.decision import Decider
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.operations.node_status import StatusSurvey
 from dynafs.sim.environment.peers import SimPeers
@@ -35,5 +36,6 @@ RESTART_PLANTS = {
     "commits-taken-while-stopping": [(Committer, "finish", _only_wait)],
     "callers-not-dismissed": [(SimPeers, "dismiss_callers", _skip)],
     "ready-before-reached": [(StatusSurvey, "wait_reached", _skip)],
+    "competitor-interrupted": [(Decider, "_give_way", _skip)],
     "read-not-repeated": [(ReplicatedRecords, "_read_by", _read_once)],
 }
