@@ -7,7 +7,8 @@ from a peer, the node does not even know that it is out.
 Rule: a node removes no copy on the word of a peer whose ring it has not seen since its start. Outside the ring, it sets
 its whole store aside before the first removal, in a folder that an export includes. A node that has watched the ring
 change without it is up to date, so it does that only if an owner refuses a file. Until all records are handed over,
-that can still happen, and no chunk is collected.
+that can still happen, and no chunk is collected. An old disk whose name is still in the ring catches up as that member,
+so it is set aside before that; an export of the member leaves this folder out.
 
 Alternatives: leaving refused records in place would need an exception in every job, and again after a rejoin.
 
@@ -17,6 +18,7 @@ Tested by the scenarios in `sim.scenarios.former_members`, and with real nodes i
 import asyncio
 import shlex
 
+from dynafs.errors import StoreError
 from dynafs.membership import RingConsensus, RingRegister
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
@@ -37,6 +39,7 @@ class RescueGuard:
         self._first_version, self._saw_leave = cluster.view.version, False
         #: held while the store is set aside
         self._lock = asyncio.Lock()
+        self._is_old_disk_kept = self._has_warned = False
         register.observe(self._on_ring_learned)
 
     def _on_ring_learned(self, before: RingState, _: RingState) -> None:
@@ -71,7 +74,23 @@ class RescueGuard:
         async with self._lock:
             epoch = b"%d" % self._cluster.view.state.epoch_max
             if self._store.fact(KEPT_FACT) != epoch:
-                path = await self._store.progress.set_aside(is_former=True)
-                export = shlex.join(["dynafs", "storage", "export", path, "--to", "FOLDER"])
-                log.warning("node.data_kept", path=path, export=export, discard=shlex.join(["rm", "-r", path]))
+                await self._set_aside(is_former=True)
                 await self._store.put_fact(KEPT_FACT, epoch)
+
+    async def keep_old_disk(self) -> None:
+        """Set the store of a member aside that has gone back in time, unless that is done. Raises StoreError."""
+        async with self._lock:
+            if not self._is_old_disk_kept:
+                await self._set_aside(is_former=False)
+                self._is_old_disk_kept = True
+
+    async def _set_aside(self, *, is_former: bool) -> None:
+        try:
+            path = await self._store.progress.set_aside(is_former=is_former)
+        except StoreError as error:
+            if not self._has_warned:
+                self._has_warned = True
+                log.warning("node.data_not_kept", reason=error.message)
+            raise
+        export = shlex.join(["dynafs", "storage", "export", path, "--to", "FOLDER"])
+        log.warning("node.data_kept", path=path, export=export, discard=shlex.join(["rm", "-r", path]))

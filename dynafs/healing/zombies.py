@@ -98,10 +98,8 @@ class ZombieSweep:
             old = _old_files(self._store.latest_record(key), reaped_ms)
             if found := [version for version in old if _is_zombie(version, theirs.values(), evidence, reaped_ms)]:
                 zombies[key] = found
-        if zombies and not self._cluster.is_member:
-            await self._rescue.keep()
-        elif zombies and not self._removed:
-            await self._store.progress.set_aside()
+        if zombies:
+            await (self._rescue.keep_old_disk() if self._cluster.is_member else self._rescue.keep())
         self._removed += len(zombies)
         await asyncio.gather(*(self._remove(key, versions) for key, versions in zombies.items()))
 

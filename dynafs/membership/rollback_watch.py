@@ -7,6 +7,8 @@ Rule: a node reports the position of its disk to its peers after it has stored c
 and when it stops. Each peer replies with the position that it remembers. If that is not part of the disk's history, the
 disk counts as lost (`healing.refill`). The same holds if the store itself finds writes missing (`storage.progress`). A
 cold copy may or may not be the latest state, so it answers no reads until every peer has been asked.
+If a peer remembers a run that the disk has never seen, the disk may be a replaced one that is started to rescue files:
+it is set aside before that peer can send it a delete (`healing.rescue`).
 
 Alternatives: a position in every acknowledgement would leave no gap, but costs the coordinator a sync per write.
 Waiting for all peers at every start would keep a cluster down after a power cut that one machine did not survive.
@@ -15,7 +17,7 @@ Tested by the scenarios in `sim.scenarios.rollback`, by random plans, and with r
 """
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
 from dynafs.errors import DynafsError, StoreError
@@ -45,11 +47,20 @@ class RollbackWatch:
     """Checks one node's disk against what its store and its peers remember."""
 
     def __init__(
-        self, cluster: Cluster, store: Store, disk: DiskHistory, clock: Clock, highest_time: Callable[[], int]
+        self,
+        cluster: Cluster,
+        store: Store,
+        disk: DiskHistory,
+        clock: Clock,
+        highest_time: Callable[[], int],
+        keep_old_data: Callable[[], Awaitable[None]],
     ) -> None:
-        """highest_time: returns a hybrid time above all stamps that this node can have accepted."""
+        """highest_time: returns a hybrid time above all stamps that this node can have accepted. keep_old_data: sets
+        the store aside."""
         self._cluster, self._store, self._progress, self._disk = cluster, store, store.progress, disk
-        self._clock, self._highest_time = clock, highest_time
+        self._clock, self._highest_time, self._keep_old_data = clock, highest_time, keep_old_data
+        #: False for an empty disk and its refill, whose peers remember the runs of its predecessor
+        self._has_old_data = not disk.must_refill or disk.is_rolled_back
         self.positions = PeerPositions(store)
         self._task: asyncio.Task[None] | None = None
         #: {peer: report in flight}
@@ -148,6 +159,8 @@ class RollbackWatch:
         reply = (await self._cluster.call(peer, ReportPosition(position, is_stopping=is_stopping))).message
         if reply.yours is not None and not self._progress.has_reached(Position(*reply.yours)):
             self.note_loss(f"{peer} remembers a later state of the disk")
+            if self._has_old_data and not self._progress.has_reached(Position(reply.yours[0], 1)):
+                await self._keep_old_data()
         self._disk.checked_by.add(peer)
         self._clear_doubt()
         if is_stopping and reply.mine is not None:

@@ -5,6 +5,7 @@ from typing import NamedTuple, Protocol
 
 from dynafs.causality import HybridClock
 from dynafs.config import Settings
+from dynafs.healing.rescue import RescueGuard
 from dynafs.jobs.cluster_throttle import ClusterThrottle
 from dynafs.jobs.job import JobRegistry
 from dynafs.jobs.throttle import Throttle
@@ -72,7 +73,10 @@ class GroundServices:
         hybrid = HybridClock(f"{name}-{self.disk.generation}", store.clock_ceiling())
         self.stamps = StampSource(hybrid, clock, store, settings.cluster.max_clock_skew_ms)
         self.disk.observe(lambda: setattr(hybrid, "actor", f"{name}-{self.disk.generation}"))
-        self.rollbacks: RollbackWatch = RollbackWatch(self.cluster, store, self.disk, clock, self.stamps.highest_time)
+        self._rescue = RescueGuard(self.cluster, self.register, self.consensus, store)
+        self.rollbacks: RollbackWatch = RollbackWatch(
+            self.cluster, store, self.disk, clock, self.stamps.highest_time, self._rescue.keep_old_disk
+        )
         hints_size_bytes_max, status = settings.healing.hints_size_bytes_max, self.jobs.status("handoff")
         self._hints = HintBook(self.cluster, store, clock, hints_size_bytes_max, status)
         self.chunk_service = ChunkService(store, self.fence, self._hints)

@@ -14,7 +14,6 @@ from dynafs.healing.handoff import Handoff
 from dynafs.healing.histories import HistoryRepair
 from dynafs.healing.record_walk import RecordWalk
 from dynafs.healing.refill import Refill
-from dynafs.healing.rescue import RescueGuard
 from dynafs.healing.scrub import Scrubber
 from dynafs.healing.tombstones import TombstoneReaper
 from dynafs.healing.transfer import Transfers
@@ -59,7 +58,6 @@ class HealingServices(GatewayServices):
         #: merges a record that other owners already have into the local one
         self._merge = partial(self.record_service.merge_record, is_old=True)
         founding = Founding(self.cluster, self.register, self.settings)
-        self._rescue = RescueGuard(self.cluster, self.register, self.consensus, store)
         zombies = ZombieSweep(self.cluster, store, self.disk, self._rescue, clock, healing.tombstone_grace_s)
         merge = partial(self._merge, origin=Origin.REFILL)
         self._transfers = Transfers(self.cluster, store, self.chunks, self.window)

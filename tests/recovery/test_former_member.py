@@ -175,3 +175,30 @@ async def test_node_that_leaves_as_planned_keeps_nothing(make_cluster, session) 
     assert not list((cluster.path / "n4").glob("aside-*"))
     async with DynafsClient(cluster.url()) as client:
         assert {path: await client.get("demo", path) for path in PATHS} == files
+
+
+async def test_disk_that_was_replaced_under_its_name_keeps_its_files(make_cluster, session, tmp_path, events) -> None:
+    """It counts as that member, and catches up with the deletes. Its successor, which began empty, keeps nothing."""
+    cluster = make_cluster(healing={**HEALING, "tombstone_grace_s": 3600.0}, timeouts={"request_s": 0.7})
+    directory, keys = cluster.path / "n3", [FileName("demo", path).key for path in PATHS]
+    await cluster.start()
+    await fill(session, cluster)
+    await until(lambda: all(map(cluster.nodes["n3"].store.read_record, keys)))
+    await cluster.stop("n3")
+    before = exported(directory, tmp_path / "before")
+    directory.rename(tmp_path / "old")
+    await cluster.start("n3")
+    await delete_all(session, cluster, is_forgotten=False)
+    await cluster.stop("n3")
+    assert not list(directory.glob("aside-*"))
+    shutil.rmtree(directory)
+    (tmp_path / "old").rename(directory)
+
+    await cluster.start("n3")
+    await until(lambda: cluster.nodes["n3"].services.disk.loss_reason and cluster.nodes["n3"].services.disk.is_complete)
+    assert [(await get(session, cluster.file_url(f"demo/{path}", "n3")))[0] for path in PATHS] == [404] * len(PATHS)
+    await cluster.stop("n3")
+    (kept,) = directory.glob("aside-*")
+    assert before.keys() >= set(PATHS[::2])
+    assert exported(kept, tmp_path / "after") == before
+    assert [one["path"] for one in events if one["event"] == "node.data_kept"] == [str(kept)]

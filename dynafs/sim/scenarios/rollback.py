@@ -110,6 +110,26 @@ async def snapshots_older_than_tombstones(stage: Stage) -> None:
 
 
 @scenario()
+async def replaced_disk_is_started_again(stage: Stage) -> None:
+    """A disk was replaced under its node's name, and is started to rescue a file that has just been deleted."""
+    await stage.put("n1", "f", "deleted by mistake", LARGE)
+    snapshots, key = await _snapshots(stage, "n3"), FileName("demo", "f").key
+    record = snapshots["n3"].index.tables["records"][key]
+    stage.world.kill("n3")
+    stage.world.nodes["n3"].replace_disk()
+    stage.world.start("n3")
+    await stage.world.wait_connected()
+    expect(await stage.client.delete("n1", Target("demo", "f")), "the file cannot be deleted")
+    await asyncio.sleep(2.0)
+    expect(not stage.world.nodes["n3"].platter.aside, "a disk that began empty was set aside")
+    _restore(stage, snapshots)
+    await stage.world.wait_connected()
+    expect(await stage.get("n3", "f") and stage.last("f") is None, "a deleted file is back")
+    await asyncio.sleep(60.0)
+    expect([records.get(key) for records in snapshots["n3"].aside] == [record], "the old disk has erased the file")
+
+
+@scenario()
 async def last_copies_are_on_snapshots(stage: Stage) -> None:
     """Two nodes are rolled back, and the third has missed a file for longer than tombstones last. The file stays."""
     await asyncio.sleep(1.0)

@@ -41,6 +41,7 @@ FORMER_PLANTS = {
     "file-outlives-its-bucket": [(FormerRecords, "_is_from_deleted_bucket", _do_nothing)],
     "newcomer-unaware-of-its-removal": [(StatusSurvey, "_send_ring", _do_nothing)],
     "old-machine-erases-its-files": [(RescueGuard, "keep", _do_nothing)],
+    "replaced-disk-erases-its-files": [(RescueGuard, "keep_old_disk", _do_nothing)],
     "old-ring-trusted": [(RescueGuard, "checked_peers", _trust_own_ring)],
     "hint-expires-without-an-owner": [(Handoff, "_may_expire", _expire_alone)],
 }
