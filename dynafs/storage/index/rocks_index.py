@@ -4,6 +4,10 @@ After a failed write, RocksDB rejects all others until it is reopened. The index
 write, as soon as a probe shows that the disk has room for that; until then, reads continue. RocksDB rewrites the
 contents of its log when it opens, so everything visible afterwards is durable.
 
+A compaction that runs out of space fails no write, but RocksDB refuses all further ones until it finds more free space,
+and stalls writes and flushes for as long. So an operation that waits for them fails in the end, and the index is
+reopened as well, with a loan from the ballast.
+
 rocksdict holds the interpreter lock in most calls, so one that waits for the disk stops every thread of the node. Rows
 are therefore read from memory only (RocksDB's cache, or the page cache while that serves every read), or by a
 multi-get, which releases the lock; and a write that RocksDB would stall waits in Python. Iterators have no such form:
@@ -13,7 +17,7 @@ each step holds the lock while it reads its blocks.
 import os
 import threading
 import time
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
@@ -46,6 +50,10 @@ BRIEF_MARKS_MAX = 100
 LOADED_ROWS_MAX = 32
 #: First and longest pause of a write while flushes or compactions are behind.
 STALL_PAUSE_S_MIN, STALL_PAUSE_S_MAX = 0.001, 0.064
+#: Failed compactions that a stall outlasts. RocksDB tries one a second, and looks for free space every five.
+STALL_FAILURES_MAX = 6
+#: With this many tables in level 0, a flush waits in Python. From 19 on it would wait in RocksDB, which never gives up.
+NEW_TABLES_MAX = 16
 REPAIR_ADVICE = "run `dynafs storage rebuild-index` while the node is stopped"
 
 
@@ -196,12 +204,30 @@ class RocksIndex(Index):
         with self._writing("write the index"):
             if rocks.opening != self.opening:
                 raise StoreFailed("the index was reopened during a write")
-            pause_s = STALL_PAUSE_S_MIN
-            while not self._write_at_once(raw):
-                time.sleep(pause_s)
+            if not self._write_at_once(raw):
                 # A rejected write has used up its batch.
-                raw, pause_s = rocks.encoded(self._handles), min(2 * pause_s, STALL_PAUSE_S_MAX)
+                self._wait_until(lambda: self._write_at_once(rocks.encoded(self._handles)))
             self._clear_marks(rocks.removals)
+
+    def _wait_until(self, is_done: Callable[[], bool]) -> None:
+        """Wait for RocksDB's flushes and compactions to catch up. Raises StoreFull if they keep failing."""
+        failures, pause_s = self._background_failures() + STALL_FAILURES_MAX, STALL_PAUSE_S_MIN
+        while not is_done():
+            self._check_background(failures)
+            time.sleep(pause_s)
+            pause_s = min(2 * pause_s, STALL_PAUSE_S_MAX)
+
+    def _background_failures(self) -> int:
+        return self._db.property_int_value("rocksdb.background-errors") or 0
+
+    def _check_background(self, failures: int) -> None:
+        """Raise StoreFull if there were more failures than these. Those with another cause fail writes too."""
+        if self._background_failures() > failures:
+            self._write_at_once(WriteBatch(raw_mode=True))
+            raise StoreFull("a compaction of the index has run out of space")
+
+    def _may_flush(self, family: str) -> bool:
+        return int(self._tables[family].property_value("rocksdb.num-files-at-level0") or 0) < NEW_TABLES_MAX
 
     def _write_at_once(self, raw: Any) -> bool:
         """Write a batch, or return False without writing any of it if RocksDB is stalling writes."""
@@ -217,7 +243,7 @@ class RocksIndex(Index):
         """Start flushes in RocksDB's threads, which lead to the removal of deletion marks."""
         for family, count in removals.items():
             self._removals[family] += count
-            if self._removals[family] >= REMOVALS_MAX:
+            if self._removals[family] >= REMOVALS_MAX and self._may_flush(family):
                 self._removals[family] = 0
                 try:
                     self._tables[family].flush(False)  # noqa: FBT003
@@ -241,7 +267,11 @@ class RocksIndex(Index):
                     # The log contains the old rows too, and is only removed when all families are flushed.
                     self._flush()
                 end = min((one["end_key"] for one in self._db.live_files() if one["end_key"] > start), default=None)
+                self._wait_until(partial(self._may_flush, family))
+                failures = self._background_failures()
+                # It may flush, and reports no error.
                 self._tables[family].compact_range(start, end)
+                self._check_background(failures)
         except StoreFull:
             self._was_compaction_refused = True
             raise
@@ -253,6 +283,7 @@ class RocksIndex(Index):
         with self.ballast.flushing():
             # By name: a handle that stays in the traceback of a failure would keep the database from reopening.
             for family in FAMILIES:
+                self._wait_until(partial(self._may_flush, family))
                 self._tables[family].flush()
 
     def checkpoint(self, path: Path) -> None:
@@ -306,6 +337,9 @@ class RocksIndex(Index):
                 with self.ballast.lent():
                     _probe(self._path.with_name("probe"), self.ballast.opening_bytes)
                     self._reopen()
+                    # Overdue compactions need the loan too. If one fails, so does the next write that waits for it.
+                    with suppress(Exception):
+                        self._wait_until(lambda: all(map(self._may_flush, FAMILIES)))
             except StoreError as error:
                 self._was_full = isinstance(error, StoreFull)
                 raise
@@ -347,6 +381,9 @@ class RocksIndex(Index):
                 self._reopen_if_broken()
 
     def _close_database(self) -> None:
+        if not all(map(self._may_flush, FAMILIES)):
+            # rocksdict flushes each family that it lets go of, holding the interpreter lock. The rows are in the log.
+            self._db.cancel_all_background(False)  # noqa: FBT003  without waiting
         self._tables.clear()
         self._handles.clear()
         try:
