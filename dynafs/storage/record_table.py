@@ -172,7 +172,8 @@ class RecordTable:
             except StoreFull:
                 # A smaller record frees space, and so does a tombstone of any size: chunks wait for it.
                 held = self.latest_record(key)
-                if not is_forced and len(data) >= len(held) and _adds_file(data, held):
+                may_pass = is_forced and self._marks.may_force(len(data))
+                if not may_pass and len(data) >= len(held) and _adds_file(data, held):
                     raise
             self._marks.add(len(data))
         is_new = False

@@ -22,6 +22,8 @@ log = get_logger()
 
 #: Validity of the last answer from the file system.
 FREE_SPACE_VALID_S = 0.5
+#: Largest forced write that may use the ballast. Larger ones would use it up before the writes that free space come.
+FORCED_SIZE_BYTES_MAX = 4096
 
 
 class Watermarks:
@@ -91,6 +93,10 @@ class Watermarks:
                 f"the {disk} has reached its {level} mark ({self._marks[level]:.0%}); free some space to write again",
                 mark=level, free_bytes=self._free_bytes,
             )  # fmt: skip
+
+    def may_force(self, size_bytes: int) -> bool:
+        """Return whether a write that frees no space may pass the reserve mark."""
+        return size_bytes <= FORCED_SIZE_BYTES_MAX or not self._disk.is_exhausted
 
     def check_reserve(self) -> None:
         """Raise StoreFull if only writes that free space are allowed."""

@@ -8,6 +8,7 @@ from contextlib import closing, suppress
 
 import pytest
 
+from dynafs.client import DynafsClient
 from dynafs.storage.ballast import Ballast
 from tests.cli.in_process import dynafs
 from tests.support.compression import text
@@ -113,6 +114,26 @@ async def test_space_of_small_files_is_freed(disk, session) -> None:
         fill(disk)
         await delete(cluster, session, files, list(files)[::2])
         await until_writable(cluster, session, files)
+
+
+async def test_versioned_deletes_leave_room_to_remove_versions(disk, session) -> None:
+    """Such a delete writes a small file a second time, and frees nothing."""
+    async with running(disk, healing=HEALING) as cluster, DynafsClient(cluster.url("n1")) as client:
+        await client.make_bucket("demo")
+        await client.set_versioning("demo", "enabled")
+        files = {"large": os.urandom(1_000_000)} | {f"{i:03}": os.urandom(60_000) for i in range(200)}
+        ids = {path: (await client.put("demo", path, body)).version_id for path, body in files.items()}
+        fill(disk)
+        for path in list(files)[1:]:
+            assert (await session.delete(f"{cluster.url('n1')}/v1/files/demo/{path}")).status in (204, 503, 507)
+        await delete(cluster, session, files, ["large"])
+        async with asyncio.timeout(WAIT_S_MAX):
+            for path, version_id in ids.items():
+                url = f"{cluster.url('n1')}/v1/files/demo/{path}?version_id={version_id}"
+                while (status := (await session.delete(url)).status) in (503, 507):
+                    await asyncio.sleep(0.1)
+                assert status in (204, 404)
+        await until_writable(cluster, session, {})
 
 
 async def test_reads_and_restarts_outlast_a_program_that_takes_all_released_space(disk, session) -> None:
