@@ -74,7 +74,9 @@ def main():
     sys.argv[:] = ["dynafs", *arguments]
     # The old objects remember what kind of file they were opened on.
     for number, name in enumerate(("stdin", "stdout", "stderr")):
-        setattr(sys, name, open(number, "w" if number else "r", buffering=1, closefd=False))  # noqa: SIM115
+        stream = open(number, "w" if number else "r", buffering=1, closefd=False)  # noqa: SIM115
+        setattr(sys, name, stream)
+        setattr(sys, f"__{name}__", stream)
     importlib.import_module("dynafs.__main__").run()
 
 
