@@ -83,6 +83,8 @@ class BlindWriter:
         key, policy, view = commit.key, commit.policy, self._cluster.view
         held = stored_record(self._store.latest_record(key))
         version = as_blind(commit.draft, await self._stamps.next(above=held.time_max))
+        if not all(map(self._cluster.is_up, view.owners(file_hash(key)))):
+            return None  # one has stopped while the stamp waited for the disk
         data = encode_record(Record.of(held.context, [version]))
         request = StoreRecord(key, ring_version=view.version, is_newest=True)
         fold = await self.store_by(view, key, request, data, policy)

@@ -65,6 +65,8 @@ class RollbackWatch:
         self._task: asyncio.Task[None] | None = None
         #: {peer: report in flight}
         self._reports: dict[str, asyncio.Task[None]] = {}
+        #: {peer: resolves when the disk has been checked against its memory}, while requests wait for that
+        self._checks: dict[str, asyncio.Future[None]] = {}
         #: peers that lack the current position, longest waiting first
         self._due: dict[str, None] = {}
         self._advanced_s = clock.monotonic_s()
@@ -101,7 +103,9 @@ class RollbackWatch:
             if peer not in others and (checked or not others):
                 return
             if peer in others and self._cluster.is_up(peer):
-                await asyncio.wait([self._start_report(peer)])
+                # Not only the end of the report: later requests pass from the check on, and must not overtake this one.
+                passed = self._checks.setdefault(peer, self._cluster.loop.create_future())
+                await asyncio.wait([self._start_report(peer), passed], return_when=asyncio.FIRST_COMPLETED)
             if peer not in checked:
                 await asyncio.sleep(RETRY_S)
 
@@ -162,6 +166,8 @@ class RollbackWatch:
             if self._has_old_data and not self._progress.has_reached(Position(reply.yours[0], 1)):
                 await self._keep_old_data()
         self._disk.checked_by.add(peer)
+        if (passed := self._checks.pop(peer, None)) is not None:
+            passed.set_result(None)
         self._clear_doubt()
         if is_stopping and reply.mine is not None:
             self.positions.note(peer, Position(*reply.mine))

@@ -35,6 +35,13 @@ async def planned_restarts_of_five_nodes(stage: Stage) -> None:
 
 
 @scenario(FIVE_NODES)
+async def planned_restarts_under_one_busy_file(stage: Stage) -> None:
+    """As before, but all clients overwrite the same file. Writes in one round must not meet an owner that is gone, nor
+    overtake each other at one that has just started."""
+    await _Restarts(stage).run(busy_clients=6)
+
+
+@scenario(FIVE_NODES)
 async def stop_during_a_slow_commit(stage: Stage) -> None:
     """An owner stops while a forwarded commit takes seconds there. It finishes that one, and leaves the next write to
     another owner."""
@@ -132,14 +139,16 @@ class _Restarts:
         self._values = (f"v{number}" for number in count())
         self._is_over = False
 
-    async def run(self) -> None:
+    async def run(self, busy_clients: int = 0) -> None:
+        """busy_clients: only so many clients, which overwrite one file."""
         stage, names = self._stage, self._world.names
         network = self._world.network
         # No message overtakes another one. That alone can leave the outcome of competing one-round writes unknown.
         network.conditions.jitter_s = 0.0
         network.slow = {link: self._rng.uniform(2.0, 3.9) for link in permutations(names, 2)}
         versions = await _versioned(stage, "kept")
-        clients = [asyncio.create_task(self._work(request)) for request in self._requests(versions)]
+        requests: list[Request] = [self._overwrite] * busy_clients
+        clients = [asyncio.create_task(self._work(request)) for request in requests or self._requests(versions)]
         await self._withdraw(names[0])
         await asyncio.sleep(0.1)
         for name, following in pairwise([*names, names[0]][:4]):
@@ -148,6 +157,9 @@ class _Restarts:
         await asyncio.gather(*clients)
         failed = {what: times for what, times in stage.history.counts.items() if not what.endswith(ANSWERS)}
         expect(not failed, f"requests fail during planned restarts: {failed}")
+
+    async def _overwrite(self, node: str, value: str) -> None:
+        await self._stage.put(node, "shared", value, 30)
 
     def _requests(self, versions: VersionClient) -> list[Request]:
         """Return what each client sends again and again, given a node and a new value."""
@@ -163,7 +175,7 @@ class _Restarts:
 
         competing: list[Request] = [
             swap,
-            lambda node, value: stage.put(node, "shared", value, 30),
+            self._overwrite,
             lambda node, value: versions.put(node, f"f{rng.randrange(4)}", value),
         ]
         return [
