@@ -33,3 +33,8 @@ def test_failing_plan_is_made_smaller() -> None:
         assert run_plan(smaller).checker == checker
     assert sum(smaller.size) < sum(plan.size) / 2
     assert not run_plan(smaller).failure
+
+
+def test_every_planted_bug_is_recorded() -> None:
+    """tools/dev sim --record --plant NAME --scenario NAME writes the line."""
+    assert {name for name, one in recorded().items() if one.seed is not None and one.checker} == set(PLANTS)

@@ -59,7 +59,7 @@ async def _compare_all_first(self, count):
     return await _find(self, LEAF_COUNT)
 
 
-def _share_with_new_owners(self):
+async def _share_with_new_owners(self):
     """Compare partitions with an owner that is pulling them."""
     view, me = self._cluster.view, self._cluster.me
     owned = [one for one in range(view.partition_count) if me in view.owners_of(one)]
