@@ -1,14 +1,16 @@
 """Planned stops and starts of nodes, as clients of the other nodes see them. No request is sent twice."""
 
 import asyncio
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from aiohttp import ClientSession
+from aiohttp import ClientConnectorError, ClientSession
 from botocore.credentials import Credentials
 
 from dynafs.access import AccessKey
 from dynafs.files import FileName
+from dynafs.http.s3.server import S3Server
 from dynafs.ring import file_hash
 from tests.http.test_blind_writes import put, writes
 from tests.support.local_cluster import SECRET, LocalCluster
@@ -118,3 +120,24 @@ async def test_writes_take_two_rounds_while_an_owner_is_drained(cluster: LocalCl
     await until_rounds("one")
     await cluster.nodes["n1"].services.maintenance.drain("n2", for_restart=True)
     await until_rounds("two")
+
+
+async def test_node_is_ready_only_when_its_s3_port_listens(make_cluster, session, monkeypatch) -> None:
+    port, start = free_port(), S3Server.start
+
+    async def start_late(self, is_ready):
+        await asyncio.sleep(0.3)
+        await start(self, is_ready)
+
+    async def is_ready():
+        with suppress(ClientConnectorError):
+            return (await session.get(f"{cluster.url()}/readyz")).ok
+        return False
+
+    monkeypatch.setattr(S3Server, "start", start_late)
+    cluster = make_cluster(count=1, n=1, r=1, w=1, s3={"listen": f"127.0.0.1:{port}"})
+    async with asyncio.TaskGroup() as tasks:
+        tasks.create_task(cluster.launch("n1"))
+        while not await is_ready():
+            await asyncio.sleep(0.01)
+        assert (await session.get(f"http://127.0.0.1:{port}/minio/health/live")).ok
