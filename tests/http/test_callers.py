@@ -92,8 +92,9 @@ async def test_every_route_needs_its_right(guarded, session: ClientSession) -> N
         for name, rights in GRANTED.items():
             found = await status(route.method, path, bearer(keys[name]))
             assert found != 401
-            # No policy may lock the operator out of removing it.
-            is_exempt = is_open or (route.path == "/v1/buckets/{bucket}/policy" and Right.OPERATE in rights)
+            # No policy may lock the operator out of removing it, or of closing what it has opened.
+            is_on_policy = route.path.removeprefix("/v1/buckets/{bucket}/") in ("policy", "public", "public/close")
+            is_exempt = is_open or (is_on_policy and Right.OPERATE in rights)
             assert (found == 403) == (not is_exempt and route.action.right not in rights), (route.method, path, name)
 
 

@@ -4,6 +4,7 @@ import asyncio
 import os
 import socket
 from collections.abc import AsyncIterator
+from contextlib import suppress
 
 import pytest
 
@@ -111,7 +112,8 @@ async def test_strangers_cannot_fill_the_log(pair: Pair, events: list[dict]) -> 
     for _ in range(40):
         reader, writer = await asyncio.open_connection("127.0.0.1", pair.port)
         writer.write(b"nonsense" * 10)
-        await asyncio.wait_for(reader.read(), 2)
+        with suppress(ConnectionResetError):  # refused before it was read
+            await asyncio.wait_for(reader.read(), 2)
         writer.close()
     took_s = asyncio.get_running_loop().time() - began_s
     refused = [event for event in events if event["event"] == "peer.refused"]

@@ -10,6 +10,7 @@ import pytest
 from dynafs.errors import StoreFull
 from dynafs.storage.index.rocks_index import RocksIndex
 from tests.recovery.test_full_disk import disk, fill  # noqa: F401  a fixture
+from tests.support.store_rows import background_errors, rocks_family
 
 ROWS = {b"%02d" % number: os.urandom(150_000) for number in range(12)}
 
@@ -40,15 +41,16 @@ def index(disk):  # noqa: F811
             if number == 3:
                 fill(disk)
                 os.truncate(disk / "other", (disk / "other").stat().st_size - 600_000)
-            made._tables["records"].flush()
-        while not made._db.property_int_value("rocksdb.background-errors"):
+            rocks_family(made, "records").flush()
+        while not background_errors(made):
             time.sleep(0.01)
         yield made
 
 
 def test_writes_go_on(index) -> None:
     # As if 32 more tables had been flushed.
-    index._tables["records"].set_options({"level0_slowdown_writes_trigger": "4", "level0_stop_writes_trigger": "4"})
+    triggers = {"level0_slowdown_writes_trigger": "4", "level0_stop_writes_trigger": "4"}
+    rocks_family(index, "records").set_options(triggers)
     retried(write, index, {b"00x": b""})
     assert {key: index.get("records", key) for key in ROWS} == ROWS
 
@@ -73,7 +75,7 @@ def test_flushes_go_on(index, disk) -> None:  # noqa: F811
 def test_closing_ends_and_loses_nothing(index, disk) -> None:  # noqa: F811
     for _ in range(15):
         write(index, {b"00x": b"", b"49x": b""})
-        index._tables["records"].flush()
+        rocks_family(index, "records").flush()
     write(index, {b"last": b"row"})
     index.close()
     with closing(RocksIndex(disk / "index", 1 << 20, 64 << 20)) as again:

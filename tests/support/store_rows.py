@@ -18,6 +18,11 @@ def rocks_family(index: RocksIndex, family: str) -> Any:
     return index._tables[family]
 
 
+def background_errors(index: RocksIndex) -> int:
+    """Return how many flushes and compactions have failed in RocksDB's threads."""
+    return index._db.property_int_value("rocksdb.background-errors")
+
+
 def table_files(index: RocksIndex) -> list[dict[str, Any]]:
     """Return the files of an index, as RocksDB describes them."""
     return index._db.live_files()

@@ -8,19 +8,23 @@ from dynafs.wire.messages import ConfirmReferences
 
 
 def _trust_the_stored_copy(self, write, place):
+    """Confirm a put without comparing the stored copy."""
     return True
 
 
 async def _trust_the_index_of_the_owner(self, hint):
+    """Drop a stray copy because the owner's index has the chunk."""
     answer = await self._cluster.call(hint.target, ConfirmReferences(hint.chunk_id, hint.upload_id, hint.key))
     return answer.message.states == ["present"]
 
 
 async def _trust_leftovers(job, store, view, node):
+    """Pull no chunk that is here already, damaged or not."""
     return True
 
 
 async def _force_every_row(self, version, stamp, *, is_delete):
+    """Let a full disk take the row of any change."""
     await self._services.rows.store(self._name.row(version.internal_id), version, stamp, self.policy, is_forced=True)
 
 
