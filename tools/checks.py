@@ -64,10 +64,9 @@ def run_all(commands: tuple[tuple[str, ...], ...]) -> int:
 
 
 def compile_code() -> None:
-    """Write bytecode, also where Python is told not to. Errors are left for the tests to report."""
-    environment = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
+    """Write bytecode. Errors are left for the tests to report."""
     for arguments in COMPILE:
-        subprocess.run([sys.executable, *arguments], cwd=ROOT, env=environment, capture_output=True, check=False)
+        subprocess.run([sys.executable, *arguments], cwd=ROOT, capture_output=True, check=False)
 
 
 def run_tests(*arguments: str) -> int:
@@ -90,6 +89,8 @@ def main(name: str, *arguments: str) -> int:
     """Run `test`, whose arguments go to pytest, or `fix`."""
     if name == "fix":
         return run_all(FIXES)
+    # Else each node of an earlier release would compile it again.
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     with ThreadPoolExecutor() as pool:
         pool.submit(compile_code)
         code = run_all(CHECKS) or check_page_types()

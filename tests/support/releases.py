@@ -1,5 +1,7 @@
 """The code of released versions, from the history of this repository."""
 
+import os
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -8,10 +10,14 @@ from tools.checkout import UnknownRevision, checked_out
 
 
 def release(commit: str, tmp_path: Path) -> Path:
-    """Return a checkout of a release beside a test's folder, shared with later tests so that it is compiled once.
-    Skips the test in a clone without that history."""
-    folder = tmp_path.parent / commit
+    """Return a checkout of a release, shared by all tests of the run so that it is compiled once. Skips the test in a
+    clone without that history."""
+    folder = tmp_path.parents["PYTEST_XDIST_WORKER" in os.environ] / commit
     try:
-        return folder if folder.exists() else checked_out(commit, folder)
+        if not folder.exists():
+            draft = checked_out(commit, tmp_path / f"{commit}.draft")
+            with suppress(OSError):  # another worker was quicker
+                draft.rename(folder)
     except UnknownRevision as error:
         pytest.skip(f"needs the full git history: {error}")
+    return folder
