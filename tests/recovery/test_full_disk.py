@@ -3,6 +3,7 @@
 import asyncio
 import os
 import shutil
+import signal
 import subprocess
 from contextlib import closing, suppress
 
@@ -34,6 +35,13 @@ def fill(disk) -> None:
     with suppress(OSError), (disk / "other").open("ab", buffering=0) as file:
         while True:
             file.write(bytes(1 << 20))
+
+
+def fill_at_once(disk, cluster) -> None:
+    """On a busy machine `fill` can last, and would take what the node releases meanwhile: a documented limit."""
+    cluster.processes["n1"].send_signal(signal.SIGSTOP)
+    fill(disk)
+    cluster.processes["n1"].send_signal(signal.SIGCONT)
 
 
 async def delete(cluster, session, files, paths) -> None:
@@ -81,17 +89,17 @@ async def test_disk_filled_by_another_program_stops_starts_reads_and_deletes(dis
     async with running(disk, healing=HEALING) as cluster:
         large = {f"large{i}": os.urandom(1_000_000) for i in range(36)}
         files = await store(cluster, large | {f"small{i}": os.urandom(50_000) for i in range(100)} | {"empty": b""})
-        fill(disk)
+        fill_at_once(disk, cluster)
         await cluster.kill("n1")
         await cluster.start()
-        fill(disk)
+        fill_at_once(disk, cluster)
         assert await cluster.stop() == {"n1": 0}
         fill(disk)
         await cluster.start()
         await read_back(cluster, files)
         await ring_check(cluster, 1, "the disk of n1 is full")
         assert await put(session, f"{cluster.url('n1')}/v1/files/demo/new", b"new") == 507
-        fill(disk)
+        fill_at_once(disk, cluster)
         await delete(cluster, session, files, ["empty", *list(large)[::2]])
         await until_writable(cluster, session, files)
 
