@@ -66,6 +66,8 @@ def test_no_class_assigns_an_attribute_of_another_one_it_is_composed_of() -> Non
         if isinstance(node, ast.ClassDef)
     }  # fmt: skip
 
+    assigned = {name: _assigned_attributes(one) for name, one in classes.items()}
+
     def family(name: str) -> set[str]:
         above = [base.id for base in classes[name].bases if isinstance(base, ast.Name) and base.id in classes]
         return {name}.union(*map(family, above))
@@ -73,7 +75,7 @@ def test_no_class_assigns_an_attribute_of_another_one_it_is_composed_of() -> Non
     for name in classes:
         owners: dict[str, str] = {}
         for one in sorted(family(name)):
-            for attribute in _assigned_attributes(classes[one]):
+            for attribute in assigned[one]:
                 assert owners.setdefault(attribute, one) == one, f"{name}: {attribute} of {owners[attribute]} and {one}"
 
 

@@ -2,12 +2,21 @@
 
 import pytest
 
-#: Folders and files whose tests start processes, a browser or earlier releases, or run many seeds.
+#: Beginnings of the ids of slow tests.
 SLOW_PATHS = (
+    # Processes, a browser or earlier releases.
     "tests/attach/", "tests/cli/", "tests/cluster/", "tests/compatibility/", "tests/migration/", "tests/mirror/",
-    "tests/model/", "tests/page/", "tests/recovery/", "tests/upgrade/",
+    "tests/page/", "tests/recovery/", "tests/upgrade/", "tests/http/test_connection_limits.py",
     "tests/repository/test_checks.py", "tests/repository/test_dependencies.py", "tests/repository/test_wheel.py",
-    "tests/sim/test_planted_bugs.py", "tests/sim/test_random_plans.py", "tests/sim/test_sweep.py",
+    "tests/sim/test_planting.py", "tests/sim/test_sweep.py",
+    # Real nodes that wait for jobs, gossip or timeouts. Scenarios cover these packages every day.
+    "tests/healing/", "tests/membership/", "tests/operations/", "tests/rebalance/", "tests/http/test_maintenance.py",
+    "tests/http/test_slow_clients.py",
+    # Many seeds or examples, and the suite of fsspec.
+    "tests/model/", "tests/sim/test_planted_bugs.py", "tests/sim/test_random_plans.py",
+    "tests/catalog/test_listing_model.py", "tests/filesystem/test_abstract.py", "tests/s3/test_service_model.py",
+    "tests/s3/test_tampering.py", "tests/http/test_plain_writes.py::test_pieces_do_not_change",
+    "tests/wire/test_sizes.py::test_any_message_and_evidence",
 )  # fmt: skip
 
 
