@@ -10,7 +10,8 @@ two rounds. After any other refusal it may have been read, or may still be. Then
 shows whether it took effect (`decision`).
 
 This needs one set of owners, all up and none about to stop, and R = W = the smallest majority. With other numbers, two
-concurrent writes could each keep the other from W acks and from W refusals.
+concurrent writes could each keep the other from W acks and from W refusals. A file that was written a moment ago
+takes two rounds, too: among competing writes, one that is overtaken could end with an unknown outcome.
 
 Tested by the model in `tests/model`, and by the simulator with planted bugs. `docs/internals/blind-writes.md` has the
 argument.
@@ -21,6 +22,7 @@ from functools import partial
 import msgspec
 
 from dynafs.causality import Context, Stamp
+from dynafs.causality.stamp import hybrid_time
 from dynafs.coordinator.decision import Decider, Goal
 from dynafs.coordinator.forwarding import CommitRequest, Receipt
 from dynafs.coordinator.quorum_write import store_record_at
@@ -49,6 +51,8 @@ from dynafs.wire.records import encode_record
 
 #: Refusals after which a version sent in one round may have taken effect, or may still do so.
 OPEN = frozenset({NewerStored.code, Promised.code, Replaced.code, RingOutdated.code})
+#: So long after a write of a file, the next one is likely to meet others.
+BUSY_FILE_MS = 1000
 
 _in_one_round = metrics.write_rounds.labels("one")
 _in_two_rounds = metrics.write_rounds.labels("two")
@@ -78,10 +82,12 @@ class BlindWriter:
         )
 
     async def write_at_once(self, commit: CommitRequest) -> Receipt | None:
-        """Write in one round; return None if the version can never become visible, so that the write has to start
-        again. Raises WriteQuorumLost, ClockSkewed."""
+        """Write in one round; return None if the write has to start again in two: the file is busy, or the version can
+        never become visible. Raises WriteQuorumLost, ClockSkewed."""
         key, policy, view = commit.key, commit.policy, self._cluster.view
         held = stored_record(self._store.latest_record(key))
+        if held.context and self._is_busy(held):
+            return None
         version = as_blind(commit.draft, await self._stamps.next(above=held.time_max))
         if not all(map(self._cluster.is_up, view.owners(file_hash(key)))):
             return None  # one has stopped while the stamp waited for the disk
@@ -99,6 +105,9 @@ class BlindWriter:
         receipt = receipt_of(version, fold)
         _in_one_round.inc()
         return receipt
+
+    def _is_busy(self, held: Record) -> bool:
+        return held.time_max > hybrid_time(self._stamps.wall_ms() - BUSY_FILE_MS)
 
     def _is_dead(self, fold: WriteFold) -> bool:
         """Return whether a version that was sent in one round can never become visible."""

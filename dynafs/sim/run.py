@@ -32,7 +32,7 @@ from dynafs.sim.checks.leftovers import leftovers
 from dynafs.sim.checks.nothing_revived import NothingRevived
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.deleting import delete_step
-from dynafs.sim.environment.caps import capped
+from dynafs.sim.environment.caps import NEVER_BUSY, capped
 from dynafs.sim.environment.loop import run_virtually
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.trace import Trace
@@ -136,7 +136,7 @@ def run_script(
             outcome.digest, outcome.events = trace.digest, trace.count
             outcome.virtual_s, outcome.counts = world.loop.time(), history.counts
 
-    with sealed(), capped(options.caps):
+    with sealed(), capped(options.caps), capped({} if options.has_busy_files else NEVER_BUSY):
         run_virtually(main())
     return outcome
 

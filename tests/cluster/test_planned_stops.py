@@ -1,6 +1,7 @@
 """Planned stops and starts of nodes, as clients of the other nodes see them. No request is sent twice."""
 
 import asyncio
+import itertools
 from contextlib import suppress
 from pathlib import Path
 
@@ -114,9 +115,10 @@ async def test_writes_take_two_rounds_while_an_owner_is_drained(cluster: LocalCl
         before = writes(rounds)
         async with asyncio.timeout(15):
             while writes(rounds) == before:
-                await put(session, cluster.file_url("demo/f"), b"x")
+                await put(session, cluster.file_url(f"demo/f{next(numbers)}"), b"x")
                 await asyncio.sleep(0.05)
 
+    numbers = itertools.count()
     await until_rounds("one")
     await cluster.nodes["n1"].services.maintenance.drain("n2", for_restart=True)
     await until_rounds("two")

@@ -2,6 +2,7 @@
 
 import asyncio
 
+import pytest
 from aiohttp import ClientSession
 
 from dynafs.observe import metrics
@@ -26,15 +27,27 @@ async def test_writes_take_one_round_while_all_owners_are_up(make_cluster, sessi
         await put(session, cluster.file_url("demo/f", node), b"first")
     one = writes("one")
     for number in range(6):
-        await put(session, cluster.file_url("demo/f", f"n{number % 2 + 1}"), bytes(number * 50_000))
-        async with session.get(cluster.file_url("demo/f", "n3")) as response:
+        await put(session, cluster.file_url(f"demo/f{number}", f"n{number % 2 + 1}"), bytes(number * 50_000))
+        async with session.get(cluster.file_url(f"demo/f{number}", "n3")) as response:
             assert await response.read() == bytes(number * 50_000)
     assert writes("one") > one
     one, two = writes("one"), writes("two")
-    await put(session, cluster.file_url("demo/f", "n3"), b"two rounds")
+    await put(session, cluster.file_url("demo/g", "n3"), b"two rounds")
     await cluster.stop("n3")
     async with asyncio.timeout(10):
         while cluster.nodes["n1"].services.cluster.is_up("n3"):
             await asyncio.sleep(0.02)
-    await put(session, cluster.file_url("demo/f", "n1"), b"last")
+    await put(session, cluster.file_url("demo/h", "n1"), b"last")
     assert (writes("one"), writes("two")) == (one, two + 2)
+
+
+@pytest.mark.parametrize(("busy_ms", "rounds"), [(600_000, "two"), (-1000, "one")])
+async def test_overwrite_takes_two_rounds_while_its_file_is_busy(
+    cluster, session, monkeypatch, busy_ms, rounds
+) -> None:
+    monkeypatch.setattr("dynafs.coordinator.blind_write.BUSY_FILE_MS", busy_ms)
+    await put(session, cluster.file_url("demo/f"), b"first")
+    before = writes(rounds)
+    await put(session, cluster.file_url("demo/f"), b"second")
+    assert writes(rounds) == before + 1
+    assert await (await session.get(cluster.file_url("demo/f", "n2"))).read() == b"second"

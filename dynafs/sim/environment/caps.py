@@ -14,7 +14,7 @@ from contextlib import contextmanager
 PACKAGES = tuple(
     f"dynafs.{name}." for name in ("catalog", "expiry", "healing", "jobs", "operations", "rebalance", "replica")
 )
-PACKAGES += ("dynafs.coordinator.batch_delete",)
+PACKAGES += ("dynafs.coordinator.batch_delete", "dynafs.coordinator.blind_write")
 CAPS = (
     "DEAD_MAX", "LEAVES_MAX", "PAGE_BUCKETS", "PAGE_CHUNKS", "PAGE_FILES", "PAGE_HINTS", "PAGE_KEYS", "PAGE_RECORDS",
     "PAGE_REFERENCES", "PAGE_ROWS", "REFERENCES_MAX", "ROWS_MAX", "TURN_UPLOADS", "UNSETTLED_MAX", "UPLOADS_MAX",
@@ -22,6 +22,8 @@ CAPS = (
     "BATCH_BYTES_MAX", "PAGE_SEGMENTS",
     "BATCH_FILES_MAX", "BATCH_ROWS",
 )  # fmt: skip
+#: No file counts as busy, even by a wrong clock, so that writes in one round meet each other.
+NEVER_BUSY = {"BUSY_FILE_MS": -(10**10)}
 
 
 def draw_caps(rng: random.Random) -> dict[str, int]:

@@ -13,7 +13,8 @@ class WorldOptions:
     """seed: of all randomness in the world. founders: number of nodes in the first ring, 0 for all. clock_offsets_ms,
     clock_drifts: {node: error of its clock}. one_round_writes: the nodes' setting. caps: {name: value}, see `caps`.
     bodies: number of different contents that all writes share after their first chunk, 0 for little sharing.
-    has_text: most chunks compress well, instead of none."""
+    has_text: most chunks compress well, instead of none. has_busy_files: a file that was just written takes two
+    rounds, as in a real node. Without that, far more writes race in one round."""
 
     seed: int = 0
     nodes: int = 3
@@ -30,6 +31,7 @@ class WorldOptions:
     caps: dict[str, int] = field(default_factory=dict)
     bodies: int = 0
     has_text: bool = False
+    has_busy_files: bool = False
 
     def with_nodes(self, nodes: int) -> "WorldOptions":
         """Return the same world with another number of nodes."""
@@ -74,4 +76,5 @@ def draw_options(seed: int) -> WorldOptions:
     return WorldOptions(
         seed, nodes, 0, 3, r, w, partitions, network, disk, offsets, drifts, in_one_round, caps, bodies,
         has_text=random.Random(f"{seed} text").random() < 0.5,  # noqa: S311
+        has_busy_files=seed % 4 >= 2,
     )  # fmt: skip

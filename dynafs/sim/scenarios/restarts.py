@@ -14,14 +14,15 @@ from dynafs.sim.scenarios.conditions import SMALL_WORLD
 from dynafs.sim.scenarios.stage import Stage, expect, scenario, stop_jobs, until
 from dynafs.sim.versions.client import VersionClient
 
-FIVE_NODES = WorldOptions(nodes=5, partitions=8)
+THREE_NODES = WorldOptions(partitions=8, has_busy_files=True)
+FIVE_NODES = WorldOptions(nodes=5, partitions=8, has_busy_files=True)
 #: Outcomes of requests that are no failure of the cluster.
 ANSWERS = ("done", "none", "not_found", "precondition_failed")
 
 Request = Callable[[str, str], Awaitable[object]]
 
 
-@scenario(SMALL_WORLD)
+@scenario(THREE_NODES)
 async def planned_restarts(stage: Stage) -> None:
     """Three nodes restart one after the other, each as soon as the one before is ready, while clients compete for a few
     files through the other nodes."""
@@ -36,8 +37,8 @@ async def planned_restarts_of_five_nodes(stage: Stage) -> None:
 
 @scenario(FIVE_NODES)
 async def planned_restarts_under_one_busy_file(stage: Stage) -> None:
-    """As before, but all clients overwrite the same file. Writes in one round must not meet an owner that is gone, nor
-    overtake each other at one that has just started."""
+    """As before, but all clients overwrite the same file. Their writes move between its owners, and overtake each
+    other."""
     await _Restarts(stage).run(busy_clients=6)
 
 
@@ -143,10 +144,11 @@ class _Restarts:
         """busy_clients: only so many clients, which overwrite one file."""
         stage, names = self._stage, self._world.names
         network = self._world.network
-        # No message overtakes another one. That alone can leave the outcome of competing one-round writes unknown.
-        network.conditions.jitter_s = 0.0
         network.slow = {link: self._rng.uniform(2.0, 3.9) for link in permutations(names, 2)}
         versions = await _versioned(stage, "kept")
+        # Writes that meet at a file that was idle can end with an unknown outcome, whether or not a node stops.
+        for path in ("shared", *(f"f{number}" for number in range(6))):
+            await stage.put(names[0], path, next(self._values), 30)
         requests: list[Request] = [self._overwrite] * busy_clients
         clients = [asyncio.create_task(self._work(request)) for request in requests or self._requests(versions)]
         await self._withdraw(names[0])

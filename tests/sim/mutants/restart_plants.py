@@ -2,6 +2,7 @@
 
 import asyncio
 
+from dynafs.coordinator.blind_write import BlindWriter
 from dynafs.coordinator.commit import Committer
 from dynafs.coordinator.decision import Decider
 from dynafs.coordinator.records import ReplicatedRecords
@@ -31,7 +32,13 @@ async def _read_once(self: ReplicatedRecords, key, policy, started_s, fast, view
     return await _read_by(self, key, policy, started_s, fast, view, 1)
 
 
+def _never_busy(self, held):
+    """Let the writes of a busy file compete in one round."""
+    return False
+
+
 RESTART_PLANTS = {
+    "busy-file-in-one-round": [(BlindWriter, "_is_busy", _never_busy)],
     "commits-cut-off": [(Committer, "finish", _only_refuse)],
     "commits-taken-while-stopping": [(Committer, "finish", _only_wait)],
     "callers-not-dismissed": [(SimPeers, "dismiss_callers", _skip)],
