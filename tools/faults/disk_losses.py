@@ -12,7 +12,7 @@ from tests.support.processes import ProcessCluster
 from tools.faults.progress import check, print_step
 from tools.faults.stage import MIB, Stage, until_whole
 
-LOAD_SCRIPT = Path(__file__).parent.parent / "bench" / "load.lua"
+LOAD_SCRIPT = Path(__file__).with_name("load.lua")
 #: Small files that wrk reads.
 KEYS = 500
 #: Time limit for the refill of a disk.
