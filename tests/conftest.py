@@ -17,10 +17,14 @@ from dynafs.system import tame_garbage_collector
 from tests.support.commands import FORK_SERVER
 from tests.support.disks import box, posix_box
 from tests.support.local_cluster import SECRET, LocalCluster
+from tests.support.other_stores import aws_profiles, garage, garage_server, minio, minio_server
 from tests.support.ports import free_port
 from tests.support.tiers import group_of, is_slow
 
-__all__ = ["SECRET", "LocalCluster", "box", "free_port", "posix_box"]
+__all__ = [
+    "SECRET", "LocalCluster", "aws_profiles", "box", "free_port", "garage", "garage_server", "minio", "minio_server",
+    "posix_box",
+]  # fmt: skip
 
 _bucket_numbers = count()
 

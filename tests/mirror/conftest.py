@@ -1,6 +1,5 @@
 """Two nodes for each module, as the profiles `here` and `there`."""
 
-import os
 import shutil
 from itertools import count
 
@@ -26,22 +25,16 @@ async def there(tmp_path_factory):
 
 
 @pytest.fixture
-def bucket(here, there, tmp_path, monkeypatch):
+def bucket(here, there, aws_profiles, monkeypatch):
     """Set up the user's machine, and return an unused bucket name."""
-    for name in [name for name in os.environ if name.startswith("AWS_")]:
-        monkeypatch.delenv(name)
     key = f"aws_access_key_id = tester\naws_secret_access_key = {SECRET}\n"
-    (tmp_path / "config").write_text(
+    aws_profiles(
         f"[default]\n{key}[profile keyless]\nendpoint_url = {here.url}\n"
         f"[profile here]\n{key}endpoint_url = {here.url}\n[profile there]\n{key}endpoint_url = {there.url}\n"
         f"[profile indented]\n{key}endpoint_url = {here.url}\naws_session_token = a\n  {SECRET}\n"
         f"[profile flat]\n{key}services = flat\n[services flat]\ns3 = {here.url}\n"
     )
-    monkeypatch.setenv("AWS_CONFIG_FILE", str(tmp_path / "config"))
-    monkeypatch.setenv("AWS_SHARED_CREDENTIALS_FILE", str(tmp_path / "credentials"))
-    monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
     monkeypatch.setenv("AWS_ENDPOINT_URL", here.url)  # must have no effect
-    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     for module in ("file", "s3.endpoint"):
         monkeypatch.setattr(f"dynafs.mirror.{module}.RETRY_DELAYS_S", (0, 0, 0))
     return f"bucket-{next(_numbers)}"

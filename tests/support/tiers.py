@@ -24,7 +24,8 @@ def is_slow(item: pytest.Item) -> bool:
     """Contract tests run every day for the default kind of bucket only."""
     parameters = item.callspec.params if hasattr(item, "callspec") else {}
     is_other_kind = item.nodeid.startswith("tests/contract/") and parameters.get("kind", "strong") != "strong"
-    return is_other_kind or item.nodeid.startswith(SLOW_PATHS)
+    has_other_store = not {"minio_server", "garage_server"}.isdisjoint(getattr(item, "fixturenames", ()))
+    return is_other_kind or has_other_store or item.nodeid.startswith(SLOW_PATHS)
 
 
 def group_of(item: pytest.Item) -> str:

@@ -3,12 +3,11 @@
 import secrets
 import shutil
 import subprocess
-import time
 from itertools import combinations
 from pathlib import Path
 
 from tests.support.ports import free_port
-from tools.bench.programs import READY_TIMEOUT_S, conda_program
+from tools.bench.programs import conda_program, wait_for_command
 from tools.bench.s3_requests import REGION, Signer
 
 NODES = range(3)
@@ -67,12 +66,7 @@ class Garage:
 
     def _order(self, node: int, *words: str) -> str:
         """Run a command at a node, again until the node is ready for it; return its output."""
-        command, deadline_s = [self._program, "--config", str(self._config(node))], time.monotonic() + READY_TIMEOUT_S
-        while (done := subprocess.run([*command, *words], capture_output=True, text=True, check=False)).returncode:
-            if time.monotonic() > deadline_s:
-                raise TimeoutError(f"garage {' '.join(words[:2])}: {done.stderr[-500:]}")
-            time.sleep(0.1)
-        return done.stdout.strip()
+        return wait_for_command(self._program, "--config", str(self._config(node)), *words)
 
     @property
     def last_contents(self) -> Path:
