@@ -80,7 +80,8 @@ class Authorizer:
                 await self._access.maker(bucket)
         if key.is_anonymous:
             raise Unauthorized(
-                "a key is needed: send Authorization: Bearer ID.SECRET, or this node's http.token instead of ID.SECRET"
+                "a key is needed: send Authorization: Bearer ID.SECRET, or this node's http.token instead of "
+                "ID.SECRET; `dynafs credentials --data DIR` shows both on the node's machine"
             )
         # The statement's name is left out: the caller may have no right to read the policy.
         reason = "" if decision is UNMATCHED else f"{action.permission}: {decision._replace(sid='').reason}"

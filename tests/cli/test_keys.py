@@ -63,6 +63,7 @@ async def test_missing_and_wrong_keys_are_explained(guarded: str) -> None:
     for arguments in (("ls",), ("ls", "--token", "wrong")):
         code, _, err = await dynafs(*arguments, url=guarded)
         assert (code, "use --token or set DYNAFS_TOKEN" in err) == (1, True), err
+    assert "`dynafs credentials --data DIR`" in (await dynafs("ls", url=guarded))[2].splitlines()[0]
 
 
 async def test_token_comes_from_a_file(guarded: str, tmp_path: Path) -> None:

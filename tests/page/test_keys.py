@@ -17,6 +17,7 @@ Store = Callable[..., Awaitable[None]]
 async def test_login_takes_a_right_secret(open_page: OpenPage, expect: Any, token: str) -> None:
     """Until then there is nothing to see; after logging out neither."""
     page = await open_page("/", is_logged_in=False, expected=("status of 401",))
+    await expect(page.get_by_text("dynafs credentials --data DIR")).to_be_visible()
     await page.get_by_label("Key").fill("token")
     await page.get_by_label("Secret").fill("wrong")
     await page.keyboard.press("Enter")

@@ -61,7 +61,7 @@ function logIn() {
         button.disabled = false;
       }
     };
-    const hint = h("p", { class: "soft" }, "An operator makes keys with ", h("code", {}, "dynafs key create"), ". With the node's http.token, the key is ", h("code", {}, "token"), ".");
+    const hint = h("p", { class: "soft" }, "Use an access key, or the key ", h("code", {}, "token"), " with DYNAFS_TOKEN (the node's http.token) as the secret. On the node's machine, ", h("code", {}, "dynafs credentials --data DIR"), " shows both.");
     const form = h(
       "form",
       { class: "login stack", onsubmit },
