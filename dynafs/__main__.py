@@ -13,10 +13,16 @@ def run() -> None:
     if sys.argv[1:2] == ["serve"]:
         # Before the imports, so that a reload that races with the start does not stop the node.
         signal.signal(signal.SIGHUP, signal.SIG_IGN)
+    # Otherwise the garbage collector searches the modules while they load and at exit, which a short command notices.
+    gc.disable()
+    from dynafs.cli.command_table import ENTRIES, load  # noqa: PLC0415
     from dynafs.cli.main import run as run_loaded  # noqa: PLC0415
 
-    # Otherwise the garbage collector searches all loaded modules at exit, which a short command notices.
+    # The value of an option may look like a command, too; then the parser loads the right one later.
+    if name := next((word for word in sys.argv[1:] if word in ENTRIES), None):
+        load(name)
     gc.freeze()
+    gc.enable()
     run_loaded()
 
 

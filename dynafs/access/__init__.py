@@ -17,7 +17,6 @@ from dynafs.access.actions import Action
 from dynafs.access.credential import Credential, read_credential
 from dynafs.access.key import ANONYMOUS_ID, AccessKey, check_key_id, check_secret
 from dynafs.access.rights import BucketRight, ClusterRight, Right
-from dynafs.access.sealed_secret import SecretSealer
 from dynafs.access.signed_url import SIGNATURE_FIELDS, SignedUrl, sign_url
 
 __all__ = [
@@ -29,7 +28,6 @@ __all__ = [
     "ClusterRight",
     "Credential",
     "Right",
-    "SecretSealer",
     "SignedUrl",
     "check_key_id",
     "check_secret",

@@ -2,6 +2,9 @@
 
 import msgspec
 
+#: `remote_code` of an error response that no dynafs node sent.
+CODE_OF_OTHERS = "unknown"
+
 
 class ErrorDetail(msgspec.Struct, frozen=True):
     """code: stable, for programs. message: for people. retryable: whether the same request may succeed later.

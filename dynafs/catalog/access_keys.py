@@ -17,8 +17,8 @@ from typing import NamedTuple
 
 import msgspec
 
-from dynafs.access import ANONYMOUS_ID, AccessKey, SecretSealer
-from dynafs.access.sealed_secret import NONCE_SIZE_BYTES
+from dynafs.access import ANONYMOUS_ID, AccessKey
+from dynafs.access.sealed_secret import NONCE_SIZE_BYTES, SecretSealer
 from dynafs.access.stored_key import decode_key, encode_key
 from dynafs.catalog.listing import ListingReader
 from dynafs.catalog.policy_support import PolicySupport

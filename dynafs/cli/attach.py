@@ -18,11 +18,6 @@ Long computations here stop the node from serving. Press Ctrl-D to leave.
 """
 
 
-def add_attach_command(app: typer.Typer) -> None:
-    """Register the command."""
-    app.command()(attach)
-
-
 def attach(
     context: typer.Context,
     node: Annotated[

@@ -17,11 +17,6 @@ from dynafs.client.lock import Lock
 from dynafs.errors import DynafsError
 
 
-def add_lock_command(app: typer.Typer) -> None:
-    """Register the command."""
-    app.command()(lock)
-
-
 @connected_without_json
 def lock(
     connection: Connection,

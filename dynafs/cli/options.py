@@ -136,6 +136,7 @@ IfMatchOption = Annotated[
     typer.Option("--if-match", metavar="ETAG", help="Only while the file has this ETag, as `dynafs stat` shows it."),
 ]
 JsonOption = Annotated[bool, typer.Option("--json", help="Print JSON.", callback=_inherited)]
+YesOption = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")]
 
 
 def shared_options(

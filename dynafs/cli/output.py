@@ -5,8 +5,8 @@ from typing import NoReturn, TypeVar
 
 import typer
 
+from dynafs.api.errors import CODE_OF_OTHERS
 from dynafs.cli.terminal import err, print_json
-from dynafs.client.requests.failures import CODE_OF_OTHERS
 from dynafs.errors import (
     AnswerUnexpected,
     DynafsError,

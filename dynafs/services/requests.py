@@ -1,6 +1,6 @@
 """The services that carry out clients' requests at a quorum."""
 
-from dynafs.access import SecretSealer
+from dynafs.access.sealed_secret import SecretSealer
 from dynafs.admission.budget import ByteBudget
 from dynafs.catalog.access_keys import AccessKeys
 from dynafs.catalog.acls import BucketAcls

@@ -7,7 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dynafs.access import Credential, SecretSealer, SignedUrl, read_credential, sign_url
+from dynafs.access import Credential, SignedUrl, read_credential, sign_url
+from dynafs.access.sealed_secret import SecretSealer
 from dynafs.errors import RequestInvalid
 
 NOW_S = 1_800_000_000

@@ -19,6 +19,9 @@ REQUEST_BYTES_MAX = 1 << 20
 def preload():
     importlib.import_module("dynafs.cli.main")
     importlib.import_module("dynafs.cli.nodes.serving")
+    table = importlib.import_module("dynafs.cli.command_table")
+    for name in table.ENTRIES:
+        table.load(name)
     # The command looks at its terminal and environment as it is imported, so each process imports that part itself.
     for name in [name for name in sys.modules if name.startswith("dynafs.cli")]:
         del sys.modules[name]

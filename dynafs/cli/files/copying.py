@@ -19,12 +19,6 @@ TargetArgument = Annotated[
 ]
 
 
-def add_copy_commands(app: typer.Typer) -> None:
-    """Register the commands."""
-    for command in (cp, mv):
-        app.command()(command)
-
-
 @connected
 def cp(
     connection: Connection, sources: SourcesArgument, target: TargetArgument, recursive: RecursiveOption = False

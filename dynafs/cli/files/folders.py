@@ -31,12 +31,6 @@ class Usage(msgspec.Struct, frozen=True):
     size_bytes: int
 
 
-def add_folder_commands(app: typer.Typer) -> None:
-    """Register the commands."""
-    for command in (du, tree):
-        app.command()(command)
-
-
 async def files_at(client: DynafsClient, target: str) -> dict[FileName, ListedFile]:
     """Return the file of this name, and all in the folder of this name. Raises NotFound when there are none."""
     bucket, _, path = target.partition("/")

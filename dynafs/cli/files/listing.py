@@ -22,12 +22,6 @@ from dynafs.client.folders import list_permitted
 Target = Annotated[str, typer.Argument(metavar="BUCKET/PATH", help="A file in the cluster.")]
 
 
-def add_file_commands(app: typer.Typer) -> None:
-    """Register the commands."""
-    for command in (ls, stat, outcome):
-        app.command()(command)
-
-
 @connected
 def ls(
     connection: Connection,

@@ -12,8 +12,7 @@ from dynafs.cli.files.bulk import run_deletes
 from dynafs.cli.files.folders import RecursiveOption, files_at, finish
 from dynafs.cli.history.options import BypassOption, VersionIdOption
 from dynafs.cli.history.purge import Purge, amount_of, print_purges, purge_json
-from dynafs.cli.operating.transition import YesOption
-from dynafs.cli.options import IfMatchOption
+from dynafs.cli.options import IfMatchOption, YesOption
 from dynafs.cli.output import EXIT_USAGE, confirm, fail, human_size, split_target
 from dynafs.cli.terminal import out
 from dynafs.client import DynafsClient

@@ -15,11 +15,6 @@ from dynafs.client import DynafsClient
 from dynafs.config.user_files import expand_home
 
 
-def add_sync_command(app: typer.Typer) -> None:
-    """Register the command."""
-    app.command()(sync)
-
-
 @connected
 def sync(
     connection: Connection,

@@ -55,13 +55,6 @@ class Download(msgspec.Struct, frozen=True):
     version_id: str = ""
 
 
-def add_transfer_commands(app: typer.Typer) -> None:
-    """Register the commands."""
-    app.command()(put)
-    app.command()(get)
-    app.command()(cat)
-
-
 @connected
 def put(
     connection: Connection,

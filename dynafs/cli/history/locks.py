@@ -10,7 +10,7 @@ from dynafs.api.versions import VersionEntry
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.history.options import BypassOption, VersionIdOption
 from dynafs.cli.history.versioning import chosen_mode
-from dynafs.cli.operating.transition import YesOption
+from dynafs.cli.options import YesOption
 from dynafs.cli.output import EXIT_USAGE, confirm, fail, split_target
 from dynafs.cli.terminal import out, print_json
 from dynafs.client import DynafsClient

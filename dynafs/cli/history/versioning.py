@@ -8,7 +8,7 @@ from msgspec import UNSET, UnsetType
 
 from dynafs.api.versions import BucketVersioning
 from dynafs.cli.connection import Connection, connected
-from dynafs.cli.operating.transition import YesOption
+from dynafs.cli.options import YesOption
 from dynafs.cli.output import EXIT_USAGE, confirm, fail
 from dynafs.cli.terminal import out
 from dynafs.files.versioning import RETENTION_DAYS_MAX, DefaultRetention, RetentionMode

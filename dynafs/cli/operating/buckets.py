@@ -14,12 +14,6 @@ from dynafs.cli.terminal import out
 from dynafs.client import DynafsClient
 
 
-def add_bucket_commands(app: typer.Typer) -> None:
-    """Register the commands."""
-    for command in (mb, rb, quota):
-        app.command()(command)
-
-
 @connected
 def mb(
     connection: Connection,

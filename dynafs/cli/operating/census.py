@@ -26,11 +26,6 @@ class CensusFailed(DynafsError):
     code = "census_failed"
 
 
-def add_census_command(app: typer.Typer) -> None:
-    """Register the command."""
-    app.command()(census)
-
-
 @connected
 def census(
     connection: Connection,

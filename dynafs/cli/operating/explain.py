@@ -11,11 +11,6 @@ from dynafs.cli.output import EXIT_REFUSED, split_target
 from dynafs.cli.terminal import marked, out
 
 
-def add_explain_command(app: typer.Typer) -> None:
-    """Register the command."""
-    app.command()(explain)
-
-
 @connected
 def explain(
     connection: Connection,

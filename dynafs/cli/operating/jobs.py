@@ -40,12 +40,6 @@ class HintsAction(StrEnum):
     RESUME = "resume"
 
 
-def add_job_commands(app: typer.Typer) -> None:
-    """Register the commands."""
-    for command in (jobs, scrub, hints):
-        app.command()(command)
-
-
 @connected
 def jobs(
     connection: Connection,

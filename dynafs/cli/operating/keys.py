@@ -18,8 +18,7 @@ from dynafs.api.keys import Key, KeyGrant, MadeKey, SignedUrl, UrlToSign
 from dynafs.cli.arguments import parse_bucket_rights, parse_cluster_rights, parse_duration_s
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.history.options import VersionIdOption
-from dynafs.cli.operating.transition import YesOption
-from dynafs.cli.options import shared_options
+from dynafs.cli.options import YesOption, shared_options
 from dynafs.cli.output import EXIT_USAGE, confirm, fail, message_of, split_target
 from dynafs.cli.policies.public import warn_of_public_policies
 from dynafs.cli.terminal import err, out
@@ -39,11 +38,6 @@ BucketArgument = Annotated[
 RightsArgument = Annotated[
     str, typer.Argument(metavar="RIGHTS", help="In a bucket read,write,purge,admin; in the cluster inspect,operate.")
 ]
-
-
-def add_share_command(app: typer.Typer) -> None:
-    """Register `share`."""
-    app.command()(share)
 
 
 @key_app.command()

@@ -12,11 +12,6 @@ from dynafs.errors import ServerRefused
 from dynafs.files.lifecycle import KEPT_VERSIONS_MAX, Lifecycle, LifecycleRule
 
 
-def add_lifecycle_command(app: typer.Typer) -> None:
-    """Register the command."""
-    app.command()(lifecycle)
-
-
 @connected
 def lifecycle(
     connection: Connection,

@@ -13,8 +13,7 @@ from dynafs.cli.arguments import node_callback
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.census import missing_in, take_census
 from dynafs.cli.operating.preflight import preflight
-from dynafs.cli.operating.transition import YesOption
-from dynafs.cli.options import shared_options
+from dynafs.cli.options import YesOption, shared_options
 from dynafs.cli.output import EXIT_USAGE, GaveUp, confirm, fail
 from dynafs.cli.terminal import err, out, print_json
 from dynafs.client import DynafsClient

@@ -6,7 +6,7 @@ import typer
 
 from dynafs.api.operating.ring_recovery import RecoveryPlan
 from dynafs.cli.connection import Connection, connected
-from dynafs.cli.operating.transition import YesOption
+from dynafs.cli.options import YesOption
 from dynafs.cli.output import confirm
 from dynafs.cli.terminal import err, out
 

@@ -10,6 +10,7 @@ from dynafs.api.operating.ring import RingTransfers, TransferProgress
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.progress import progress_in_words
 from dynafs.cli.operating.staging import print_plan, print_summary
+from dynafs.cli.options import YesOption
 from dynafs.cli.output import EXIT_REFUSED, confirm
 from dynafs.cli.terminal import count_bars, err, out
 from dynafs.client import DynafsClient
@@ -17,8 +18,6 @@ from dynafs.ring.names import MIB_PER_S_MAX
 
 #: Pause between two looks at a change in progress.
 POLL_S = 0.5
-
-YesOption = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")]
 
 
 def add_transition_commands(app: typer.Typer) -> None:

@@ -7,7 +7,7 @@ import typer
 from dynafs.api.operating.ring_keys import RingKeys
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.staging import NodeArgument
-from dynafs.cli.operating.transition import YesOption
+from dynafs.cli.options import YesOption
 from dynafs.cli.output import confirm
 from dynafs.cli.terminal import out
 

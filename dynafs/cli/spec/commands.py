@@ -15,7 +15,7 @@ from msgspec import UNSET
 from dynafs.access.key import ANONYMOUS_ID, ID_PATTERN, SECRET_SIZE_BYTES
 from dynafs.api.spec import SPEC_SIZE_BYTES_MAX, Spec, SpecOutcome, SpecRemark
 from dynafs.cli.connection import Connection, connected
-from dynafs.cli.operating.transition import YesOption
+from dynafs.cli.options import YesOption
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, fail, message_of
 from dynafs.cli.spec.reading import SpecFile
 from dynafs.cli.spec.secret_files import read_key_secret, replace_file, save_secrets
@@ -28,12 +28,6 @@ from dynafs.errors import RequestInvalid, ServerRefused
 
 #: Of what a file omits, so many are named; --json has all.
 KEPT_SHOWN_MAX = 10
-
-
-def add_spec_commands(app: typer.Typer) -> None:
-    """Register the commands."""
-    for command in (apply, export):
-        app.command()(command)
 
 
 @connected

@@ -5,11 +5,9 @@ import os
 import aiohttp
 import msgspec
 
-from dynafs.api.errors import ErrorBody
+from dynafs.api.errors import CODE_OF_OTHERS, ErrorBody
 from dynafs.errors import ServerRefused
 
-#: `remote_code` of an error response that no dynafs node sent.
-CODE_OF_OTHERS = "unknown"
 #: Fields of an error that are attributes of ServerRefused, or could be taken for them.
 _NO_EVIDENCE = frozenset({"self", "code", "message", "status"})
 #: {why OpenSSL refuses a certificate: remedy}, for what no other authority mends.

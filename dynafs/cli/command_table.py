@@ -1,0 +1,143 @@
+"""Every subcommand of `dynafs`: its task, its line of `--help`, and where its code is.
+
+Loading code takes longer than most requests, so a command's module is imported only when the command is used.
+"""
+
+import importlib
+import sys
+from collections.abc import Iterator, Mapping
+from typing import Any, NamedTuple
+
+import typer
+from typer.core import TyperGroup
+
+
+class Entry(NamedTuple):
+    """source: MODULE:NAME below dynafs.cli, of a function or of a `typer.Typer` with subcommands."""
+
+    name: str
+    source: str
+    summary: str
+
+
+TASKS = {
+    "Files": (
+        Entry("ls", "files.listing:ls", "List buckets, or the files in one."),
+        Entry("put", "files.transfer:put", "Upload files."),
+        Entry("get", "files.transfer:get", "Download a file or a folder."),
+        Entry("cat", "files.transfer:cat", "Write files to standard output."),
+        Entry("cp", "files.copying:cp", "Copy files within the cluster."),
+        Entry("mv", "files.copying:mv", "Move or rename files within the cluster."),
+        Entry("rm", "files.removal:rm", "Delete files."),
+        Entry("sync", "files.sync:sync", "Make a folder equal to another, here or in the cluster."),
+        Entry("stat", "files.listing:stat", "Show a file's version and metadata."),
+        Entry("du", "files.folders:du", "Show how much is in each bucket or folder."),
+        Entry("tree", "files.folders:tree", "Show folders and files as a tree."),
+    ),
+    "Buckets": (
+        Entry("mb", "operating.buckets:mb", "Make a bucket."),
+        Entry("rb", "operating.buckets:rb", "Delete buckets."),
+        Entry("quota", "operating.buckets:quota", "Show or limit what a bucket may hold."),
+        Entry("lifecycle", "operating.lifecycle:lifecycle", "Show or change the rules that delete old files."),
+        Entry("apply", "spec.commands:apply", "Create and update buckets and keys to match a file."),
+        Entry("export", "spec.commands:export", "Write all buckets and keys as a file for `dynafs apply`."),
+    ),
+    "History and backup": (
+        Entry("versioning", "history.versioning:versioning", "Show or change whether a bucket keeps old versions."),
+        Entry("restore", "history.restore:restore", "Bring a bucket, folder or file back to an earlier time."),
+        Entry("mirror", "mirror.command:mirror", "Copy between S3 endpoints, with history and settings."),
+        Entry("object-lock", "history.versioning:object_lock", "Show or turn on Object Lock for a bucket."),
+        Entry("retention", "history.locks:retention", "Show or set until when a version cannot be removed."),
+        Entry("legal-hold", "history.locks:legal_hold", "Show, place or lift a legal hold on a version."),
+    ),
+    "Access": (
+        Entry("key", "operating.key_group:key_app", "Make and change access keys."),
+        Entry("policy", "policies.commands:bucket_policy_app", "Show and change the access policy of a bucket."),
+        Entry("public", "policies.public:public_app", "List and close what requests without a key may do."),
+        Entry("share", "operating.keys:share", "Print a link to one file that works without a key."),
+    ),
+    "Running nodes": (
+        Entry("serve", "nodes.commands:serve", "Run one node in the foreground."),
+        Entry("credentials", "nodes.commands:credentials", "Print the addresses and secrets of a local node."),
+        Entry("join-token", "operating.join_token:join_token", "Print a single-use token for `dynafs serve --join`."),
+        Entry("config", "nodes.commands:config_app", "Check the settings of a node."),
+        Entry("ring", "operating.ring:ring_app", "Show and change which nodes own which data."),
+        Entry("node", "operating.maintenance:node_app", "Take a node out of service, and back."),
+        Entry("cluster", "operating.maintenance:cluster_app", "Maintain all nodes."),
+    ),
+    "Checks and repair": (
+        Entry("census", "operating.census:census", "Count the good copies of all data."),
+        Entry("explain", "operating.explain:explain", "Show what each node holds of a file."),
+        Entry("jobs", "operating.jobs:jobs", "Show, start or limit the background jobs of a node."),
+        Entry("scrub", "operating.jobs:scrub", "Verify all data on a node, and replace damaged copies."),
+        Entry("hints", "operating.jobs:hints", "Show writes that nodes store for others that were down."),
+        Entry("storage", "operating.storage:storage_app", "Repair or export the data directories of stopped nodes."),
+        Entry("attach", "attach:attach", "Open a Python prompt inside a running node."),
+    ),
+    "Scripts and development": (
+        Entry("lock", "lock:lock", "Run a command while no other client holds the same lock."),
+        Entry("outcome", "files.listing:outcome", "Show what became of a write that failed or was cut off."),
+        Entry("dev", "nodes.dev_command:dev", "Run a local cluster for development, until Ctrl-C."),
+    ),
+}
+ENTRIES = {entry.name: entry for entries in TASKS.values() for entry in entries}
+
+
+def load(name: str) -> Any:
+    """Import a command; return its function or its `typer.Typer`."""
+    module, _, attribute = ENTRIES[name].source.partition(":")
+    return getattr(importlib.import_module(f"dynafs.cli.{module}"), attribute)
+
+
+class _Commands(Mapping[str, Any]):
+    """{name: command of click}; each is built at its first use."""
+
+    def __init__(self) -> None:
+        self._built: dict[str, Any] = {}
+
+    def __getitem__(self, name: str) -> Any:
+        if name not in self._built:
+            self._built[name] = _build(ENTRIES[name])
+        return self._built[name]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(ENTRIES)
+
+    def __len__(self) -> int:
+        return len(ENTRIES)
+
+
+def _build(entry: Entry) -> Any:
+    parent, found = typer.Typer(rich_markup_mode=None), load(entry.name)
+    if isinstance(found, typer.Typer):
+        parent.add_typer(found, name=entry.name, help=entry.summary)
+    else:
+        parent.command(entry.name, short_help=entry.summary)(found)
+    command = typer.main.get_group(parent).commands[entry.name]
+    _keep_summaries_whole(command)
+    return command
+
+
+def _keep_summaries_whole(command: Any) -> None:
+    """Click cuts a subcommand's first sentence off at the end of the line, but wraps a `short_help`."""
+    for below in getattr(command, "commands", {}).values():
+        below.short_help = below.get_short_help_str(limit=sys.maxsize)
+        _keep_summaries_whole(below)
+
+
+class TableGroup(TyperGroup):
+    """The commands of the table."""
+
+    def __init__(self, **settings: Any) -> None:
+        super().__init__(**settings | {"commands": _Commands()})
+
+    def list_commands(self, ctx: Any) -> list[str]:  # noqa: ARG002
+        """Return the names, without loading a command."""
+        return list(ENTRIES)
+
+    def format_commands(self, ctx: Any, formatter: Any) -> None:  # noqa: ARG002
+        """List the commands by task."""
+        width = max(map(len, ENTRIES))
+        for task, entries in TASKS.items():
+            with formatter.section(task):
+                formatter.write_dl([(entry.name.ljust(width), entry.summary) for entry in entries])

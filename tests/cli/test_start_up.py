@@ -1,0 +1,67 @@
+"""What a command loads before it works, and the help that comes from the same table."""
+
+import re
+import subprocess
+import sys
+
+import pytest
+import typer
+from typer.testing import CliRunner
+
+from dynafs.cli.main import app
+
+SCRIPT = """
+import atexit, gc, sys
+atexit.register(lambda: print("\\n", gc.isenabled(), *sys.modules))
+from dynafs.__main__ import run
+run()
+"""
+OF_NODES = {
+    "dynafs.node", "dynafs.http", "dynafs.storage", "dynafs.wire.messages", "dynafs.observe", "cryptography",
+    "rocksdict", "structlog", "prometheus_client", "kinship", "uvloop", "aiohttp.web",
+}  # fmt: skip
+OF_OTHER_COMMANDS = {"dynafs.cli.nodes", "dynafs.cli.spec", "dynafs.cli.policies", "dynafs.mirror", "botocore"}
+
+
+def loaded_by(*arguments):
+    found = subprocess.run([sys.executable, "-c", SCRIPT, *arguments], capture_output=True, text=True, check=False)
+    collects_garbage, *modules = found.stdout.splitlines()[-1].split()
+    assert collects_garbage == "True"
+    return set(modules), found.stderr
+
+
+@pytest.mark.parametrize("argument", ["--version", "--help", "lss"])
+def test_version_help_and_typos_load_no_command(argument):
+    modules, _ = loaded_by(argument)
+    assert not modules & {*OF_NODES, *OF_OTHER_COMMANDS, "dynafs.cli.files", "dynafs.client", "aiohttp"}
+
+
+def test_ls_loads_only_the_client():
+    modules, errors = loaded_by("--url", "http://127.0.0.1:1", "ls")
+    assert "no response from" in errors
+    assert not modules & {*OF_NODES, *OF_OTHER_COMMANDS}
+
+
+def test_typo_gets_a_suggestion():
+    assert "Did you mean 'restore'" in CliRunner().invoke(app, ["restor"]).stderr
+
+
+def test_help_lists_every_command_under_a_task():
+    text = CliRunner().invoke(app, ["--help"]).stdout
+    tasks = text[text.index("\nFiles:\n  ls ") :]
+    assert re.findall(r"^  (\S+)", tasks, re.MULTILINE) == list(typer.main.get_command(app).commands)
+    assert "\nBuckets:\n  mb " in tasks
+
+
+def groups(command, words=()):
+    if hasattr(command, "commands"):
+        yield words
+        for name, below in command.commands.items():
+            yield from groups(below, (*words, name))
+
+
+def test_no_help_cuts_a_description_off():
+    for words in groups(typer.main.get_command(app)):
+        _, _, rest = CliRunner().invoke(app, [*words, "--help"]).stdout.partition("Options:")
+        assert rest
+        assert not re.search(r"\.\.\.$", rest, re.MULTILINE), words
