@@ -236,7 +236,8 @@ def _update_states(entry: _Unsettled, records: Mapping[str, Record]) -> None:
         # All owners have removed the tombstone, because it was old.
         entry.is_over = True
     for node in entry.bad:
-        if node in records and records[node].absorbs(entry.seen):
+        # Versions decide, not contexts: only the owners that stored an overtaken write have it in theirs.
+        if node in records and _state(records[node], _merged([records[node], entry.seen])) == "current":
             entry.states[node] = "current"
 
 

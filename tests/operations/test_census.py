@@ -11,6 +11,10 @@ from aiohttp import ClientSession
 
 from dynafs.cli.operating.census import take_census
 from dynafs.client import DynafsClient
+from dynafs.files.version import Record
+from dynafs.operations.census_report import CensusReport
+from dynafs.operations.copy_count import CopyCount
+from dynafs.wire.records import decode_record
 
 WRITERS = 4
 CENSUSES = 5
@@ -136,3 +140,17 @@ async def test_census_counts_alike_whatever_the_pages_of_the_nodes(
     assert (report["files"], report["chunks"]) == ({"3": 7, "2": 9}, {"3": 4, "2": 4})
     records = {one["path"]: one["nodes"]["n3"] for one in report["lacking"] if one["what"] == "record"}
     assert records == {"still/00": "stale"} | {f"still/{number:02}": "missing" for number in range(1, 24, 3)}
+
+
+async def test_copy_that_arrives_late_counts_although_others_remember_an_overtaken_write(cluster, session) -> None:
+    """Two nodes make a bucket at once. The losing write stays in the context of its coordinator alone."""
+    async with session.put(cluster.file_url("demo/late") + "?w=3", data=b"contents") as response:
+        assert response.status == 201
+    key, services = b"demo\0late", cluster.nodes["n1"].services
+    record = decode_record(cluster.nodes["n1"].store.read_record(key))
+    scanned = {"n1": Record.of({**record.context, "n9-overtaken": 1}, record.versions), "n2": record}
+    report = CensusReport(n=3)
+    count = CopyCount(services.cluster, services.files, report)
+    await count.count_files([(key, scanned)])
+    await count.settle()
+    assert (report.files, report.lacking) == ({3: 1}, [])
