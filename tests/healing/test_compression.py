@@ -59,6 +59,8 @@ def file_calls(monkeypatch):
 
 
 async def test_mixed_segment_shrinks_and_stays_readable_when_compression_is_off(box, configure) -> None:
+    # One segment for all chunks, however they are batched.
+    configure(segment_size_bytes_max=8 * MIB)
     store = box.open()
     bodies = await put(store, [text(200 * KIB) if number % 4 else os.urandom(200 * KIB) for number in range(8)])
     before = box.segment_bytes()
@@ -77,7 +79,8 @@ async def test_mixed_segment_shrinks_and_stays_readable_when_compression_is_off(
     await check(store, bodies[:2] + later)
 
 
-async def test_format_is_raised_only_by_a_compressed_chunk(posix_box) -> None:
+async def test_format_is_raised_only_by_a_compressed_chunk(posix_box, configure) -> None:
+    configure(segment_size_bytes_max=8 * MIB)
     store = posix_box.open()
     dead, _ = await put(store, [os.urandom(MIB), os.urandom(KIB)])
     await store.drop_reference(store.reference_of(chunk_id_of(dead)))

@@ -14,6 +14,7 @@ from dynafs.storage.directory import DataDirectory
 from dynafs.storage.index.rocks_index import RocksIndex
 from tests.cli.in_process import dynafs
 from tests.support.file_requests import get
+from tests.support.live_files import copy_live, current_manifest
 from tests.support.processes import NodeEnded
 from tests.support.stored_files import WAIT_S_MAX, flip, read_back, ring_check, running, store
 
@@ -134,7 +135,7 @@ async def test_index_that_is_older_than_its_checkpoint_does_not_start(tmp_path, 
     """The node would collect the chunks of the files that it has forgotten, and replace the checkpoint."""
     async with running(tmp_path) as cluster:
         index, config = cluster.data("n1") / "index", cluster.configs["n1"]
-        old = shutil.copytree(index, tmp_path / "old")
+        old = copy_live(index, tmp_path / "old")
         await store(cluster, FILES)
         assert await take_checkpoint(cluster) == ""
         await store(cluster, {"later": b"later"})
@@ -143,7 +144,7 @@ async def test_index_that_is_older_than_its_checkpoint_does_not_start(tmp_path, 
             shutil.rmtree(index)
             old.rename(index)
         else:
-            (manifest,) = old.glob("MANIFEST-*")
+            manifest = current_manifest(old)
             os.truncate(index / manifest.name, manifest.stat().st_size)
         with pytest.raises(NodeEnded, match="restore-index"):
             await cluster.start()

@@ -8,6 +8,7 @@ import pytest
 from dynafs.cli.nodes.dev_settings import prepare_newcomer
 from tests.cli.in_process import dynafs
 from tests.support.file_requests import get
+from tests.support.live_files import current_manifest
 from tests.support.processes import NodeEnded, ProcessCluster
 from tests.support.stored_files import command, flip, read_back, ring_check, running, store
 
@@ -105,7 +106,7 @@ async def test_records_behind_the_damage_survive_a_repair_and_a_start(tmp_path, 
 
     async with running(tmp_path) as cluster:
         data = cluster.data("n1")
-        (manifest,) = data.glob("index/MANIFEST-*")
+        manifest = current_manifest(data / "index")
         size_bytes = manifest.stat().st_size
         # Damage takes the rest of its 32 KiB block of the log with it.
         lost = await store(cluster, {"hit": os.urandom(1000), "padding": os.urandom(40_000)})

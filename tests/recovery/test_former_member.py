@@ -14,6 +14,7 @@ from dynafs.files import FileName
 from dynafs.storage import posix_root
 from tests.rebalance.test_rebalancer import commit, post, wait_over
 from tests.support.file_requests import get, put
+from tests.support.live_files import copy_live
 
 HEALING = {
     "tombstone_grace_s": 0.1, "walk_interval_s": 0.3, "handoff_interval_s": 0.2, "hint_age_s": 0.1,
@@ -90,7 +91,7 @@ async def test_old_machine_keeps_what_the_cluster_lacks(make_cluster, session, t
     await fill(session, cluster)
     if case == "restored from a copy":
         # The node will take its disk for rolled back, and sweep it for deleted files.
-        shutil.copytree(directory, tmp_path / "copy", ignore=shutil.ignore_patterns("*.sock"))
+        copy_live(directory, tmp_path / "copy")
     await cluster.stop("n4")
     if case == "restored from a copy":
         shutil.rmtree(directory)

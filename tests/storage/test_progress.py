@@ -11,6 +11,7 @@ from dynafs.errors import StoreFailed
 from dynafs.storage import open_store_in
 from dynafs.storage.directory import DataDirectory
 from dynafs.wire.segments import chunk_id_of
+from tests.support.live_files import copy_live, current_manifest
 
 SETTINGS = StorageSettings(soft_mark=1.0, hard_mark=1.0, reserve_mark=1.0)
 CHUNK = (chunk_id_of(b"body"), bytes(16), b"demo\0f", b"body")
@@ -30,14 +31,14 @@ async def test_lost_writes_are_noticed_and_a_torn_tail_is_not(tmp_path, damage):
     data = tmp_path / "data"
     async with opened(data) as store:
         await store.put_fact("first", b"1")
-        shutil.copytree(data / "index", tmp_path / "older")
+        copy_live(data / "index", tmp_path / "older")
         await store.put_fact("second", b"2")
-        shutil.copytree(data / "index", tmp_path / "killed")
+        copy_live(data / "index", tmp_path / "killed")
         position = (data / "position").read_bytes()
     (data / "position").write_bytes(position)
     shutil.rmtree(data / "index")
     (tmp_path / ("older" if damage == "older index" else "killed")).rename(data / "index")
-    (log,) = data.glob("index/*.log")
+    log = max(data.glob("index/*.log"))
     if damage == "deleted":
         log.unlink()
     elif damage == "truncated":
@@ -55,13 +56,13 @@ async def test_lost_writes_are_noticed_and_a_torn_tail_is_not(tmp_path, damage):
 async def test_truncated_manifest_is_noticed_although_the_newest_log_survives(tmp_path, is_truncated):
     data = tmp_path / "data"
     async with opened(data) as store:
-        (manifest,) = data.glob("index/MANIFEST-*")
+        manifest = current_manifest(data / "index")
         size_bytes = manifest.stat().st_size
         await store.put_fact("flushed", b"1")
         await store.progress.set_aside()  # flushes the index
         await store.put_fact("logged", b"2")
         await store.progress.sync()
-        shutil.copytree(data / "index", tmp_path / "killed")
+        copy_live(data / "index", tmp_path / "killed")
         position = (data / "position").read_bytes()
     (data / "position").write_bytes(position)
     shutil.rmtree(data / "index")
@@ -78,7 +79,7 @@ async def test_replaced_directory_fails_writes_and_is_left_alone(tmp_path):
     data = tmp_path / "data"
     async with opened(data) as store:
         await store.put_fact("first", b"1")
-        shutil.copytree(data.rename(tmp_path / "moved"), data)
+        copy_live(data.rename(tmp_path / "moved"), data)
         before = sorted(data.rglob("*"))
         for write in (store.put_chunk(*CHUNK), store.put_fact("second", b"2")):
             with pytest.raises(StoreFailed, match="replaced"):
