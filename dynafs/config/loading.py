@@ -9,6 +9,8 @@ from typing import Annotated, Any, Literal, get_args, get_origin
 
 import msgspec
 
+from dynafs.api.durations import parse_duration
+from dynafs.api.sizes import parse_bytes_per_s, parse_size_bytes
 from dynafs.config.checks import check_sections
 from dynafs.config.defaults import with_defaults
 from dynafs.config.overrides import Tables, merged
@@ -17,7 +19,7 @@ from dynafs.config.problems import Problems
 from dynafs.config.secret_files import fill_secrets
 from dynafs.config.sections import Section, Settings
 from dynafs.config.user_files import decode_text, user_path
-from dynafs.errors import ConfigError
+from dynafs.errors import ConfigError, RequestInvalid
 from dynafs.ring.names import excerpt
 
 FILE_SIZE_BYTES_MAX = 4 << 20
@@ -119,11 +121,31 @@ def _value(kind: Any, raw: object, where: str, problems: Problems) -> object:
         problems.add(where, f"use {' or '.join(map(json.dumps, get_args(kind)))}, not {excerpt(str(raw))}")
         return None
     try:
-        found: object = msgspec.convert(raw, kind)
+        found: object = msgspec.convert(_in_own_unit(where, raw) if isinstance(raw, str) else raw, kind)
+    except RequestInvalid as error:
+        problems.add(where, error.reason)
+        return None
     except msgspec.ValidationError as error:
         problems.add(where, str(error).replace(" - at `$", " - at item `"))
         return None
     return found
+
+
+def _in_own_unit(name: str, text: str) -> object:
+    """Return a size, rate or duration in the unit that the name of its setting has, and any other text as it is.
+
+    Raises RequestInvalid.
+    """
+    if text.isdigit():
+        return text  # a number in quotes, which is a mistake in every setting
+    if "bytes" in name:
+        return parse_bytes_per_s(text) if "bytes_per_s" in name else parse_size_bytes(text)
+    if name.endswith("_s"):
+        return parse_duration(text).seconds
+    if name.endswith("_ms"):
+        duration_ms = round(parse_duration(text).seconds * 1000, 6)
+        return int(duration_ms) if duration_ms.is_integer() else duration_ms
+    return text
 
 
 def _is_section(kind: Any) -> bool:
