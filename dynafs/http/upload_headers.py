@@ -8,9 +8,10 @@ from collections.abc import Iterable, Mapping
 from dynafs.api.headers import METADATA_PREFIX
 from dynafs.contents.digests import ExpectedDigest
 from dynafs.errors import NotSupported, RequestInvalid
+from dynafs.files.content_encoding import without_framing
 from dynafs.files.content_type import guess_content_type
 from dynafs.files.version import HEADER_FIELDS
-from dynafs.http.fields import TOKEN, Headers, items_of
+from dynafs.http.fields import TOKEN, Headers, items_of, joined
 
 #: Of the names and values of metadata and header fields, all together.
 METADATA_SIZE_BYTES_MAX = 4096
@@ -46,6 +47,10 @@ def metadata_of(headers: Headers) -> dict[str, str]:
     """Return the metadata to store: X-Meta-* under lower-case names without the prefix, header fields under their own
     names. Lines of one name are one list. Raises RequestInvalid, NotSupported."""
     found = {**user_metadata_of(headers), **header_fields_of(headers)}
+    if (codings := joined(headers, "Content-Encoding")) and without_framing(codings) != codings:
+        raise NotSupported(
+            "Content-Encoding: aws-chunked is not decoded; send the plain contents", field="Content-Encoding"
+        )
     if found:
         check_metadata_size(found)
     return found
@@ -89,9 +94,8 @@ def header_fields_of(headers: Headers) -> dict[str, str]:
             continue
         if _UNPRINTABLE.search(value):
             raise RequestInvalid(field, "use printable UTF-8")
-        if field == "Content-Encoding":
-            _check_codings(value)
-        found[field] = value
+        if value := without_framing(value) if field == "Content-Encoding" else value:
+            found[field] = value
     return found
 
 
@@ -102,18 +106,6 @@ def check_metadata_size(metadata: dict[str, str]) -> None:
         raise RequestInvalid(
             f"{METADATA_PREFIX}*",
             f"{size_bytes} bytes of metadata and header fields, at most {METADATA_SIZE_BYTES_MAX} are kept",
-        )
-
-
-def _check_codings(value: str) -> None:
-    # Empty elements are no fault (RFC 9110 section 5.6.1).
-    codings = [coding for item in value.lower().split(",") if (coding := item.strip(" \t"))]
-    if not codings or not all(map(TOKEN.fullmatch, codings)):
-        raise RequestInvalid("Content-Encoding", "use a list of content codings, such as gzip")
-    if "aws-chunked" in codings:
-        # This is no coding of the file but a frame with signatures, which S3 removes before it stores the file.
-        raise NotSupported(
-            "Content-Encoding: aws-chunked is not decoded; send the plain contents", field="Content-Encoding"
         )
 
 

@@ -132,10 +132,7 @@ async def test_values_that_cannot_be_kept_are_refused(cluster) -> None:
         ([("Content-Disposition", b"\xff")], "Content-Disposition"),
         ([("Content-Disposition", "inline"), ("Content-Disposition", "attachment")], "Content-Disposition"),
         ([("Expires", "0"), ("Expires", "1")], "Expires"),
-        ([("Content-Encoding", "gz ip")], "Content-Encoding"),
         ([("Content-Encoding", b"g\xff")], "Content-Encoding"),
-        ([("Content-Encoding", "gzip;q=1")], "Content-Encoding"),
-        ([("Content-Encoding", ",")], "Content-Encoding"),
         ([("Content-Type", b"text/\xff")], "Content-Type"),
         ([("Content-Type", "a" * 257)], "Content-Type"),
         ([("Content-MD5", b"\xff")], "Content-MD5"),
@@ -148,6 +145,14 @@ async def test_values_that_cannot_be_kept_are_refused(cluster) -> None:
         assert answer.status == 400, fields
         assert json.loads(answer.body)["error"]["field"] == field
     assert not await is_stored(cluster)
+
+
+async def test_content_encoding_is_kept_as_it_was_sent(cluster) -> None:
+    """The node undoes no coding, so it need not understand the value."""
+    port = cluster.http_ports["n1"]
+    for value in ("application/octet-stream", "gzip,br", "gz ip", "gzip;q=1", ","):
+        assert (await ask(port, "PUT", PATH, ("Content-Encoding", value), body=b"x")).status == 201
+        assert (await ask(port, "GET", PATH)).value("Content-Encoding") == value
 
 
 async def test_lines_of_one_name_are_one_list(cluster) -> None:

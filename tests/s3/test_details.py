@@ -293,7 +293,7 @@ async def test_missing_configurations_can_be_deleted(s3, bucket) -> None:
 async def test_aws_chunked_is_not_stored_as_a_content_encoding(s3, file) -> None:
     """botocore appends it to the codings of its caller when it sends a checksum in a trailer."""
     await s3.put_object(**file, ContentEncoding="zstd,br,aws-chunked")
-    assert (await s3.head_object(**file))["ContentEncoding"] == "zstd, br"
+    assert (await s3.head_object(**file))["ContentEncoding"] == "zstd,br"
 
 
 async def test_response_headers_cannot_have_line_breaks(s3, file) -> None:

@@ -14,6 +14,8 @@ from tests.s3.conftest import TOKEN, S3Client, S3Cluster
     [
         ("=?UTF-8?B?w6k=?=", "é"),
         ("=?UTF-8?B?5ZWG5ZOB?=", "商品"),
+        ("=?UTF-8?B?OeKAr0FN?=", "9\u202fAM"),
+        ("=?UTF-8?B?w6kJw6k=?=", "é\té"),
         # Not what the API sends: ASCII, a line break, no UTF-8, no base64, another form of word.
         ("=?UTF-8?B?YWJj?=", None),
         ("=?UTF-8?B?w6kK?=", None),

@@ -11,6 +11,7 @@ import re
 from base64 import b64decode, b64encode
 
 _WORD = re.compile(r"=\?UTF-8\?B\?([A-Za-z0-9+/=]+)\?=")
+_CONTROL = re.compile("[\x00-\x08\x0a-\x1f\x7f]")
 
 
 def encoded(value: str) -> str:
@@ -19,8 +20,8 @@ def encoded(value: str) -> str:
 
 
 def decoded(value: str) -> str:
-    """Return the text of a word that `encoded` makes, if it is printable, and any other value as it is. Either way,
-    `encoded` returns the value again."""
+    """Return the text of a word that `encoded` makes, if a header can have it, and any other value as it is. Either
+    way, `encoded` returns the value again."""
     word = _WORD.fullmatch(value)
     if word is None:
         return value
@@ -28,4 +29,4 @@ def decoded(value: str) -> str:
         text = b64decode(word[1], validate=True).decode()
     except ValueError:
         return value
-    return text if text.isprintable() and encoded(text) == value else value
+    return text if encoded(text) == value and not _CONTROL.search(text) else value

@@ -9,6 +9,7 @@ from dynafs.files import Version
 from dynafs.files.version import HEADER_FIELDS
 from dynafs.http.s3.call import META_PREFIX
 from dynafs.http.s3.documents import rendered
+from dynafs.http.s3.encoded_words import encoded
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.parsing import S3Request
 from dynafs.http.s3.subresources.tags import tags_of
@@ -61,5 +62,7 @@ def listed_metadata(version: Version, *, has_tags: bool) -> str:
     for name, value in version.user_metadata.items():
         if _ELEMENT_NAME.fullmatch(name):
             metadata["-".join(map(str.capitalize, (META_PREFIX + name).split("-")))] = value
+    # One character that XML cannot have would make the whole page unreadable.
+    metadata |= {name: encoded(value) for name, value in metadata.items() if "\ufffe" in value or "\uffff" in value}
     tags = urlencode(tags_of(version), quote_via=quote) if has_tags else ""
     return rendered({"UserMetadata": metadata, "UserTags": tags or None})

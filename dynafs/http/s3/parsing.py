@@ -92,8 +92,8 @@ def parse_request(method: str, target: str, headers: Headers, domains: tuple[str
         hosts.insert(0, authority)
     path, _, raw_query = target.partition("?")
     pairs = _query_pairs(raw_query)
-    query, hoisted = _split_query(pairs)
     scheme = _scheme_of(headers, pairs)
+    query, hoisted = _split_query(pairs, scheme)
     if scheme not in (Scheme.V2_HEADER, Scheme.V2_QUERY) and "x-amz-copy-source" not in hoisted:
         # Ignored, as on Amazon: some SDKs presign the checksum of an empty body. Not so in version 2, whose signature
         # would let anyone move a checksum into the query to get rid of it.
@@ -151,7 +151,7 @@ def _unquoted(text: str) -> str:
     return text if text.isascii() and "%" not in text else unquote_to_bytes(text).decode()
 
 
-def _split_query(pairs: Sequence[tuple[str, str]]) -> tuple[dict[str, str], dict[str, str]]:
+def _split_query(pairs: Sequence[tuple[str, str]], scheme: Scheme) -> tuple[dict[str, str], dict[str, str]]:
     """Return the operation's own fields, and the hoisted headers.
 
     Two values for one field are refused: signatures sort the query, so they do not say which one comes last.
@@ -163,7 +163,9 @@ def _split_query(pairs: Sequence[tuple[str, str]]) -> tuple[dict[str, str], dict
             # With a colon or a line break, one field could pass for others in the text that version 2 signs.
             if not TOKEN.fullmatch(name) or CONTROL.search(value):
                 raise S3Error("InvalidArgument", f"{name[:100]!r}: use a valid header name, and a printable value")
-            is_ambiguous = hoisted.setdefault(lower, value.strip()) != value.strip()
+            # The signers of version 2 leave out Unicode spaces at the ends, too.
+            text = value.strip() if scheme is Scheme.V2_QUERY else value.strip(" \t")
+            is_ambiguous = hoisted.setdefault(lower, text) != text
         else:
             is_ambiguous = fields.setdefault(name, value) != value and name in _SINGLE_VALUED
         if is_ambiguous:

@@ -33,6 +33,8 @@ _ENCODINGS = ("identity", "gzip", "")
 #: Headers that need no signature: the hash is signed in another place, and CloudFront adds an id.
 _HARMLESS = ("x-amz-content-sha256", "x-amz-cf-id")
 _SPACES = re.compile(" +")
+#: What other signers turn into one space: most of them tabs too, and botocore and minio-go all spaces of Unicode.
+_MORE_SPACES = (re.compile("[ \t]+"), re.compile(r"(?<=\S)\s+(?=\S)"))
 #: Text that stays as it is in a query.
 _PLAIN = re.compile("[A-Za-z0-9_.~-]*")
 
@@ -76,10 +78,21 @@ def _variants(request: S3Request, signed: Sequence[str]) -> Iterator[tuple[str, 
     """Yield (path, {header: value}) as the client may have signed them, the likeliest first."""
     fields = {name: _canonical_value(request.headers, name) for name in signed}
     encodings = dict.fromkeys((fields["accept-encoding"], *_ENCODINGS)) if "accept-encoding" in fields else ("",)
-    for path in _paths(request.path):
-        for host, encoding in product(request.hosts, encodings):
-            changed = {"host": host, "accept-encoding": encoding}
-            yield path, {name: changed.get(name, value) for name, value in fields.items()}
+    for spaced in _spacings(fields):
+        for path in _paths(request.path):
+            for host, encoding in product(request.hosts, encodings):
+                changed = {"host": host, "accept-encoding": encoding}
+                yield path, {name: changed.get(name, value) for name, value in spaced.items()}
+
+
+def _spacings(fields: dict[str, str]) -> Iterator[dict[str, str]]:
+    """Yield the fields with each signer's idea of white space. Amazon's own headers stay: they can name a file."""
+    yield fields
+    texts = [name for name in fields if not name.startswith("x-amz-") or name.startswith("x-amz-meta-")]
+    for spaces in _MORE_SPACES:
+        joined = fields | {name: spaces.sub(" ", fields[name]) for name in texts}
+        if joined != fields:
+            yield (fields := joined)
 
 
 def _paths(sent: str) -> Iterator[str]:
