@@ -73,13 +73,13 @@ class Site:
 
 
 @asynccontextmanager
-async def site(path, count=1):
+async def site(path, count=1, **s3):
     address, quorum = f"127.0.0.1:{free_port()}", count // 2 + 1
     cluster = LocalCluster(path, count=count, n=count, r=quorum, w=quorum)
     server = S3Cluster(cluster, f"http://{address}", None)
     try:
         await cluster.launch(*cluster.names[1:])
-        await cluster.start("n1", s3={"listen": address})
+        await cluster.start("n1", s3={"listen": address, **s3})
         yield Site(server, await server.client(rights={"*": ("admin",)}))
     finally:
         server.close()
@@ -87,9 +87,9 @@ async def site(path, count=1):
 
 
 async def mirror(*arguments, code=0):
-    """Run the command, check its exit code, and return its report."""
+    """Run the command, check its exit code unless that is None, and return its report."""
     ended, out, err = await dynafs("mirror", *arguments, "--json")
-    assert ended == code, err or out
+    assert code in (ended, None), err or out
     return json.loads(out)
 
 
