@@ -70,12 +70,14 @@ class Plan:
                 f"{crowded} of {ring.partition_count} partitions have two copies in one zone: {ring.n} copies need "
                 f"{ring.n} zones with room, and there are {zones} zones"
             )
-        found += [
-            f"zone {zone} has {count} of the {len(ring.members)} members: while it is down, the others are no "
-            "majority and cannot change the ring"
-            for zone, count in sorted(Counter(ring.zones.values()).items())
-            if zones > 1 and 2 * count >= len(ring.members)
-        ]
+        sizes, members = Counter(ring.zones.values()), len(ring.members)
+        large = sorted(zone for zone, count in sizes.items() if zones > 1 and 2 * count >= members)
+        if large:
+            who, it = ("zone {} has", "it") if len(large) == 1 else ("zones {} and {} each have", "one")
+            found.append(
+                f"{who.format(*large)} {sizes[large[0]]} of the {members} members: while {it} is down, the others are "
+                "no majority and cannot change the ring"
+            )
         replaced = sum(not set(old) & set(new) for old, new in zip(self.before.owners, ring.owners, strict=True))
         if replaced:
             found.append(f"{replaced} partitions change all their owners at once")

@@ -163,3 +163,9 @@ def test_plan_warns_of_a_zone_with_half_of_the_voters() -> None:
     moved = Change("zone", "n2", zone="z1")
     assert "zone z1 has 2 of the 4 members" in " ".join(make_plan(SMALL, [moved], 2).warnings)
     assert not make_plan(SMALL, [moved, Change("join", "n5", zone="z5")], 2).warnings
+
+
+def test_two_equal_zones_share_one_warning() -> None:
+    halves = [Change("zone", "n3", zone="z1"), Change("zone", "n4", zone="z2")]
+    (warning,) = [one for one in make_plan(RING, halves, 2).warnings if "majority" in one]
+    assert warning.startswith("zones z1 and z2 each have 2 of the 4 members: while one is down")

@@ -1,5 +1,7 @@
 """`dynafs ring stage`, `ring plan` and `ring clear`: prepare changes of the ring, and see what they move."""
 
+from collections import defaultdict
+from collections.abc import Iterator
 from typing import Annotated
 
 import typer
@@ -21,6 +23,10 @@ from dynafs.cli.terminal import out
 
 #: Excess of the fullest node over its share from which the plan mentions it.
 UNEVEN_MIN = 0.01
+#: The fewest copies with which reads and writes outlast the loss of a node.
+COPIES_ADVISED = 3
+#: A warning counts more nodes or zones than this instead of naming them.
+NAMED_MAX = 5
 
 stage_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shared_options)
 
@@ -163,9 +169,7 @@ def print_plan(found: RingPlan) -> None:
     for row in found.transfers:
         out.say(f"  {row.copies} copies from {row.source} to {row.to}")
     _print_quorums(found)
-    for warning in found.warnings:
-        out.warn(warning)
-    _print_losses(found)
+    _print_risks(found)
 
 
 def print_summary(found: RingPlan) -> None:
@@ -174,9 +178,7 @@ def print_summary(found: RingPlan) -> None:
         out.say(change)
     out.say(f"{_moves(found)}; `dynafs ring plan` shows more")
     _print_quorums(found)
-    for warning in found.warnings:
-        out.warn(warning)
-    _print_losses(found)
+    _print_risks(found)
 
 
 def _moves(found: RingPlan) -> str:
@@ -203,16 +205,41 @@ def _print_nodes(found: RingPlan) -> None:
     out.print(table)
 
 
-def _print_losses(found: RingPlan) -> None:
-    """Warn of nodes and zones whose loss would leave fewer copies than a write needs."""
-    is_safe = True
+def _print_risks(found: RingPlan) -> None:
+    if found.n == 1:
+        # Every other risk follows from this one, or is small beside it.
+        is_short = sum(node.after > 0 for node in found.nodes) < COPIES_ADVISED
+        first = (
+            f"stage joins until there are {COPIES_ADVISED} nodes, then" if is_short else f"to keep {COPIES_ADVISED},"
+        )
+        command = f"dynafs ring stage copies {COPIES_ADVISED}"
+        out.warn(f"every file has one copy, which is lost with its node; {first} run: {command}")
+        return
+    losses = list(_loss_warnings(found))
+    for warning in (*found.warnings, *losses):
+        out.warn(warning)
+    if not losses:
+        out.say(f"after the loss of any one node or zone, {found.w} copies or more are left of all data")
+
+
+def _loss_warnings(found: RingPlan) -> Iterator[str]:
+    """Yield the warnings of nodes and zones whose loss would leave fewer copies than a write needs."""
+    names, counts = defaultdict[str, list[str]](list), set[int]()
     for loss in found.losses:
         below = sum(count for left, count in loss.copies.items() if left < found.w)
         if loss.kind == "zone" and set(loss.copies) == {0}:
-            is_safe = False
-            out.warn(f"all copies are in zone {loss.name}: without it, nothing can be read")
+            yield f"all copies are in zone {loss.name}: without it, nothing can be read"
         elif below:
-            is_safe = False
-            out.warn(f"losing {loss.kind} {loss.name} leaves {below} partitions with fewer than {found.w} copies")
-    if is_safe:
-        out.say(f"after the loss of any one node or zone, {found.w} copies or more are left of all data")
+            names[loss.kind].append(loss.name)
+            counts.add(below)
+    if counts:
+        lost = ", or ".join(_any_of(*one) for one in sorted(names.items()))
+        most = f"up to {max(counts)}" if len(counts) > 1 else max(counts)
+        yield f"losing {lost} leaves {most} partitions with fewer than {found.w} copies"
+
+
+def _any_of(kind: str, names: list[str]) -> str:
+    if len(names) > NAMED_MAX:
+        return f"any of {len(names)} {kind}s"
+    *others, last = names
+    return f"{kind} {', '.join(others)} or {last}" if others else f"{kind} {last}"
