@@ -14,6 +14,16 @@ PATH_SIZE_BYTES_MAX = 1024
 #: Of names in SYSTEM_BUCKETS, which can contain the name of a client's file.
 SYSTEM_PATH_SIZE_BYTES_MAX = 1200
 BUCKET_PATTERN = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}")
+#: What S3 allows for a new bucket: no name that looks like an IP address or is reserved. Buckets with other names can
+#: still be used through S3. The console reads this pattern too, so it must be valid in JavaScript.
+S3_BUCKET_PATTERN = re.compile(
+    r"(?!xn--|sthree-|amzn-s3-demo-|.*(\.\.|\.-|-\.)|.*(-s3alias|--ol-s3|\.mrap|--x-s3|--table-s3)$)"
+    r"(?!([0-9]+\.){3}[0-9]+$)[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]"
+)
+NOT_FOR_S3 = (
+    "S3 refuses to create a bucket of this name, so a backup needs `dynafs mirror --map-bucket`; "
+    "prefer 3 to 63 lower-case letters and digits, with single '-' or '.' between them"
+)
 #: Buckets of the cluster's own records. Their names do not match BUCKET_PATTERN, so clients cannot access them.
 KEYS_BUCKET, UPLOADS_BUCKET, OUTCOMES_BUCKET = ".keys", ".uploads", ".outcomes"
 SYSTEM_BUCKETS = frozenset({KEYS_BUCKET, UPLOADS_BUCKET, OUTCOMES_BUCKET})

@@ -18,7 +18,7 @@ from dynafs.errors import RequestInvalid
 from dynafs.files import BucketPolicy
 from dynafs.files.acl_controls import SWITCHES
 from dynafs.files.lifecycle import Lifecycle
-from dynafs.files.name import check_bucket
+from dynafs.files.name import NOT_FOR_S3, S3_BUCKET_PATTERN, check_bucket
 from dynafs.files.versioning import versioning_of
 from dynafs.provisioning.catalog import Catalog, State
 from dynafs.provisioning.plan import Plan, Step, given_fields
@@ -99,6 +99,8 @@ def _fixed_fields(plan: Plan, name: str, spec: BucketSpec) -> dict[str, object]:
 
 def _plan_creation(plan: Plan, name: str, fixed: Mapping[str, object]) -> BucketPolicy:
     at, chosen = ("buckets", name), dict(fixed)
+    if not S3_BUCKET_PATTERN.fullmatch(name):
+        plan.warn(at, NOT_FOR_S3)
     owner = chosen.pop("owner", None)
     if owner is not None and (
         owner == ANONYMOUS_ID or not (owner in plan.state.keys or owner in plan.spec.access_keys)

@@ -1,6 +1,7 @@
 """The files of the console, read once when the node starts."""
 
 import gzip
+import html
 import mimetypes
 import re
 from collections.abc import Iterator, Mapping
@@ -13,6 +14,7 @@ from aiohttp import web
 from blake3 import blake3
 
 from dynafs.errors import NotFound
+from dynafs.files.name import NOT_FOR_S3, S3_BUCKET_PATTERN
 
 PREFIX = "/ui/"
 #: What leads to the console from outside of it.
@@ -23,6 +25,8 @@ ASSETS_PREFIX = "/ui/assets/"
 BUILD_MARK = b"BUILD"
 #: Where the page names all modules, so that a browser asks for them at once instead of following imports step by step.
 MODULES_MARK = b"MODULES"
+#: Where the page has the pattern of the bucket names that S3 allows, and the warning for others.
+S3_NAMES_MARK = b"S3_NAMES"
 #: Pictures, sound, film and PDF of stored files are shown from their own routes or from memory (blob:).
 CONTENT_SECURITY_POLICY = (
     "default-src 'self'; img-src 'self' blob:; media-src 'self' blob:; frame-src blob:; object-src 'none';"
@@ -71,6 +75,10 @@ class Page:
         )  # fmt: skip
         page = self._assets["index.html"].data.replace(MODULES_MARK, modules.encode())
         page = page.replace(BUILD_MARK, self._assets.build.encode())
+        pattern, warning = html.escape(S3_BUCKET_PATTERN.pattern), html.escape(NOT_FOR_S3.replace("`", ""))
+        page = page.replace(
+            S3_NAMES_MARK, f'<meta name="s3-names" content="{pattern}" data-warning="{warning}">'.encode()
+        )
         self._page = _asset("index.html", page)
 
     def answer(self, path: str, headers: Mapping[str, str]) -> web.Response:

@@ -9,6 +9,7 @@ from dynafs.access import Action
 from dynafs.catalog.bucket_settings import stored_setting
 from dynafs.catalog.buckets import created_ms
 from dynafs.errors import BucketNotEmpty, NotFound
+from dynafs.files.name import S3_BUCKET_PATTERN
 from dynafs.files.tags import BUCKET_TAGS_MAX
 from dynafs.files.tags import SETTING as TAGS
 from dynafs.http.access.callers import made_by
@@ -23,12 +24,6 @@ from dynafs.http.s3.subresources.public_access_block import set_public_rights
 from dynafs.http.s3.subresources.tags import tags_in
 from dynafs.services import Services
 
-#: Names that S3 allows: not those that look like IP addresses. The native API allows more, and buckets with other names
-#: can be used here.
-_NAME = re.compile(
-    r"(?!xn--|sthree-|amzn-s3-demo-|.*(\.\.|\.-|-\.)|.*(-s3alias|--ol-s3|\.mrap|--x-s3|--table-s3)$)"
-    r"(?!([0-9]+\.){3}[0-9]+$)[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]"
-)
 #: {subresource: code of the error that says that a bucket has none, or the document that says so}
 CONFIGURATIONS: Mapping[str, str | tuple[str, Content]] = {
     "accelerate": ("AccelerateConfiguration", ""),
@@ -78,7 +73,7 @@ class BucketOperations:
     async def create(self, call: S3Call) -> web.StreamResponse:
         """Create a bucket with the cluster's default policy, in any region."""
         services, bucket, caller = self._services, call.bucket, call.sender.caller
-        if not _NAME.fullmatch(bucket):
+        if not S3_BUCKET_PATTERN.fullmatch(bucket):
             raise S3Error("InvalidBucketName", "use 3 to 63 lower-case letters, digits, '.' and '-'")
         public, has_lock = public_rights(call.headers), _wants_lock(call)
         settings = made_by(caller, bucket) | given_ownership(call.headers)

@@ -13,6 +13,7 @@ import { mayMakeBuckets } from "../session.js";
 import { finishDeletions } from "./changes.js";
 
 const NAME_PATTERN = "[A-Za-z0-9][A-Za-z0-9._\\-]{0,62}";
+const S3_NAMES = /** @type {HTMLMetaElement} */ (document.querySelector("meta[name=s3-names]"));
 
 /** @typedef {{r: number, w: number, chunk_size_bytes: number, consistency: string, conflict: string}} Policy */
 /** @typedef {{files_max: number | null, size_bytes_max: number | null}} Quota */
@@ -111,7 +112,7 @@ export async function makeBucket(wanted = "") {
   const hint = h("span", { class: "soft" }, "1 to 63 letters, digits, dots, dashes or underscores");
   const made = await ask({
     title: "New bucket",
-    content: [h("label", { class: "field" }, h("span", {}, "Name"), name, hint), kinds],
+    content: [h("label", { class: "field" }, h("span", {}, "Name"), name, hint), nameWarning(name), kinds],
     submit: "Make bucket",
     read: async () => {
       const kind = /** @type {HTMLInputElement} */ (kinds.querySelector("input:checked")).value;
@@ -122,6 +123,16 @@ export async function makeBucket(wanted = "") {
     },
   });
   if (made) go(folderAddress(made));
+}
+
+/** A line that warns while a field has a valid name that S3 refuses. @param {HTMLInputElement} name */
+function nameWarning(name) {
+  const line = h("p", { class: "attention", role: "status" });
+  const allowed = new RegExp(`^(?:${S3_NAMES.content})$`);
+  const update = () => fill(line, name.validity.valid && !allowed.test(name.value) ? `${S3_NAMES.dataset.warning}.` : "");
+  name.addEventListener("input", update);
+  update();
+  return line;
 }
 
 /** Delete a bucket after a question. Nodes refuse that for one with files. @param {string} name @param {boolean} isVersioned */
