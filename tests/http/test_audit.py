@@ -85,6 +85,33 @@ async def test_changes_and_refusals_have_lines_without_secrets(guarded, session:
     assert not any(secret in json.dumps(found) for secret in (secret, TOKEN, "5ec3e7"))
 
 
+async def test_latest_entries_omit_what_changes_nothing_unless_it_is_refused(guarded, session: ClientSession) -> None:
+    url, draft = f"{guarded.url()}/v1", {"policy": "{"}
+    for method, path, body, status in (
+        ("PUT", "buckets/work", {}, 201),
+        ("PUT", "buckets/work/versioning", {"status": "enabled"}, 200),
+        ("POST", "policies/validate", draft, 200),
+        ("POST", "policies/validate", {}, 400),
+        ("POST", "keys/token/check", {"action": "read", "bucket": "work"}, 200),
+        ("POST", "ring/recovery-plan", {"nodes": {}}, 409),
+        ("POST", "restores/work", {"at": "1s", "dry_run": True}, 200),
+        ("POST", "spec?dry_run=true", {}, 200),
+        ("POST", "public/close?dry_run=true", None, 200),
+        ("POST", "spec?dry_run=false", {}, 200),
+    ):
+        async with session.request(method, f"{url}/{path}", json=body, headers=RIGHT) as response:
+            assert response.status == status, path
+    async with session.post(f"{url}/policies/validate", json=draft) as response:
+        assert response.status == 401
+    async with session.get(f"{url}/audit", headers=RIGHT) as response:
+        latest = [(one["path"], one["status"]) for one in (await response.json())["entries"]]
+    assert latest == [
+        ("/v1/policies/validate", 401), ("/v1/spec", 200), ("/v1/buckets/work/versioning", 200),
+        ("/v1/buckets/work", 201),
+    ]  # fmt: skip
+    assert len(await lines_of(guarded)) == 11
+
+
 async def test_write_of_a_client_that_goes_away_has_a_line(guarded) -> None:
     _, writer = await asyncio.open_connection("127.0.0.1", guarded.http_ports["n1"])
     head = f"PUT /v1/files/b/x HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer {TOKEN}\r\nContent-Length: 99\r\n\r\n"

@@ -41,13 +41,17 @@ WRONG_KEYS_MAX, WRONG_KEY_DELAY_S = 10, 1.0
 
 class Subject(msgspec.Struct):
     """What a request acts on, where method and path do not show it; see `AuditEntry`. It is filled in from the values
-    that the handler uses, as soon as they are known, so that failed requests have it too."""
+    that the handler uses, as soon as they are known, so that failed requests have it too.
+
+    is_inquiry: the request changes nothing, in spite of its method. Unless it is refused, only the file gets its line.
+    """
 
     operation: str = ""
     bucket: str = ""
     file: str = ""
     source: str = ""
     deleted: list[str] = []
+    is_inquiry: bool = False
 
     def set_file(self, name: FileName) -> None:
         """Note the file that is written."""
@@ -81,7 +85,7 @@ class AuditLog:
     """The audit log of one node, and the pace of clients that guess keys."""
 
     def __init__(self, settings: Settings, latest: RecentEntries) -> None:
-        """latest: gets all entries, too."""
+        """latest: gets the entries of changes and refusals, too."""
         self._latest = latest
         audit = settings.audit
         path = Path(audit.path or Path(settings.node.data_dir) / "audit.log")
@@ -120,7 +124,8 @@ class AuditLog:
             _loggable(subject.file), _loggable(subject.source), subject.deleted,
         )  # fmt: skip
         self._file.add(self._encoder.encode(entry) + b"\n")
-        self._latest.add(entry)
+        if status in REFUSED_STATUSES or not subject.is_inquiry:
+            self._latest.add(entry)
 
     async def slow_down(self, request: ClientRequest, error: DynafsError) -> None:
         """Delay the response to a wrong key when its address had many."""

@@ -9,7 +9,7 @@ from aiohttp import web
 
 from dynafs.access import Action
 from dynafs.errors import DynafsError, MethodNotAllowed, NotFound
-from dynafs.http.access.audit import DETAILS
+from dynafs.http.access.audit import DETAILS, subject_of
 from dynafs.http.access.callers import Caller, without_signature
 from dynafs.http.access.conditions import (
     VERSION_ID,
@@ -75,6 +75,8 @@ class Router:
         if place is None or operation is None:
             return await _without_route(access, place, request.method, path)
         route, rest = operation.route, path[place.fixed_size :]
+        if route.is_inquiry:
+            subject_of(request).is_inquiry = True
         action, bucket, file = _asked(route, rest, query)
         if query and file is not None:
             access = access.given(_version_in(query))
@@ -103,6 +105,8 @@ class Router:
         body = await self._body(request, takes) if isinstance(takes, JsonBody) else None
         if body is not None:
             request[DETAILS] = body
+        if request.method == "POST" and any(getattr(one, "dry_run", False) for one in (parameters, body)):
+            subject_of(request).is_inquiry = True
         return target, parameters, body
 
     def has(self, path: str) -> bool:

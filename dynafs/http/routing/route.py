@@ -80,7 +80,7 @@ class Route(Generic[R, T, Q, B]):
     others: {status: (description, struct of the body)} of responses beside `status`. version_action: authorized
     instead of `action` if the query has `version_id` or `at`; with a JSON body, either one admits the request. The
     handler must authorize again with whatever the URL's path does not say: the files of a form, the prefix of a
-    listing, a JSON body.
+    listing, a JSON body. is_inquiry: a POST that changes nothing; so is any request with `dry_run`.
     """
 
     method: str
@@ -96,6 +96,7 @@ class Route(Generic[R, T, Q, B]):
     headers: tuple[HeaderField, ...] = ()
     others: Mapping[int, tuple[str, Any]] = field(default_factory=dict)
     version_action: Action | None = None
+    is_inquiry: bool = False
 
 
 @dataclass(frozen=True, slots=True)
