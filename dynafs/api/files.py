@@ -113,7 +113,8 @@ class FileMetadata(Result, frozen=True):
     """A version of a file, as in FileVersion, its locks, and where its data lies.
 
     is_inline: the contents are in the record, there are no chunks. record: {owner: "current", "stale", "missing", or
-    the code of an error}. next: number of the first chunk of the next page, null at the last one.
+    the code of an error}. next: number of the first chunk of the next page, null at the last one. tags: null if the
+    key may not see them, and from nodes of earlier releases.
     """
 
     bucket: str
@@ -136,3 +137,4 @@ class FileMetadata(Result, frozen=True):
     version_id: str = ""
     retention: VersionRetention | None = None
     legal_hold: bool = False
+    tags: dict[str, str] | None = None

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping
 import msgspec
 
 from dynafs.errors import RequestInvalid
+from dynafs.files.version import TAGS_FIELD, Version
 
 #: The bucket's setting with its tags.
 SETTING = "tags"
@@ -36,3 +37,8 @@ def encoded_tags(pairs: Iterable[tuple[str, str]], count_max: int) -> str:
 def decoded_tags(stored: str) -> Mapping[str, str]:
     """Return tags by their keys. stored: empty for none."""
     return _decoder.decode(stored) if stored else {}
+
+
+def tags_of(version: Version) -> Mapping[str, str]:
+    """Return the tags of a file."""
+    return decoded_tags(version.metadata.get(TAGS_FIELD, ""))

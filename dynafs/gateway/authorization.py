@@ -1,6 +1,6 @@
 """The one place that decides whether a request is allowed: it reads what `evaluate` needs, and no more."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from contextlib import suppress
 
 from dynafs.access import ANONYMOUS_ID, AccessKey, Action, Right
@@ -17,8 +17,7 @@ from dynafs.catalog.policies import BucketPolicies
 from dynafs.errors import Forbidden, NotFound, ReadQuorumLost, RequestInvalid, Unauthorized, VersionIsMarker
 from dynafs.files import FileName, Version
 from dynafs.files.history.ids import NULL_ID
-from dynafs.files.tags import decoded_tags
-from dynafs.files.version import TAGS_FIELD
+from dynafs.files.tags import tags_of
 from dynafs.gateway.files import FileGateway
 from dynafs.ports import Clock
 
@@ -31,6 +30,9 @@ _ON_FILE = {
     Action.GET_VERSION: Action.GET_FILE,
     Action.GET_VERSION_METADATA: Action.GET_FILE_METADATA,
     Action.DELETE_VERSION: Action.DELETE_FILE,
+    Action.GET_VERSION_TAGS: Action.GET_FILE_TAGS,
+    Action.PUT_VERSION_TAGS: Action.PUT_FILE_TAGS,
+    Action.DELETE_VERSION_TAGS: Action.DELETE_FILE_TAGS,
 }
 
 
@@ -103,9 +105,7 @@ class Authorizer:
         and in an early check of a request whose names are not parsed yet; each of them is authorized again. file: the
         version whose tags count; without it, they are read if a statement needs them.
         """
-        request = Request(
-            action, bucket, path, context, self._clock.wall_ms(), None if file is None else _tags_of(file)
-        )
+        request = Request(action, bucket, path, context, self._clock.wall_ms(), None if file is None else tags_of(file))
         if action.target == "cluster":
             decision = evaluate(key, request)
             if decision.is_allowed and action is Action.GET_CHUNK:
@@ -152,7 +152,7 @@ class Authorizer:
         if version_ids is not None and any(one.needs_tags(facts) for one in (own, shared) if one):
             try:
                 name = FileName.parse(request.bucket, request.path)
-                request.tags = _tags_of(await self._files.newest(name, *version_ids[:1]))
+                request.tags = tags_of(await self._files.newest(name, *version_ids[:1]))
             except (NotFound, VersionIsMarker, RequestInvalid):
                 request.tags = {}
 
@@ -204,7 +204,3 @@ class Authorizer:
             if not is_covered and (await self.decide(key, action, bucket, prefix, context)).is_allowed:
                 found.append(prefix)
         return found
-
-
-def _tags_of(version: Version) -> Mapping[str, str]:
-    return decoded_tags(version.metadata.get(TAGS_FIELD, ""))

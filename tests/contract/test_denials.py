@@ -65,6 +65,11 @@ NATIVE = {
     "POST /v1/signed-urls": [("GetObject", {**NAMED, "lasts_s": 9})],
     "PUT /v1/retention/{bucket}/{path}": [("PutObjectRetention", {"retention": None})],
     "PUT /v1/legal-holds/{bucket}/{path}": [("PutObjectLegalHold", {"legal_hold": False})],
+    "GET /v1/tags/{bucket}/{path}": [("GetObjectTagging", ""), ("GetObjectVersionTagging", "version_id=$version")],
+    "PUT /v1/tags/{bucket}/{path}": [("PutObjectTagging", {"tags": {}})],
+    "DELETE /v1/tags/{bucket}/{path}": [
+        ("DeleteObjectTagging", ""), ("DeleteObjectVersionTagging", "version_id=$version"),
+    ],
 }  # fmt: skip
 #: {route: permission on the whole bucket}
 NATIVE_BUCKETS = {
@@ -78,6 +83,8 @@ NATIVE_BUCKETS = {
     "PUT /v1/buckets/{bucket}/lifecycle": "PutLifecycleConfiguration",
     "GET /v1/buckets/{bucket}/cors": "GetBucketCORS",
     "PUT /v1/buckets/{bucket}/cors": "PutBucketCORS",
+    "GET /v1/buckets/{bucket}/tags": "GetBucketTagging",
+    "PUT /v1/buckets/{bucket}/tags": "PutBucketTagging",
     "GET /v1/buckets/{bucket}/versioning": "GetBucketVersioning",
     "PUT /v1/buckets/{bucket}/versioning": "PutBucketVersioning",
     "PUT /v1/buckets/{bucket}/object-lock": "PutBucketObjectLockConfiguration",

@@ -133,3 +133,18 @@ async def test_command_shows_and_changes_limits(cluster: LocalCluster) -> None:
     assert json.loads(out)["quota"] == {"files_max": 1000, "size_bytes_max": None}
     assert (await dynafs("quota", "photos", "--files", "many", url=url))[0] == 2
     assert (await dynafs("quota", "none", "--files", "1", url=url))[0] == 1
+
+
+async def test_size_may_be_text(make_cluster, session: ClientSession) -> None:
+    """In the command's spellings, so that the console needs no parser. A wrong one leaves the quota as it is."""
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await cluster.launch("n1")
+    url = f"{cluster.url()}/v1/buckets/typed"
+    (await session.put(url, json={})).release()
+    for size, status in (("1.5 TB", 200), ("plenty", 400), ("", 400), ("-1", 400), ("9999 PiB", 400)):
+        async with session.put(f"{url}/quota", params={"size": size}, json={}) as response:
+            assert response.status == status, size
+    async with session.put(f"{url}/quota?size=1G", json={"size_bytes_max": 1}) as response:
+        assert response.status == 400
+    async with session.get(url) as response:
+        assert (await response.json())["quota"] == {"files_max": None, "size_bytes_max": 3 << 39}

@@ -13,8 +13,9 @@ from dynafs.access.policy.bucket_rules import rules_of
 from dynafs.access.policy.visitors import admits_visitors
 from dynafs.api.buckets import Bucket, Buckets, NewBucket
 from dynafs.api.files import BucketPage, FilePage
+from dynafs.api.sizes import parse_size_bytes
 from dynafs.catalog.bucket_settings import setting_etag
-from dynafs.errors import NotFound, ReadQuorumLost
+from dynafs.errors import NotFound, ReadQuorumLost, RequestInvalid
 from dynafs.files import StoredPolicy
 from dynafs.files.cors import SETTING as CORS
 from dynafs.files.cors import Cors
@@ -24,6 +25,7 @@ from dynafs.files.name import check_bucket
 from dynafs.files.quota import Quota
 from dynafs.files.versioning import Versioning, versioning_of
 from dynafs.gateway import QuorumOverride
+from dynafs.http.access.audit import DETAILS
 from dynafs.http.access.callers import made_by
 from dynafs.http.access.conditions import (
     listing_facts,
@@ -33,7 +35,7 @@ from dynafs.http.fields import write_condition_of
 from dynafs.http.native.cursors import cursor_of, position_of
 from dynafs.http.native.history.past import past_page
 from dynafs.http.native.permissions import as_listed
-from dynafs.http.native.queries import BucketsQuery, FilesQuery, ListingQuery
+from dynafs.http.native.queries import BucketsQuery, FilesQuery, ListingQuery, QuotaQuery
 from dynafs.http.responses import json_response, listed_file
 from dynafs.http.routing.parameters import NoQuery, decoded
 from dynafs.http.routing.route import Call
@@ -73,9 +75,15 @@ class BucketRoutes:
         names, cursor = await self._names(call.access, call.query.cursor, call.query.limit)
         return json_response(Buckets([await _visible(call.access, one) for one in await self._describe(names)], cursor))
 
-    async def limit(self, call: Call[str, NoQuery, Quota]) -> web.StreamResponse:
+    async def limit(self, call: Call[str, QuotaQuery, Quota]) -> web.StreamResponse:
         """Replace a bucket's quota."""
-        await self._services.quotas.set(call.target, call.body)
+        quota = call.body
+        if call.query.size is not None:
+            if quota.size_bytes_max is not None:
+                raise RequestInvalid("size", "give either this or size_bytes_max")
+            quota = msgspec.structs.replace(quota, size_bytes_max=parse_size_bytes(call.query.size))
+            call.request[DETAILS] = quota
+        await self._services.quotas.set(call.target, quota)
         return json_response(await self._describe_one(call.target))
 
     async def set_lifecycle(self, call: Call[str, NoQuery, Lifecycle]) -> web.StreamResponse:

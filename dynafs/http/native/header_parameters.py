@@ -24,7 +24,7 @@ WRITE_CONDITIONS = (
     HeaderField("If-Match", "412 unless one of the tags is the file's ETag; `*` for any file", _TAGS),
     HeaderField("If-None-Match", "412 when one of the tags is the file's ETag; `*` for any file", _TAGS),
 )
-RULES_CONDITION = (HeaderField("If-Match", "412 unless the rules still have the ETag that a GET returned", _TAGS),)
+RULES_CONDITION = (HeaderField("If-Match", "412 unless the setting still has the ETag that a GET returned", _TAGS),)
 #: Of writes that may be repeated.
 REPEATABLE = (
     HeaderField(

@@ -83,6 +83,12 @@ class DeleteQuery(QuorumQuery, frozen=True):
     bypass_governance: Bypass = False
 
 
+class TagsQuery(msgspec.Struct, frozen=True):
+    """Whose tags; without an id, those of the current version."""
+
+    version_id: OneVersion | None = None
+
+
 class LegalHoldQuery(msgspec.Struct, frozen=True):
     """Which version to lock; without an id, the current one."""
 
@@ -113,6 +119,12 @@ class BucketsQuery(msgspec.Struct, frozen=True):
 
     limit: BucketRows = 100
     cursor: Cursor = ""
+
+
+class QuotaQuery(msgspec.Struct, frozen=True):
+    """A limit as people type it."""
+
+    size: Annotated[str, Meta(description="such as `1.5 TiB`, in place of the body's `size_bytes_max`")] | None = None
 
 
 class ListingQuery(PageQuery, frozen=True):

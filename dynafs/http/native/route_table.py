@@ -41,6 +41,7 @@ from dynafs.api.outcomes import Outcome
 from dynafs.api.policies import AccessAnswer, AccessQuestion, PathAccess, PolicyDraft, PolicyProblems, PolicyText
 from dynafs.api.public import PublicClosure, PublicEntries
 from dynafs.api.spec import SPEC_SIZE_BYTES_MAX, Spec, SpecOutcome
+from dynafs.api.tags import FileTags, Tags
 from dynafs.api.uploads import Copy, NewUpload, Upload, UploadPart
 from dynafs.api.versions import BucketVersioning, RestoreProgress, RestoreRequest, VersioningChange, VersionPage
 from dynafs.files.cors import Cors
@@ -82,6 +83,7 @@ from dynafs.http.native.operating.sessions import SessionRoutes
 from dynafs.http.native.operating.spec import SpecRoutes
 from dynafs.http.native.operating.trust import TrustRoutes
 from dynafs.http.native.outcomes import OutcomeRoutes, sent_key
+from dynafs.http.native.tags import TagRoutes
 from dynafs.http.native.uploads import UploadRoutes, part_name, upload_id
 from dynafs.http.responses import EVENT_STREAM
 from dynafs.http.routing.parameters import file_name, limits_of
@@ -145,7 +147,8 @@ BUCKETS = Resource(BucketRoutes, (
     Route("DELETE", "/v1/buckets/{bucket}", Action.DELETE_BUCKET, BucketRoutes.delete, "Delete an empty bucket", None,
           204, bucket_name, others={409: ("the bucket has files, or a node is away", None)}),
     Route("PUT", "/v1/buckets/{bucket}/quota", Action.OPERATE, BucketRoutes.limit, "Limit what a bucket may hold",
-          Bucket, 200, bucket_name, takes=JsonBody(Quota, '{"files_max": 100000, "size_bytes_max": 10737418240}')),
+          Bucket, 200, bucket_name, queries.QuotaQuery,
+          takes=JsonBody(Quota, '{"files_max": 100000, "size_bytes_max": 10737418240}')),
     Route("PUT", "/v1/buckets/{bucket}/lifecycle", Action.PUT_LIFECYCLE, BucketRoutes.set_lifecycle,
           "Replace the rules that delete a bucket's files", Bucket, 200, bucket_name,
           takes=JsonBody(Lifecycle, '{"rules": [{"id": "logs", "prefix": "logs/", "expire_days": 30}]}',
@@ -194,6 +197,23 @@ LOCKS = Resource(LockRoutes, (
     Route("PUT", "/v1/legal-holds/{bucket}/{path}", Action.PUT_LEGAL_HOLD, LockRoutes.set_legal_hold,
           "Place or lift a version's legal hold", None, 204, file_name, queries.LegalHoldQuery, others=_MARKER,
           takes=JsonBody(LegalHoldChange, '{"legal_hold": true}')),
+))  # fmt: skip
+
+_FILE_TAGS, _BUCKET_TAGS = "/v1/tags/{bucket}/{path}", "/v1/buckets/{bucket}/tags"
+_TAGS = JsonBody(Tags, '{"tags": {"project": "lake"}}', size_bytes_max=LARGE)
+_BUSY = {409: ("other writes hide whether this one took effect", None), 412: ("others keep replacing the file", None)}
+TAGS = Resource(TagRoutes, (
+    Route("GET", _FILE_TAGS, Action.GET_FILE_TAGS, TagRoutes.show, "Show a file's tags", FileTags, 200, file_name,
+          queries.TagsQuery, others=_MARKER, version_action=Action.GET_VERSION_TAGS),
+    Route("PUT", _FILE_TAGS, Action.PUT_FILE_TAGS, TagRoutes.replace, "Replace a file's tags", None, 204, file_name,
+          queries.TagsQuery, takes=_TAGS, others={**_MARKER, **_BUSY}, version_action=Action.PUT_VERSION_TAGS),
+    Route("DELETE", _FILE_TAGS, Action.DELETE_FILE_TAGS, TagRoutes.remove, "Remove a file's tags", None, 204, file_name,
+          queries.TagsQuery, others={**_MARKER, **_BUSY}, version_action=Action.DELETE_VERSION_TAGS),
+    Route("GET", _BUCKET_TAGS, Action.GET_BUCKET_TAGS, TagRoutes.show_of_bucket, "Show a bucket's tags", Tags, 200,
+          bucket_name),
+    Route("PUT", _BUCKET_TAGS, Action.PUT_BUCKET_TAGS, TagRoutes.replace_of_bucket, "Replace a bucket's tags", None,
+          204, bucket_name, takes=_TAGS, headers=RULES_CONDITION,
+          others={412: ("the tags have changed, and nothing was written", None)}),
 ))  # fmt: skip
 
 ARCHIVES = Resource(ArchiveRoutes, (
@@ -254,7 +274,7 @@ JOINING = Resource(JoinRoutes, (
 
 RECOVERY = Resource(RecoveryRoutes, (
     Route("POST", "/v1/ring/recovery-plan", Action.OPERATE, RecoveryRoutes.plan, "Show what a recovery may lose",
-          RecoveryPlan, takes=JsonBody(RecoveryNodes, '{"nodes": {"n4": "", "n5": ""}}')),
+          RecoveryPlan, takes=JsonBody(RecoveryNodes, '{"nodes": {"n4": "", "n5": ""}}'), is_inquiry=True),
     Route("POST", "/v1/ring/recover", Action.OPERATE, RecoveryRoutes.commit, "Build a new ring from the survivors",
           RecoveryPlan, takes=JsonBody(RecoveryCommit, '{"hash": "0123456789abcdef", "nodes": {"n4": "", "n5": ""}}')),
 ))  # fmt: skip
@@ -342,12 +362,12 @@ POLICIES = Resource(PolicyRoutes, (
           headers=RULES_CONDITION, others=_RULES_CHANGED),
     Route("POST", "/v1/policies/validate", Action.AUTHENTICATED, PolicyRoutes.validate,
           "Validate a policy without storing it", PolicyProblems,
-          takes=JsonBody(PolicyDraft, _OF_KEY, size_bytes_max=LARGE)),
+          takes=JsonBody(PolicyDraft, _OF_KEY, size_bytes_max=LARGE), is_inquiry=True),
 ))  # fmt: skip
 
 CHECKS = Resource(CheckRoutes, (
     Route("POST", f"{_KEY}/check", Action.OPERATE, CheckRoutes.of_key, "Check whether a key may do something",
-          AccessAnswer, 200, key_id,
+          AccessAnswer, 200, key_id, is_inquiry=True,
           takes=JsonBody(AccessQuestion, '{"action": "read", "bucket": "photos"}', size_bytes_max=16 << 10)),
     Route("GET", "/v1/session/access", Action.OPEN, CheckRoutes.of_caller, "Show what the caller may do at a path",
           PathAccess, query=queries.AccessQuery),
@@ -414,8 +434,8 @@ DOCUMENT = Resource(lambda services: DocumentRoutes(ROUTES, limits_of(services))
 
 RESOURCES: tuple[Resource[Any], ...] = (
     FILES, DELETES, FORMS, BUCKETS, ARCHIVES, INSPECTION, CHUNKS, OWNERS, RING, TRUST, RECOVERY, NODES, JOBS, EVENTS,
-    KEYS, POLICIES, CHECKS, PUBLIC, JOINING, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS, OUTCOMES, SESSIONS,
-    DOCUMENT,
+    KEYS, POLICIES, CHECKS, PUBLIC, JOINING, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS, TAGS, OUTCOMES,
+    SESSIONS, DOCUMENT,
 )  # fmt: skip
 #: {path: the path that it is another spelling of}
 ALIASES = {"/v1/files/": "/v1/files"}

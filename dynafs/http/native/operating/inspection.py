@@ -7,6 +7,7 @@ from dynafs.api.files import ChunkCopies, FileMetadata
 from dynafs.api.operating.placement import Place, Places
 from dynafs.files import FileName
 from dynafs.files.layout import Layout
+from dynafs.files.tags import tags_of
 from dynafs.gateway import QuorumOverride
 from dynafs.http.native.history.locks import visible_lock
 from dynafs.http.native.history.past import wanted_version_id
@@ -14,6 +15,7 @@ from dynafs.http.native.queries import ExplainQuery, MetadataQuery
 from dynafs.http.responses import file_version, json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call
+from dynafs.http.tags import reading_tags
 from dynafs.ring import file_hash, partition_of
 from dynafs.services import Services
 
@@ -35,6 +37,7 @@ class InspectionRoutes:
         if version_id is not None and version.history is not None and "current" not in holders.values():
             holders = await services.inspector.holders(name.row(version.internal_id), version)
         retention, legal_hold = await visible_lock(call.access, name, version)
+        shows_tags = await call.access.allows(reading_tags(version_id), name.bucket, name.path, file=version)
         manifest, shown = version.manifest, file_version(version)
         layout = manifest.layout(version.size_bytes) if manifest else Layout(1, ())
         total = layout.chunk_count
@@ -51,6 +54,7 @@ class InspectionRoutes:
             is_inline=manifest is None, chunk_size_bytes=manifest.chunk_size_bytes if manifest else None,
             chunk_count=total, record=holders, chunks=chunks, next=stop if stop < total else None,
             version_id=version.version_id, retention=retention, legal_hold=legal_hold,
+            tags=dict(tags_of(version)) if shows_tags else None,
         ))  # fmt: skip
 
     async def explain(self, call: Call[FileName, ExplainQuery, None]) -> web.StreamResponse:

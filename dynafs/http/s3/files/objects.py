@@ -10,6 +10,7 @@ from dynafs.access import Action
 from dynafs.files import FileName, Version
 from dynafs.files.conditions import Validators, needs_contents, select_ranges
 from dynafs.files.ranges import ByteRange
+from dynafs.files.tags import tags_of
 from dynafs.files.version import CHECKSUM_TYPE_FIELD, HEADER_FIELDS
 from dynafs.gateway import UNCHANGED, Attributes, BodyInfo, CopySource
 from dynafs.http.access.permissions import Access
@@ -42,7 +43,7 @@ from dynafs.http.s3.parsing import CONTROL, OVERRIDES
 from dynafs.http.s3.subresources.acl import check_file_acl
 from dynafs.http.s3.subresources.lifecycle import expiration_of
 from dynafs.http.s3.subresources.locks import given_lock, lock_fields
-from dynafs.http.s3.subresources.tags import COUNT_HEADER, HEADER, given_field, given_tags, tags_of
+from dynafs.http.s3.subresources.tags import COUNT_HEADER, HEADER, given_field, given_tags
 from dynafs.http.s3.unsupported import ENCRYPTION, check_write, encryption_field
 from dynafs.http.s3.versions import (
     SOURCE_VERSION_HEADER,

@@ -4,8 +4,8 @@ from collections.abc import Iterable, Mapping
 from urllib.parse import parse_qsl
 
 from dynafs.errors import RequestInvalid
-from dynafs.files import Version
-from dynafs.files.tags import FILE_TAGS_MAX, decoded_tags, encoded_tags
+from dynafs.files.tags import FILE_TAGS_MAX, encoded_tags
+from dynafs.files.tags import tags_of as tags_of  # noqa: PLC0414
 from dynafs.files.version import TAGS_FIELD
 from dynafs.http.fields import Headers
 from dynafs.http.s3.documents import Content, Element
@@ -50,11 +50,6 @@ def given_field(headers: Headers) -> dict[str, str]:
     """Return the metadata for the tags in the header of a write. Raises S3Error."""
     tags = given_tags(headers)
     return {TAGS_FIELD: tags} if tags else {}
-
-
-def tags_of(version: Version) -> Mapping[str, str]:
-    """Return the tags of a file."""
-    return decoded_tags(version.metadata.get(TAGS_FIELD, ""))
 
 
 def tag_set(tags: Mapping[str, str]) -> Content:

@@ -1,0 +1,22 @@
+"""Tags of files and buckets."""
+
+import msgspec
+
+from dynafs.api.result import Result
+
+
+class Tags(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """All tags of a file (at most 10) or a bucket (at most 50).
+
+    tags: {key: value}. A key has 1 to 128 and a value up to 256 letters, digits, spaces and `_.:/=+-@`.
+    """
+
+    tags: dict[str, str]
+
+
+class FileTags(Result, frozen=True):
+    """The tags of a version of a file. etag: of its contents. version_id: empty without versioning."""
+
+    tags: dict[str, str]
+    etag: str
+    version_id: str
