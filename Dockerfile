@@ -16,7 +16,7 @@ FROM ${BASE}
 RUN groupadd --gid 10001 dynafs && useradd --uid 10001 --gid dynafs --no-create-home dynafs \
     && mkdir -m 700 /data && chown dynafs:dynafs /data
 COPY --from=build /wheels /wheels
-RUN python -m pip install --no-cache-dir --no-index --find-links /wheels "dynafs[s3]" && rm -r /wheels
+RUN python -m pip install --no-cache-dir --no-index --find-links /wheels "dynafs[s3,mirror]" && rm -r /wheels
 USER dynafs
 VOLUME /data
 # HTTP, S3, peers, gossip.

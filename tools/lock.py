@@ -3,9 +3,9 @@
     tools/dev lock              follow pyproject.toml; versions that still fit stay
     tools/dev lock --upgrade    take the newest versions that fit
 
-In `tools/requirements`, `image.txt` has what a node needs, for S3 clients too, and what builds the package; `dev.txt`
-has the development tools as well, in the same versions. Both hold for every Python version and processor that the
-package supports.
+In `tools/requirements`, `image.txt` has what a node and the mirror need, and what builds the package; `dev.txt` has the
+development tools as well, in the same versions. Both hold for every Python version and processor that the package
+supports.
 """
 
 import hashlib
@@ -17,7 +17,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[1]
 #: {lock file: options that select what it holds}. The second one keeps to the versions of the first.
 LOCK_FILES = {
-    "tools/requirements/image.txt": ("--extra", "s3"),
+    "tools/requirements/image.txt": ("--extra", "s3", "--extra", "mirror"),
     "tools/requirements/dev.txt": ("--extra", "dev", "--constraints", "tools/requirements/image.txt"),
 }
 
