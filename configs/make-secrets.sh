@@ -26,7 +26,9 @@ fi
 umask 077
 openssl rand -hex 32 > cluster-secret
 openssl rand -hex 32 > http-token
+# Clients built on rustls refuse a server certificate that is marked as a CA.
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 365 -subj /CN=dynafs \
+  -addext basicConstraints=critical,CA:FALSE \
   -addext subjectAltName=DNS:localhost,DNS:n1,DNS:n2,DNS:n3,IP:127.0.0.1 -keyout tls-key.pem -out tls.pem 2> /dev/null
 chmod $mode cluster-secret http-token tls-key.pem
 chmod 444 tls.pem

@@ -6,6 +6,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
+from cryptography import x509
 
 from dynafs import __version__
 from dynafs.config import load_settings
@@ -50,6 +51,14 @@ def test_node_accepts_generated_secrets(tmp_path):
         text = text.replace(f"/run/secrets/{secret}", str(tmp_path / name))
     (tmp_path / "n1.toml").write_text(text)
     assert load_settings(tmp_path / "n1.toml", {}).http.token == (tmp_path / "http-token").read_text().strip()
+
+
+def test_generated_certificate_is_no_authority(tmp_path):
+    """Clients built on rustls refuse one as a server's certificate."""
+    make_secrets(tmp_path)
+    certificate = x509.load_pem_x509_certificate((tmp_path / "tls.pem").read_bytes())
+    (constraints,) = (one.value for one in certificate.extensions if isinstance(one.value, x509.BasicConstraints))
+    assert not constraints.ca
 
 
 def test_secrets_for_containers_are_readable_inside_a_private_directory(tmp_path):
