@@ -51,6 +51,12 @@ def _render(release: str, values: str) -> dict[str, Any]:
     return kinds
 
 
+def _service_policy(values: str) -> str | None:
+    manifests = run("helm", "template", "dynafs", CHART, "--set", f"{REQUIRED},{values}")
+    found = re.search(r"externalTrafficPolicy: (\w+)", manifests)
+    return found[1] if found else None
+
+
 def _refusal(values: str) -> str:
     try:
         _render("dynafs", values)
@@ -150,6 +156,8 @@ def check(work: Path) -> None:
     network = Network(work)
     assert "Job" not in _render("dynafs", "upgradeCheck.skip=true")
     assert "Job" in _render("dynafs", "upgradeCheck=null,tls.existingSecret=,plainHttp=true")
+    assert _service_policy("service.type=LoadBalancer,service.externalTrafficPolicy=Local") == "Local"
+    assert _service_policy("service.type=ClusterIP") is None, "the API server refuses it on this type"
     alone = _render("single", SINGLE)
     assert "Job" not in alone, "a broken single pod must not block its own repair"
     single = Pod(alone["StatefulSet"], 0, network, work)

@@ -43,6 +43,8 @@ upgradeCheck:
 
 service:
   type: ClusterIP
+  # For NodePort and LoadBalancer. Local keeps the addresses of clients; Cluster replaces them with those of nodes.
+  externalTrafficPolicy: Cluster
   annotations: {}
 clusterDomain: cluster.local
 
