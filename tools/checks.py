@@ -28,6 +28,7 @@ TYPED_TOOLS = (
     "tools/clients/programs/versions.py",
     "tools/dependencies.py",
     "tools/deploy",
+    "tools/faults/private_network.py",
     "tools/faults/mixed_load.py",
     "tools/faults/quick_rekey",
     "tools/faults/restarts.py",

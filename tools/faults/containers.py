@@ -5,9 +5,9 @@ another address.
 
     tools/dev stress containers [--keep] [--local-base]
 
-Needs root on Debian; installs docker.io, docker-compose, mmdebstrap and iptables if they are missing. Runs a private
-docker daemon with its own data, separate from any other daemon. If the image registry cannot be reached, a base image
-made from Debian packages replaces the original (mkbase.sh). --local-base does not ask a registry.
+Needs root on Debian. Runs a private docker daemon, with its own data and in its own namespaces: the host's firewall,
+forwarding and any other daemon stay as they are. If the image registry cannot be reached, a base image made from Debian
+packages replaces the original (mkbase.sh). --local-base does not ask a registry.
 """
 
 import argparse
@@ -25,6 +25,7 @@ import urllib.request
 from collections.abc import Callable
 from pathlib import Path
 
+from tools.faults.private_network import RUN, run_in_private_network
 from tools.faults.progress import check, print_step
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -34,6 +35,7 @@ PACKAGES = {
     "docker-compose": "docker-compose",
     "mmdebstrap": "mmdebstrap",
     "iptables": "iptables",
+    "slirp4netns": "slirp4netns",
 }
 BASE = "python:3.11-slim-bookworm"
 SECRETS = WORK / "secrets"
@@ -46,7 +48,7 @@ class Docker:
 
     def __init__(self) -> None:
         self.environment = {
-            **os.environ, "DOCKER_HOST": f"unix://{WORK}/docker.sock", "DOCKER_BUILDKIT": "1",
+            **os.environ, "DOCKER_HOST": f"unix://{RUN}/docker.sock", "DOCKER_BUILDKIT": "1",
             "COMPOSE_DOCKER_CLI_BUILD": "1", "DYNAFS_SECRETS": str(SECRETS), "PATH": f"/usr/bin:{os.environ['PATH']}",
         }  # fmt: skip
         self.daemon: subprocess.Popen | None = None
@@ -62,7 +64,8 @@ class Docker:
 
     def start(self) -> None:
         log = (WORK / "dockerd.log").open("wb")
-        command = ["dockerd", "--data-root", WORK / "data", "--exec-root", WORK / "exec", "-p", WORK / "dockerd.pid"]
+        # Sockets and process ids go with the namespaces, so a killed run leaves no stale ones.
+        command = ["dockerd", "--data-root", WORK / "data", "--exec-root", RUN / "exec", "-p", RUN / "dockerd.pid"]
         command += ["-H", self.environment["DOCKER_HOST"]]
         self.daemon = subprocess.Popen(
             command, stdout=log, stderr=log, stdin=subprocess.DEVNULL, start_new_session=True
@@ -90,15 +93,13 @@ class Docker:
         return int(self.run("docker", "inspect", "-f", "{{.RestartCount}}", container))
 
 
-def install() -> None:
+def check_requirements() -> None:
     if os.geteuid():
         sys.exit("tools/dev stress containers must run as root: it starts its own docker daemon")
     missing = [package for command, package in PACKAGES.items() if shutil.which(command) is None]
     if missing:
-        print_step(f"installing {' '.join(missing)}")
-        subprocess.run(["apt-get", "update", "-qq"], check=True)
-        command = ["apt-get", "install", "-y", "-qq", "--no-install-recommends", *missing]
-        subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
+        # Left to the user: installing Docker starts the system's daemon, which changes the firewall.
+        sys.exit(f"first run: apt-get install --no-install-recommends {' '.join(missing)}")
 
 
 def import_base(docker: Docker, *, is_local: bool) -> None:
@@ -169,6 +170,7 @@ def exercise(docker: Docker) -> None:
     status, _ = request("GET", "n1", "/v1/ring")
     check("requests with the token pass", status == 200)
     check_confinement(docker)
+    check_mirror(docker)
     os.kill(docker.pid("n2"), signal.SIGKILL)
     print_step("killed n2's process")
     survivors = {}
@@ -257,6 +259,19 @@ def check_confinement(docker: Docker) -> None:
     )
 
 
+def check_mirror(docker: Docker) -> None:
+    """The image can run `dynafs mirror`: it copies a bucket from one container to another."""
+    key = command(docker, "key", "create", "mirror", "--id", "mirror", "--allow", "*=admin")
+    settings = "endpoint_url = https://n2:8480\nca_bundle = /run/secrets/tls_certificate\naws_access_key_id = mirror"
+    profile = f"[profile main]\n{settings}\naws_secret_access_key = {key['secret']}\n"
+    script = (
+        'printf %s "$0" > /tmp/aws && HOME=/tmp AWS_CONFIG_FILE=/tmp/aws dynafs mirror main:demo main:copy --verify'
+    )
+    docker.compose("exec", "-T", "n1", "sh", "-c", script, profile)
+    copy, original = (request("GET", "n3", f"/v1/files/{bucket}/f3") for bucket in ("copy", "demo"))
+    check("`dynafs mirror` in the image copies a bucket", copy[0] == 200 and copy == original)
+
+
 def stop_drains(docker: Docker) -> None:
     """Stop a container: it must drain and exit by itself in time, and log that."""
     container = docker.compose("ps", "-q", "n3").strip()
@@ -268,25 +283,19 @@ def stop_drains(docker: Docker) -> None:
     check("it closed its data last", "node.stopped" in log.strip().rpartition("\n")[2])
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--keep", action="store_true", help="keep the daemon's data for a faster next run")
-    parser.add_argument("--local-base", action="store_true", help="make the base image from Debian packages")
-    arguments = parser.parse_args()
-    install()
-    WORK.mkdir(parents=True, exist_ok=True)
-    if not SECRETS.exists():
-        subprocess.run([ROOT / "configs/make-secrets.sh", "--containers", SECRETS], check=True)
+def build_and_exercise(*, is_local: bool) -> None:
     docker = Docker()
     try:
         docker.start()
         print_step("private dockerd is up")
-        import_base(docker, is_local=arguments.local_base)
-        docker.run("docker", "build", "-t", "dynafs:latest", str(ROOT))
+        import_base(docker, is_local=is_local)
+        docker.run("docker", "build", "--network", "host", "-t", "dynafs:latest", str(ROOT))
         check(
             "docker build of the unmodified Dockerfile",
             bool(docker.run("docker", "images", "-q", "dynafs:latest").strip()),
         )
+        # A run that was killed leaves its containers and volumes.
+        docker.compose("--profile", "more", "down", "-v", "-t", "0")
         docker.compose("up", "-d", "--no-build")
         try:
             exercise(docker)
@@ -295,10 +304,27 @@ def main() -> None:
             docker.compose("--profile", "more", "down", "-v", "-t", "15")
     finally:
         docker.stop()
+    print_step("all container checks passed")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--keep", action="store_true", help="keep the daemon's data for a faster next run")
+    parser.add_argument("--local-base", action="store_true", help="make the base image from Debian packages")
+    parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
+    arguments = parser.parse_args()
+    if arguments.inside:
+        build_and_exercise(is_local=arguments.local_base)
+        return
+    check_requirements()
+    WORK.mkdir(parents=True, exist_ok=True)
+    if not SECRETS.exists():
+        subprocess.run([ROOT / "configs/make-secrets.sh", "--containers", SECRETS], check=True)
+    try:
+        sys.exit(run_in_private_network([sys.executable, "-m", "tools.faults.containers", "--inside", *sys.argv[1:]]))
+    finally:
         if not arguments.keep:
             shutil.rmtree(WORK, ignore_errors=True)
-        subprocess.run(["ip", "link", "del", "docker0"], capture_output=True, check=False)
-    print_step("all container checks passed")
 
 
 if __name__ == "__main__":
