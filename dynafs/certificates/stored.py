@@ -3,10 +3,11 @@
 import socket
 from datetime import datetime, timedelta
 from pathlib import Path
+from urllib.parse import urlsplit
 
 from cryptography import x509
 
-from dynafs.certificates.authority import LOOPBACK_HOSTS, KeyPair, alternative_names, issue, new_authority
+from dynafs.certificates.authority import BACKDATE, LOOPBACK_HOSTS, KeyPair, alternative_names, issue, new_authority
 from dynafs.config import Settings, split_address
 from dynafs.config.addresses import is_unspecified
 from dynafs.config.endpoint import CA_FILE
@@ -47,13 +48,22 @@ class AutoCertificate:
         #: PEM file with both the key and the certificate
         self.path = directory / CERTIFICATE_FILE
         self._authority, self._hosts = authority_in(directory, now), _hosts_of(settings)
-        self._due = self._stored_due(now)
+        self._due, self._checked_at = self._stored_due(now), now
         self.renew(now)
+        _warn_of_invalid_authority(self._authority.certificate, directory, now)
+        _warn_of_short_domains(settings.s3.domains)
+
+    def trusted_until(self, now: datetime) -> datetime:
+        """Return when clients stop accepting the authority; now if it is not valid yet."""
+        authority = self._authority.certificate
+        return authority.not_valid_after_utc if authority.not_valid_before_utc <= now else now
 
     def renew(self, now: datetime) -> None:
-        """Replace the certificate if it is due. A full disk leaves the old one in use."""
-        if now < self._due:
+        """Replace the certificate if it is due, or if the clock has been set back so far that it may not be valid yet.
+        A full disk leaves the old one in use."""
+        if self._checked_at - BACKDATE <= now < self._due:
             return
+        self._checked_at = now
         pair = issue(self._authority, self._hosts, now)
         try:
             write_durably(self.path, pair.pem)
@@ -73,10 +83,33 @@ class AutoCertificate:
         return stored.not_valid_after_utc - RENEW_BEFORE if fits and stored.not_valid_before_utc <= now else now
 
 
+def _warn_of_invalid_authority(authority: x509.Certificate, directory: Path, now: datetime) -> None:
+    """The node keeps it all the same: it may be the clock that is wrong, and a new authority locks out all clients."""
+    valid_from, valid_until = authority.not_valid_before_utc, authority.not_valid_after_utc
+    if not valid_from <= now <= valid_until:
+        cure = (
+            f"if this machine's clock is right, delete {CA_KEY_FILE} and {CA_FILE} in {directory} and restart; copy "
+            f"the new {CA_KEY_FILE} to the other nodes and restart them, and give clients the new {CA_FILE}"
+        )
+        log.warning(
+            "certificate.authority_invalid", valid_from=valid_from.isoformat(), valid_until=valid_until.isoformat(),
+            next=cure,
+        )  # fmt: skip
+
+
+def _warn_of_short_domains(domains: tuple[str, ...]) -> None:
+    """OpenSSL matches a wildcard only if at least two labels follow it."""
+    for domain in domains:
+        if "." not in (label := domain.removesuffix(".")):
+            cure = f"use two labels in s3.domains, such as s3.{label}, or list each BUCKET.{label} in http.tls_names"
+            log.warning("certificate.domain_too_short", domain=domain, next=cure)
+
+
 def _hosts_of(settings: Settings) -> list[str]:
     """Return the names and addresses that clients may use for a node."""
     http, s3 = settings.http, settings.s3
     addresses = (settings.peer_address, http.advertise, http.listen, http.shared_listen, s3.listen, s3.shared_listen)
     hosts = {split_address(address)[0] for address in addresses if address and not is_unspecified(address)}
     hosts |= {*LOOPBACK_HOSTS, socket.gethostname(), *http.tls_names, *s3.domains, *(f"*.{one}" for one in s3.domains)}
+    hosts.add(urlsplit(s3.public_url).hostname or "")
     return sorted(host.lower() for host in hosts if host and host.isascii())

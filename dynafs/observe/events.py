@@ -58,6 +58,8 @@ CATALOGUE = {
     "certificate.refused": "changed files of the TLS certificate cannot be used; the node continues with the old one",
     "certificate.renewal_failed": "a new certificate from the cluster's authority cannot be stored; it will be retried",
     "certificate.expired": "the TLS certificate for clients has expired",
+    "certificate.authority_invalid": "the cluster's authority has expired or is not valid yet, so clients refuse it",
+    "certificate.domain_too_short": "clients refuse the certificate for buckets under a one-label name in s3.domains",
     "connections.limited": "the limit of client connections is reached; idle ones are closed, then new ones refused",
     "library.warned": "Python or a library issued a warning",
     "library.failed": "a library logged an error",

@@ -97,6 +97,8 @@ class ServerCertificate:
         except ssl.SSLError as error:
             reason = "is not the key of http.tls_certificate" if error.reason == "KEY_VALUES_MISMATCH" else "is no key"
             raise ConfigError([f"http.tls_key: {self._key} {reason}; use a PEM file without a password"]) from None
+        if self._auto is not None:
+            expires_at = min(expires_at, self._auto.trusted_until(datetime.now(UTC)))
         metrics.certificate_expiry.set(expires_at.timestamp())
         log.info("certificate.loaded", path=str(self._certificate), expires_at=expires_at.isoformat())
         return context
