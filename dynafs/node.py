@@ -12,6 +12,7 @@ import msgspec
 
 from dynafs.attach import Prompt
 from dynafs.config import Settings, joined, split_address
+from dynafs.config.client_addresses import client_address
 from dynafs.errors import GossipFailed, StoreRefused
 from dynafs.healing.checkpointing import Checkpointer
 from dynafs.http import HttpServer, take_descriptors
@@ -314,14 +315,11 @@ class Node:
                 self.pool.also_at(node, advertised)
 
     def _client_address(self) -> str:
-        """Return the address for clients: the advertised one, else the listening one. If that is every interface, the
-        host of the peer address replaces it."""
-        if self.settings.http.advertise:
-            return self.settings.http.advertise
-        host, _ = split_address(self.settings.http.listen)
-        if host in ("0.0.0.0", "::"):  # noqa: S104  compared with, not listened on
-            host, _ = split_address(self.services.addresses.get(self.settings.node.name, self.settings.peer_listen))
-        return joined(host, self.http_port)
+        """Return the address for clients. Without an advertised host, the one at which peers call this node serves."""
+        settings = self.settings
+        host, _ = split_address(self.services.addresses.get(settings.node.name, settings.peer_listen))
+        listen = joined(split_address(settings.http.listen)[0], self.http_port)
+        return settings.http.advertise or client_address(settings, listen, host)
 
     def _on_peer_seen(self, node: str, host: str) -> None:
         """Note that a peer connected: call it again, perhaps on a new host, or list it as a newcomer."""

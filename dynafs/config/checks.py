@@ -9,6 +9,7 @@ import msgspec
 from msgspec import Meta
 
 from dynafs.config.addresses import is_loopback, is_unspecified, split_address
+from dynafs.config.defaults import gossip_port_for
 from dynafs.config.problems import Problems
 from dynafs.config.sections import Section, Settings
 from dynafs.errors import PolicyRefused, RequestInvalid
@@ -31,10 +32,15 @@ def check_settings(settings: Settings) -> None:
 def check_sections(settings: Settings, problems: Problems) -> None:
     """Add all problems of the settings to `problems`."""
     for field, value, limits in ranged_numbers(settings):
-        if not _is_within(value, limits):
+        if _is_within(value, limits):
+            continue
+        if field == "node.gossip_port" and value == gossip_port_for(settings.node.listen):
+            problems.add("node.listen", f"gossip would need port {value}; use a lower port, or set node.gossip_port")
+        else:
             problems.add(field, f"use {limits.ge:.15g} to {limits.le:.15g}, not {value:.15g}")
     for check in (
-        _check_names, _check_secrets, _check_addresses, _check_cluster, _check_access, _check_seal, _check_limits,
+        _check_names, _check_secrets, _check_addresses, _check_public_url, _check_cluster, _check_access, _check_seal,
+        _check_limits,
     ):  # fmt: skip
         check(settings, problems)
 
@@ -66,9 +72,7 @@ def _check_names(settings: Settings, problems: Problems) -> None:
     problems.check("cluster.id", checked_label, cluster.id)
     if not node.data_dir or not node.data_dir.isprintable():
         problems.add("node.data_dir", f"name a directory, not {excerpt(node.data_dir)}")
-    for number, member in enumerate(cluster.members, 1):
-        problems.check(f"cluster.members {number}.node", checked_node, member.node)
-        problems.check(f"cluster.members {number}.zone", checked_label, member.zone)
+    _check_member_names(settings, problems)
     named = (
         ("http.allowed_hosts", settings.http.allowed_hosts),
         ("s3.domains", settings.s3.domains),
@@ -85,6 +89,20 @@ def _check_names(settings: Settings, problems: Problems) -> None:
     for field, values in (*named, ("cluster.seeds", cluster.seeds)):
         if twice := _repeated(value.lower() for value in values):
             problems.add(field, f"{', '.join(map(excerpt, twice))} is listed twice")
+
+
+def _check_member_names(settings: Settings, problems: Problems) -> None:
+    for number, member in enumerate(settings.cluster.members, 1):
+        if not _is_derived(settings, member.node, settings.node.name):
+            problems.check(f"cluster.members {number}.node", checked_node, member.node)
+        if not _is_derived(settings, member.zone, settings.node.zone):
+            problems.check(f"cluster.members {number}.zone", checked_label, member.zone)
+
+
+def _is_derived(settings: Settings, of_member: str, of_node: str) -> bool:
+    """Return whether a value of the only member repeats one of [node], where it is checked. A single node gets its
+    member list from there, so the operator may never have written one."""
+    return len(settings.cluster.members) == 1 and bool(of_node) and of_member == of_node
 
 
 def _host_in(origin: str) -> str:
@@ -118,7 +136,9 @@ def _check_secrets(settings: Settings, problems: Problems) -> None:
 def _check_addresses(settings: Settings, problems: Problems) -> None:
     node, http, cluster = settings.node, settings.http, settings.cluster
     addresses = {"http.listen": http.listen}
-    addresses |= {f"cluster.members {number}.address": m.address for number, m in enumerate(cluster.members, 1)}
+    for number, member in enumerate(cluster.members, 1):
+        if not _is_derived(settings, member.address, node.advertise):
+            addresses[f"cluster.members {number}.address"] = member.address
     addresses |= {f"cluster.seeds {number}": seed for number, seed in enumerate(cluster.seeds, 1)}
     addresses |= {field: value for field, value in _optional_addresses(settings) if value}
     for field, address in addresses.items():
@@ -140,6 +160,13 @@ def _check_addresses(settings: Settings, problems: Problems) -> None:
         problems.add("http.listen", f"peers connect to {excerpt(peers)}; use another port for clients")
     if node.gossip_port and is_address(peers) and split_address(peers)[1] == node.gossip_port:
         problems.add("node.gossip_port", f"peers connect to port {node.gossip_port}; use another one for gossip")
+
+
+def _check_public_url(settings: Settings, problems: Problems) -> None:
+    url = settings.s3.public_url
+    scheme, _, rest = url.removesuffix("/").partition("://")
+    if url and not (scheme in ("https", "http") and (is_host(rest) or is_address(rest))):
+        problems.add("s3.public_url", f"{excerpt(url)}: use https://HOST or http://HOST, with :PORT if it has one")
 
 
 def _check_callable(field: str, address: str, problems: Problems) -> None:
@@ -179,6 +206,8 @@ def _check_cluster(settings: Settings, problems: Problems) -> None:
         problems.add("cluster.n", f"{cluster.n} copies need {cluster.n} members, {len(names)} are listed")
     if cluster.partitions & (cluster.partitions - 1):
         problems.add("cluster.partitions", f"use a power of two up to {PARTITION_COUNT_MAX}, not {cluster.partitions}")
+    if cluster.n < 1:
+        return  # no r or w could fit
     for check in (QuorumPolicy(cluster.n, cluster.r, cluster.w).check, settings.bucket_policy.check):
         try:
             check()

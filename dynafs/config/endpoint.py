@@ -6,6 +6,7 @@ from pathlib import Path
 import msgspec
 
 from dynafs.config.addresses import is_unspecified, joined, split_address
+from dynafs.config.client_addresses import advertised_host, http_url, s3_url
 from dynafs.config.defaults import LOOPBACK
 from dynafs.config.sections import Settings
 from dynafs.config.user_files import read_text
@@ -17,13 +18,16 @@ MANAGED_FOLDER, ENDPOINT_FILE, CA_FILE = "managed", "endpoint.json", "ca.pem"
 class Endpoint(msgspec.Struct, frozen=True):
     """Paths are relative to the data directory if they are inside it, because a volume has another path on its host.
 
-    token_file: empty if the token is not in a file of its own. ca: the cluster's own authority, if it is used.
+    url, s3_url: for this machine, which may be unable to reach its advertised address. public_url, public_s3_url: to
+    hand out. token_file: empty if the token is not in a file of its own. ca: the cluster's own authority, if used.
     """
 
     url: str
     s3_url: str = ""
     token_file: str = ""
     ca: str = ""
+    public_url: str = ""
+    public_s3_url: str = ""
 
     def token(self, environment: Mapping[str, str]) -> str:
         """Return the node's http.token, empty if it is unknown here. Raises OSError."""
@@ -35,16 +39,15 @@ class Endpoint(msgspec.Struct, frozen=True):
 def endpoint_of(settings: Settings) -> Endpoint:
     """Return the endpoint of a node with these settings."""
     http, data = settings.http, Path(settings.node.data_dir).absolute()
-    scheme = "https" if http.has_tls else "http"
-    advertised = http.advertise or settings.node.advertise
+    advertised = advertised_host(settings)
 
     def url(address: str) -> str:
         host, port = split_address(address)
         if is_unspecified(address) and http.tls_certificate and advertised:
-            host = split_address(advertised)[0]  # the operator's certificate may not cover loopback
+            host = advertised  # the operator's certificate may not cover loopback
         elif is_unspecified(address):
-            host = "::1" if ":" in host else LOOPBACK
-        return f"{scheme}://{joined(host, port)}"
+            host = _loopback_of(address)
+        return f"{http.scheme}://{joined(host, port)}"
 
     def portable(file: str) -> str:
         path = Path(file).absolute()
@@ -52,7 +55,14 @@ def endpoint_of(settings: Settings) -> Endpoint:
 
     s3 = settings.s3.listen or settings.s3.shared_listen
     ca = CA_FILE if http.tls_auto and not http.tls_certificate else ""
-    return Endpoint(url(http.listen), s3 and url(s3), portable(http.token_file), ca)
+    return Endpoint(
+        url(http.listen), s3 and url(s3), portable(http.token_file), ca,
+        http_url(settings, advertised or _loopback_of(http.listen)), s3_url(settings, advertised or _loopback_of(s3)),
+    )  # fmt: skip
+
+
+def _loopback_of(address: str) -> str:
+    return "::1" if address.startswith("[") else LOOPBACK
 
 
 def read_endpoint(data: Path) -> Endpoint:
@@ -67,4 +77,6 @@ def read_endpoint(data: Path) -> Endpoint:
     except (UnicodeDecodeError, msgspec.DecodeError) as error:
         raise ConfigError([f"{path} is damaged: {error}; restart the node to rewrite it"]) from None
     token_file, ca = (file and str(data.absolute() / file) for file in (found.token_file, found.ca))
-    return msgspec.structs.replace(found, token_file=token_file, ca=ca)
+    # Release 0.2.0 records no public addresses.
+    public = {"public_url": found.public_url or found.url, "public_s3_url": found.public_s3_url or found.s3_url}
+    return msgspec.structs.replace(found, token_file=token_file, ca=ca, **public)

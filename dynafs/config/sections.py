@@ -196,6 +196,11 @@ class HttpSettings(Section, frozen=True):
         """Whether clients connect with HTTPS."""
         return bool(self.tls_certificate) or self.tls_auto
 
+    @property
+    def scheme(self) -> str:
+        """The scheme of the node's own URLs."""
+        return "https" if self.has_tls else "http"
+
 
 class S3Settings(Section, frozen=True):
     """The S3 API, for clients of Amazon S3. It has the certificate, the access keys and the limits of [http]."""
@@ -212,6 +217,9 @@ class S3Settings(Section, frozen=True):
     instead of refusing them."""
     shared_listen: str = ""
     """HOST:PORT that several nodes on one machine share, like http.shared_listen; with or without `listen`."""
+    public_url: str = ""
+    """URL at which clients reach S3 through a proxy or a mapped port, such as "https://s3.example.com". The console and
+    commands show it as the S3 endpoint. Default: the advertised host with the port of `listen`."""
 
 
 class StorageSettings(Section, frozen=True):

@@ -162,10 +162,17 @@ def check_config(
     run_check(launch, with_peers=False, as_json=as_json)
 
 
-def credentials(context: typer.Context, data: DataOption = None, as_json: JsonOption = False) -> None:
+def credentials(
+    context: typer.Context,
+    data: DataOption = None,
+    is_local: Annotated[
+        bool, typer.Option("--local", help="Addresses for this machine only, instead of the advertised ones.")
+    ] = False,
+    as_json: JsonOption = False,
+) -> None:
     """Print the addresses and secrets of a node on this machine, as commands for a shell."""
     from dynafs.cli.nodes.login import print_credentials  # noqa: PLC0415
 
     if (data := data_directory(context, os.environ)) is None:
         fail("use --data DIRECTORY, as for dynafs serve", EXIT_USAGE)
-    print_credentials(data, as_json=as_json)
+    print_credentials(data, is_local=is_local, as_json=as_json)

@@ -10,9 +10,12 @@ from pathlib import Path
 from dynafs.cli.nodes.managed import ManagedDirectory
 from dynafs.cli.nodes.provisioning import provisions_of
 from dynafs.cli.output import EXIT_USAGE, fail, message_of
-from dynafs.cli.terminal import print_json, print_text, shown
+from dynafs.cli.terminal import err, print_json, print_text, shown
+from dynafs.config.client_addresses import S3_REGION
 from dynafs.config.endpoint import Endpoint, read_endpoint
 from dynafs.errors import DynafsError
+
+OVERRIDING_VARIABLE = "AWS_ENDPOINT_URL_S3"
 
 
 def login_command(data: Path) -> str:
@@ -23,25 +26,31 @@ def login_command(data: Path) -> str:
 def greeting(endpoint: Endpoint, data: Path) -> str:
     """Return what a person needs to know once the node runs."""
     rows = {
-        "Console": f"{endpoint.url}/",
-        "S3": endpoint.s3_url,
+        "Console": f"{endpoint.public_url}/",
+        "S3": endpoint.public_s3_url,
         "Log in": login_command(data),
         "Commands": shlex.join(["dynafs", "--data", str(data.absolute()), "ls"]),
     }
     return "".join(f"  {label:<10}{shown(text)}\n" for label, text in rows.items() if text)
 
 
-def print_credentials(data: Path, *, as_json: bool) -> None:
-    """Print the variables for dynafs and S3 clients; exit with an error if they cannot be read."""
+def print_credentials(data: Path, *, is_local: bool, as_json: bool) -> None:
+    """Print the variables for dynafs and S3 clients; exit with an error if they cannot be read.
+
+    is_local: with the addresses for this machine instead of the advertised ones.
+    """
     try:
         endpoint = read_endpoint(data)
         token, key = endpoint.token(os.environ), provisions_of(ManagedDirectory(data), os.environ).key
     except (DynafsError, OSError) as error:
         fail(message_of(error), EXIT_USAGE)
-    variables = {"DYNAFS_URL": endpoint.url, "DYNAFS_TOKEN": token, "DYNAFS_CA": endpoint.ca}
-    if endpoint.s3_url:
-        variables |= {"AWS_ENDPOINT_URL": endpoint.s3_url, "AWS_CA_BUNDLE": endpoint.ca}
-        variables |= dict.fromkeys(("AWS_REGION", "AWS_DEFAULT_REGION"), "us-east-1")
+    url, s3_url = (endpoint.url, endpoint.s3_url) if is_local else (endpoint.public_url, endpoint.public_s3_url)
+    variables = {"DYNAFS_URL": url, "DYNAFS_TOKEN": token, "DYNAFS_CA": endpoint.ca}
+    if s3_url:
+        variables |= {"AWS_ENDPOINT_URL": s3_url, "AWS_CA_BUNDLE": endpoint.ca}
+        variables |= dict.fromkeys(("AWS_REGION", "AWS_DEFAULT_REGION"), S3_REGION)
+        if os.environ.get(OVERRIDING_VARIABLE, s3_url) not in ("", s3_url):
+            err.warn(f"S3 clients prefer {OVERRIDING_VARIABLE} to this node's endpoint: unset {OVERRIDING_VARIABLE}")
     if key is not None:
         variables |= {"AWS_ACCESS_KEY_ID": key.key_id, "AWS_SECRET_ACCESS_KEY": key.secret}
     variables = {name: value for name, value in variables.items() if value}
@@ -54,4 +63,6 @@ def print_credentials(data: Path, *, as_json: bool) -> None:
     )
     if key is None:
         lines.append("# S3: use an existing access key, or make one with: dynafs key create")
+    if (url, s3_url) != (endpoint.url, endpoint.s3_url):
+        lines.append("# If this machine cannot reach these addresses, add --local.")
     print_text("\n".join(lines) + "\n")

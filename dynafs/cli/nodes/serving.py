@@ -15,10 +15,12 @@ from dynafs.cli.nodes.interpreter import own_command, own_environment
 from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.login import greeting, login_command
 from dynafs.cli.nodes.managed import ManagedDirectory
+from dynafs.cli.nodes.own_ports import taken_ports
 from dynafs.cli.nodes.provisioning import provision, provisions_of
 from dynafs.cli.output import EXIT_USAGE, fail, message_of
 from dynafs.cli.terminal import print_text
 from dynafs.config import Settings
+from dynafs.config.defaults import PORT_OFFSET_MAX
 from dynafs.config.endpoint import endpoint_of
 from dynafs.errors import ConfigError, DynafsError
 from dynafs.membership.gossip import route_logs
@@ -26,6 +28,7 @@ from dynafs.observe.events import configure_logs, get_logger
 from dynafs.observe.lossy_stream import ignore_stderr_failures
 from dynafs.runtime import serve as serve_node
 from dynafs.services import Services
+from dynafs.storage.directory import is_in_use
 
 
 def run_launch(launch: Launch) -> None:
@@ -56,11 +59,21 @@ def run_launch(launch: Launch) -> None:
 def _prepare_or_exit(launch: Launch) -> Settings:
     """Return the settings; print all problems and exit if there are any."""
     try:
+        if launch.data is not None and not is_in_use(launch.data):
+            _exit_if_ports_are_taken(launch)
         return launch.prepare()
     except ConfigError as error:
         fail(f"invalid settings in {launch.source}:", EXIT_USAGE, error.problems)
     except (DynafsError, OSError) as error:
         fail(message_of(error), EXIT_USAGE)
+
+
+def _exit_if_ports_are_taken(launch: Launch) -> None:
+    """Check before anything is written: the directory would remember a name that lacks the port offset."""
+    if taken := taken_ports(launch.settings()):
+        offset = launch.port_offset % PORT_OFFSET_MAX + 1
+        advice = f"stop it, or move all four default ports, for example with --port-offset {offset}"
+        fail(f"another process listens on {', '.join(taken)}", EXIT_USAGE, [advice])
 
 
 async def _serve(settings: Settings, launch: Launch) -> bool:
@@ -80,7 +93,9 @@ async def _welcome(managed: ManagedDirectory, services: Services) -> None:
     except (DynafsError, OSError) as error:
         get_logger().error("node.not_provisioned", reason=message_of(error))
     endpoint = endpoint_of(services.settings)
-    get_logger().info("node.login", console=endpoint.url, s3=endpoint.s3_url, credentials=login_command(managed.data))
+    get_logger().info(
+        "node.login", console=endpoint.public_url, s3=endpoint.public_s3_url, credentials=login_command(managed.data)
+    )
     _tell_terminal(f"\n{greeting(endpoint, managed.data)}\n")
     if not services.cluster.is_member:
         _say_how_to_stage(services)

@@ -6,16 +6,16 @@ The check writes nothing and takes no lock, so it can run beside the node that i
 import asyncio
 import errno
 import os
-import socket
 from pathlib import Path
 
 import msgspec
 
 from dynafs import __version__
 from dynafs.cli.nodes.launch import Launch
+from dynafs.cli.nodes.own_ports import bind_error
 from dynafs.cli.output import EXIT_USAGE, fail, message_of
 from dynafs.cli.terminal import err, out, print_json
-from dynafs.config import Settings, split_address
+from dynafs.config import Settings
 from dynafs.errors import ConfigError, DynafsError, PeerTimeout, PeerUnreachable
 from dynafs.http import take_descriptors
 from dynafs.http.connections.certificate import ServerCertificate
@@ -112,17 +112,12 @@ def _check_writable(directory: Path, found: StartCheck) -> None:
 
 
 def _check_address(address: str, found: StartCheck, *, is_shared: bool = False) -> None:
-    try:
-        family, kind, _, _, where = socket.getaddrinfo(*split_address(address), type=socket.SOCK_STREAM)[0]
-        with socket.socket(family, kind) as probe:
-            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, is_shared)
-            probe.bind(where)
-    except OSError as error:
-        if error.errno == errno.EADDRINUSE:
-            found.addresses_in_use.append(address)
-        else:
-            found.problems.append(f"cannot listen on {address}: {message_of(error)}")
+    if (error := bind_error(address, is_shared=is_shared)) is None:
+        return
+    if error.errno == errno.EADDRINUSE:
+        found.addresses_in_use.append(address)
+    else:
+        found.problems.append(f"cannot listen on {address}: {message_of(error)}")
 
 
 async def _check_peers(settings: Settings, identity: Identity, found: StartCheck) -> None:

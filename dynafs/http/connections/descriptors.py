@@ -31,10 +31,11 @@ def take_descriptors(settings: Settings) -> int:
     wanted = settings.http.connections_max + reserve
     limit = max(soft, min(hard, max(wanted, RAISED_MAX)))
     if wanted > limit:
+        fewer = f", or use at most {limit - reserve} connections" if limit > reserve else ""
         problem = (
             f"http.connections_max: {settings.http.connections_max} connections, the store and {node_count} nodes need "
-            f"{wanted} file descriptors, but the hard limit is {limit}; raise it (ulimit -Hn, LimitNOFILE= of systemd, "
-            f"--ulimit nofile= of docker) or use at most {max(0, limit - reserve)}"
+            f"{wanted} file descriptors, but the hard limit is {limit}; raise it to {wanted} (ulimit -Hn, "
+            f"LimitNOFILE= of systemd, --ulimit nofile= of docker){fewer}"
         )
         raise ConfigError([problem])
     if limit > soft:

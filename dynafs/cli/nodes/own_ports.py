@@ -1,0 +1,40 @@
+"""Whether a node can have its ports, found out before it starts."""
+
+import errno
+import socket
+
+from dynafs.config import Settings, joined, split_address
+
+
+def bind_error(address: str, kind: int = socket.SOCK_STREAM, *, is_shared: bool = False) -> OSError | None:
+    """Return why HOST:PORT cannot be bound, None if it can."""
+    try:
+        family, _, _, _, where = socket.getaddrinfo(*split_address(address), type=kind)[0]
+        with socket.socket(family, kind) as probe:
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, kind == socket.SOCK_STREAM)
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, is_shared)
+            if family == socket.AF_INET6:
+                probe.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)  # like the node's listeners
+            probe.bind(where)
+    except OSError as error:
+        return error
+    return None
+
+
+def taken_ports(settings: Settings) -> list[str]:
+    """Return the node's addresses that another process holds, each with its setting."""
+    port = settings.node.gossip_port
+    gossip = joined(split_address(settings.peer_listen)[0], port) if port else ""
+    wanted = (
+        ("http.listen", settings.http.listen, socket.SOCK_STREAM),
+        ("s3.listen", settings.s3.listen, socket.SOCK_STREAM),
+        ("node.listen", settings.peer_listen, socket.SOCK_STREAM),
+        ("node.gossip_port", gossip, socket.SOCK_STREAM),
+        ("node.gossip_port", gossip, socket.SOCK_DGRAM),
+    )
+    taken = (
+        f"{address} ({field})"
+        for field, address, kind in wanted
+        if address and (error := bind_error(address, kind)) and error.errno == errno.EADDRINUSE
+    )
+    return list(dict.fromkeys(taken))

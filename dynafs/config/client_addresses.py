@@ -1,0 +1,54 @@
+"""The addresses that a node hands out to clients: in its banner, credentials and links, and to ring-aware clients."""
+
+from dynafs.config.addresses import is_loopback, is_unspecified, joined, split_address
+from dynafs.config.sections import HttpSettings, S3Settings, Settings
+
+#: S3 clients insist on a region. A node accepts any, and this is the one that they assume.
+S3_REGION = "us-east-1"
+HTTPS_PORT = 443
+
+
+def advertised_host(settings: Settings) -> str:
+    """Return the host at which other machines reach the node, empty if the settings do not say."""
+    address = settings.http.advertise or settings.node.advertise
+    return address and split_address(address)[0]
+
+
+def client_address(settings: Settings, listen: str, host: str) -> str:
+    """Return the HOST:PORT for clients of a listener. host: replaces one that means all interfaces.
+
+    `http.advertise` itself takes precedence for the native API.
+    """
+    http, (own_host, port) = settings.http, split_address(listen)
+    if is_unspecified(listen):
+        return joined(host, port)
+    is_translated = http.advertise and own_host == split_address(http.listen)[0] and not is_loopback(listen)
+    return joined(advertised_host(settings), port) if is_translated else listen
+
+
+def http_url(settings: Settings, host: str) -> str:
+    """Return the URL of the console and the native API. host: as for `client_address`."""
+    address = settings.http.advertise or client_address(settings, _listener(settings, settings.http), host)
+    # A node without TLS that advertises this port is behind a TLS proxy.
+    is_proxied = address == settings.http.advertise != settings.http.listen and split_address(address)[1] == HTTPS_PORT
+    return f"{'https' if is_proxied else settings.http.scheme}://{address}"
+
+
+def s3_url(settings: Settings, host: str) -> str:
+    """Return the URL of the S3 API, empty if it is off. host: as for `client_address`."""
+    s3 = settings.s3
+    if not (listen := _listener(settings, s3)):
+        return ""
+    if s3.public_url:
+        return s3.public_url.removesuffix("/")
+    host, port = split_address(client_address(settings, listen, host))
+    # A subdomain would be taken for a bucket.
+    host = next((domain for domain in s3.domains if host.lower().endswith(f".{domain}")), host)
+    return f"{settings.http.scheme}://{joined(host, port)}"
+
+
+def _listener(settings: Settings, api: HttpSettings | S3Settings) -> str:
+    """Return the node's own address of an API, unless it advertises itself and only the shared one is public."""
+    addresses = [address for address in (api.listen, api.shared_listen) if address]
+    public = [address for address in addresses if advertised_host(settings) and not is_loopback(address)]
+    return next(iter(public or addresses), "")
