@@ -54,7 +54,7 @@ def endpoint_of(settings: Settings) -> Endpoint:
         return file and str(path.relative_to(data) if path.is_relative_to(data) else path)
 
     s3 = settings.s3.listen or settings.s3.shared_listen
-    ca = CA_FILE if http.tls_auto and not http.tls_certificate else ""
+    ca = CA_FILE if http.has_own_authority else ""
     return Endpoint(
         url(http.listen), s3 and url(s3), portable(http.token_file), ca,
         http_url(settings, advertised or _loopback_of(http.listen)), s3_url(settings, advertised or _loopback_of(s3)),

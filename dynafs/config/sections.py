@@ -197,6 +197,11 @@ class HttpSettings(Section, frozen=True):
         return bool(self.tls_certificate) or self.tls_auto
 
     @property
+    def has_own_authority(self) -> bool:
+        """Whether clients must trust the cluster's own certificate authority."""
+        return self.tls_auto and not self.tls_certificate
+
+    @property
     def scheme(self) -> str:
         """The scheme of the node's own URLs."""
         return "https" if self.has_tls else "http"
