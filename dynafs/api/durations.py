@@ -8,6 +8,7 @@ from dynafs.ring.names import excerpt
 
 _LENGTH_MAX = 64
 _DAY_MS = 86_400_000
+_DAYS_MAX = 36_500
 _YEARS = ("y", "yr", "yrs", "year", "years")
 _UNITS_MS = {
     name: unit_ms
@@ -41,6 +42,11 @@ class Duration(NamedTuple):
         """Its length for the rules of a bucket, where a year has 365 days."""
         return self.years * 365 + self.rest_ms / _DAY_MS
 
+    @property
+    def whole_years(self) -> int | None:
+        """Its years if it has nothing else. A retention in years follows the calendar."""
+        return int(self.years) if not self.rest_ms and self.years == int(self.years) else None
+
 
 def is_duration(text: str) -> bool:
     """Return whether a text consists of numbers with units of time. `parse_duration` may still refuse it."""
@@ -69,9 +75,9 @@ def parse_duration(text: str, field: str = "duration", bare_unit: str = "") -> D
     )
 
 
-def parse_days(text: str, field: str, days_max: int, bare_unit: str = "") -> int:
-    """Return the days in a duration of whole days, at least one. Raises RequestInvalid."""
+def parse_days(text: str, field: str, bare_unit: str = "") -> int:
+    """Return the days in a duration for a rule of a bucket: whole days, up to a century. Raises RequestInvalid."""
     days = float(parse_duration(text, field, bare_unit).days)
-    if not (days.is_integer() and 1 <= days <= days_max):
-        raise RequestInvalid(field, f"{excerpt(text)}: write whole days from 1 to {days_max}, such as 30d, 8w or 1y")
+    if not (days.is_integer() and 1 <= days <= _DAYS_MAX):
+        raise RequestInvalid(field, f"{excerpt(text)}: write whole days from 1d to 100y, such as 30d, 8w or 1y")
     return int(days)

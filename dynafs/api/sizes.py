@@ -14,7 +14,7 @@ _SIZE = re.compile(
 )
 #: A comma is a decimal point in many countries. Only in a number of bytes is it clear that it groups digits.
 _GROUPED_BYTES = re.compile(r"[1-9]\d{0,2}(,\d{3})+ ?(B|BYTES)", re.ASCII)
-_ROUNDED_AND_EXACT = re.compile(r"[\d.]+ \w+ \((.* BYTES?)\)", re.ASCII)
+_ROUNDED_AND_EXACT = re.compile(r"[\d.]+ ?\w+ ?\((.*BYTES?)\)", re.ASCII)
 
 
 def parse_size_bytes(text: str, field: str = "size") -> int:

@@ -1,36 +1,47 @@
-"""Arguments that are checked before any request: names and numbers by the rules of the ring, times, rights. A broken
+"""Arguments that are checked before any request: names and numbers by the rules of the ring, amounts, rights. A broken
 rule is a usage error."""
 
-import re
 from collections.abc import Callable
+from contextlib import suppress
 from typing import TypeVar
 
 import typer
 
 from dynafs.access.rights import BUCKET_RIGHTS, CLUSTER_RIGHTS, BucketRight, ClusterRight
+from dynafs.api.durations import parse_duration
+from dynafs.api.sizes import parse_bytes_per_s
 from dynafs.config.addresses import is_unspecified, joined
 from dynafs.errors import RequestInvalid
-from dynafs.ring.names import MIB_PER_S_MAX, checked_address, checked_label, checked_node, checked_weight, is_address
+from dynafs.ring.names import (
+    BYTES_PER_S_MAX,
+    MIB_PER_S_MAX,
+    checked_address,
+    checked_label,
+    checked_node,
+    checked_weight,
+    excerpt,
+    is_address,
+)
 
 T = TypeVar("T")
 
-_DURATION = re.compile(r"([0-9]{1,9})([smhdw])")
-_SIZE = re.compile(r"([0-9]{1,9})(?:([KMGT])(?:i?B)?|B)?")
-_UNITS_S = {"s": 1, "m": 60, "h": 3600, "d": 24 * 3600, "w": 7 * 24 * 3600}
-#: A century: times after it are typing errors.
+#: A century: longer durations are typing errors.
 DURATION_S_MAX = 100 * 365 * 24 * 3600
+
+
+def _obeying(parse: Callable[[], T]) -> T:
+    """Return what `parse` does. Raises BadParameter, to which typer adds the name of the argument."""
+    try:
+        return parse()
+    except RequestInvalid as error:
+        raise typer.BadParameter(error.reason) from None
 
 
 def _by_rule(check: Callable[[T], T], *, may_be_empty: bool = False) -> Callable[[T], T]:
     """Return a callback for typer that turns a broken rule into a usage error."""
 
     def callback(value: T) -> T:
-        if may_be_empty and not value:
-            return value
-        try:
-            return check(value)
-        except RequestInvalid as error:
-            raise typer.BadParameter(error.message.partition(": ")[2]) from None
+        return value if may_be_empty and not value else _obeying(lambda: check(value))
 
     return callback
 
@@ -50,28 +61,30 @@ def advertised_host(text: str) -> str:
     return text.strip("[]")
 
 
-def parse_mib_per_s(text: str) -> int:
-    """Return a rate in MiB/s, 0 to 1048576. Raises ValueError that names the range."""
-    if not (text.isascii() and text.isdigit() and len(text) <= len(str(MIB_PER_S_MAX)) and int(text) <= MIB_PER_S_MAX):
-        raise ValueError(f"use a whole number of MiB/s from 0 to {MIB_PER_S_MAX}")
-    return int(text)
+def parse_rate(text: str) -> int:
+    """Return bytes per second for a rate; a number without a unit is MiB/s. Raises BadParameter."""
+    with suppress(ValueError):
+        text = str(int(text))  # released commands take every spelling of `int`, such as 1_000
+    bytes_per_s = _obeying(lambda: parse_bytes_per_s(text, bare_bytes=1 << 20))
+    if bytes_per_s > BYTES_PER_S_MAX:
+        raise typer.BadParameter(f"{excerpt(text)}: a rate is at most {MIB_PER_S_MAX} MiB/s")
+    return bytes_per_s
 
 
 def parse_duration_s(text: str) -> int:
-    """Return seconds for 90s, 15m, 12h, 30d or 2w. Raises BadParameter."""
-    found = _DURATION.fullmatch(text)
-    duration_s = int(found[1]) * _UNITS_S[found[2]] if found else 0
-    if not 0 < duration_s <= DURATION_S_MAX:
-        raise typer.BadParameter(f"{text[:50]!r}: write a time as 90s, 15m, 12h, 30d or 2w")
-    return duration_s
+    """Return the whole seconds in a duration. Raises BadParameter."""
+    duration_s = _obeying(lambda: parse_duration(text)).seconds
+    if not 1 <= duration_s <= DURATION_S_MAX:
+        raise typer.BadParameter(f"{excerpt(text)}: write a duration of at least 1s and less than 100y")
+    return round(duration_s)
 
 
-def parse_size_bytes(text: str) -> int:
-    """Return bytes for 65536, 64K, 64KiB or 1MiB. Raises BadParameter."""
-    found = _SIZE.fullmatch(text)
-    if not found:
-        raise typer.BadParameter(f"{text[:50]!r}: write a size as 64KiB or 1MiB")
-    return int(found[1]) << {"K": 10, "M": 20, "G": 30, "T": 40}.get(found[2], 0)
+def parse_timeout_s(text: str | float) -> float:
+    """Return the seconds in a duration, or in any number that is not negative, also inf. Raises BadParameter."""
+    with suppress(ValueError):
+        if float(text) >= 0:
+            return float(text)
+    return _obeying(lambda: parse_duration(str(text))).seconds
 
 
 def parse_bucket_rights(text: str) -> tuple[BucketRight, ...]:

@@ -12,6 +12,9 @@ import typer
 from dynafs.cli.connection import Connection, connected_without_json
 from dynafs.cli.ending import EXIT_SIGNAL
 from dynafs.cli.output import complain, message_of, split_target
+from dynafs.cli.targets import (
+    path_argument,
+)
 from dynafs.client import DynafsClient
 from dynafs.client.lock import Lock
 from dynafs.errors import DynafsError
@@ -20,7 +23,7 @@ from dynafs.errors import DynafsError
 @connected_without_json
 def lock(
     connection: Connection,
-    name: Annotated[str, typer.Argument(metavar="BUCKET/PATH", help="The lock: a file that exists while it is held.")],
+    name: Annotated[str, path_argument("The lock: a file that exists while it is held.")],
     command: Annotated[list[str], typer.Argument(metavar="-- COMMAND", help="The command and its arguments.")],
     wait: Annotated[bool, typer.Option("--wait", help="Wait while another client holds the lock.")] = False,
 ) -> None:

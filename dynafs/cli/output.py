@@ -1,6 +1,7 @@
 """How commands end: results, errors on standard error, exit codes."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from typing import NoReturn, TypeVar
 
 import typer
@@ -41,6 +42,15 @@ def fail(message: str, code: int, details: Sequence[str] = ()) -> NoReturn:
     """Print an error to standard error, and exit."""
     complain(message, details)
     raise typer.Exit(code)
+
+
+@contextmanager
+def usage_errors() -> Iterator[None]:
+    """Exit with a usage error if the block finds an argument invalid."""
+    try:
+        yield
+    except RequestInvalid as error:
+        fail(error.message, EXIT_USAGE)
 
 
 def confirm(question: str) -> None:
@@ -94,6 +104,8 @@ def message_of(error: DynafsError | OSError) -> str:
 
 def details_of(error: DynafsError | OSError) -> list[str]:
     """Return more lines about an error, such as what to do next."""
+    if notes := getattr(error, "__notes__", ()):
+        return list(notes)
     if isinstance(error, ServerRefused) and error.remote_code == Unauthorized.code:
         return ["use --token or set DYNAFS_TOKEN: an access key as ID.SECRET, or the node's http.token"]
     if isinstance(error, ServerRefused) and error.evidence.get("what") == "bucket":
@@ -116,12 +128,13 @@ def error_json(error: DynafsError | OSError) -> dict[str, dict[str, object]]:
     return {"error": {"code": error.code, "message": error.message, **error.evidence}}
 
 
-def split_target(target: str) -> tuple[str, str]:
-    """Return (bucket, path) of BUCKET/PATH; exit with a usage error otherwise."""
+def split_target(target: str, *, has_recursive: bool = False) -> tuple[str, str]:
+    """Return (bucket, path) of BUCKET/PATH; exit with a usage error otherwise. has_recursive: the command has -r."""
     bucket, _, path = target.partition("/")
     if not bucket or not path:
         example = f", such as {bucket}/photo.jpg" if bucket else ""
-        fail(f"'{target}': name a file as BUCKET/PATH{example}", EXIT_USAGE)
+        whole = ", or add -r for the whole bucket" if bucket and has_recursive else ""
+        fail(f"'{target}': name a file as BUCKET/PATH{example}{whole}", EXIT_USAGE)
     return bucket, path
 
 

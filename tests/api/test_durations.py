@@ -39,7 +39,7 @@ def test_bare_number_has_the_unit_of_its_place() -> None:
 
 
 def test_rules_of_buckets_count_whole_days_and_years_of_365() -> None:
-    assert [parse_days(text, "keep", 36_500) for text in ("48h", "8 weeks", "1y", "100y")] == [2, 56, 365, 36_500]
+    assert [parse_days(text, "keep") for text in ("48h", "8 weeks", "1y", "100y")] == [2, 56, 365, 36_500]
     for text in ("0d", "12h", "1.5d", "36501d", "9" * 60 + "y"):
-        with pytest.raises(RequestInvalid, match="whole days from 1 to 36500"):
-            parse_days(text, "keep", 36_500)
+        with pytest.raises(RequestInvalid, match="whole days from 1d to 100y"):
+            parse_days(text, "keep")

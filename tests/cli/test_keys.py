@@ -99,7 +99,7 @@ async def test_links_read_and_store_one_file(guarded: str, session: ClientSessio
     [
         (("key", "create", "x", "--allow", "photos"), "write BUCKET=RIGHTS"),
         (("key", "create", "x", "--allow", "photos=raed"), "use get, list, read, write, purge, admin, create"),
-        (("key", "create", "x", "--expires", "soon"), "write a time as 90s, 15m, 12h, 30d or 2w"),
+        (("key", "create", "x", "--expires", "soon"), "--expires: 'soon' is not a valid time; write 2h, 3d"),
         (("key", "allow", "some-key", "photos"), "use inspect, operate"),
         (("share", "photos/a", "--expires", "8d"), "at most 7d"),
         (("share", "photos"), "name a file as BUCKET/PATH"),

@@ -51,7 +51,7 @@ async def run_deletes(
     for name, file in files.items():
         names_of.setdefault(file.bucket, {})[file.path] = name
     with item_bar() as bar:
-        shown = bar.add_task(f"delete {len(files)} files", total=len(files))
+        shown = bar.add_task(f"delete {len(files)} files", total=len(files), visible=bool(files))
 
         def end(names: Mapping[str, str], path: str, error: DynafsError | None) -> None:
             if isinstance(error, ServerUnreachable):
@@ -80,7 +80,7 @@ async def run_steps(what: str, steps: Sequence[Step]) -> Outcome:
     results, errors = dict[str, object](), dict[str, DynafsError | OSError]()
     total_bytes = sum(step.size_bytes for step in steps)
     with transfer_bar() if total_bytes else item_bar() as bar:
-        shown = bar.add_task(f"{what} {len(steps)} files", total=total_bytes or len(steps))
+        shown = bar.add_task(f"{what} {len(steps)} files", total=total_bytes or len(steps), visible=bool(steps))
 
         async def run(step: Step) -> None:
             try:

@@ -1,17 +1,27 @@
 """`dynafs cp` and `mv`: files and folders within the cluster."""
 
+from collections.abc import Awaitable, Callable
+from contextlib import nullcontext
+from functools import partial
 from secrets import token_hex
 from typing import Annotated
 
 import typer
 
 from dynafs.cli.connection import Connection, connected
-from dynafs.cli.files.bulk import Action, Outcome, Step, run_steps
+from dynafs.cli.files.advice import advice_if_missing, refuse_local_paths
+from dynafs.cli.files.bulk import Outcome, Progress, Step, run_steps
 from dynafs.cli.files.folders import RecursiveOption, files_at, finish
 from dynafs.cli.output import EXIT_USAGE, fail, split_target
+from dynafs.cli.targets import (
+    as_destination,
+    without_scheme,
+)
 from dynafs.client import DynafsClient
 from dynafs.client.requests.retries import asks_for_patience, with_retries
 from dynafs.files import FileName
+
+_Act = Callable[[DynafsClient, FileName, FileName], Awaitable[object]]
 
 SourcesArgument = Annotated[list[str], typer.Argument(metavar="BUCKET/PATH", help="Files in the cluster.")]
 TargetArgument = Annotated[
@@ -24,11 +34,8 @@ def cp(
     connection: Connection, sources: SourcesArgument, target: TargetArgument, recursive: RecursiveOption = False
 ) -> None:
     """Copy files within the cluster. Contents are not sent: both files refer to the same chunks."""
-
-    async def work(client: DynafsClient) -> Outcome:
-        names = await _new_names(client, sources, target, is_recursive=recursive)
-        return await run_steps("copy", [Step(str(name), 0, _copy(client, name, to)) for to, name in names.items()])
-
+    refuse_local_paths("cp", sources, target, is_recursive=recursive)
+    work = partial(_for_each, verb="copy", act=_copy, sources=sources, target=target, is_recursive=recursive)
     finish(connection.talk(work), "copied", as_json=connection.as_json)
 
 
@@ -37,22 +44,31 @@ def mv(
     connection: Connection, sources: SourcesArgument, target: TargetArgument, recursive: RecursiveOption = False
 ) -> None:
     """Move or rename files within the cluster. Contents are not sent. A file that changes meanwhile stays."""
-
-    async def work(client: DynafsClient) -> Outcome:
-        names = await _new_names(client, sources, target, is_recursive=recursive)
-        return await run_steps("move", [Step(str(name), 0, _move(client, name, to)) for to, name in names.items()])
-
+    refuse_local_paths("mv", sources, target, is_recursive=recursive)
+    work = partial(_for_each, verb="move", act=_move, sources=sources, target=target, is_recursive=recursive)
     finish(connection.talk(work), "moved", as_json=connection.as_json)
 
 
-def _copy(client: DynafsClient, name: FileName, to: FileName) -> Action:
-    return lambda _: with_retries(lambda: client.copy(name.bucket, name.path, to.bucket, to.path), asks_for_patience)
+async def _for_each(
+    client: DynafsClient, verb: str, act: _Act, sources: list[str], target: str, *, is_recursive: bool
+) -> Outcome:
+    async def run(name: FileName, to: FileName, _: Progress) -> object:
+        async with nullcontext() if is_recursive else advice_if_missing(client, str(name), target):
+            return await act(client, name, to)
+
+    destination = without_scheme(target) if is_recursive else as_destination(target)
+    names = await _new_names(client, [*map(without_scheme, sources)], destination, is_recursive=is_recursive)
+    return await run_steps(verb, [Step(str(name), 0, partial(run, name, to)) for to, name in names.items()])
 
 
-def _move(client: DynafsClient, name: FileName, to: FileName) -> Action:
+async def _copy(client: DynafsClient, name: FileName, to: FileName) -> object:
+    return await with_retries(lambda: client.copy(name.bucket, name.path, to.bucket, to.path), asks_for_patience)
+
+
+async def _move(client: DynafsClient, name: FileName, to: FileName) -> object:
     # Without a key, a second attempt does not find what the first one has moved.
     key = token_hex(16)
-    return lambda _: with_retries(
+    return await with_retries(
         lambda: client.move(name.bucket, name.path, to.bucket, to.path, request_key=key), asks_for_patience
     )
 
@@ -65,9 +81,15 @@ async def _new_names(
         fail(f"'{target}': several files need a name that ends in /", EXIT_USAGE)
     names: dict[FileName, FileName] = {}
     for source in sources:
-        bucket, path = (source.rstrip("/").partition("/")[::2]) if is_recursive else split_target(source)
+        if is_recursive:
+            bucket, _, path = source.rstrip("/").partition("/")
+            async with advice_if_missing(client, source, target):
+                found = list(await files_at(client, source))
+        else:
+            bucket, path = split_target(source, has_recursive=True)
+            found = [FileName(bucket, path)]
         base = target + (path or bucket).rpartition("/")[2] if target.endswith("/") else target
-        for name in await files_at(client, source) if is_recursive else [FileName(bucket, path)]:
+        for name in found:
             rest = name.path[len(path) :] if path else f"/{name.path}"
             if rest == "/" and "/" not in base:
                 continue  # The empty file that marks a folder: a bucket needs none.

@@ -11,15 +11,21 @@ from dynafs.api.files import ListedFile
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.files.bulk import Outcome
 from dynafs.cli.output import human_size
+from dynafs.cli.targets import (
+    path_argument,
+)
 from dynafs.cli.terminal import out, print_json
 from dynafs.client import DynafsClient
 from dynafs.client.folders import list_permitted
 from dynafs.errors import NotFound
 from dynafs.files import FileName
 
-FolderArgument = Annotated[str, typer.Argument(metavar="BUCKET[/PREFIX]", help="A bucket, or a folder in it.")]
+FolderArgument = Annotated[str, path_argument("A bucket, or a folder in it.", "BUCKET[/PREFIX]")]
 RecursiveOption = Annotated[
     bool, typer.Option("--recursive", "-r", help="Take whole folders, or all files of a bucket.")
+]
+HumanReadableOption = Annotated[
+    bool, typer.Option("--human-readable", "-h", help="No effect: sizes always have units.")
 ]
 
 
@@ -55,10 +61,11 @@ def finish(outcome: Outcome, done: str, *, as_json: bool) -> None:
 @connected
 def du(
     connection: Connection,
-    target: Annotated[str, typer.Argument(metavar="BUCKET[/PREFIX]", help="Default: all buckets.")] = "",
+    target: Annotated[str, path_argument("Default: all buckets.", "BUCKET[/PREFIX]")] = "",
     summary: Annotated[
         bool, typer.Option("--summary", "-s", help="Show only the whole, which takes one request for a bucket.")
     ] = False,
+    _human_readable: HumanReadableOption = False,
 ) -> None:
     """Show how much is in each bucket, or in each folder of one.
 

@@ -1,5 +1,6 @@
 """`dynafs ls`, `stat` and `outcome`."""
 
+import sys
 from typing import Annotated
 
 import msgspec
@@ -9,36 +10,41 @@ from rich.table import Table
 from dynafs.api.buckets import Bucket
 from dynafs.api.files import FileMetadata, ListedFile
 from dynafs.api.outcomes import Outcome
-from dynafs.api.times import iso_time
+from dynafs.api.times import iso_time, local_time
 from dynafs.api.versions import VersionEntry
 from dynafs.cli.connection import Connection, connected
+from dynafs.cli.files.folders import HumanReadableOption
 from dynafs.cli.history.locks import locks_of
 from dynafs.cli.history.options import AtOption, Gaps, VersionIdOption, understood
 from dynafs.cli.output import EXIT_USAGE, fail, human_size, split_target
+from dynafs.cli.targets import (
+    FileArgument,
+    path_argument,
+)
 from dynafs.cli.terminal import err, out, print_json, print_null
 from dynafs.client import DynafsClient, Prefix
 from dynafs.client.folders import list_permitted
-
-Target = Annotated[str, typer.Argument(metavar="BUCKET/PATH", help="A file in the cluster.")]
 
 
 @connected
 def ls(
     connection: Connection,
-    target: Annotated[
-        str, typer.Argument(metavar="BUCKET[/PREFIX]", help="Files to list; without it, all buckets.")
-    ] = "",
+    target: Annotated[str, path_argument("Files to list; without it, all buckets.", "BUCKET[/PREFIX]")] = "",
     recursive: Annotated[
         bool, typer.Option("--recursive", "-r", help="List all files, also those with more / in their names.")
     ] = False,
     null: Annotated[
         bool, typer.Option("--null", "-0", help="Print only BUCKET/PATH, each followed by a NUL character.")
     ] = False,
+    long: Annotated[bool, typer.Option("--long", "-l", help="Show times also without a terminal.")] = False,
+    _human_readable: HumanReadableOption = False,
     *,
     versions: Annotated[bool, typer.Option("--versions", help="List all versions and delete markers.")] = False,
     at: AtOption = None,
 ) -> None:
     """List buckets with their sizes, or the files in a bucket.
+
+    On a terminal, each file has the local time of its last write.
 
     Control characters in names are escaped, for example as \\n. Scripts get exact names with --json or --null.
     """
@@ -74,8 +80,9 @@ def ls(
     elif null:
         print_null(_name_of(row) if isinstance(row, Bucket) else f"{bucket}/{_name_of(row)}" for row in rows)
     else:
+        has_times = bucket and (long or sys.stdout.isatty())
         for row in rows:
-            out.say(f"{_size_of(row):>12}  {_name_of(row)}")
+            out.say(f"{_time_of(row) if has_times else ''}{_size_of(row):>12}  {_name_of(row)}")
 
 
 def _print_versions(rows: list[VersionEntry | Prefix]) -> None:
@@ -100,6 +107,10 @@ def _name_of(row: ListedFile | Prefix | Bucket) -> str:
             return f"{row.bucket}/"
 
 
+def _time_of(row: ListedFile | Prefix | Bucket) -> str:
+    return f"{local_time(row.modified_unix_ms) if isinstance(row, ListedFile) else '':<19}"
+
+
 def _size_of(row: ListedFile | Prefix | Bucket) -> str:
     if isinstance(row, Prefix):
         return ""
@@ -109,7 +120,9 @@ def _size_of(row: ListedFile | Prefix | Bucket) -> str:
 
 
 @connected
-def stat(connection: Connection, target: Target, *, version_id: VersionIdOption = None, at: AtOption = None) -> None:
+def stat(
+    connection: Connection, target: FileArgument, *, version_id: VersionIdOption = None, at: AtOption = None
+) -> None:
     """Show a file's version, metadata, and where its data is stored."""
     bucket, path = split_target(target)
     at = understood(at, version_id)
@@ -145,7 +158,9 @@ def _print_stat(found: FileMetadata) -> None:
         "version": found.version, "etag": found.etag, "chunks": found.chunk_count,
     }  # fmt: skip
     if found.version_id:
-        rows |= {"version id": found.version_id, "written": iso_time(found.modified_unix_ms)}
+        rows["version id"] = found.version_id
+    if found.version_id or sys.stdout.isatty():
+        rows["written"] = iso_time(found.modified_unix_ms)
     if locks := locks_of(found):
         rows["lock"] = ", ".join(locks)
     for field, value in rows.items():

@@ -14,6 +14,9 @@ from dynafs.cli.history.options import BypassOption, VersionIdOption
 from dynafs.cli.history.purge import Purge, amount_of, print_purges, purge_json
 from dynafs.cli.options import IfMatchOption, YesOption
 from dynafs.cli.output import EXIT_USAGE, confirm, fail, human_size, split_target
+from dynafs.cli.targets import (
+    path_argument,
+)
 from dynafs.cli.terminal import out
 from dynafs.client import DynafsClient
 from dynafs.client.terms import write_terms
@@ -25,7 +28,7 @@ from dynafs.files.conditions import names_etag, unmarked
 @connected
 def rm(
     connection: Connection,
-    targets: Annotated[list[str], typer.Argument(metavar="BUCKET/PATH", help="Files to delete.")],
+    targets: Annotated[list[str], path_argument("Files to delete.")],
     recursive: RecursiveOption = False,
     yes: YesOption = False,
     if_match: IfMatchOption = None,
@@ -53,7 +56,7 @@ def rm(
         fail("--bypass-governance goes with --version-id or --all-versions", EXIT_USAGE)
 
     async def work(client: DynafsClient, target: str) -> dict[str, str]:
-        name = FileName(*split_target(target))
+        name = FileName(*split_target(target, has_recursive=True))
         if dry_run:
             await _check_deletion(client, name, if_match)
             if not connection.as_json:

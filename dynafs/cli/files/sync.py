@@ -6,11 +6,16 @@ from typing import Annotated
 import typer
 
 from dynafs.cli.connection import Connection, connected
+from dynafs.cli.files.advice import instead, is_plainly_local
 from dynafs.cli.files.directions import download_tree, upload_tree
 from dynafs.cli.files.local_tree import scan
 from dynafs.cli.files.mirror import Report, Wish, show_report
 from dynafs.cli.files.recursive import folder_of
 from dynafs.cli.output import EXIT_USAGE, fail
+from dynafs.cli.targets import (
+    is_url,
+    without_scheme,
+)
 from dynafs.client import DynafsClient
 from dynafs.config.user_files import expand_home
 
@@ -19,7 +24,10 @@ from dynafs.config.user_files import expand_home
 def sync(
     connection: Connection,
     source: Annotated[
-        str, typer.Argument(metavar="SOURCE", help="A local folder, or BUCKET/PREFIX. ./NAME is always local.")
+        str,
+        typer.Argument(
+            metavar="SOURCE", help="A local folder, or BUCKET/PREFIX. ./NAME is always local, s3://NAME never."
+        ),
     ],
     target: Annotated[str, typer.Argument(metavar="TARGET", help="The other of the two.")],
     delete: Annotated[bool, typer.Option("--delete", help="Delete files that only TARGET has.")] = False,
@@ -34,6 +42,7 @@ def sync(
     source, target = expand_home(source), expand_home(target)
     wish = Wish(dry_run, delete, spares_changes=True)
     is_upload = _is_local(source, target)
+    source, target = without_scheme(source), without_scheme(target)
 
     async def work(client: DynafsClient) -> tuple[Report, int]:
         if not is_upload:
@@ -49,9 +58,13 @@ def sync(
 
 def _is_local(source: str, target: str) -> bool:
     """Return whether the source is the local side; exit with a usage error if that is open."""
-    plain = [side.startswith((".", "/", "~")) for side in (source, target)]  # what no bucket's name does
+    if is_url(source) and is_url(target):
+        fail("one side of sync is a local folder", EXIT_USAGE, instead("cp", [source], target, is_recursive=True))
+    if is_url(source) or is_url(target):
+        return is_url(target)
+    plain = [is_plainly_local(side) for side in (source, target)]
     sides = plain if any(plain) else [Path(side).is_dir() for side in (source, target)]
     if sides[0] == sides[1]:
-        hint = "write the local one as ./FOLDER, the other one as BUCKET/PREFIX"
+        hint = "write the local one as ./FOLDER, the other one as s3://BUCKET/PREFIX"
         fail(f"'{source}', '{target}': one must be a local folder, the other in a bucket; {hint}", EXIT_USAGE)
     return sides[0]

@@ -1,5 +1,6 @@
 """`dynafs put`, `get` and `cat`."""
 
+import errno
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -12,12 +13,18 @@ import typer
 
 from dynafs.api.files import StoredFile
 from dynafs.cli.connection import Connection, connected, connected_without_json
+from dynafs.cli.files.advice import advice_if_missing, refuse_url
 from dynafs.cli.files.mirror import show_report
 from dynafs.cli.files.recursive import get_folder, put_folders
 from dynafs.cli.files.upload import upload_file
 from dynafs.cli.history.options import AtOption, VersionIdOption, understood
 from dynafs.cli.options import IfMatchOption
 from dynafs.cli.output import EXIT_USAGE, fail, human_size, message_of, split_target
+from dynafs.cli.targets import (
+    as_destination,
+    path_argument,
+    without_scheme,
+)
 from dynafs.cli.terminal import out, print_json, transfer_bar
 from dynafs.client import DynafsClient, LocalSource, RemoteFile, open_source, open_standard_input
 from dynafs.client.destination import local_path, open_destination
@@ -88,6 +95,9 @@ def put(
 
     Large files go in parts. If that is cut off, the same command sends only what is missing.
     """
+    for source in sources:
+        refuse_url(source, sources, target, is_recursive=recursive)
+    target = without_scheme(target) if recursive else as_destination(target)
     if len(sources) > 1 and not target.endswith("/"):
         fail(f"'{target}': several files need a name that ends in /", EXIT_USAGE)
     if len(sources) > 1 and (context, if_match, request_key) != (None, None, None):
@@ -140,6 +150,8 @@ def _opened(source: str) -> Iterator[LocalSource]:
     path = Path(source)
     if str(path).startswith("~"):  # Path has dropped the ./ that keeps it from being expanded
         path = path.absolute()
+    if source not in STANDARD_INPUT and path.is_dir():
+        raise IsADirectoryError(errno.EISDIR, "is a directory; add -r to upload its files", source)
     with open_standard_input() if source in STANDARD_INPUT else open_source(path) as opened:
         yield opened
 
@@ -162,7 +174,7 @@ def _remote_name(source: str, opened: LocalSource, target: str) -> tuple[str, st
 @connected
 def get(
     connection: Connection,
-    target: Annotated[str, typer.Argument(metavar="BUCKET/PATH", help="A file in the cluster.")],
+    source: Annotated[str, typer.Argument(metavar="BUCKET/PATH", help="A file in the cluster.")],
     destination: Annotated[
         str | None,
         typer.Argument(metavar="FILE", help="Local file or directory; - for standard output; default: its own name."),
@@ -179,7 +191,9 @@ def get(
     at: AtOption = None,
 ) -> None:
     """Download a file. The local file appears only when it is complete and verified."""
-    destination = destination and expand_home(destination)
+    if destination:
+        refuse_url(destination, [source], destination, is_recursive=recursive)
+    target, destination = without_scheme(source), destination and expand_home(destination)
     at = understood(at, version_id)
     if recursive:
         if version or version_id is not None or destination == "-":
@@ -187,19 +201,14 @@ def get(
         work_on_all = partial(get_folder, source=target, destination=destination, at=at)
         show_report(*connection.talk(work_on_all, is_bulk=True), as_json=connection.as_json)
         return
-    bucket, path = split_target(target)
+    bucket, path = split_target(target, has_recursive=True)
     if destination == "-" and connection.as_json:
         fail("--json: standard output gets the contents of the file; name a local FILE", EXIT_USAGE)
-    local: Path | None = None
-    if destination != "-":
-        try:
-            local = local_path(destination, path)
-        except OSError as error:
-            fail(message_of(error), EXIT_USAGE)
+    local = None if destination == "-" else _local_file(destination, path)
 
     async def work(client: DynafsClient) -> RemoteFile:
         opening = client.open(bucket, path, version=version, version_id=version_id, at=at)
-        async with opening as file, open_destination(local) as opened:
+        async with advice_if_missing(client, target), opening as file, open_destination(local) as opened:
             with transfer_bar() as bar:
                 task = bar.add_task(f"get {path}", total=file.size_bytes)
                 async for piece in file.pieces():
@@ -216,10 +225,17 @@ def get(
         )
 
 
+def _local_file(destination: str | None, path: str) -> Path:
+    try:
+        return local_path(destination, path)
+    except OSError as error:
+        fail(message_of(error), EXIT_USAGE, ["for the files of a folder, add -r"] if path.endswith("/") else [])
+
+
 @connected_without_json
 def cat(
     connection: Connection,
-    targets: Annotated[list[str], typer.Argument(metavar="BUCKET/PATH", help="Files in the cluster.")],
+    targets: Annotated[list[str], path_argument("Files in the cluster.")],
     *,
     version_id: VersionIdOption = None,
     at: AtOption = None,

@@ -11,14 +11,16 @@ from dynafs.cli.connection import Connection, connected
 from dynafs.cli.history.options import BypassOption, VersionIdOption
 from dynafs.cli.history.versioning import chosen_mode
 from dynafs.cli.options import YesOption
-from dynafs.cli.output import EXIT_USAGE, confirm, fail, split_target
+from dynafs.cli.output import EXIT_USAGE, confirm, fail, split_target, usage_errors
+from dynafs.cli.targets import (
+    path_argument,
+)
 from dynafs.cli.terminal import out, print_json
 from dynafs.client import DynafsClient
 from dynafs.client.versions import now_ms
-from dynafs.errors import RequestInvalid
 from dynafs.files.history.ids import NULL_ID
 
-FileArgument = Annotated[str, typer.Argument(metavar="BUCKET/PATH", help="A file in a bucket with Object Lock.")]
+FileArgument = Annotated[str, path_argument("A file in a bucket with Object Lock.")]
 
 
 @connected
@@ -44,10 +46,8 @@ def retention(
     bucket, path = split_target(target)
     mode, until = chosen_mode(governance, compliance, "--clear", is_cleared=clear) or (None, "")
     if mode is not None:
-        try:
+        with usage_errors():
             until = iso_time(future_ms(until, now_ms(), field=f"--{mode}"))
-        except RequestInvalid as error:
-            fail(error.message, EXIT_USAGE)
     if compliance is not None and not yes:
         confirm(f"Nobody, not even an operator, can remove this version of {target!r} before {until}. Go on?")
 

@@ -6,10 +6,9 @@ import typer
 
 from dynafs.api.files import FilePage
 from dynafs.api.times import iso_time, past_ms
-from dynafs.cli.output import EXIT_USAGE, fail
+from dynafs.cli.output import EXIT_USAGE, fail, usage_errors
 from dynafs.cli.terminal import err
 from dynafs.client.versions import now_ms
-from dynafs.errors import RequestInvalid
 
 AtOption = Annotated[
     str | None,
@@ -31,10 +30,8 @@ def understood(at: str | None, version_id: str | None = None) -> str | None:
         return None
     if version_id is not None:
         fail("--at and --version-id: use one of them", EXIT_USAGE)
-    try:
+    with usage_errors():
         absolute = iso_time(past_ms(at, now_ms(), field="--at"))
-    except RequestInvalid as error:
-        fail(error.message, EXIT_USAGE)
     err.say(f"as of {absolute}")
     return absolute
 

@@ -15,6 +15,9 @@ from dynafs.cli.connection import Connection, connected
 from dynafs.cli.history.options import AtOption, Gaps, VersionIdOption, understood
 from dynafs.cli.options import given_connection
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, complain, fail, split_target
+from dynafs.cli.targets import (
+    path_argument,
+)
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
 from dynafs.errors import BucketStateInvalid, NotFound
@@ -29,7 +32,7 @@ _REASONS = {"unavailable": Gaps.REASON, "conflict": "it was written during the r
 def restore(
     connection: Connection,
     context: typer.Context,
-    target: Annotated[str, typer.Argument(metavar="BUCKET[/PATH]", help="A bucket, a folder or a file.")],
+    target: Annotated[str, path_argument("A bucket, a folder or a file.", "BUCKET[/PATH]")],
     at: AtOption = None,
     version_id: VersionIdOption = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", "-n", help="Only list what would change.")] = False,

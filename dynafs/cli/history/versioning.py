@@ -1,21 +1,19 @@
 """`dynafs versioning` and `object-lock`: how a bucket keeps history."""
 
-import re
 from typing import Annotated, Literal
 
 import typer
 from msgspec import UNSET, UnsetType
 
+from dynafs.api.durations import parse_days, parse_duration
 from dynafs.api.versions import BucketVersioning
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.options import YesOption
-from dynafs.cli.output import EXIT_USAGE, confirm, fail
+from dynafs.cli.output import EXIT_USAGE, confirm, fail, usage_errors
+from dynafs.cli.targets import BucketArgument
 from dynafs.cli.terminal import out
-from dynafs.files.versioning import RETENTION_DAYS_MAX, DefaultRetention, RetentionMode
+from dynafs.files.versioning import DefaultRetention, RetentionMode
 
-BucketArgument = Annotated[str, typer.Argument(metavar="BUCKET", help="A bucket.")]
-_PERIOD = re.compile(r"([0-9]{1,5})([dwy])")
-_DAYS = {"d": 1, "w": 7, "y": 365}
 _STATUS: dict[str | None, Literal["enabled", "suspended"] | UnsetType] = {
     "on": "enabled", "suspend": "suspended", None: UNSET,
 }  # fmt: skip
@@ -39,7 +37,8 @@ def versioning(
     """
     if switch not in _STATUS:
         fail(f"{switch!r}: use on or suspend; versioning cannot be turned off", EXIT_USAGE)
-    days = UNSET if keep is None else None if keep == "forever" else _days(keep)
+    with usage_errors():
+        days = UNSET if keep is None else None if keep == "forever" else parse_days(keep, "--keep")
     if switch is None and keep is None:
         found = connection.talk(lambda client: client.versioning(bucket))
     else:
@@ -95,17 +94,11 @@ def chosen_mode(
     return given[0] if given else None
 
 
-def _days(period: str) -> int:
-    found = _PERIOD.fullmatch(period)
-    days = int(found[1]) * _DAYS[found[2]] if found else 0
-    if not 0 < days <= RETENTION_DAYS_MAX:
-        fail(f"{period[:50]!r}: write a period of whole days from 1d to 100y, such as 30d, 8w or 1y", EXIT_USAGE)
-    return days
-
-
 def _default_retention(mode: RetentionMode, period: str) -> DefaultRetention:
-    days = _days(period)
-    return DefaultRetention(mode, years=int(period[:-1])) if period.endswith("y") else DefaultRetention(mode, days)
+    with usage_errors():
+        days = parse_days(period, f"--{mode}")
+    years = parse_duration(period).whole_years
+    return DefaultRetention(mode, years=years) if years else DefaultRetention(mode, days)
 
 
 def _print_versioning(found: BucketVersioning) -> None:

@@ -7,9 +7,13 @@ import typer
 from msgspec import UNSET
 
 from dynafs.api.buckets import Bucket, NewBucket
-from dynafs.cli.arguments import parse_size_bytes
+from dynafs.api.sizes import parse_size_bytes
 from dynafs.cli.connection import Connection, connected
-from dynafs.cli.output import human_size
+from dynafs.cli.output import human_size, usage_errors
+from dynafs.cli.targets import (
+    BucketArgument,
+    bucket_argument,
+)
 from dynafs.cli.terminal import out
 from dynafs.client import DynafsClient
 
@@ -17,7 +21,7 @@ from dynafs.client import DynafsClient
 @connected
 def mb(
     connection: Connection,
-    bucket: Annotated[str, typer.Argument(metavar="BUCKET", help="Name of the new bucket.")],
+    bucket: Annotated[str, bucket_argument("Name of the new bucket.")],
     r: Annotated[int | None, typer.Option("--r", metavar="COUNT", help="Owners that a read asks.")] = None,
     w: Annotated[int | None, typer.Option("--w", metavar="COUNT", help="Owners that must confirm a write.")] = None,
     chunk_size: Annotated[
@@ -31,10 +35,12 @@ def mb(
     ] = False,
 ) -> None:
     """Make a bucket with its own consistency settings, which never change. `put` uses the cluster's defaults."""
+    with usage_errors():
+        chunk_size_bytes = parse_size_bytes(chunk_size, "--chunk-size") if chunk_size else UNSET
     policy = NewBucket(
         r=UNSET if r is None else r,
         w=UNSET if w is None else w,
-        chunk_size_bytes=parse_size_bytes(chunk_size) if chunk_size else UNSET,
+        chunk_size_bytes=chunk_size_bytes,
         consistency="available" if available or keep_both else UNSET,
         conflict="keep-both" if keep_both else UNSET,
     )
@@ -45,7 +51,7 @@ def mb(
 @connected
 def rb(
     connection: Connection,
-    buckets: Annotated[list[str], typer.Argument(metavar="BUCKET", help="Buckets without files.")],
+    buckets: Annotated[list[str], bucket_argument("Buckets without files.")],
 ) -> None:
     """Delete empty buckets. All nodes have to be up.
 
@@ -70,7 +76,7 @@ def _print_bucket(found: Bucket) -> None:
 @connected
 def quota(
     connection: Connection,
-    bucket: Annotated[str, typer.Argument(metavar="BUCKET", help="A bucket.")],
+    bucket: BucketArgument,
     size: Annotated[
         str, typer.Option("--size", metavar="SIZE", help="Most bytes that it may hold, such as 500GiB; none: no limit.")
     ] = "",
@@ -84,7 +90,8 @@ def quota(
     """
     changes: dict[str, int | None] = {}
     if size:
-        changes["size_bytes_max"] = None if size == "none" else parse_size_bytes(size)
+        with usage_errors():
+            changes["size_bytes_max"] = None if size in ("none", "no limit") else parse_size_bytes(size, "--size")
     if files:
         changes["files_max"] = None if files == "none" else _parse_count(files)
 

@@ -8,13 +8,16 @@ from rich.table import Table
 from dynafs.api.operating.placement import Explanation
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.output import EXIT_REFUSED, split_target
+from dynafs.cli.targets import (
+    path_argument,
+)
 from dynafs.cli.terminal import marked, out
 
 
 @connected
 def explain(
     connection: Connection,
-    target: Annotated[str, typer.Argument(metavar="BUCKET/PATH", help="A file, whether or not it exists.")],
+    target: Annotated[str, path_argument("A file, whether or not it exists.")],
     *,
     version_id: Annotated[
         str | None, typer.Option("--version-id", metavar="ID", help="A version other than the current one.")

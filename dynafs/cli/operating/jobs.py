@@ -10,7 +10,7 @@ import typer
 from rich.table import Table
 
 from dynafs.api.operating.jobs import Hints, Jobs, JobStatus
-from dynafs.cli.arguments import parse_mib_per_s
+from dynafs.cli.arguments import parse_rate, parse_timeout_s
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.progress import progress_in_words
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, fail, human_size
@@ -44,19 +44,16 @@ class HintsAction(StrEnum):
 def jobs(
     connection: Connection,
     limit: Annotated[
-        str, typer.Option("--limit", metavar="JOB=MIB", help="Limit a job to this many MiB/s; 0: its own limit.")
+        str, typer.Option("--limit", metavar="JOB=RATE", help="Limit a job, as in walk=10MiB/s; 0: its own limit.")
     ] = "",
     *,
     start: Annotated[str, typer.Option("--start", metavar="JOB", help="Run a job now.")] = "",
 ) -> None:
     """Show the background jobs of a node, start one, or limit the rate of one."""
-    name, _, mib = limit.partition("=")
-    mib_per_s = 0
-    if limit:
-        try:
-            mib_per_s = parse_mib_per_s(mib)
-        except ValueError as error:
-            fail(f"--limit {excerpt(limit)}: use JOB=MIB, for example walk=10: {error}", EXIT_USAGE)
+    name, equals, rate = limit.partition("=")
+    if limit and not equals:
+        fail(f"--limit {excerpt(limit)}: use JOB=RATE, for example walk=10MiB/s", EXIT_USAGE)
+    bytes_per_s = parse_rate(rate) if limit else 0
     if limit and not is_node_name(name):
         fail(f"--limit {excerpt(limit)}: name a job that `dynafs jobs` lists", EXIT_USAGE)
     if start and not is_node_name(start):
@@ -64,7 +61,7 @@ def jobs(
 
     async def work(client: DynafsClient) -> Jobs:
         if limit:
-            await client.limit_job(name, mib_per_s << 20)
+            await client.limit_job(name, bytes_per_s)
         if start:
             await client.act_on_job(start, "start")
         return await client.jobs()
@@ -101,7 +98,13 @@ def hints(
         HintsAction.STATUS
     ),
     timeout_s: Annotated[
-        float, typer.Option("--timeout", min=0, metavar="SECONDS", help="How long `wait` waits.")
+        float,
+        typer.Option(
+            "--timeout",
+            parser=parse_timeout_s,
+            metavar="DURATION",
+            help="How long `wait` waits: seconds, or 10m.",
+        ),
     ] = 3600.0,
 ) -> None:
     """Show writes that nodes store for others that were down.

@@ -16,7 +16,7 @@ from dynafs.config import is_loopback
 def join_token(
     connection: Connection,
     expires: Annotated[
-        str, typer.Option("--expires", metavar="TIME", help="How long the token is valid: 15m, 12h, up to 7d.")
+        str, typer.Option("--expires", metavar="DURATION", help="How long the token is valid: 15m, 12h, up to 7d.")
     ] = "1h",
     replace: Annotated[
         str | None,

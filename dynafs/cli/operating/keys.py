@@ -15,14 +15,17 @@ from dynafs.access.key import covers, normal_scope
 from dynafs.access.rights import BUCKET_RIGHTS, BucketRight, given_by
 from dynafs.access.signed_url import LIFETIME_S_MAX
 from dynafs.api.keys import Key, KeyGrant, MadeKey, SignedUrl, UrlToSign
+from dynafs.api.times import future_ms
 from dynafs.cli.arguments import parse_bucket_rights, parse_cluster_rights, parse_duration_s
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.history.options import VersionIdOption
 from dynafs.cli.options import YesOption, shared_options
-from dynafs.cli.output import EXIT_USAGE, confirm, fail, message_of, split_target
+from dynafs.cli.output import EXIT_USAGE, confirm, fail, message_of, split_target, usage_errors
 from dynafs.cli.policies.public import warn_of_public_policies
+from dynafs.cli.targets import FileArgument, without_scheme
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
+from dynafs.client.versions import now_ms
 from dynafs.config.user_files import decode_text
 from dynafs.errors import DynafsError, NotFound, ServerRefused
 
@@ -57,7 +60,7 @@ def create(
         str, typer.Option("--cluster", metavar="RIGHTS", help="Rights in the cluster: inspect, operate.")
     ] = "",
     expires: Annotated[
-        str, typer.Option("--expires", metavar="TIME", help="When the key ends, such as 12h or 30d; default: never.")
+        str, typer.Option("--expires", metavar="TIME", help="When the key ends: 12h, 30d or a date; default: never.")
     ] = "",
     *,
     key_id: Annotated[
@@ -70,7 +73,7 @@ def create(
     """
     grants: dict[str, tuple[BucketRight, ...]] = {}
     for text in allow or []:
-        bucket, _, rights = text.rpartition("=")
+        bucket, _, rights = without_scheme(text).rpartition("=")
         if not bucket:
             raise typer.BadParameter(f"--allow {text[:50]!r}: write BUCKET=RIGHTS, for example photos=read,write")
         _warn_of_pattern(bucket)
@@ -78,7 +81,7 @@ def create(
     made = connection.talk(
         lambda client: client.make_key(
             name, grants=grants, rights=parse_cluster_rights(cluster) if cluster else (),
-            expires_unix_ms=_end_unix_ms(expires) if expires else 0, key_id=key_id,
+            expires_unix_ms=_end_unix_ms(expires or "never", "--expires"), key_id=key_id,
         )
     )  # fmt: skip
     connection.show(made, _print_made)
@@ -208,7 +211,9 @@ def _grant(bucket: str, rights: str) -> KeyGrant:
         raise typer.BadParameter("name the rights after the folder, for example read,write")
     if not rights:  # the one word behind the key
         return KeyGrant(parse_cluster_rights(bucket))
-    return KeyGrant(parse_bucket_rights(rights), bucket)
+    if bucket and not without_scheme(bucket):
+        raise typer.BadParameter("name a bucket, or '*' for all")
+    return KeyGrant(parse_bucket_rights(rights), without_scheme(bucket))
 
 
 @key_app.command()
@@ -216,10 +221,10 @@ def _grant(bucket: str, rights: str) -> KeyGrant:
 def expire(
     connection: Connection,
     key_id: KeyArgument,
-    when: Annotated[str, typer.Argument(metavar="TIME", help="Time from now, such as 12h or 30d, or never.")],
+    when: Annotated[str, typer.Argument(metavar="TIME", help="Time from now, such as 12h or 30d, a date, or never.")],
 ) -> None:
     """Set when a key ends."""
-    end_unix_ms = 0 if when == "never" else _end_unix_ms(when)
+    end_unix_ms = _end_unix_ms(when, "TIME")
     found = connection.talk(lambda client: client.expire_key(key_id, end_unix_ms))
     connection.show(found, _print_key)
     if end_unix_ms:
@@ -261,9 +266,9 @@ def revoke(connection: Connection, key_id: KeyArgument, yes: YesOption = False) 
 @connected
 def share(
     connection: Connection,
-    target: Annotated[str, typer.Argument(metavar="BUCKET/PATH", help="A file in the cluster.")],
+    target: FileArgument,
     expires: Annotated[
-        str, typer.Option("--expires", metavar="TIME", help="How long the link works: 15m, 12h, up to 7d.")
+        str, typer.Option("--expires", metavar="DURATION", help="How long the link works: 15m, 12h, up to 7d.")
     ] = "1h",
     put: Annotated[bool, typer.Option("--put", help="Let the link store the file instead of reading it.")] = False,
     *,
@@ -302,5 +307,6 @@ async def _exists(client: DynafsClient, bucket: str, path: str) -> bool:
     return True
 
 
-def _end_unix_ms(duration: str) -> int:
-    return int((time.time() + parse_duration_s(duration)) * 1000)
+def _end_unix_ms(when: str, field: str) -> int:
+    with usage_errors():
+        return 0 if when == "never" else future_ms(when, now_ms(), field=field)

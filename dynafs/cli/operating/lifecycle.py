@@ -5,7 +5,12 @@ from typing import Annotated
 import typer
 
 from dynafs.api.buckets import Bucket
+from dynafs.api.durations import parse_days
 from dynafs.cli.connection import Connection, connected
+from dynafs.cli.output import usage_errors
+from dynafs.cli.targets import (
+    BucketArgument,
+)
 from dynafs.cli.terminal import out
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
@@ -15,7 +20,7 @@ from dynafs.files.lifecycle import KEPT_VERSIONS_MAX, Lifecycle, LifecycleRule
 @connected
 def lifecycle(
     connection: Connection,
-    bucket: Annotated[str, typer.Argument(metavar="BUCKET", help="A bucket.")],
+    bucket: BucketArgument,
     prefix: Annotated[
         str, typer.Option("--prefix", metavar="PREFIX", help="Files whose paths begin like this; default: all files.")
     ] = "",
@@ -50,9 +55,10 @@ def lifecycle(
     --keep-noncurrent removes all further versions at once.
     """
     given = {"expire_days": expire_days, "abort_uploads_days": abort_days, "noncurrent_days": noncurrent_days}
-    changes = {name: _parse_number(text, "days", 36_500) for name, text in given.items() if text}
+    with usage_errors():
+        changes = {name: _parse_days(text, f"--{name.replace('_', '-')}") for name, text in given.items() if text}
     if keep_noncurrent:
-        changes["keep_noncurrent"] = _parse_number(keep_noncurrent, "versions", KEPT_VERSIONS_MAX)
+        changes["keep_noncurrent"] = _parse_versions(keep_noncurrent)
     elif noncurrent_days == "none":
         # On its own the count would remove more versions than before, not fewer.
         changes["keep_noncurrent"] = None
@@ -78,11 +84,15 @@ async def _check_visible(client: DynafsClient, bucket: Bucket) -> None:
             raise
 
 
-def _parse_number(text: str, unit: str, most: int) -> int | None:
+def _parse_days(text: str, option: str) -> int | None:
+    return None if text == "none" else parse_days(text, option, bare_unit="d")
+
+
+def _parse_versions(text: str) -> int | None:
     if text == "none":
         return None
-    if not (text.isascii() and text.isdigit() and 0 < int(text[:6]) <= most and len(text) <= 5):
-        raise typer.BadParameter(f"{text[:50]!r}: write a number of {unit} from 1 to {most}, or none")
+    if not (text.isascii() and text.isdigit() and 0 < int(text[:6]) <= KEPT_VERSIONS_MAX and len(text) <= 5):
+        raise typer.BadParameter(f"{text[:50]!r}: write a number of versions from 1 to {KEPT_VERSIONS_MAX}, or none")
     return int(text)
 
 

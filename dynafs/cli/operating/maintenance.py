@@ -9,7 +9,7 @@ import typer
 
 from dynafs.api.operating.nodes import NodeAction
 from dynafs.api.operating.ring import MemberStatus, RingStatus
-from dynafs.cli.arguments import node_callback
+from dynafs.cli.arguments import node_callback, parse_timeout_s
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.census import missing_in, take_census
 from dynafs.cli.operating.preflight import preflight
@@ -29,7 +29,10 @@ cluster_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=
 
 NodeArgument = Annotated[str, typer.Argument(metavar="NODE", help="A node's name.", callback=node_callback)]
 TimeoutOption = Annotated[
-    float, typer.Option("--timeout", min=0, metavar="SECONDS", help="How long to wait for each node.")
+    float,
+    typer.Option(
+        "--timeout", parser=parse_timeout_s, metavar="DURATION", help="How long to wait for each node: seconds, or 10m."
+    ),
 ]
 
 

@@ -17,6 +17,9 @@ from dynafs.cli.operating.transition import add_transition_commands
 from dynafs.cli.operating.trust import add_trust_commands
 from dynafs.cli.options import shared_options
 from dynafs.cli.output import EXIT_REFUSED, human_size, split_target
+from dynafs.cli.targets import (
+    path_argument,
+)
 from dynafs.cli.terminal import out
 from dynafs.client.requests.urls import quoted_name
 from dynafs.config.user_files import expand_home
@@ -142,7 +145,7 @@ def _when(unix_ms: int) -> str:
 @connected
 def locate(
     connection: Connection,
-    target: Annotated[str, typer.Argument(metavar="BUCKET/PATH", help="A file, whether or not it exists.")],
+    target: Annotated[str, path_argument("A file, whether or not it exists.")],
 ) -> None:
     """Show the owners and fallbacks of a file.
 

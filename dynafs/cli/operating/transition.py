@@ -7,6 +7,7 @@ import typer
 
 from dynafs.api.operating.nodes import Throttle
 from dynafs.api.operating.ring import RingTransfers, TransferProgress
+from dynafs.cli.arguments import parse_rate
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.progress import progress_in_words
 from dynafs.cli.operating.staging import print_plan, print_summary
@@ -14,7 +15,6 @@ from dynafs.cli.options import YesOption
 from dynafs.cli.output import EXIT_REFUSED, confirm
 from dynafs.cli.terminal import count_bars, err, out
 from dynafs.client import DynafsClient
-from dynafs.ring.names import MIB_PER_S_MAX
 
 #: Pause between two looks at a change in progress.
 POLL_S = 0.5
@@ -58,18 +58,18 @@ def cancel(connection: Connection, yes: YesOption = False) -> None:
 @connected
 def throttle(
     connection: Connection,
-    mib_per_s: Annotated[
-        int, typer.Argument(min=0, max=MIB_PER_S_MAX, metavar="MIB", help="MiB/s for each node; 0: no limit.")
+    bytes_per_s: Annotated[
+        int, typer.Argument(parser=parse_rate, metavar="RATE", help="For each node: MiB/s, or 1GiB/s; 0: no limit.")
     ],
 ) -> None:
     """Limit how fast nodes fetch data while the ring changes. The limit lasts until they restart."""
 
     def render(found: Throttle) -> None:
-        out.say(f"each node fetches up to {mib_per_s} MiB/s" if mib_per_s else "no limit")
+        out.say(f"each node fetches up to {bytes_per_s / (1 << 20):.7g} MiB/s" if bytes_per_s else "no limit")
         for node, problem in found.failed.items():
             err.warn(f"{node}: {problem}")
 
-    found = connection.talk(lambda client: client.throttle_ring(mib_per_s << 20))
+    found = connection.talk(lambda client: client.throttle_ring(bytes_per_s))
     connection.show(found, render)
     if found.failed:
         raise typer.Exit(EXIT_REFUSED)

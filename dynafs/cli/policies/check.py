@@ -8,6 +8,9 @@ from dynafs.api.policies import AccessAnswer
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.keys import KeyArgument
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE
+from dynafs.cli.targets import (
+    path_argument,
+)
 from dynafs.cli.terminal import out
 
 
@@ -18,9 +21,7 @@ def check(
     action: Annotated[
         str, typer.Argument(metavar="ACTION", help="A right such as read, or an action such as s3:GetObject.")
     ],
-    target: Annotated[
-        str, typer.Argument(metavar="BUCKET/PATH", help="A file, a folder with its slash, or a bucket.")
-    ] = "",
+    target: Annotated[str, path_argument("A file, a folder with its slash, or a bucket.")] = "",
     address: Annotated[str, typer.Option("--address", metavar="IP", help="The client's address.")] = "",
     tls: Annotated[bool | None, typer.Option("--tls/--no-tls", help="Whether it uses HTTPS; default: no.")] = None,
     conditions: Annotated[

@@ -11,6 +11,9 @@ from dynafs.cli.connection import Connection, connected
 from dynafs.cli.options import JsonOption, shared_options
 from dynafs.cli.output import EXIT_USAGE, fail, message_of, show
 from dynafs.cli.policies.files import read_policy_file
+from dynafs.cli.targets import (
+    BucketArgument,
+)
 from dynafs.cli.terminal import err, out, print_json, print_text
 from dynafs.config.user_files import user_path
 from dynafs.errors import RequestInvalid
@@ -18,7 +21,6 @@ from dynafs.errors import RequestInvalid
 bucket_policy_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shared_options)
 key_policy_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shared_options)
 
-BucketArgument = Annotated[str, typer.Argument(metavar="BUCKET", help="A bucket.")]
 KeyArgument = Annotated[str, typer.Argument(metavar="ID", help="Id of a key.")]
 FileArgument = Annotated[str, typer.Argument(metavar="FILE", help="A policy in Amazon's JSON; - for standard input.")]
 

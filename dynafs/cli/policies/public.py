@@ -12,6 +12,7 @@ from dynafs.api.public import PublicClosure, PublicEntries, PublicEntry
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.options import given_connection, shared_options
 from dynafs.cli.output import EXIT_REFUSED, fail
+from dynafs.cli.targets import bucket_alone
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
 from dynafs.errors import DynafsError, RequestInvalid
@@ -33,7 +34,8 @@ def _checked(bucket: str | None) -> str | None:
 
 
 BucketArgument = Annotated[
-    str | None, typer.Argument(metavar="[BUCKET]", callback=_checked, help="One bucket; default: all.")
+    str | None,
+    typer.Argument(metavar="[BUCKET]", parser=bucket_alone, callback=_checked, help="One bucket; default: all."),
 ]
 
 

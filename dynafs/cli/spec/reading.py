@@ -1,24 +1,26 @@
-"""Reads a spec file. Unlike the API's JSON, it has sizes with units, dates, and references to secrets and policies."""
+"""Reads a spec file. Unlike the API's JSON, it has units, dates, and references to secrets and policies."""
 
 import os
 import re
 import tomllib
 from collections.abc import Iterable
-from datetime import UTC, date, datetime, time
+from datetime import UTC, datetime, time
 from pathlib import Path
 from typing import Any, TypeVar
 
 import msgspec
-import typer
 
+from dynafs.api.durations import parse_days, parse_duration
 from dynafs.api.policy_problems import problems_of
+from dynafs.api.sizes import parse_size_bytes
 from dynafs.api.spec import BucketSpec, KeySpec, Place, Spec, SpecRemark
-from dynafs.cli.arguments import parse_size_bytes
+from dynafs.api.times import fixed_time
 from dynafs.cli.output import message_of
 from dynafs.cli.policies.files import read_policy_file
 from dynafs.cli.spec.secret_files import read_key_secret
 from dynafs.cli.spec.toml_text import dotted, line_numbers
 from dynafs.config.user_files import user_path
+from dynafs.errors import RequestInvalid
 
 S = TypeVar("S", BucketSpec, KeySpec)
 
@@ -89,12 +91,14 @@ class SpecFile:
                 fields |= given
             except msgspec.ValidationError as error:
                 self.problems.append(_located(at, error))
-            except (ValueError, typer.BadParameter) as error:
+            except RequestInvalid as error:
+                self._refuse((*at, field), error.reason)
+            except ValueError as error:
                 self._refuse((*at, field), str(error))
         return msgspec.convert(fields, kind)
 
     def _given(self, at: Place, field: str, value: object) -> dict[str, object]:
-        """Return a setting as the API has it. Raises BadParameter, ValueError."""
+        """Return a setting as the API has it. Raises RequestInvalid, ValueError."""
         if field not in (*_SOURCES["secret"], "policy_file"):
             return {field: _plain(field, value)}
         if not isinstance(value, str):
@@ -124,28 +128,39 @@ class SpecFile:
 
 
 def _plain(field: str, value: Any) -> Any:
-    """Return a value as the API has it. Raises BadParameter, ValueError."""
-    if field == "quota" and isinstance(value, dict):
-        return {name: _plain(name, one) for name, one in value.items()}
+    """Return a value as the API has it. Raises RequestInvalid, ValueError."""
     if field == "policy" and isinstance(value, dict):
         return msgspec.json.encode(value).decode() if value else ""
     if field == "default_retention" and value == {}:
         return None
-    if "size_bytes" in field and isinstance(value, str):
-        return parse_size_bytes(value.replace(" ", ""))
-    return _expiry(value) if field == "expires" else value
+    if field in ("lifecycle", "cors") and isinstance(value, list):
+        return [_plain(field, rule) for rule in value]
+    if field in ("quota", "default_retention", "lifecycle", "cors") and isinstance(value, dict):
+        return {name: _plain(name, one) for name, one in value.items()}
+    if field == "expires" and not isinstance(value, datetime):
+        return None if value == "never" else fixed_time(str(value), field)
+    return _from_text(field, value) if isinstance(value, str) else value
 
 
-def _expiry(value: object) -> datetime | None:
-    if value == "never":
-        return None
-    for kind in (date, datetime):
-        try:
-            found = msgspec.convert(value, kind)
-        except msgspec.ValidationError:
-            continue
-        return found if isinstance(found, datetime) else datetime.combine(found, time(), UTC)
-    raise ValueError('use a date such as 2030-01-31, a time such as 2030-01-31T12:00:00Z, or "never"')
+def _from_text(field: str, text: str) -> object:
+    """Return the size, duration or date in a field that has one, else the text. Raises RequestInvalid, ValueError."""
+    if "size_bytes" in field:
+        # Spec files may group digits with spaces.
+        return parse_size_bytes(text.replace(" ", ""))
+    if field.endswith("days"):
+        return parse_days(text, field)
+    if field == "age_s":
+        return round(parse_duration(text).seconds)
+    if field == "years":
+        if years := parse_duration(text).whole_years:
+            return years
+        raise ValueError("write whole years, or use days")
+    if field == "expire_on":
+        moment = fixed_time(text, field).astimezone(UTC)
+        if moment.time() != time():
+            raise ValueError("expire_on takes a date; days begin at midnight UTC")
+        return moment.date()
+    return text
 
 
 def _located(entry: Place, error: msgspec.ValidationError) -> SpecRemark:

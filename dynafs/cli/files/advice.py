@@ -1,0 +1,87 @@
+"""What to type instead: for a local path where a bucket belongs, the reverse, and a folder without -r.
+
+`aws s3 cp` and `mc cp` also upload and download. Here `cp` cannot: `docs/a` may be a local file and one in a bucket.
+"""
+
+import os
+import shlex
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager, suppress
+
+from dynafs.cli.output import EXIT_USAGE, fail
+from dynafs.cli.targets import is_url, without_scheme
+from dynafs.client import DynafsClient
+from dynafs.errors import DynafsError, NotFound, ServerRefused
+
+_PURPOSES = {"put": "to upload", "get": "to download", "cp": "to copy within the cluster"}
+
+
+def is_plainly_local(text: str) -> bool:
+    """Return whether an argument begins as no bucket's name does."""
+    return text.startswith((".", "/", "~"))
+
+
+def instead(command: str, sources: Sequence[str], target: str, *, is_recursive: bool) -> list[str]:
+    """Return the lines that suggest `put`, `get` or `cp` for these arguments."""
+    has_folder = is_recursive or (command == "put" and any(map(os.path.isdir, sources)))
+    start = ["dynafs", command, "-r"] if has_folder else ["dynafs", command]
+    groups = [[source] for source in sources] if command == "get" else [sources]
+    return [f"{_PURPOSES[command]}: {shlex.join([*start, *group, target])}" for group in groups[:3]]
+
+
+def refuse_local_paths(command: str, sources: Sequence[str], target: str, *, is_recursive: bool) -> None:
+    """Exit with a usage error if an argument of `cp` or `mv` is meant as a local path."""
+    has_url = any(map(is_url, [*sources, target]))
+
+    def is_local(text: str) -> bool:
+        if is_url(text):
+            return False
+        first, slash, _ = text.partition("/")
+        # Beside a URL it is, as in aws. Otherwise only if it cannot name a file of a bucket.
+        is_likely = os.path.lexists(first) and (has_url or not (slash or is_recursive))
+        return text == "-" or is_plainly_local(text) or is_likely
+
+    source = next(filter(is_local, sources), None)
+    is_download = is_local(target) or not (source or is_recursive or "/" in target)
+    if source is None and not is_download:
+        return
+    other = "get" if source is None else "put"
+    advice = [] if source and is_download else instead(other, sources, target, is_recursive=is_recursive)
+    problem = f"'{source or target}' looks like a local path, but {command} works within the cluster"
+    fail(problem, EXIT_USAGE, [*advice, "for a file in the cluster, write s3://BUCKET/PATH"])
+
+
+def refuse_url(local: str, sources: Sequence[str], target: str, *, is_recursive: bool) -> None:
+    """Exit with a usage error if `local`, an argument of `put` or `get` that must be a local path, is a URL."""
+    if not is_url(local):
+        return
+    is_upload = not is_url(sources[0]) and (is_plainly_local(sources[0]) or os.path.lexists(sources[0]))
+    is_download = not is_url(target) and (is_plainly_local(target) or "/" not in target)
+    advice = instead("put" if is_upload else "get" if is_download else "cp", sources, target, is_recursive=is_recursive)
+    fail(f"'{local}' is in the cluster, but a local path belongs here", EXIT_USAGE, advice)
+
+
+@asynccontextmanager
+async def advice_if_missing(client: DynafsClient, source: str, upload_to: str = "") -> AsyncIterator[None]:
+    """Add a note to the error if a file is not found because it is a folder, or a local one.
+
+    upload_to: the target of a `cp`.
+    """
+    try:
+        yield
+    except (NotFound, ServerRefused) as error:
+        if isinstance(error, NotFound) or error.remote_code == NotFound.code:
+            if await is_folder(client, without_scheme(source)):
+                error.add_note(f"'{source}' is a folder; add -r to take its files")
+            elif upload_to and os.path.lexists(source):  # noqa: ASYNC240
+                error.add_note(*instead("put", [source], upload_to, is_recursive=False))
+        raise
+
+
+async def is_folder(client: DynafsClient, target: str) -> bool:
+    """Return whether this key can see files below BUCKET/PATH."""
+    bucket, _, path = target.partition("/")
+    with suppress(DynafsError):
+        async for _entry in client.list(bucket, f"{path.removesuffix('/')}/", "/"):
+            return True
+    return False
