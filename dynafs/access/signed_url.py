@@ -18,6 +18,8 @@ from dynafs.files.name import quote_path
 from dynafs.wire.hashing import mac_of
 
 SIGNATURE_FIELDS = ("key", "expires", "signature")
+#: The Unix second of signing, in URLs whose age a policy tests. It is signed like the rest of the query.
+SIGNED_AT = "signed"
 #: Seconds; S3 draws the same line.
 LIFETIME_S_MAX = 7 * 24 * 3600
 PURPOSE = b"dynafs: signed URLs, 1"

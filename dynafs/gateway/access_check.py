@@ -7,7 +7,7 @@ from difflib import get_close_matches
 
 from dynafs.access import AccessKey, Action
 from dynafs.access.policy import S3_ACTIONS, Decision, RequestContext, actions_named, context_of
-from dynafs.access.policy.condition_keys import CALLER_KEYS, EXISTING_TAG, parse_date
+from dynafs.access.policy.condition_keys import CALLER_KEYS, CREATES_FILE, EXISTING_TAG, TAG_NAMES, parse_date
 from dynafs.api.policies import AccessAnswer, AccessQuestion, ActionDecision, PathAccess
 from dynafs.errors import RequestInvalid
 from dynafs.files.name import FileName, check_bucket
@@ -33,6 +33,8 @@ _USUAL["dynafs:LiftLegalHold"] = Action.LIFT_LEGAL_HOLD
 #: Condition keys that follow from the key and the path.
 _DERIVED = (*CALLER_KEYS, "s3:prefix")
 _TIMES = ("aws:currenttime", "aws:epochtime")
+#: Beginnings of condition keys that have a value without being given.
+_IMPLIED = (EXISTING_TAG, TAG_NAMES[EXISTING_TAG], CREATES_FILE)
 
 
 class _GivenContext:
@@ -50,7 +52,7 @@ class _GivenContext:
         if not found and name in _TIMES:
             # Either key sets the time for both.
             return [f"{parse_date(one):.0f}" for other in _TIMES for one in self._given(other) or ()]
-        if not found and not name.startswith(EXISTING_TAG):
+        if not found and not name.startswith(_IMPLIED):
             self.absent.add(name)
         return found
 

@@ -18,6 +18,9 @@ ANONYMOUS_USER_ID = "anonymous"
 #: Their values follow from the caller's key.
 CALLER_KEYS = ("aws:username", "aws:userid", "aws:principaltype")
 EXISTING_TAG, REQUEST_TAG = "s3:existingobjecttag/", "s3:requestobjecttag/"
+#: {start of a tag's key: the key that has the names of all such tags}. Policies can name only the second of these.
+TAG_NAMES = {EXISTING_TAG: "s3:existingobjecttagkeys", REQUEST_TAG: "s3:requestobjecttagkeys"}
+CREATES_FILE, SIGNATURE_AGE, TLS_VERSION = "s3:objectcreationoperation", "s3:signatureage", "s3:tlsversion"
 #: Followed by a name that the client chooses. Their values may be of any type.
 _FAMILIES = (EXISTING_TAG, REQUEST_TAG, "s3:x-amz-meta-")
 _HEADERS = (
@@ -41,6 +44,9 @@ _KINDS: dict[str, tuple[Kind, ...]] = {
     "s3:max-keys": ("Numeric",),
     "s3:object-lock-remaining-retention-days": ("Numeric",),
     "s3:object-lock-retain-until-date": ("Date",),
+    CREATES_FILE: ("Bool",),
+    SIGNATURE_AGE: ("Numeric",),
+    TLS_VERSION: ("Numeric",),
 }
 _NUMBER = re.compile(r"[+-]?[0-9]+(\.[0-9]+)?")
 
@@ -112,6 +118,8 @@ def context_of(given: Mapping[str, str | Sequence[str]]) -> RequestContext:
                     _PARSERS[kind](one)
         except ValueError as error:
             raise RequestInvalid("context", str(error), at=[name]) from None
+    for start, key in TAG_NAMES.items():
+        found.setdefault(key, [one.removeprefix(start) for one in found if one.startswith(start)])
     return lambda key: found.get(key, ())
 
 

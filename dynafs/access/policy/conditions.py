@@ -8,6 +8,7 @@ from typing import NamedTuple, Self
 
 from dynafs.access.policy.condition_keys import (
     ANONYMOUS_USER_ID,
+    TAG_NAMES,
     Kind,
     has_kind,
     parse_address,
@@ -101,6 +102,7 @@ class Condition:
         if not has_kind(key, kind):
             raise ValueError(f"{kind} operators do not apply to {key}")
         self.operator, self.key, self.texts = operator, key, texts
+        self.is_on_tag = key.startswith(tuple(TAG_NAMES))
         self._test_for = per_user(texts, compiler)
         self._test_for("")  # a variable where a number belongs must fail now
 

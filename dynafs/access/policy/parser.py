@@ -30,10 +30,15 @@ ARN_START = "arn:aws:s3:::"
 _FIELDS = ("Sid", "Effect", "Principal", "NotPrincipal", "Action", "NotAction", "Resource", "NotResource", "Condition")
 #: Twelve digits alone are an account of Amazon.
 _USER = re.compile(r"(?![0-9]{12}$)(?:arn:aws:iam::[0-9]*:user/)?(?!anonymous$)([^\s*?:/$]{1,128})")
+#: A cluster has no account number. Zeros are what tools write for none.
+_IN_ACCOUNT = re.compile(r"arn:aws:iam::0*[1-9]")
 
 
-def parse_policy(document: str | bytes, bucket: str | None = None) -> Policy:
-    """Return the policy of a bucket, or without one, of a key. Raises PolicyInvalid."""
+def parse_policy(document: str | bytes, bucket: str | None = None, *, is_stored: bool = False) -> Policy:
+    """Return the policy of a bucket, or without one, of a key. Raises PolicyInvalid.
+
+    is_stored: it may be from 0.2.0, which accepted a user of any account as the key of that name.
+    """
     text, root = read_document(document)
     fields = root.fields(("Version", "Id", "ID", "Statement"))  # MinIO writes ID
     header = {name: one.text() for name, one in fields.items() if name != "Statement"}
@@ -44,7 +49,7 @@ def parse_policy(document: str | bytes, bucket: str | None = None) -> Policy:
     items = fields["Statement"].items()
     if len(items) > STATEMENTS_MAX:
         fields["Statement"].refuse(f"there are {len(items)} statements; the limit is {STATEMENTS_MAX}")
-    parser = _Parser(bucket, has_variables=header.get("Version") == VERSION)
+    parser = _Parser(bucket, has_variables=header.get("Version") == VERSION, is_stored=is_stored)
     return Policy(text, [parser.statement(index, one) for index, one in enumerate(items)])
 
 
@@ -52,7 +57,7 @@ def parse_policy(document: str | bytes, bucket: str | None = None) -> Policy:
 def stored_policy(text: str, bucket: str | None = None) -> Policy:
     """Return a policy that was accepted earlier. One that only a later release understands denies everything."""
     try:
-        return parse_policy(text, bucket)
+        return parse_policy(text, bucket, is_stored=True)
     except PolicyInvalid:
         everything = per_user(["*"], patterns_for)
         denial = Statement(0, "UnreadablePolicy", is_deny=True, actions=POLICY_ACTIONS, resources=everything)
@@ -62,8 +67,8 @@ def stored_policy(text: str, bucket: str | None = None) -> Policy:
 class _Parser:
     """Compiles the statements of one policy."""
 
-    def __init__(self, bucket: str | None, *, has_variables: bool) -> None:
-        self._bucket, self._has_variables = bucket, has_variables
+    def __init__(self, bucket: str | None, *, has_variables: bool, is_stored: bool) -> None:
+        self._bucket, self._has_variables, self._is_stored = bucket, has_variables, is_stored
         self._wildcards = self._mixed_size = 0
 
     def statement(self, index: int, element: Element) -> Statement:
@@ -106,7 +111,10 @@ class _Parser:
             return EVERYONE
         if not given.value or not isinstance(given.value, tuple):
             given.refuse('use "*" or {"AWS": ["KEY"]}')
-        return frozenset(map(_principal, given.fields(("AWS",))["AWS"].items()))
+        # Being named in a Deny gives a key nothing, unless as its exception.
+        favors = "NotPrincipal" in fields or fields["Effect"].value == "Allow"
+        named = given.fields(("AWS",))["AWS"].items()
+        return frozenset(_principal(one, must_be_local=favors and not self._is_stored) for one in named)
 
     def _resource(self, element: Element) -> str:
         text = self._pattern(element)
@@ -150,9 +158,12 @@ def _either(element: Element, fields: Mapping[str, Element], name: str) -> Eleme
     return found[0]
 
 
-def _principal(element: Element) -> str:
+def _principal(element: Element, *, must_be_local: bool) -> str:
     text = element.text()
     if found := _USER.fullmatch(text):
+        if must_be_local and _IN_ACCOUNT.match(text):
+            advice = f"for a key of this cluster, write arn:aws:iam:::user/{found[1]}"
+            element.refuse(f"{text[:100]!r} is a user of another account; {advice}")
         return found[1]
     if text != "*":
         element.refuse(f'the principal {text[:100]!r} is not supported; use "*", a key id or arn:aws:iam:::user/KEY')

@@ -7,7 +7,15 @@ from datetime import UTC, datetime
 from functools import lru_cache
 
 from dynafs.access.actions import Action
-from dynafs.access.policy.condition_keys import ANONYMOUS_USER_ID, EXISTING_TAG, NO_CONTEXT, RequestContext, parse_date
+from dynafs.access.policy.condition_keys import (
+    ANONYMOUS_USER_ID,
+    CREATES_FILE,
+    EXISTING_TAG,
+    NO_CONTEXT,
+    TAG_NAMES,
+    RequestContext,
+    parse_date,
+)
 
 DAY_S = 86_400
 
@@ -46,6 +54,14 @@ class Facts(dict[str, Sequence[str] | None]):
         found = self[key] = self._of_s3(key) if key.startswith("s3:") else self._of_aws(key)
         return found
 
+    def in_other_cases(self, key: str) -> list[Sequence[str]]:
+        """Return the values of each tag whose name differs only in case from that in a condition key."""
+        family, slash, wanted = key.partition("/")
+        start = family + slash
+        stored = self.request.tags if start == EXISTING_TAG else None
+        names = [*(self[TAG_NAMES[start]] or ()), *(stored or ())]
+        return [self[start + name] or () for name in names if name != wanted and name.casefold() == wanted.casefold()]
+
     def _of_aws(self, key: str) -> Sequence[str] | None:
         if key == "aws:userid":
             return (self.user or ANONYMOUS_USER_ID,)
@@ -67,6 +83,9 @@ class Facts(dict[str, Sequence[str] | None]):
             return (request.path or "",) if request.action.target == "listing" else ()
         if given := request.context(key):
             return given
+        if key == CREATES_FILE and given is not None:
+            # The steps that precede the completion of a multipart upload say "false" themselves.
+            return ("true",) if request.action is Action.PUT_FILE else ()
         if key.startswith(EXISTING_TAG) and request.action.target == "file":
             if request.tags is None:
                 return None

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 
 from dynafs.access.actions import Action
-from dynafs.access.policy.condition_keys import EXISTING_TAG
+from dynafs.access.policy.condition_keys import EXISTING_TAG, SIGNATURE_AGE
 from dynafs.access.policy.conditions import Condition
 from dynafs.access.policy.patterns import Patterns
 from dynafs.access.policy.request import Facts
@@ -62,9 +62,22 @@ class Statement:
             values = facts[condition.key]
             if values is None:
                 found = None
+            elif condition.is_on_tag:
+                if not self._holds_for_tag(condition, values, facts):
+                    return False
             elif not _holds(condition, tuple(values), facts.user):
                 return False
         return None if found is None else True
+
+    def _holds_for_tag(self, condition: Condition, exact: Sequence[str], facts: Facts) -> bool:
+        """A tag's name matches in any case, but a file can have both `class` and `Class`. No spelling evades a Deny. An
+        Allow goes by the policy's own spelling, and without such a tag needs all the others to pass."""
+        others = facts.in_other_cases(condition.key)
+        if self.is_deny:
+            return any(_holds(condition, tuple(values), facts.user) for values in (exact, *others))
+        return all(
+            _holds(condition, tuple(values), facts.user) for values in (others if others and not exact else [exact])
+        )
 
 
 class Policy:
@@ -75,6 +88,7 @@ class Policy:
         self.is_public = any(one.is_public for one in statements)
         self.has_deny = any(one.is_deny for one in statements)
         self.reads_file_tags = any(one.reads_file_tags for one in statements)
+        self.reads_signature_age = any(test.key == SIGNATURE_AGE for one in statements for test in one.conditions)
         self.denies: dict[Action, list[Statement]] = {}
         self.allows: dict[Action, list[Statement]] = {}
         for one in statements:

@@ -15,7 +15,7 @@ from aiohttp import web
 from dynafs.access import ANONYMOUS_ID, AccessKey, Credential, Right, SignedUrl, read_credential
 from dynafs.access.credential import readings_of
 from dynafs.access.key import check_key_id
-from dynafs.access.signed_url import SIGNATURE_FIELDS
+from dynafs.access.signed_url import SIGNATURE_FIELDS, SIGNED_AT
 from dynafs.catalog.access_keys import AccessKeys, KnownKey
 from dynafs.catalog.buckets import MAKER
 from dynafs.errors import QuorumError, RequestInvalid, Unauthorized
@@ -217,4 +217,4 @@ def without_signature(query: str) -> str:
     """Return a raw query without the fields of a signed URL, which no route takes."""
     if "signature=" not in query:
         return query
-    return "&".join(one for one in query.split("&") if one.partition("=")[0] not in SIGNATURE_FIELDS)
+    return "&".join(one for one in query.split("&") if one.partition("=")[0] not in (*SIGNATURE_FIELDS, SIGNED_AT))

@@ -7,12 +7,13 @@ satisfy a condition, and another spelling of a value must not escape one.
 from collections.abc import Mapping, Sequence
 from datetime import UTC
 
+from dynafs.access.policy.condition_keys import CREATES_FILE, SIGNATURE_AGE, TLS_VERSION, parse_date
 from dynafs.api.times import iso_time
 from dynafs.config import HttpSettings
 from dynafs.files import FileName
 from dynafs.files.history.locks import UNTIL_MS_MAX, Lock
 from dynafs.files.tags import decoded_tags
-from dynafs.http.access.proxies import is_secure, source_address
+from dynafs.http.access.proxies import Peer, is_secure, source_address, tls_version
 from dynafs.http.fields import Headers, items_of
 
 #: Empty if the request has no value; None if a later step checks it.
@@ -25,6 +26,8 @@ IF_MATCH, IF_NONE_MATCH = PRECONDITIONS = ("s3:if-match", "s3:if-none-match")
 AUTH_TYPE = "s3:authtype"
 #: Prefixes of several keys.
 REQUEST_TAG, METADATA = "s3:requestobjecttag", "s3:x-amz-meta-"
+#: Describes the steps of a multipart upload that precede its completion.
+NO_CREATION: Facts = {CREATES_FILE: ("false",)}
 
 
 def present(value: str | None) -> Sequence[str]:
@@ -32,18 +35,28 @@ def present(value: str | None) -> Sequence[str]:
     return (value,) if value else ()
 
 
-def client_values(settings: HttpSettings, peer: str, headers: Headers, name: str) -> Values:
+def client_values(settings: HttpSettings, peer: Peer, headers: Headers, name: str) -> Values:
     """Look up a key that describes the client. Raises RequestInvalid."""
     match name:
         case "aws:sourceip":
-            return (source_address(settings, peer, headers),)
+            return (source_address(settings, peer.address, headers),)
         case "aws:securetransport":
-            return ("true" if is_secure(settings, peer, headers) else "false",)
+            return ("true" if is_secure(settings, peer.address, headers) else "false",)
         case "aws:referer":
             return present(headers.get("Referer"))
         case "aws:useragent":
             return present(headers.get("User-Agent"))
-    return ()
+    return present(tls_version(settings, peer, headers)) if name == TLS_VERSION else ()
+
+
+def age_facts(signed_at: str, received_s: float) -> Facts:
+    """Describe the age of a link or form. A missing time counts as 1970, and one in the future as that far in the past,
+    so that neither escapes a limit."""
+    try:
+        age_s = min(abs(received_s - parse_date(signed_at)), received_s)
+    except ValueError:
+        age_s = received_s
+    return {SIGNATURE_AGE: (f"{age_s * 1000:.0f}",)}
 
 
 def precondition_facts(headers: Headers) -> Facts:

@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from dynafs.access import AccessKey, Action, Right
 from dynafs.access.policy import Decision, RequestContext
+from dynafs.access.policy.condition_keys import CREATES_FILE
 from dynafs.access.policy.reach import public_rights
 from dynafs.errors import DynafsError, Forbidden, NameInvalid, NotFound, Unauthorized
 from dynafs.files import FileName, Version
@@ -69,6 +70,11 @@ class Access(NamedTuple):
         """Return whether a policy applies. If none does, checks of each file can be skipped."""
         return bool(await self.services.authorizer.policies(await self.permit.key(), bucket))
 
+    async def tests_signature_age(self, bucket: str) -> bool:
+        """Return whether a policy that applies depends on the age of a link."""
+        policies = await self.services.authorizer.policies(await self.permit.key(), bucket)
+        return any(policy.reads_signature_age for policy in policies)
+
     async def refuse_denied(self, action: Action, name: FileName, file: Version | None = None) -> None:
         """Raise like `require` if a statement denies an action that needs no Allow here."""
         authorizer, asked = self.services.authorizer, (action, name.bucket, name.path, self._context_of(action, file))
@@ -100,6 +106,14 @@ class Access(NamedTuple):
             return True
         is_known = self.services.buckets.cached_versioning(name.bucket) is not None
         return not is_known and await self.includes(Action.PUT_FILE, Action.CREATE_BUCKET, name.bucket, name.path)
+
+    async def check_completion(self, name: FileName, *settled: str) -> None:
+        """Refuse to begin a multipart upload whose completion would pass only because it defers what is settled now.
+        settled: prefixes of those condition keys."""
+        if await self.has_policies(name.bucket):
+            completion = self.given({CREATES_FILE: ("true",)})
+            if await completion.deferring(*settled).allows(Action.PUT_FILE, name.bucket, name.path):
+                await completion.require(Action.PUT_FILE, name.bucket, name.path)
 
     async def confirm(self, action: Action, name: FileName, *versions: Version) -> None:
         """Authorize a read again, for the versions that it has found. They need not be the one whose tags were checked:

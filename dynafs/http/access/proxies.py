@@ -3,6 +3,7 @@
 import re
 from functools import lru_cache
 from ipaddress import IPv6Address, ip_address, ip_network
+from typing import Protocol
 
 from dynafs.config import HttpSettings
 from dynafs.errors import RequestInvalid
@@ -10,6 +11,15 @@ from dynafs.http.fields import Headers, items_of
 
 #: Some load balancers append the client's port.
 _WITH_PORT = re.compile(r"\[(.+)\](?::[0-9]+)?|([0-9.]+):[0-9]+")
+_TLS_VERSION = re.compile(r"(?:TLSv)?(1\.[0-9])")
+_OLDEST_TLS = "1.0"
+
+
+class Peer(Protocol):
+    """The other end of a connection. tls_version: as OpenSSL names it, empty without TLS."""
+
+    address: str
+    tls_version: str
 
 
 def source_address(settings: HttpSettings, peer: str, headers: Headers) -> str:
@@ -24,10 +34,26 @@ def source_address(settings: HttpSettings, peer: str, headers: Headers) -> str:
 
 def is_secure(settings: HttpSettings, peer: str, headers: Headers) -> bool:
     """Return whether the client has connected with TLS, to this node or to a trusted proxy."""
-    if "X-Forwarded-Proto" in headers and _hop(peer, settings.trusted_proxies)[1]:
+    if _forwards_protocol(settings, peer, headers):
         # A proxy may append to what its client has sent.
         return {one.lower() for one in items_of(headers, "X-Forwarded-Proto")} == {"https"}
     return settings.has_tls
+
+
+def tls_version(settings: HttpSettings, peer: Peer, headers: Headers) -> str | None:
+    """Return the client's version of TLS, such as 1.3; None without TLS. One that a trusted proxy does not name counts
+    as the oldest, so that a Deny of old versions holds."""
+    if not is_secure(settings, peer.address, headers):
+        return None
+    is_proxied = _forwards_protocol(settings, peer.address, headers)
+    named = items_of(headers, "X-Forwarded-TLS-Version") if is_proxied else [peer.tls_version]
+    return min(
+        (found[1] if found else _OLDEST_TLS for found in map(_TLS_VERSION.fullmatch, named)), default=_OLDEST_TLS
+    )
+
+
+def _forwards_protocol(settings: HttpSettings, peer: str, headers: Headers) -> bool:
+    return "X-Forwarded-Proto" in headers and _hop(peer, settings.trusted_proxies)[1]
 
 
 @lru_cache(maxsize=1024)

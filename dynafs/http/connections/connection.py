@@ -48,7 +48,7 @@ class ClientConnection(web.RequestHandler):
     __slots__ = (
         "_end", "_events", "_handshake", "_head_size_bytes", "_header_timer", "_is_admitted", "_is_busy", "_is_cut",
         "_is_ending", "_is_half_closed", "_limits", "_next_id", "_payload", "_settings", "_size_bytes_max", "_socket",
-        "_stall_timer", "_unread_size_bytes", "address", "has_large_headers",
+        "_stall_timer", "_unread_size_bytes", "address", "has_large_headers", "tls_version",
     )  # fmt: skip
 
     def __init__(
@@ -74,6 +74,8 @@ class ClientConnection(web.RequestHandler):
         self.has_large_headers = False
         #: the client's IP address
         self.address = ""
+        #: as OpenSSL names it, which it does only until the connection closes; empty without TLS
+        self.tls_version = ""
 
     def begin_handshake(self, address: str, descriptor: int, handshake: "asyncio.Task[None] | None") -> bool:
         """Count a connection that is to be encrypted; return whether the limits allow it. handshake: cancelled when the
@@ -95,6 +97,8 @@ class ClientConnection(web.RequestHandler):
         self._socket = cast("asyncio.Transport", transport)
         peer, socket = transport.get_extra_info("peername"), transport.get_extra_info("socket")
         self.address = str(peer[0]) if isinstance(peer, tuple) else ""
+        if tls := transport.get_extra_info("ssl_object"):
+            self.tls_version = tls.version()
         descriptor = socket.fileno() if socket is not None else 0
         limit = "" if self._handshake else self._limits.admit(self, self.address, descriptor, time.monotonic())
         if limit:

@@ -1,6 +1,10 @@
 """Native requests as policies see them."""
 
+import time
+
 from dynafs.access import Action
+from dynafs.access.policy.condition_keys import SIGNATURE_AGE
+from dynafs.access.signed_url import SIGNED_AT
 from dynafs.files import Version
 from dynafs.gateway import Attributes
 from dynafs.http.access.callers import Caller
@@ -9,22 +13,28 @@ from dynafs.http.access.conditions import (
     METADATA,
     PRECONDITIONS,
     Values,
+    age_facts,
     client_values,
     metadata_facts,
     precondition_facts,
 )
 from dynafs.http.access.permissions import Access
 from dynafs.http.access.permit import Permit
+from dynafs.http.access.proxies import Peer
 from dynafs.http.fields import Headers
+from dynafs.http.routing.parameters import query_pairs
 from dynafs.http.upload_headers import metadata_of
 from dynafs.services import Services
 
 
 def access_of(
-    services: Services, caller: Caller, peer: str, headers: Headers, query: str = "", *, is_put: bool = False
+    services: Services, caller: Caller, peer: Peer, headers: Headers, query: str = "", *, is_put: bool = False
 ) -> Access:
     """Return the permissions of a request; handlers add what its parameters say. query: raw, with any signature.
     is_put: the metadata in its headers is stored."""
+    is_link = "signature=" in query and "Authorization" not in headers
+    # A long request is checked again, and must not age meanwhile.
+    received_s = time.time() if is_link else 0
 
     def context(name: str) -> Values:
         if name in PRECONDITIONS:
@@ -32,7 +42,9 @@ def access_of(
         if is_put and name.startswith(METADATA):
             return metadata_facts(metadata_of(headers)).get(name, ())
         if name == AUTH_TYPE and caller.is_known:
-            return ("REST-QUERY-STRING" if "signature=" in query and "Authorization" not in headers else "REST-HEADER",)
+            return ("REST-QUERY-STRING" if is_link else "REST-HEADER",)
+        if name == SIGNATURE_AGE and is_link:
+            return age_facts(dict(query_pairs(query)).get(SIGNED_AT, ""), received_s)[name]
         return client_values(services.settings.http, peer, headers, name)
 
     return Access(services, Permit(services, caller), context)

@@ -11,6 +11,7 @@ from dynafs.files import FileName, Version
 from dynafs.http.access.audit import Sent
 from dynafs.http.access.callers import Caller
 from dynafs.http.access.permissions import Access
+from dynafs.http.access.proxies import Peer
 from dynafs.http.common_fields import completed
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.pace import Pace
@@ -55,7 +56,7 @@ class NativeReads:
         """See `plain_read`."""
         return plain_read(data)
 
-    async def find(self, read: PlainRead, peer: str) -> FoundFile | None:
+    async def find(self, read: PlainRead, peer: Peer) -> FoundFile | None:
         """Return the file if the caller may read it. Raises DynafsError."""
         caller = self._find_caller(read.method, read.headers["Host"], read.headers)
         if caller is None:
@@ -138,7 +139,7 @@ class NativeWrites:
         name = file_name(write.path[len(_FILES) :])
         creates_bucket = True
         if not self._services.authorizer.is_granted(caller.key, Action.PUT_FILE, name.bucket, name.path):
-            access = access_of(self._services, caller, connection.address, write.headers)
+            access = access_of(self._services, caller, connection, write.headers)
             await access.require(Action.PUT_FILE, name.bucket, name.path)
             creates_bucket = await access.may_create_bucket(name)
         client = Pace(caller.share(connection.address), self._settings)

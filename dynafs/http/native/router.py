@@ -23,6 +23,7 @@ from dynafs.http.errors import error_response
 from dynafs.http.fields import check_fields
 from dynafs.http.native.permissions import access_of
 from dynafs.http.native.route_table import ALIASES, RESOURCES
+from dynafs.http.request import ClientRequest
 from dynafs.http.routing.parameters import QueryParser, file_name, limits_of, query_pairs
 from dynafs.http.routing.path_tree import PathTree
 from dynafs.http.routing.route import AnyRoute, Call, JsonBody
@@ -64,12 +65,12 @@ class Router:
                 by_path.setdefault(route.path, {})[route.method] = _operation(route, owner, limits)
         self._paths = PathTree({path: _place(path, operations) for path, operations in by_path.items()})
 
-    async def route(self, request: web.BaseRequest, caller: Caller, path: str, query: str) -> web.StreamResponse:
+    async def route(self, request: ClientRequest, caller: Caller, path: str, query: str) -> web.StreamResponse:
         """Return the response. Raises DynafsError. path and query: raw, still percent-encoded."""
         place = self._paths.find(ALIASES.get(path, path))
         operation = None if place is None else place.operations.get(request.method)
         access = access_of(
-            self._services, caller, request.remote or "", request.headers, query, is_put=request.method == "PUT"
+            self._services, caller, request.client, request.headers, query, is_put=request.method == "PUT"
         )
         request[PERMIT], query = access.permit, without_signature(query)
         if place is None or operation is None:

@@ -19,6 +19,7 @@ from dynafs.http.access.audit import subject_of
 from dynafs.http.access.callers import share_of
 from dynafs.http.access.conditions import (
     METADATA,
+    NO_CREATION,
     PRECONDITIONS,
     copy_facts,
     metadata_facts,
@@ -74,8 +75,9 @@ class UploadRoutes:
         subject_of(call.request).set_file(name)
         content_type = guess_content_type(name.path) if new.content_type is UNSET else new.content_type
         # Preconditions come with the completion.
-        access = call.access.deferring(*PRECONDITIONS).given(metadata_facts(new.metadata))
+        access = call.access.deferring(*PRECONDITIONS).given({**metadata_facts(new.metadata), **NO_CREATION})
         await access.require(Action.PUT_FILE, name.bucket, name.path)
+        await access.check_completion(name, METADATA)
         info = BodyInfo(content_type=check_content_type(content_type), metadata=check_user_metadata(new.metadata))
         write = Write(name, creates_bucket=await access.may_create_bucket(name))
         new_id, session = await self._uploads.begin(write, info)
@@ -90,7 +92,7 @@ class UploadRoutes:
     async def put_part(self, call: Call[PartName, NoQuery, None]) -> web.StreamResponse:
         """Store a part, or replace it."""
         services, request, (wanted, number) = self._services, call.request, call.target
-        session = await self._find(call, wanted, Action.PUT_FILE, *PRECONDITIONS)
+        session = await self._find(call, wanted, Action.PUT_FILE, is_part=True)
         if session.result:
             raise RequestInvalid("id", "the upload is complete")
         settings = services.settings.http
@@ -158,11 +160,14 @@ class UploadRoutes:
         fields = session_field(token, target, receipt.version.stamp, is_available=is_available)
         return json_response(stored_file(target, receipt), 201, fields)
 
-    async def _find(self, call: Call[Any, NoQuery, None], wanted: str, action: Action, *deferred: str) -> UploadSession:
-        """Return an upload if the caller may take the action on its file. deferred: see `Access.deferring`."""
+    async def _find(
+        self, call: Call[Any, NoQuery, None], wanted: str, action: Action, *, is_part: bool = False
+    ) -> UploadSession:
+        """Return an upload if the caller may take the action on its file."""
         session = await self._uploads.find(wanted)
         subject_of(call.request).set_file(session.name)
-        await call.access.deferring(METADATA, *deferred).require(action, session.bucket, session.path)
+        access = call.access.deferring(*PRECONDITIONS).given(NO_CREATION) if is_part else call.access
+        await access.deferring(METADATA).require(action, session.bucket, session.path)
         return session
 
 

@@ -12,6 +12,7 @@ from dynafs.files import FileName, Version
 from dynafs.files.ranges import ByteRange, parse_ranges
 from dynafs.http.access.audit import REFUSED_STATUSES
 from dynafs.http.access.callers import Caller
+from dynafs.http.access.proxies import Peer
 from dynafs.http.connections.connection import ClientConnection
 from dynafs.http.connections.outflow import Outflow
 from dynafs.http.plain.plain_reads import PlainRead
@@ -62,7 +63,7 @@ class PlainApi(Protocol):
         """Return the plain read that these bytes are, None when they are, or may be, anything else."""
         ...
 
-    async def find(self, read: PlainRead, peer: str) -> FoundFile | None:
+    async def find(self, read: PlainRead, peer: Peer) -> FoundFile | None:
         """Return the file, None when the request's headers matter for the response. Raises DynafsError."""
         ...
 
@@ -118,7 +119,7 @@ class WholeFiles:
         self, read: PlainRead, connection: ClientConnection
     ) -> tuple[int, dict[str, str], bytes | Chunk] | None:
         """Return the status, the fields and the body of the response, None as `respond` does."""
-        found = await self._api.find(read, connection.address)
+        found = await self._api.find(read, connection)
         if found is None:
             return None
         name, version, fields, caller, whole_fields = found

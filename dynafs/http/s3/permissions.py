@@ -1,7 +1,9 @@
 """S3 requests as policies see them."""
 
+import time
 from collections.abc import Mapping
 
+from dynafs.access.policy.condition_keys import CREATES_FILE, SIGNATURE_AGE, TLS_VERSION
 from dynafs.http.access import conditions
 from dynafs.http.access.callers import Caller
 from dynafs.http.access.conditions import (
@@ -16,6 +18,7 @@ from dynafs.http.access.conditions import (
 )
 from dynafs.http.access.permissions import Access
 from dynafs.http.access.permit import Permit
+from dynafs.http.access.proxies import Peer
 from dynafs.http.fields import Headers
 from dynafs.http.s3.call import attributes_of, copy_source_in, number_in
 from dynafs.http.s3.parsing import S3Request, Scheme
@@ -26,17 +29,20 @@ from dynafs.services import Services
 
 _LOCK = "s3:object-lock-"
 _CREATIONS = ("PutObject", "PostObject", "CopyObject", "CreateMultipartUpload")
+_BEFORE_COMPLETION = ("CreateMultipartUpload", "UploadPart", "UploadPartCopy")
+#: As on Amazon: a signature of version 2 does not tell when it was made.
+AGELESS: Facts = {SIGNATURE_AGE: ("0",)}
 #: What CreateMultipartUpload has settled for the whole upload.
-_SETTLED = (
+SETTLED = (
     REQUEST_TAG, _LOCK, DIRECTIVE, "s3:x-amz-acl", "s3:x-amz-grant-", "s3:x-amz-server-side-", "s3:x-amz-storage-class",
     "s3:x-amz-website-", METADATA,
 )  # fmt: skip
 #: {operation: prefixes of condition keys that its handler checks with the body, or another request of the upload does}
 CHECKED_ELSEWHERE: Mapping[str, tuple[str, ...]] = {
     "CreateMultipartUpload": (*PRECONDITIONS, COPY_SOURCE),
-    "UploadPart": (*PRECONDITIONS, *_SETTLED),
-    "UploadPartCopy": (*PRECONDITIONS, *_SETTLED),
-    "CompleteMultipartUpload": (COPY_SOURCE, *_SETTLED),
+    "UploadPart": (*PRECONDITIONS, *SETTLED),
+    "UploadPartCopy": (*PRECONDITIONS, *SETTLED),
+    "CompleteMultipartUpload": (COPY_SOURCE, *SETTLED),
     "DeleteObjects": (*PRECONDITIONS, conditions.VERSION_ID),
     "PutObjectTagging": (REQUEST_TAG,),
     "PutObjectRetention": (_LOCK,),
@@ -54,18 +60,23 @@ _SIGNATURES: Mapping[Scheme, Facts] = {
     Scheme.V4_HEADER: signature_facts("REST-HEADER", is_old=False),
     Scheme.V4_QUERY: signature_facts("REST-QUERY-STRING", is_old=False),
     Scheme.V2_HEADER: signature_facts("REST-HEADER", is_old=True),
-    Scheme.V2_QUERY: signature_facts("REST-QUERY-STRING", is_old=True),
+    Scheme.V2_QUERY: {**signature_facts("REST-QUERY-STRING", is_old=True), **AGELESS},
 }
 
 
 def access_of(
-    services: Services, caller: Caller, peer: str, request: S3Request, operation: str, form: Headers | None = None
+    services: Services, caller: Caller, peer: Peer, request: S3Request, operation: str, form: Headers | None = None
 ) -> Access:
     """Return the permissions of a request. form: its fields, which take the place of the x-amz-* headers."""
+    is_link = form is None and request.scheme is Scheme.V4_QUERY
+    # A long request is checked again, and must not age meanwhile.
+    received_s = time.time() if is_link else 0
 
     def context(name: str) -> Values:
-        if name.startswith("aws:"):
+        if name.startswith("aws:") or name == TLS_VERSION:
             return conditions.client_values(services.settings.http, peer, request.headers, name)
+        if name == SIGNATURE_AGE and is_link:
+            return conditions.age_facts(dict(request.pairs).get("X-Amz-Date", ""), received_s)[name]
         described = request if form is None else request._replace(headers=form, scheme=Scheme.NONE)
         return _facts_with(name, described, operation).get(name, ())
 
@@ -80,6 +91,8 @@ def _facts_with(name: str, request: S3Request, operation: str) -> Facts:
         return conditions.metadata_facts(attributes_of(headers).metadata or {}) if is_stored else {}
     if name.startswith("s3:x-amz-"):
         return {name: present(_header(name, headers, operation))}
+    if name == CREATES_FILE:
+        return conditions.NO_CREATION if operation in _BEFORE_COMPLETION else {}
     if name in PRECONDITIONS:
         return conditions.precondition_facts(headers)
     if name.startswith(_LOCK) and operation in _CREATIONS:

@@ -6,6 +6,7 @@ from dynafs.access import Action
 from dynafs.errors import DynafsError, NotFound
 from dynafs.files import FileName
 from dynafs.http.access.callers import Callers
+from dynafs.http.access.proxies import Peer
 from dynafs.http.exchange import Exchange
 from dynafs.http.plain.plain_reads import PlainRead, plain_s3_read
 from dynafs.http.plain.whole_files import FoundFile
@@ -42,7 +43,7 @@ class S3Reads:
         """See `plain_s3_read`."""
         return plain_s3_read(data, self._size_bytes_max)
 
-    async def find(self, read: PlainRead, peer: str) -> FoundFile | None:
+    async def find(self, read: PlainRead, peer: Peer) -> FoundFile | None:
         """Return the file if the sender may read it; None for what is no file, and while rates are limited. Raises
         DynafsError."""
         parsed = parse_request(read.method, read.path, read.headers, self._domains)

@@ -11,6 +11,7 @@ from aiohttp import web
 from dynafs.access import Action
 from dynafs.errors import DynafsError
 from dynafs.http.access.callers import Callers
+from dynafs.http.access.proxies import Peer
 from dynafs.http.s3.parsing import S3Request, Scheme
 from dynafs.http.s3.permissions import access_of
 from dynafs.services import Services
@@ -23,7 +24,7 @@ PROBE_PATHS = LIVENESS | READINESS
 LOOKUP_TIMEOUT_S = 0.5
 
 
-async def is_probe(services: Services, callers: Callers, request: S3Request, peer: str) -> bool:
+async def is_probe(services: Services, callers: Callers, request: S3Request, peer: Peer) -> bool:
     """Return whether a request is a health probe."""
     if request.path not in PROBE_PATHS or request.method not in ("GET", "HEAD"):
         return False

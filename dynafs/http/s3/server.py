@@ -108,7 +108,7 @@ class S3Server:
         if "Transfer-Encoding" in request.headers:
             check_transfer_coding(request.headers["Transfer-Encoding"], request.version)
         parsed = parse_request(request.method, request.raw_path, request.headers, self._settings.domains)
-        if await is_probe(self._services, self._callers, parsed, request.client.address):
+        if await is_probe(self._services, self._callers, parsed, request.client):
             self._exchange.admit(request, UNKNOWN, is_limited=False)
             return probe_response(self._services, parsed)
         route, subject = route_of(parsed), subject_of(request)
@@ -125,7 +125,7 @@ class S3Server:
             return await self._forms.post(request, parsed)
         sender = await self._authenticator.find(parsed)
         self._exchange.admit(request, sender.caller)
-        access = access_of(self._services, sender.caller, request.client.address, parsed, subject.operation)
+        access = access_of(self._services, sender.caller, request.client, parsed, subject.operation)
         request[PERMIT] = access.permit
         return await self._router.dispatch(route, S3Call(request, parsed, sender, access))
 

@@ -9,6 +9,7 @@ from aiohttp import web
 
 from dynafs.access import Action, BucketRight, Credential, Right, sign_url
 from dynafs.access.rights import names_of
+from dynafs.access.signed_url import SIGNED_AT
 from dynafs.api.keys import Login, Session, SignedUrl, UrlToSign
 from dynafs.errors import RequestInvalid, Unauthorized
 from dynafs.files import FileName
@@ -73,7 +74,11 @@ class SessionRoutes:
         await access.require(action, name.bucket, name.path)
         if not caller.secret:
             raise Unauthorized("signing a URL takes a key: the URL holds as long as its key")
-        expires_s = int(time.time()) + wanted.lasts_s
+        now_s = int(time.time())
+        expires_s = now_s + wanted.lasts_s
+        # Only where it is needed, since nodes of 0.2.0 refuse this field.
+        if await access.tests_signature_age(name.bucket):
+            query[SIGNED_AT] = str(now_s)
         url = sign_url(caller.key.id, caller.secret, wanted.method, f"/v1/files/{name}", expires_s, query)
         return json_response(SignedUrl(url, expires_s * 1000), 201)
 

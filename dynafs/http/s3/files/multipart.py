@@ -34,6 +34,7 @@ from dynafs.http.s3.etags import marked_etag, shown_etag, stored_etag
 from dynafs.http.s3.files.copy_checksums import copied_checksum, may_checksum_parts
 from dynafs.http.s3.files.parts import described
 from dynafs.http.s3.listing import ListingQuery
+from dynafs.http.s3.permissions import CHECKED_ELSEWHERE, SETTLED
 from dynafs.http.s3.subresources.acl import check_file_acl
 from dynafs.http.s3.subresources.lifecycle import abortion_of
 from dynafs.http.s3.subresources.locks import given_lock
@@ -62,6 +63,7 @@ class MultipartOperations:
     async def create(self, call: S3Call) -> web.StreamResponse:
         """Begin an upload."""
         name = call.name
+        await call.access.deferring(*CHECKED_ELSEWHERE["CreateMultipartUpload"]).check_completion(name, *SETTLED)
         check_write(call.headers, self._services.settings.s3)
         await check_file_acl(self._services, call.bucket, call.headers)
         attributes = attributes_of(call.headers)

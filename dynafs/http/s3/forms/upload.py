@@ -19,6 +19,7 @@ from dynafs.http.access.audit import DETAILS, subject_of
 from dynafs.http.access.callers import Caller, Callers, share_of
 from dynafs.http.access.conditions import (
     REQUEST_TAG,
+    age_facts,
     tag_facts,
 )
 from dynafs.http.access.permissions import Access
@@ -37,7 +38,7 @@ from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.forms.fields import FormClaim, SentForm
 from dynafs.http.s3.forms.policy import Policy
 from dynafs.http.s3.parsing import S3Request
-from dynafs.http.s3.permissions import access_of, signature_facts
+from dynafs.http.s3.permissions import AGELESS, access_of, signature_facts
 from dynafs.http.s3.subresources.acl import HEADER as ACL_HEADER
 from dynafs.http.s3.subresources.acl import check_file_acl
 from dynafs.http.s3.subresources.locks import given_lock
@@ -85,10 +86,11 @@ class FormUploads:
         caller = await self._caller_of(claim)
         self._exchange.admit(request, caller)
         headers = CIMultiDict({ACL_HEADER if field == "acl" else field: value for field, value in fields.items()})
-        access = access_of(self._services, caller, request.client.address, parsed, "PostObject", headers)
+        access = access_of(self._services, caller, request.client, parsed, "PostObject", headers)
         request[PERMIT] = access.permit
         if claim is not None:
-            access = access.given(signature_facts("POST", is_old=claim.scope is None))
+            age = AGELESS if claim.scope is None else age_facts(claim.scope.time, time.time())
+            access = access.given({**signature_facts("POST", is_old=claim.scope is None), **age})
         await access.deferring(REQUEST_TAG).require(Action.PUT_FILE, parsed.bucket, fields.get("key"))
         policy = ANY_FORM
         if claim is not None:
