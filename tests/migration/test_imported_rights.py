@@ -35,7 +35,7 @@ def imported(folder, parents, own=None):
     path = changed(folder, policies={"readonly": {"Statement": parents}}, svcaccts={"job": account})
     found = KeyImport(read_archive(path), {})
     key = AccessKey(id="job", username=found.keys["job"].username).with_policy(found.keys["job"].policy)
-    return key, found.notes.get("policy readonly") or found.notes.get("key job")
+    return key, {*found.notes.get("policy readonly", ()), *found.notes.get("key job", ())}
 
 
 def allows(key, request, address="10.0.0.1"):
@@ -108,7 +108,7 @@ def test_a_service_account_may_do_what_both_policies_allow(tmp_path):
         sides = [[statement(*map(choice, (effects, actions, resources, conditions))) for _ in range(4)] for _ in "ab"]
         (account, notes), keys = imported(tmp_path, *sides), [imported(tmp_path, side)[0] for side in sides]
         found, one, other = ({request for request in requests if allows(key, *request)} for key in (account, *keys))
-        assert found <= one & other if notes else found == one & other, sides
+        assert found <= one & other if "left out" in str(notes) else found == one & other, sides
 
 
 def test_common_patterns_match_exactly_what_both_do():

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 
 from dynafs.access import Action
 from dynafs.cli.minio.archive import MinioPolicy, MinioStatement, Names, Value
+from dynafs.cli.minio.conditions import with_conditions
 from dynafs.cli.minio.statements import ARN, Condition, Note, Patterns, Statement, expanded, is_supported
 
 _ACTIONS = frozenset(one.permission for one in Action if one.permission.startswith("s3:"))
@@ -31,7 +32,7 @@ def translate(name: str, policy: MinioPolicy, note: Note) -> list[Statement]:
     for given in policy.statement or ():
         if actions := _actions(given, note):
             statement = Statement(given.effect == "Allow", actions, origin=name)
-            statement = _with_conditions(_with_resources(statement, given, note), given, note)
+            statement = with_conditions(_with_resources(statement, given, note), _conditions(given), note)
             if statement.resources:
                 found.append(statement)
     return found
@@ -108,16 +109,7 @@ def _buckets_in(patterns: set[str], note: Note, *, restricts: bool) -> Iterator[
                 note(f"the resource {pattern} now covers only files, not their buckets")
 
 
-def _with_conditions(statement: Statement, given: MinioStatement, note: Note) -> Statement:
-    kept = set()
+def _conditions(given: MinioStatement) -> Iterator[Condition]:
     for operator, tests in (given.condition or {}).items():
         for key, values in tests.items():
-            condition = Condition(operator, key, frozenset(_texts(values)))
-            if is_supported(Statement(conditions=frozenset({condition}))):
-                kept.add(condition)
-            elif statement.is_allow:
-                note(f"the condition {operator} on {key} is not supported, so its Allow is left out")
-                return statement._replace(resources=frozenset())
-            else:
-                note(f"the condition {operator} on {key} is not supported, so its Deny applies without it")
-    return statement._replace(conditions=frozenset(kept))
+            yield Condition(operator, key, frozenset(_texts(values)))
