@@ -24,6 +24,8 @@ _AMOUNT = re.compile(rf"(?ai)(?<![0-9.])({_NUMBER}) ?({'|'.join([*_UNITS_MS, *_Y
 _MONTHS = re.compile(r"[0-9] ?(M|(?i:mo|mon|months?))(?![a-zA-Z])")
 #: A comma is a decimal point in many countries. Only in a number of milliseconds is it clear that it groups digits.
 _GROUPED_MS = re.compile(r"[1-9][0-9]{0,2}(,[0-9]{3})+ ?ms")
+#: As progress bars show it. With two parts, it could be hours or minutes.
+_STOPWATCH = re.compile(r"([0-9]+):([0-5][0-9]):([0-5][0-9])")
 
 
 class Duration(NamedTuple):
@@ -63,6 +65,8 @@ def parse_duration(text: str, field: str = "duration", bare_unit: str = "") -> D
         plain += bare_unit
     elif _GROUPED_MS.fullmatch(plain):
         plain = plain.replace(",", "")
+    elif stopwatch := _STOPWATCH.fullmatch(plain):
+        plain = stopwatch.expand(r"\1h\2m\3s")
     if _MONTHS.search(plain):
         raise RequestInvalid(field, f"{excerpt(text)} is ambiguous; write minutes as 1m, and a month as 30d")
     if not is_duration(plain):

@@ -18,6 +18,7 @@ from typing import Any, NoReturn
 
 import typer
 
+from dynafs.cli.other_tools import advice_for
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, complain, message_of
 from dynafs.cli.terminal import err
 
@@ -92,7 +93,8 @@ def _show_usage(problem: Any) -> None:
         for line in context.get_usage().splitlines():
             err.say(line)
         err.say(f"Try '{context.command_path} --help' for help.")
-    complain(problem.format_message())
+    message = problem.format_message()
+    complain(message, advice_for(context.info_name if context else "", message))
 
 
 def _open_closed_streams() -> None:

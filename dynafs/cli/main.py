@@ -16,6 +16,7 @@ from dynafs.cli.output import EXIT_USAGE, fail
 
 app = typer.Typer(
     name="dynafs", cls=TableGroup, no_args_is_help=True, pretty_exceptions_enable=False, rich_markup_mode=None,
+    context_settings={"help_option_names": ["--help", "-h"]},
     help="A replicated file store. Exit codes: 0 done, 1 not found or refused, 2 wrong usage, unreachable or unsafe.",
 )  # fmt: skip
 

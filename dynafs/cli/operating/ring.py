@@ -1,7 +1,6 @@
 """`dynafs ring status`, `check`, `history` and `locate`: look at the ring."""
 
 import shlex
-import time
 from typing import Annotated
 
 import typer
@@ -9,6 +8,7 @@ from rich.table import Table
 
 from dynafs.api.operating.placement import Places
 from dynafs.api.operating.ring import Capacity, MemberStatus, RingHistory, RingStatus
+from dynafs.api.times import local_time
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.progress import progress_in_words
 from dynafs.cli.operating.recovery import recover
@@ -138,7 +138,7 @@ def _print_history(found: RingHistory) -> None:
 
 
 def _when(unix_ms: int) -> str:
-    return time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(unix_ms / 1000)) if unix_ms else "-"
+    return local_time(unix_ms) if unix_ms else "-"
 
 
 @ring_app.command()
