@@ -75,6 +75,14 @@ async def test_header_fields_of_a_file_come_back(cluster, session: ClientSession
         assert shown["metadata"] == {"content-encoding": "mine"}
 
 
+async def test_client_reads_a_file_with_the_most_metadata(cluster) -> None:
+    """Each name is a header of the response."""
+    async with DynafsClient(cluster.url()) as client:
+        await client.put("demo", "f", b"x")
+        await client.copy("demo", "f", "demo", "many", metadata={f"{number:x}": "" for number in range(1400)})
+        assert await client.get("demo", "many") == b"x"
+
+
 async def test_client_sends_header_fields_and_gets_stored_bytes(cluster) -> None:
     """The Python client neither compresses nor expands what says that it is compressed."""
     async with DynafsClient(cluster.url()) as client:

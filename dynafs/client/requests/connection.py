@@ -40,6 +40,8 @@ CONNECTIONS_MAX, CONNECTIONS_PER_NODE_MAX = 300, 100
 #: The largest JSON body is a full page of a listing: 1000 names of 1 KiB with 4 KiB of metadata each, escaped.
 JSON_SIZE_BYTES_MAX = 64 << 20
 ERROR_SIZE_BYTES_MAX = 1 << 20
+#: Of a response. A file can have 2,000 names of metadata, and a content header of 20 KB.
+HEADERS_MAX, HEADER_SIZE_BYTES_MAX = 4096, 64 << 10
 _OPENAPI = "/openapi.json"
 
 T = TypeVar("T")
@@ -85,8 +87,9 @@ class Connection:
             limit=CONNECTIONS_MAX, limit_per_host=CONNECTIONS_PER_NODE_MAX, ssl=self._trust
         )
         self._session = aiohttp.ClientSession(
-            headers={"Accept-Encoding": "identity"}, timeout=timeout, auto_decompress=False, connector=connector
-        )
+            headers={"Accept-Encoding": "identity"}, timeout=timeout, auto_decompress=False, connector=connector,
+            max_headers=HEADERS_MAX, max_field_size=HEADER_SIZE_BYTES_MAX,
+        )  # fmt: skip
         # aiohttp repeats a PUT or DELETE when the connection breaks. A write with an unknown outcome must not be sent
         # twice: the second could undo what others wrote in between. There is no public switch; a test guards this one.
         self._session._retry_connection = False  # noqa: SLF001
