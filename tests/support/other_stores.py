@@ -84,11 +84,10 @@ def _output(*command: str, **environment: str) -> str:
     return done.stdout.strip()
 
 
-@pytest.fixture(scope="session")
-def minio_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MinIO]:
-    """Return MinIO without a profile, for fixtures of a wider scope."""
-    program = _program("minio")
-    store = MinIO("minio", tmp_path_factory.mktemp("minio"), "us-east-1", "minio-root", "root-password")
+@contextmanager
+def running_minio(program: str, work: Path) -> Iterator[MinIO]:
+    """Run an empty MinIO during the block."""
+    store = MinIO("minio", work, "us-east-1", "minio-root", "root-password")
     with store.running(
         program, "server", "--address", store.address, str(store.work / "data"),
         MINIO_ROOT_USER=store.key_id, MINIO_ROOT_PASSWORD=store.secret, MINIO_UPDATE="off", MINIO_BROWSER="off",
@@ -98,11 +97,10 @@ def minio_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MinIO]:
         yield store
 
 
-@pytest.fixture(scope="session")
-def garage_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OtherStore]:
-    """Return Garage without a profile, for fixtures of a wider scope."""
-    program = _program("garage")
-    store = OtherStore("garage", tmp_path_factory.mktemp("garage"), "garage", "GK" + "be" * 12, "be" * 32)
+@contextmanager
+def running_garage(program: str, work: Path) -> Iterator[OtherStore]:
+    """Run an empty Garage during the block."""
+    store = OtherStore("garage", work, "garage", "GK" + "be" * 12, "be" * 32)
     config, rpc = store.work / "garage.toml", f"127.0.0.1:{free_port()}"
     config.write_text(
         f'metadata_dir = "{store.work}/metadata"\ndata_dir = "{store.work}/data"\nreplication_factor = 1\n'
@@ -118,6 +116,20 @@ def garage_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OtherSto
         _output(*garage, "layout", "apply", "--version", "1")
         _output(*garage, "key", "import", "--yes", store.key_id, store.secret)
         _output(*garage, "key", "allow", "--create-bucket", store.key_id)
+        yield store
+
+
+@pytest.fixture(scope="session")
+def minio_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MinIO]:
+    """Return MinIO without a profile, for fixtures of a wider scope."""
+    with running_minio(_program("minio"), tmp_path_factory.mktemp("minio")) as store:
+        yield store
+
+
+@pytest.fixture(scope="session")
+def garage_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OtherStore]:
+    """Return Garage without a profile, for fixtures of a wider scope."""
+    with running_garage(_program("garage"), tmp_path_factory.mktemp("garage")) as store:
         yield store
 
 
