@@ -17,3 +17,7 @@ OWNERS = "X-Dynafs-Owners"
 REQUEST_ID = "X-Request-Id"
 #: Prefix of a file's own metadata.
 METADATA_PREFIX = "X-Meta-"
+#: In S3 reads that ask for it, and in their responses: the values that other headers misrepresent, as JSON in base64.
+EXACT_VALUES = "X-Dynafs-Exact-Values"
+#: In a CreateMultipartUpload whose attributes are in its body, and in the response. Signatures must cover X-Amz-*.
+ATTRIBUTES_IN_BODY = "X-Amz-Dynafs-Attributes"

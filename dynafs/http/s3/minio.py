@@ -6,10 +6,10 @@ from urllib.parse import quote, urlencode
 
 from dynafs.errors import NotFound
 from dynafs.files import Version
+from dynafs.files.encoded_words import encoded
 from dynafs.files.version import HEADER_FIELDS
 from dynafs.http.s3.call import META_PREFIX
 from dynafs.http.s3.documents import rendered
-from dynafs.http.s3.encoded_words import encoded
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.parsing import S3Request
 from dynafs.http.s3.subresources.tags import tags_of

@@ -7,7 +7,9 @@ from typing import Any, NamedTuple, NoReturn
 from aiohttp import web
 
 from dynafs.access import Action
+from dynafs.api.headers import ATTRIBUTES_IN_BODY
 from dynafs.errors import DynafsError, MethodNotAllowed
+from dynafs.http.access.conditions import METADATA, REQUEST_TAG
 from dynafs.http.access.permissions import Access
 from dynafs.http.s3.buckets import CONFIGURATIONS, BucketOperations
 from dynafs.http.s3.call import S3Call, check_owner
@@ -218,6 +220,8 @@ async def check_request(access: Access, route: Route, request: S3Request, versio
     action = action_on(_action_of(request.method, operation), version_id)
     if operation is not None and operation.name in CHECKED_ELSEWHERE:
         access = access.deferring(*CHECKED_ELSEWHERE[operation.name])
+        if operation.name == "CreateMultipartUpload" and ATTRIBUTES_IN_BODY in request.headers:
+            access = access.deferring(METADATA, REQUEST_TAG)
     if subresource == "delete" and await access.allows(Action.DELETE_VERSION, request.bucket):
         action = Action.DELETE_VERSION  # either right admits a DeleteObjects, which authorizes each entry
     path = request.key or (request.query.get("prefix", "") if action in _BY_PREFIX else None)

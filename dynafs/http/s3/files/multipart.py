@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from aiohttp import web
 
+from dynafs.api.headers import ATTRIBUTES_IN_BODY
 from dynafs.errors import NotFound, RangeNotSatisfiable, VersionIsMarker
 from dynafs.files import Version
 from dynafs.files.conditions import parse_date
@@ -31,6 +32,7 @@ from dynafs.http.s3.checksums import SIZES_BYTES, check_type, default_type, new_
 from dynafs.http.s3.documents import Element
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.etags import marked_etag, shown_etag, stored_etag
+from dynafs.http.s3.exact_attributes import attributes_in_body
 from dynafs.http.s3.files.copy_checksums import copied_checksum, may_checksum_parts
 from dynafs.http.s3.files.parts import described
 from dynafs.http.s3.listing import ListingQuery
@@ -63,16 +65,20 @@ class MultipartOperations:
     async def create(self, call: S3Call) -> web.StreamResponse:
         """Begin an upload."""
         name = call.name
+        confirmed = {ATTRIBUTES_IN_BODY: "true"} if ATTRIBUTES_IN_BODY in call.headers else {}
+        if confirmed:
+            call, attributes, tags = await attributes_in_body(call, self._services)
+        else:
+            attributes, tags = attributes_of(call.headers), given_field(call.headers)
         await call.access.deferring(*CHECKED_ELSEWHERE["CreateMultipartUpload"]).check_completion(name, *SETTLED)
         check_write(call.headers, self._services.settings.s3)
         await check_file_acl(self._services, call.bucket, call.headers)
-        attributes = attributes_of(call.headers)
         kind, checksum_fields = _checksum_type(call.headers), _checksum_fields(call.headers)
         metadata = {
             **(attributes.metadata or {}),
             **(attributes.header_fields or {}),
             **kind,
-            **given_field(call.headers),
+            **tags,
         }
         info = BodyInfo(None, attributes.content_type or "", metadata, has_md5_etag=True)
         algorithm = checksum_fields.get("X-Amz-Checksum-Algorithm", "").lower()
@@ -81,7 +87,7 @@ class MultipartOperations:
         return xml_response(
             "InitiateMultipartUploadResult", {"Bucket": name.bucket, "Key": name.path, "UploadId": upload_id},
             headers={
-                **checksum_fields, **self._encrypted,
+                **checksum_fields, **self._encrypted, **confirmed,
                 **await abortion_of(self._services, name, session.began_unix_ms),
             },
         )  # fmt: skip

@@ -9,6 +9,7 @@ from aiohttp import web
 from dynafs.access import Action
 from dynafs.files import FileName, Version
 from dynafs.files.conditions import Validators, needs_contents, select_ranges
+from dynafs.files.encoded_words import encoded
 from dynafs.files.ranges import ByteRange
 from dynafs.files.tags import tags_of
 from dynafs.files.version import CHECKSUM_TYPE_FIELD, HEADER_FIELDS
@@ -34,9 +35,9 @@ from dynafs.http.s3.call import (
     written,
     xml_response,
 )
-from dynafs.http.s3.encoded_words import encoded
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.etags import shown_etag
+from dynafs.http.s3.exact_attributes import exact_values
 from dynafs.http.s3.files.copy_checksums import copied_checksum
 from dynafs.http.s3.files.parts import is_multipart, part_checksum, parts_of
 from dynafs.http.s3.parsing import CONTROL, OVERRIDES
@@ -91,6 +92,7 @@ class ObjectOperations:
         """Send a file, or a range of it, or only its header fields."""
         request, name, now_s = call.request, call.name, time.time()
         version, fields = await self.find(call.access, name, call.sender, call.parsed.query, call.version_id)
+        fields |= exact_values(call.headers, version)
         current, conditions = Validators(version.etag, version.modified_ms // 1000), read_conditions_of(call)
         if conditions is not None and not needs_contents(conditions, current, now_s):
             return not_modified_response(fields)
