@@ -66,8 +66,13 @@ class KeyImport:
         if check_key_id(key_id) in (ANONYMOUS_ID, ROOT_KEY.id):
             raise RequestInvalid("id", "it is reserved")
         check_existing_secret(holder.secret_key)
-        if not self._existing.get(key_id, MARK).startswith(MARK):
-            raise RequestInvalid("id", "dynafs has another key with this id; revoke that one first")
+        if not (name := self._existing.get(key_id, MARK)).startswith(MARK):
+            raise RequestInvalid(
+                "id",
+                f"dynafs has another key with this id, named {name!r}. First make a key with the same rights "
+                "(`dynafs key create`) and give it to that key's clients and to this shell. Then run "
+                f'`dynafs key revoke {key_id}` and import again; see "A user named admin" in from-minio.md',
+            )
         if isinstance(holder, ServiceAccount):
             if holder.parent not in self._archive.users and holder.parent != self._root_user:
                 advice = "if it is MinIO's root user, name it with --root-user"

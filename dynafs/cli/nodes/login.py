@@ -7,6 +7,7 @@ import os
 import shlex
 from pathlib import Path
 
+from dynafs.cli.nodes.first_key import warn_if_refused
 from dynafs.cli.nodes.managed import ManagedDirectory
 from dynafs.cli.nodes.provisioning import provisions_of
 from dynafs.cli.output import EXIT_USAGE, fail, message_of
@@ -53,6 +54,7 @@ def print_credentials(data: Path, *, is_local: bool, as_json: bool) -> None:
             err.warn(f"S3 clients prefer {OVERRIDING_VARIABLE} to this node's endpoint: unset {OVERRIDING_VARIABLE}")
     if key is not None:
         variables |= {"AWS_ACCESS_KEY_ID": key.key_id, "AWS_SECRET_ACCESS_KEY": key.secret}
+        warn_if_refused(ManagedDirectory(data), endpoint, key)
     variables = {name: value for name, value in variables.items() if value}
     if as_json:
         print_json(variables)
