@@ -6,7 +6,7 @@ import ssl
 from pathlib import Path
 
 import pytest
-from aiohttp import ClientConnectionError, ClientSession, TCPConnector
+from aiohttp import ClientSession, TCPConnector
 from cryptography import x509
 
 from dynafs.cli.nodes.dev_certificate import CertificateFiles, prepare_certificate
@@ -134,10 +134,38 @@ async def test_shared_port_has_tls(start, files: CertificateFiles) -> None:
         assert response.status == 200
 
 
-async def test_http_without_tls_gets_no_response(start, session: ClientSession) -> None:
-    port = await start()
-    with pytest.raises(ClientConnectionError):
-        await session.get(f"http://127.0.0.1:{port}/healthz")
+async def test_http_without_tls_is_told_to_use_https(make_cluster, session: ClientSession) -> None:
+    """On every port, in the format of its API; the request is not carried out."""
+    shared_port, s3_port = free_port(), free_port()
+    http = {"tls_auto": True, "shared_listen": f"127.0.0.1:{shared_port}"}
+    cluster = make_cluster(count=1, n=1, r=1, w=1, http=http, s3={"listen": f"127.0.0.1:{s3_port}"})
+    await cluster.launch("n1")
+    for port, kind in ((cluster.http_ports["n1"], "json"), (shared_port, "json"), (s3_port, "xml")):
+        for method, body in (("GET", None), ("PUT", b"small"), ("PUT", bytes(500_000))):
+            async with session.request(method, f"http://127.0.0.1:{port}/v1/files/demo/a", data=body) as response:
+                assert (response.status, response.content_type) == (400, f"application/{kind}")
+                assert "use https:// instead of http://" in await response.text()
+    async with session.get(f"https://127.0.0.1:{cluster.http_ports['n1']}/v1/files/demo/a", ssl=False) as response:
+        assert response.status == 404
+
+
+async def test_connections_without_tls_count_and_make_room(make_cluster, files: CertificateFiles) -> None:
+    http = {"tls_certificate": str(files.certificate), "tls_key": str(files.key), "connections_max": 4}
+    cluster = make_cluster(count=1, n=1, r=1, w=1, http=http)
+    await cluster.launch("n1")
+    port, writers = cluster.http_ports["n1"], []
+    for _ in range(12):
+        reader, writer = await asyncio.open_connection("127.0.0.1", port)
+        writers.append(writer)
+        writer.write(b"GET / HTTP/1.1\r\n\r\n")
+        assert b" 400 " in await reader.read()
+        assert cluster.nodes["n1"].http.limits.count <= 4
+    async with client(files) as session, session.get(f"https://localhost:{port}/healthz") as response:
+        assert response.status == 200
+    for writer in writers:
+        writer.close()
+    while cluster.nodes["n1"].http.limits.count:
+        await asyncio.sleep(0.01)
 
 
 def test_unusable_files_are_named(files: CertificateFiles, tmp_path: Path) -> None:

@@ -18,7 +18,7 @@ from aiohttp.http_exceptions import HttpProcessingError, LineTooLong
 
 from dynafs.api.headers import REQUEST_ID
 from dynafs.config import HttpSettings
-from dynafs.errors import DynafsError, HeadersTooLarge, Overloaded, RequestMalformed, TargetTooLong
+from dynafs.errors import DynafsError, HeadersTooLarge, Overloaded, RequestInvalid, RequestMalformed, TargetTooLong
 from dynafs.http.common_fields import COMMON_HEADERS, DEFAULT_CONTENT_SECURITY_POLICY
 from dynafs.http.connections.connection_events import ConnectionEvents
 from dynafs.http.connections.connection_limits import ConnectionLimits
@@ -92,6 +92,11 @@ class ClientConnection(web.RequestHandler):
         if is_failed:
             self._events.dropped("tls_handshake", self.address)
 
+    def refuse_plain_http(self) -> None:
+        """The client sends HTTP instead of a handshake: parse none of it; `connection_made` responds."""
+        self._events.dropped("tls_handshake", self.address)
+        self._is_cut = True
+
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Count the connection, or reject it."""
         self._socket = cast("asyncio.Transport", transport)
@@ -111,6 +116,8 @@ class ClientConnection(web.RequestHandler):
             with contextlib.suppress(OSError):
                 socket.setsockopt(IPPROTO_TCP, _TCP_NOTSENT_LOWAT, UNSENT_SIZE_BYTES_MAX)
         super().connection_made(transport)
+        if self._is_cut:
+            self._end_with(RequestInvalid("URL", "this port serves HTTPS; use https:// instead of http://"), LINGER_S)
 
     def _refuse(self, limit: str) -> None:
         self._events.refused(limit, self.address)

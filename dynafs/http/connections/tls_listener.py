@@ -2,12 +2,14 @@
 
 Problem: asyncio's server passes a connection to its protocol after the handshake. Clients that never finish one would
 hold file descriptors that no limit counts. Rule: a connection counts from the moment when it is accepted, and its
-handshake has as much time as the headers of a request.
+handshake has as much time as the headers of a request. A client that begins with plain HTTP is told to use HTTPS,
+within the same limits.
 """
 
 import asyncio
 import socket
 from collections.abc import Callable, Coroutine
+from contextlib import suppress
 from typing import Any
 
 from dynafs.http.connections.certificate import ServerCertificate
@@ -66,13 +68,19 @@ class TlsListener:
         if not connection.begin_handshake(address, accepted.fileno(), asyncio.current_task()):
             accepted.close()
             return
+        loop = asyncio.get_running_loop()
         try:
-            accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            await asyncio.get_running_loop().connect_accepted_socket(
-                lambda: connection, accepted, ssl=self._certificate.context, ssl_handshake_timeout=self._timeout_s
-            )
+            async with asyncio.timeout(self._timeout_s):
+                if await _is_plain_http(accepted):
+                    connection.refuse_plain_http()
+                    await loop.connect_accepted_socket(lambda: connection, accepted)
+                    return
+                accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                await loop.connect_accepted_socket(
+                    lambda: connection, accepted, ssl=self._certificate.context, ssl_handshake_timeout=self._timeout_s
+                )
         except OSError:
-            # The client sends something else than TLS, refuses the certificate, takes too long or is gone.
+            # The client sends neither TLS nor HTTP, refuses the certificate, takes too long or is gone.
             connection.end_handshake(is_failed=True)
         except asyncio.CancelledError:
             connection.end_handshake(is_failed=False)
@@ -86,3 +94,24 @@ class TlsListener:
         await asyncio.gather(*tasks, return_exceptions=True)
         for opened in self._sockets:
             opened.close()
+
+
+async def _is_plain_http(accepted: socket.socket) -> bool:
+    """Wait for the client's first byte, and leave it unread. A method begins with a capital; no TLS record does.
+
+    Closes the socket if it raises.
+    """
+    loop, readable = asyncio.get_running_loop(), asyncio.Event()
+    try:
+        while True:
+            with suppress(BlockingIOError):
+                return accepted.recv(1, socket.MSG_PEEK | socket.MSG_DONTWAIT).isupper()
+            readable.clear()
+            loop.add_reader(accepted.fileno(), readable.set)
+            try:
+                await readable.wait()
+            finally:
+                loop.remove_reader(accepted.fileno())
+    except BaseException:
+        accepted.close()
+        raise
