@@ -13,6 +13,8 @@ VERSION_ID = "X-Dynafs-Version-Id"
 CHUNK_SIZE = "X-Dynafs-Chunk-Size"
 #: Live owners of the file, in order of preference, when the node that answers is none of them.
 OWNERS = "X-Dynafs-Owners"
+#: In errors of the S3 API for paths of the native one: the port of the native API.
+NATIVE_PORT = "X-Dynafs-Native-Port"
 #: Identifies a request in the node's log.
 REQUEST_ID = "X-Request-Id"
 #: Prefix of a file's own metadata.

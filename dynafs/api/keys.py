@@ -118,12 +118,29 @@ class Login(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     secret: str
 
 
+class Endpoints(Result, frozen=True):
+    """Where the caller finds a node's APIs.
+
+    url: the beginning of links for others. s3_url: empty if S3 is off. s3_domains: their subdomains are buckets.
+    is_s3_url_guessed: the request came through a proxy or a mapped port, and `s3.public_url` is not set.
+    has_own_authority: clients must trust the cluster's `ca.pem`.
+    """
+
+    url: str
+    s3_url: str
+    s3_region: str
+    s3_domains: tuple[str, ...]
+    is_s3_url_guessed: bool
+    has_own_authority: bool
+
+
 class Session(Result, frozen=True):
     """As which key a request is served, and what it may do.
 
     needs_key: whether a request without a credential may do less than this one. grants, rights: as in `Key`.
     bucket_rights: what it may do in the bucket that the query names, also because the key has made it or everyone may.
     full_grants, full_bucket_rights: present if they have `purge`, which the other fields omit for older clients.
+    endpoints: null for a caller that has yet to log in.
     """
 
     id: str
@@ -135,6 +152,7 @@ class Session(Result, frozen=True):
     bucket_rights: tuple[BucketRight, ...] = ()
     full_grants: dict[str, tuple[BucketRight, ...]] | UnsetType = UNSET
     full_bucket_rights: tuple[BucketRight, ...] | UnsetType = UNSET
+    endpoints: Endpoints | None = None
 
 
 class UrlToSign(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

@@ -73,6 +73,12 @@ def _local_node(context: typer.Context) -> Endpoint | None:
     return read_endpoint(data)
 
 
+def link_base(context: typer.Context, url: str) -> str:
+    """Return the beginning of links for others: the URL of a command, or the advertised one if --data chose it."""
+    node = _local_node(context)
+    return url if node is None else node.public_url
+
+
 def _connection(context: typer.Context, parameter: typer.CallbackParam, value: str) -> str:
     """Return the URL, token or CA: from the command line, --data, its variable or DYNAFS_DATA, in this order."""
     name, found = parameter.name or "", _inherited(context, parameter, value)

@@ -107,7 +107,10 @@ def details_of(error: DynafsError | OSError) -> list[str]:
     if notes := getattr(error, "__notes__", ()):
         return list(notes)
     if isinstance(error, ServerRefused) and error.remote_code == Unauthorized.code:
-        return ["use --token or set DYNAFS_TOKEN: an access key as ID.SECRET, or the node's http.token"]
+        return [
+            "use --token or set DYNAFS_TOKEN: an access key as ID.SECRET, or the node's http.token",
+            'on the node\'s machine, add --data DIR, or first run: eval "$(dynafs credentials --data DIR)"',
+        ]
     if isinstance(error, ServerRefused) and error.evidence.get("what") == "bucket":
         return [f"dynafs ls shows all buckets; dynafs mb {error.evidence.get('name')} makes this one"]
     if isinstance(error, RestartRefused):

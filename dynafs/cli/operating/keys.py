@@ -1,8 +1,8 @@
 """`dynafs key` and `dynafs share`: access keys, and links to one file."""
 
-import shlex
 import sys
 import time
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Annotated
@@ -14,12 +14,13 @@ from rich.table import Table
 from dynafs.access.key import covers, normal_scope
 from dynafs.access.rights import BUCKET_RIGHTS, BucketRight, given_by
 from dynafs.access.signed_url import LIFETIME_S_MAX
-from dynafs.api.keys import Key, KeyGrant, MadeKey, SignedUrl, UrlToSign
+from dynafs.api.keys import Endpoints, Key, KeyGrant, MadeKey, SignedUrl, UrlToSign
 from dynafs.api.times import future_ms
 from dynafs.cli.arguments import parse_bucket_rights, parse_cluster_rights, parse_duration_s
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.history.options import VersionIdOption
-from dynafs.cli.options import YesOption, shared_options
+from dynafs.cli.operating.new_key import endpoints_of, print_secret
+from dynafs.cli.options import YesOption, link_base, shared_options
 from dynafs.cli.output import EXIT_USAGE, confirm, fail, message_of, split_target, usage_errors
 from dynafs.cli.policies.public import warn_of_public_policies
 from dynafs.cli.targets import FileArgument, without_scheme
@@ -69,7 +70,8 @@ def create(
 ) -> None:
     """Make an access key.
 
-    Its secret is printed once, as a line for the shell: eval "$(dynafs key create NAME --allow BUCKET=read)".
+    Its secret is shown once, with the access key id and the S3 endpoint. A script gets a line for the shell:
+    eval "$(dynafs key create NAME --allow BUCKET=read)".
     """
     grants: dict[str, tuple[BucketRight, ...]] = {}
     for text in allow or []:
@@ -78,20 +80,27 @@ def create(
             raise typer.BadParameter(f"--allow {text[:50]!r}: write BUCKET=RIGHTS, for example photos=read,write")
         _warn_of_pattern(bucket)
         grants[bucket] = (*grants.get(bucket, ()), *parse_bucket_rights(rights))
-    made = connection.talk(
+    _report_made(
+        connection,
         lambda client: client.make_key(
             name, grants=grants, rights=parse_cluster_rights(cluster) if cluster else (),
             expires_unix_ms=_end_unix_ms(expires or "never", "--expires"), key_id=key_id,
-        )
+        ),
     )  # fmt: skip
-    connection.show(made, _print_made)
 
 
-def _print_made(made: MadeKey) -> None:
+def _report_made(connection: Connection, make: Callable[[DynafsClient], Awaitable[MadeKey]]) -> None:
+    async def work(client: DynafsClient) -> tuple[MadeKey, Endpoints | None]:
+        return await make(client), None if connection.as_json else await endpoints_of(client)
+
+    made, endpoints = connection.talk(work)
+    connection.show(made, lambda _: _print_made(made, endpoints))
+
+
+def _print_made(made: MadeKey, endpoints: Endpoints | None) -> None:
     for line in _described(made.key):
         err.say(line)
-    err.say("The secret is not shown again:")
-    out.say(f"export DYNAFS_TOKEN={shlex.quote(f'{made.key.id}.{made.secret}')}")
+    print_secret(made, endpoints)
 
 
 @key_app.command("list")
@@ -245,11 +254,10 @@ def reissue(
         secret = decode_text(sys.stdin.buffer.readline(), "standard input").strip() if secret_stdin else None
     except OSError as error:
         fail(message_of(error), EXIT_USAGE)
-    made = connection.talk(lambda client: client.reissue_key(key_id, secret))
     if secret_stdin:
-        connection.show(made.key, _print_key)
+        connection.show(connection.talk(lambda client: client.reissue_key(key_id, secret)).key, _print_key)
     else:
-        connection.show(made, _print_made)
+        _report_made(connection, lambda client: client.reissue_key(key_id, None))
 
 
 @key_app.command()
@@ -266,6 +274,7 @@ def revoke(connection: Connection, key_id: KeyArgument, yes: YesOption = False) 
 @connected
 def share(
     connection: Connection,
+    context: typer.Context,
     target: FileArgument,
     expires: Annotated[
         str, typer.Option("--expires", metavar="DURATION", help="How long the link works: 15m, 12h, up to 7d.")
@@ -292,7 +301,7 @@ def share(
             await client.describe(bucket, path, version_id=version_id)
         elif not put and not await _exists(client, bucket, path):
             err.warn(f"there is no file {target} yet; the link works as soon as there is one")
-        return SignedUrl(client.url + signed.url, signed.expires_unix_ms)
+        return SignedUrl(link_base(context, client.url) + signed.url, signed.expires_unix_ms)
 
     connection.report(work, lambda found: out.say(found.url))
 

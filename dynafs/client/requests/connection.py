@@ -217,7 +217,8 @@ class Connection:
     async def _error_of(self, response: aiohttp.ClientResponse) -> DynafsError:
         """Return the error that an unexpected status stands for."""
         if response.status >= 400:
-            return refusal(self.base_of(response), response.status, await body_of(response, ERROR_SIZE_BYTES_MAX))
+            body = await body_of(response, ERROR_SIZE_BYTES_MAX)
+            return refusal(self.base_of(response), response.status, body, response.headers)
         if response.status == 300:
             found = await self._decoded(response, await body_of(response, JSON_SIZE_BYTES_MAX), Siblings)
             return SiblingsFound(f"{found.bucket}/{found.path}", found.versions, found.context)

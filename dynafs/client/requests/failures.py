@@ -1,11 +1,13 @@
 """Failed requests as errors: why a connection broke, and what a node's error response contains."""
 
 import os
+from collections.abc import Mapping
 
 import aiohttp
 import msgspec
 
 from dynafs.api.errors import CODE_OF_OTHERS, ErrorBody
+from dynafs.api.headers import NATIVE_PORT
 from dynafs.errors import ServerRefused
 
 #: Fields of an error that are attributes of ServerRefused, or could be taken for them.
@@ -45,14 +47,23 @@ def reason_of(error: aiohttp.ClientError | TimeoutError) -> str:
     return str(error) or type(error).__name__
 
 
-def refusal(url: str, status: int, body: bytes) -> ServerRefused:
+def refusal(url: str, status: int, body: bytes, headers: Mapping[str, str]) -> ServerRefused:
     """Return the error for a response with a status of 400 or more. url: where it came from."""
     try:
         found = msgspec.json.decode(body, type=ErrorBody).error
         evidence = msgspec.json.decode(body, type=_Evidence).error
     except (msgspec.MsgspecError, ValueError, RecursionError):
+        if "X-Amz-Request-Id" in headers:
+            return ServerRefused(status, CODE_OF_OTHERS, _of_s3_port(url, headers.get(NATIVE_PORT, "")), {})
         text = body[:200].decode(errors="replace")
         message = f"{url} responds with HTTP {status}, but not as a dynafs node does: {text}"
         return ServerRefused(status, CODE_OF_OTHERS, message, {})
     rest = {name: value for name, value in evidence.items() if name not in _NO_EVIDENCE}
     return ServerRefused(status, found.code, found.message, rest)
+
+
+def _of_s3_port(url: str, native_port: str) -> str:
+    """native_port: as the server names it; other stores and earlier releases do not."""
+    if native_port.isdecimal():
+        return f"{url} is the S3 port of this node; use port {native_port} (http.listen), like the console"
+    return f"{url} is the S3 port of a server; use the port of a dynafs node's console, by default 8080"

@@ -18,6 +18,7 @@ from dynafs.http.s3.minio import API_BUCKET
 from dynafs.http.s3.parsing import OVERRIDES, parse_request
 from dynafs.http.s3.permissions import access_of
 from dynafs.http.s3.router import check_request, route_of
+from dynafs.http.wrong_port import way_to_native
 from dynafs.services import Services
 
 #: Of a request that is taken here, unless the limits of the settings are lower.
@@ -67,7 +68,7 @@ class S3Reads:
     def refusal(self, error: DynafsError, read: PlainRead, request_id: str) -> tuple[int, dict[str, str], bytes]:
         """Return status, fields and body of the response for an error."""
         status, fields, body = error_parts(error, read.path.partition("?")[0], request_id)
-        return status, fields, body if read.method == "GET" else b""
+        return status, fields | way_to_native(self._services.settings, read.path), body if read.method == "GET" else b""
 
     def completed(self, fields: Mapping[str, str], request_id: str) -> dict[str, str]:
         """Return the fields of a response with those that all of them have."""

@@ -32,6 +32,7 @@ from dynafs.http.s3.plain import S3Reads, completed
 from dynafs.http.s3.probes import is_probe, probe_response
 from dynafs.http.s3.router import S3Router, route_of
 from dynafs.http.s3.subresources.cors import Pages
+from dynafs.http.wrong_port import way_to_native
 from dynafs.services import Services
 
 #: Header fields for the script of the web page that sent a request, set once its bucket is known.
@@ -99,7 +100,7 @@ class S3Server:
         self._listener.follow_readiness()
 
     async def _handle(self, request: web.BaseRequest) -> web.StreamResponse:
-        return await self._exchange.respond(request, self._answer, _refuse)
+        return await self._exchange.respond(request, self._answer, self._refuse)
 
     async def _answer(self, request: ClientRequest) -> web.StreamResponse:
         if request.has_odd_form:
@@ -129,13 +130,13 @@ class S3Server:
         request[PERMIT] = access.permit
         return await self._router.dispatch(route, S3Call(request, parsed, sender, access))
 
+    def _refuse(self, request: ClientRequest, error: DynafsError) -> web.StreamResponse:
+        path = request.raw_path.partition("?")[0]
+        status, fields, body = error_parts(error, path, request.request_id)
+        if request.method == "HEAD" or status == HTTPStatus.NOT_MODIFIED:
+            body = b""
+        return web.Response(status=status, headers=fields | way_to_native(self._services.settings, path), body=body)
+
     async def close(self) -> None:
         """Stop listening, and give requests under way time to finish."""
         await self._listener.close()
-
-
-def _refuse(request: ClientRequest, error: DynafsError) -> web.StreamResponse:
-    status, fields, body = error_parts(error, request.raw_path.partition("?")[0], request.request_id)
-    if request.method == "HEAD" or status == HTTPStatus.NOT_MODIFIED:
-        body = b""
-    return web.Response(status=status, headers=fields, body=body)

@@ -18,6 +18,7 @@ from dynafs.files.name import check_bucket
 from dynafs.http.access.callers import Caller, Callers
 from dynafs.http.access.permissions import Access
 from dynafs.http.access.session import end_of_session
+from dynafs.http.endpoints import endpoints_for
 from dynafs.http.forwarded import uses_tls
 from dynafs.http.native.queries import SessionQuery
 from dynafs.http.responses import json_response
@@ -41,19 +42,19 @@ class SessionRoutes:
     """Logs the console in and out, and signs URLs for a caller."""
 
     def __init__(self, services: Services) -> None:
-        self._callers = Callers.of(services)
+        self._callers, self._settings = Callers.of(services), services.settings
 
     async def show(self, call: Call[None, SessionQuery, None]) -> web.StreamResponse:
         """Show as which key this request is served."""
         bucket = call.query.bucket
         rights = await _rights_in(call.access, check_bucket(bucket)) if bucket else ()
-        return json_response(msgspec.structs.replace(self._shown(call.caller), bucket_rights=rights))
+        return json_response(msgspec.structs.replace(self._shown(call.caller, call.request), bucket_rights=rights))
 
     async def log_in(self, call: Call[None, NoQuery, Login]) -> web.StreamResponse:
         """Begin a session with a key."""
         caller = await self._callers.log_in(Credential(call.body.id, call.body.secret))
         cookie = self._callers.session_cookie(caller, is_secure=_is_secure(call.request))
-        return json_response(self._shown(caller), 201, {"Set-Cookie": cookie})
+        return json_response(self._shown(caller, call.request), 201, {"Set-Cookie": cookie})
 
     async def log_out(self, call: PlainCall) -> web.StreamResponse:
         """End the session of this browser."""
@@ -82,9 +83,10 @@ class SessionRoutes:
         url = sign_url(caller.key.id, caller.secret, wanted.method, f"/v1/files/{name}", expires_s, query)
         return json_response(SignedUrl(url, expires_s * 1000), 201)
 
-    def _shown(self, caller: Caller) -> Session:
+    def _shown(self, caller: Caller, request: web.BaseRequest) -> Session:
         key, needs_key = caller.key, self._callers.needs_key
-        return Session(key.id, key.name, needs_key, key.expires_unix_ms, key.grants, key.rights)
+        endpoints = None if needs_key and key.is_anonymous else endpoints_for(self._settings, request)
+        return Session(key.id, key.name, needs_key, key.expires_unix_ms, key.grants, key.rights, endpoints=endpoints)
 
 
 async def _rights_in(access: Access, bucket: str) -> tuple[BucketRight, ...]:

@@ -1,0 +1,50 @@
+"""How a new secret is shown: in the terms that S3 clients ask for, and as a line for the shell."""
+
+import asyncio
+import shlex
+import sys
+from contextlib import suppress
+
+from dynafs.api.keys import Endpoints, MadeKey
+from dynafs.cli.terminal import err, out
+from dynafs.client import DynafsClient
+from dynafs.errors import DynafsError
+
+ENDPOINTS_TIMEOUT_S = 5.0
+
+
+async def endpoints_of(client: DynafsClient) -> Endpoints | None:
+    """Return the node's endpoints, None if it does not tell. No failure here may keep a secret from being shown."""
+    with suppress(DynafsError, OSError):
+        async with asyncio.timeout(ENDPOINTS_TIMEOUT_S):
+            return (await client.session()).endpoints
+    return None
+
+
+def print_secret(made: MadeKey, endpoints: Endpoints | None) -> None:
+    """Print what clients need. If a script captures the secret, standard error does not get it: that is often a log."""
+    key_id, is_read = made.key.id, sys.stdout.isatty()
+    rows = {
+        "Access key id": key_id,
+        "Secret access key": made.secret if is_read else f"(in DYNAFS_TOKEN, after '{key_id}.')",
+        **_s3_rows(endpoints),
+    }
+    screen = out if is_read else err
+    for label, text in rows.items():
+        screen.say(f"  {label:<19}{text}")
+    err.say("The secret is not shown again. For the dynafs command:")
+    out.say(f"export DYNAFS_TOKEN={shlex.quote(f'{key_id}.{made.secret}')}")
+
+
+def _s3_rows(endpoints: Endpoints | None) -> dict[str, str]:
+    if endpoints is None:
+        return {"S3 endpoint": "(the node does not say; see its setting s3.listen)"}
+    if not endpoints.s3_url:
+        return {"S3 endpoint": "(S3 is off on this node; the setting s3.listen turns it on)"}
+    doubt = " (unless a proxy or mapped port changes it; set s3.public_url)" if endpoints.is_s3_url_guessed else ""
+    rows = {"S3 endpoint": endpoints.s3_url + doubt, "Region": endpoints.s3_region}
+    if endpoints.s3_domains:
+        rows["Bucket domains"] = ", ".join(endpoints.s3_domains)
+    if endpoints.has_own_authority:
+        rows["CA bundle"] = "ca.pem from a node's data directory"
+    return rows
