@@ -95,7 +95,8 @@ class RestoreProgress(Result, frozen=True):
     """What one page of a restore did, or would do.
 
     at_unix_ms: how `at` was understood. started_unix_ms: a restore to this time undoes all pages. warnings: why the
-    history of that time may be incomplete. cursor: of the next page, null at the last one.
+    history of that time may be incomplete. cursor: of the next page, null at the last one. absent: those of the
+    unchanged files that exist neither then nor now. bucket_created_unix_ms: null from nodes before 0.3.
     """
 
     bucket: str
@@ -106,6 +107,8 @@ class RestoreProgress(Result, frozen=True):
     unchanged: Count
     warnings: list[str]
     cursor: str | None
+    absent: Count = 0
+    bucket_created_unix_ms: UnixMs | None = None
 
 
 class RestoreReport(Result, frozen=True):
@@ -116,6 +119,7 @@ class RestoreReport(Result, frozen=True):
     dry_run: bool
     counts: dict[str, int]
     warnings: list[str]
+    bucket_created_unix_ms: UnixMs | None = None
 
     @property
     def is_complete(self) -> bool:

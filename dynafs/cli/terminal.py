@@ -9,6 +9,7 @@ terminal and in a pipe. Scripts use `--json` or `ls --null`, which keep names ex
 """
 
 import json
+import shlex
 import sys
 import unicodedata
 from collections.abc import Callable, Iterable, Iterator
@@ -55,6 +56,17 @@ def _escape(char: str) -> str:
     if char in _SHORT:
         return _SHORT[char]
     return f"\\x{code:02x}" if code < 0x100 else f"\\u{code:04x}" if code < 0x10000 else f"\\U{code:08x}"
+
+
+def shell_line(words: Iterable[str]) -> str:
+    """Return a command that works when it is pasted into a shell, also if `shown` would change a word."""
+    return " ".join(shlex.quote(word) if shown(word) == word else _dollar_quoted(word) for word in words)
+
+
+def _dollar_quoted(word: str) -> str:
+    # Octal escapes have a fixed length and, unlike \u, do not depend on the shell's locale.
+    data = word.encode(errors="surrogateescape")
+    return "$'" + "".join(chr(b) if 32 <= b < 127 and b not in b"\\'!" else f"\\{b:03o}" for b in data) + "'"
 
 
 def marked(style: str, text: str) -> Text:

@@ -38,10 +38,11 @@ class RestoreCalls(RoutedConnection):
         """
         request = RestoreRequest(version_query(at=at)["at"], path, dry_run)
         # The time for the undo comes from a request that changes nothing: a first page might have to be sent twice.
-        probe = partial(self._restore_page, bucket, replace(request, dry_run=True, limit=1))
-        begun = await retries.with_retries(probe, retries.asks_for_patience)
+        begun = await self._probe(bucket, request)
         counts = dict.fromkeys((*get_args(RestoreAction), "unchanged"), 0)
-        report = RestoreReport(begun.at_unix_ms, begun.started_unix_ms, dry_run, dict(counts), begun.warnings)
+        report = RestoreReport(
+            begun.at_unix_ms, begun.started_unix_ms, dry_run, dict(counts), begun.warnings, begun.bucket_created_unix_ms
+        )
         await self._discover()
         on_begin(report)
         while True:
@@ -55,6 +56,17 @@ class RestoreCalls(RoutedConnection):
             if page.cursor in ("", request.cursor):
                 raise AnswerUnexpected(f"unexpected response from {self.url}: the restore does not advance")
             request = replace(request, cursor=page.cursor)
+
+    async def restore_point(self, bucket: str, path: str = "") -> int:
+        """Return the cluster's time in Unix milliseconds. A restore to it undoes the writes and deletes that follow
+        this call. path: as in `restore`. Raises DynafsError, also unless versioning is enabled."""
+        begun = await self._probe(bucket, RestoreRequest("now", path))
+        await asyncio.sleep(0.002)  # a version of the same millisecond would survive the restore
+        return begun.started_unix_ms
+
+    async def _probe(self, bucket: str, request: RestoreRequest) -> RestoreProgress:
+        send = partial(self._restore_page, bucket, replace(request, dry_run=True, limit=1))
+        return await retries.with_retries(send, retries.asks_for_patience)
 
     async def _settled_page(self, bucket: str, request: RestoreRequest) -> RestoreProgress:
         """Restore a page, again while some of its files fail temporarily."""

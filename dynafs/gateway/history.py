@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from dynafs.access import Action
 from dynafs.catalog.bucket_settings import BucketSettings
-from dynafs.catalog.buckets import Buckets
+from dynafs.catalog.buckets import Buckets, created_ms
 from dynafs.catalog.point_in_time import Moment, PastReader
 from dynafs.catalog.versions import START, ListedVersion, Position, VersionLister, VersionListing
 from dynafs.coordinator.history.clocks import OwnerClocks
@@ -139,6 +139,10 @@ class HistoryGateway:
         results = await gather_bounded(map(restorer.restore, in_time), min(len(files), RESTORED_AT_ONCE))
         is_end = more is None and len(results) == len(files)
         return RestorePage(results, None if is_end else f"{cursor_ms}:{results[-1].path}", warnings)
+
+    async def created_ms(self, bucket: str) -> int:
+        """Return when a bucket was created."""
+        return created_ms((await self._buckets.read(bucket)).version)
 
     async def _quorum(self, bucket: str) -> QuorumPolicy:
         return self._buckets.quorum(await self._buckets.find(bucket), *NO_OVERRIDE)

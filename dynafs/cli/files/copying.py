@@ -9,7 +9,7 @@ from typing import Annotated
 import typer
 
 from dynafs.cli.connection import Connection, connected
-from dynafs.cli.files.advice import advice_if_missing, refuse_local_paths
+from dynafs.cli.files.advice import advice_if_missing, refuse_local_paths, warn_of_new_bucket
 from dynafs.cli.files.bulk import Outcome, Progress, Step, run_steps
 from dynafs.cli.files.folders import RecursiveOption, files_at, finish
 from dynafs.cli.output import EXIT_USAGE, fail, split_target
@@ -35,6 +35,7 @@ def cp(
 ) -> None:
     """Copy files within the cluster. Contents are not sent: both files refer to the same chunks."""
     refuse_local_paths("cp", sources, target, is_recursive=recursive)
+    warn_of_new_bucket(connection, target)
     work = partial(_for_each, verb="copy", act=_copy, sources=sources, target=target, is_recursive=recursive)
     finish(connection.talk(work), "copied", as_json=connection.as_json)
 
@@ -45,6 +46,7 @@ def mv(
 ) -> None:
     """Move or rename files within the cluster. Contents are not sent. A file that changes meanwhile stays."""
     refuse_local_paths("mv", sources, target, is_recursive=recursive)
+    warn_of_new_bucket(connection, target)
     work = partial(_for_each, verb="move", act=_move, sources=sources, target=target, is_recursive=recursive)
     finish(connection.talk(work), "moved", as_json=connection.as_json)
 

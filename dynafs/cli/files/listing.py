@@ -15,7 +15,7 @@ from dynafs.api.versions import VersionEntry
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.files.folders import HumanReadableOption
 from dynafs.cli.history.locks import locks_of
-from dynafs.cli.history.options import AtOption, Gaps, VersionIdOption, understood
+from dynafs.cli.history.options import AtOption, Gaps, VersionIdOption, unavailable_lines, understood
 from dynafs.cli.output import EXIT_USAGE, fail, human_size, split_target
 from dynafs.cli.targets import (
     FileArgument,
@@ -73,8 +73,8 @@ def ls(
         )
 
     rows = connection.talk(work)
-    for path in gaps.unavailable:
-        err.warn(f"{path}: {gaps.REASON}")
+    for line in unavailable_lines(gaps.unavailable):
+        err.warn(line)
     if connection.as_json:
         print_json(rows)
     elif null:

@@ -12,6 +12,7 @@ import typer
 
 from dynafs.api.files import ListedFile
 from dynafs.cli.files.bulk import Action, Outcome, Progress, Step, run_steps
+from dynafs.cli.history.options import Gaps, unavailable_lines
 from dynafs.cli.output import EXIT_USAGE, complain, human_size, message_of
 from dynafs.cli.terminal import err, out, print_json
 from dynafs.files.name import folders_of
@@ -78,7 +79,10 @@ async def mirror(direction: Direction, found: Findings, wish: Wish) -> tuple[Rep
     deletes = sorted(set(found.target).difference(found.source)) if wish.deletes else []
     failed, code = dict(found.failed), EXIT_USAGE if found.failed else 0
     for name, reason in found.failed.items():
-        complain(f"{name}: {reason}")
+        if reason != Gaps.REASON:
+            complain(f"{name}: {reason}")
+    for line in unavailable_lines([name for name, reason in found.failed.items() if reason == Gaps.REASON]):
+        complain(line)
     if not wish.is_dry_run:
         first = in_the_way(deletes, changes) if direction.has_folders and not failed else []
         outcome = await direction.delete(first)

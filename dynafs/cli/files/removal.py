@@ -7,11 +7,13 @@ from typing import Annotated
 
 import typer
 
+from dynafs.api.files import ListedFile
 from dynafs.cli.connection import Connection, connected
-from dynafs.cli.files.bulk import run_deletes
+from dynafs.cli.files.bulk import Outcome, run_deletes
 from dynafs.cli.files.folders import RecursiveOption, files_at, finish
 from dynafs.cli.history.options import BypassOption, VersionIdOption
 from dynafs.cli.history.purge import Purge, amount_of, print_purges, purge_json
+from dynafs.cli.history.undo import end_of_question, say_undo, undo_times
 from dynafs.cli.options import IfMatchOption, YesOption
 from dynafs.cli.output import EXIT_USAGE, confirm, fail, human_size, split_target
 from dynafs.cli.targets import (
@@ -28,6 +30,7 @@ from dynafs.files.conditions import names_etag, unmarked
 @connected
 def rm(
     connection: Connection,
+    context: typer.Context,
     targets: Annotated[list[str], path_argument("Files to delete.")],
     recursive: RecursiveOption = False,
     yes: YesOption = False,
@@ -42,7 +45,7 @@ def rm(
 ) -> None:
     """Delete files. If one cannot be deleted, the others still are.
 
-    On a terminal, `rm -r` asks first. In a versioned bucket, `restore` undoes a delete. --version-id and
+    On a terminal, `rm -r` asks first. In a versioned bucket, it prints the `restore` that undoes it. --version-id and
     --all-versions cannot be undone, and take the right purge.
     """
     if if_match is not None and (recursive or len(targets) > 1):
@@ -70,7 +73,7 @@ def rm(
     if all_versions or (is_purge and dry_run):
         _purge(connection, Purge(targets, version_id, recursive, bypass_governance), yes=yes, dry_run=dry_run)
     elif recursive:
-        _delete_folders(connection, targets, yes=yes, dry_run=dry_run)
+        _delete_folders(connection, context, targets, yes=yes, dry_run=dry_run)
     else:
         connection.talk_of_each(targets, work)
 
@@ -85,18 +88,27 @@ def _purge(connection: Connection, purge: Purge, *, yes: bool, dry_run: bool) ->
     finish(connection.talk(partial(purge.run, found), is_bulk=True), "purged", as_json=connection.as_json)
 
 
-def _delete_folders(connection: Connection, targets: list[str], *, yes: bool, dry_run: bool) -> None:
-    async def find(client: DynafsClient) -> dict[FileName, int]:
-        return {name: file.size_bytes for one in targets for name, file in (await files_at(client, one)).items()}
+def _delete_folders(
+    connection: Connection, context: typer.Context, targets: list[str], *, yes: bool, dry_run: bool
+) -> None:
+    async def find(client: DynafsClient) -> dict[FileName, ListedFile]:
+        return {name: file for one in targets for name, file in (await files_at(client, one)).items()}
+
+    async def delete(client: DynafsClient) -> Outcome:
+        times = await undo_times(client, targets, max(file.modified_unix_ms for file in found.values()))
+        try:
+            return await run_deletes(client, {str(name): name for name in found})
+        finally:  # after an interruption, too
+            say_undo(context, times)
 
     found = connection.talk(find)
+    sizes = {name: file.size_bytes for name, file in found.items()}
     if dry_run:
-        connection.show([asdict(name) for name in found], lambda _: _print_deletions(found))
+        connection.show([asdict(name) for name in found], lambda _: _print_deletions(sizes))
         return
     if not yes and sys.stdin.isatty():
-        what = f"{len(found)} files ({human_size(sum(found.values()))}) in {', '.join(map(repr, targets))}"
-        confirm(f"Delete {what}?")
-    delete = partial(run_deletes, files={str(name): name for name in found})
+        what = f"{len(found)} files ({human_size(sum(sizes.values()))}) in {', '.join(map(repr, targets))}"
+        confirm(f"Delete {what}{connection.talk(partial(end_of_question, targets=targets))}")
     finish(connection.talk(delete, is_bulk=True), "deleted", as_json=connection.as_json)
 
 

@@ -6,11 +6,12 @@ from typing import Annotated
 import typer
 
 from dynafs.cli.connection import Connection, connected
-from dynafs.cli.files.advice import instead, is_plainly_local
+from dynafs.cli.files.advice import instead, is_plainly_local, warn_of_new_bucket
 from dynafs.cli.files.directions import download_tree, upload_tree
 from dynafs.cli.files.local_tree import scan
 from dynafs.cli.files.mirror import Report, Wish, show_report
 from dynafs.cli.files.recursive import folder_of
+from dynafs.cli.history.undo import say_undo, undo_times
 from dynafs.cli.output import EXIT_USAGE, fail
 from dynafs.cli.targets import (
     is_url,
@@ -23,6 +24,7 @@ from dynafs.config.user_files import expand_home
 @connected
 def sync(
     connection: Connection,
+    context: typer.Context,
     source: Annotated[
         str,
         typer.Argument(
@@ -50,8 +52,15 @@ def sync(
         local = scan(Path(source))
         if delete and not local.files:
             fail(f"{source} has no files; to delete everything: dynafs rm -r {target}", EXIT_USAGE)
-        return await upload_tree(client, local, folder_of(target), ("",), [Path(source)], wish)
+        folder = folder_of(target)
+        times = await undo_times(client, [f"{folder.bucket}/{folder.prefix}"]) if delete and not dry_run else {}
+        report, code = await upload_tree(client, local, folder, ("",), [Path(source)], wish)
+        if report.deleted:
+            say_undo(context, times)
+        return report, code
 
+    if is_upload:
+        warn_of_new_bucket(connection, target)
     report, code = connection.talk(work, is_bulk=True)
     show_report(report, code, as_json=connection.as_json)
 

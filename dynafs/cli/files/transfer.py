@@ -13,7 +13,7 @@ import typer
 
 from dynafs.api.files import StoredFile
 from dynafs.cli.connection import Connection, connected, connected_without_json
-from dynafs.cli.files.advice import advice_if_missing, refuse_url
+from dynafs.cli.files.advice import advice_if_missing, refuse_url, warn_of_new_bucket
 from dynafs.cli.files.mirror import show_report
 from dynafs.cli.files.recursive import get_folder, put_folders
 from dynafs.cli.files.upload import upload_file
@@ -104,6 +104,7 @@ def put(
         fail("--context, --if-match and --request-key belong to one file; upload the files one by one", EXIT_USAGE)
     sources = [expand_home(source) for source in sources]
     terms = Terms(w, context, if_match, is_new=if_absent, request_key=request_key)
+    warn_of_new_bucket(connection, target)
     if recursive:
         if terms != Terms():
             fail("leave out -r, or --w, --context, --if-match, --if-absent and --request-key", EXIT_USAGE)

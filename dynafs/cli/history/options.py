@@ -1,5 +1,6 @@
 """Options that select a version or a time, and how commands report on the past."""
 
+from collections.abc import Sequence
 from typing import Annotated
 
 import typer
@@ -9,6 +10,9 @@ from dynafs.api.times import iso_time, past_ms
 from dynafs.cli.output import EXIT_USAGE, fail, usage_errors
 from dynafs.cli.terminal import err
 from dynafs.client.versions import now_ms
+
+#: So many files without a version of the wanted time are named; more are counted.
+NAMED_MAX = 3
 
 AtOption = Annotated[
     str | None,
@@ -49,6 +53,18 @@ class Gaps:
         """Take in a page, and print each warning once."""
         self.unavailable += page.unavailable
         for warning in page.warnings:
-            if warning not in self._warned:
-                self._warned.add(warning)
-                err.warn(warning)
+            self.warn_once(warning)
+
+    def warn_once(self, warning: str) -> None:
+        """Print a warning unless it was printed before."""
+        if warning not in self._warned:
+            self._warned.add(warning)
+            err.warn(warning)
+
+
+def unavailable_lines(paths: Sequence[str]) -> list[str]:
+    """Return the messages for files whose version of a time is not kept. Many files share one."""
+    if len(paths) <= NAMED_MAX:
+        return [f"{path}: {Gaps.REASON}" for path in paths]
+    named = f"{', '.join(map(repr, paths[:NAMED_MAX]))} and {len(paths) - NAMED_MAX:,} more"
+    return [f"{len(paths):,} files ({named}): their versions of that time are not kept, or they did not exist yet"]

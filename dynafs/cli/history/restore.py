@@ -1,6 +1,6 @@
 """`dynafs restore`: files as they were."""
 
-import shlex
+import sys
 import time
 from collections.abc import Callable
 from contextlib import nullcontext
@@ -12,20 +12,21 @@ import typer
 from dynafs.api.times import iso_time
 from dynafs.api.versions import RestoreChange, RestoreProgress, RestoreReport
 from dynafs.cli.connection import Connection, connected
-from dynafs.cli.history.options import AtOption, Gaps, VersionIdOption, understood
-from dynafs.cli.options import given_connection
-from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, complain, fail, split_target
+from dynafs.cli.history.options import AtOption, Gaps, VersionIdOption, unavailable_lines, understood
+from dynafs.cli.history.undo import say_restore
+from dynafs.cli.options import YesOption
+from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, complain, confirm, fail, split_target
 from dynafs.cli.targets import (
     path_argument,
 )
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
-from dynafs.errors import BucketStateInvalid, NotFound
+from dynafs.errors import BucketStateInvalid, NotFound, RequestInvalid
 
 #: Between progress lines when there is no terminal.
 LOG_INTERVAL_S = 2.0
 _VERBS = {"restored": "restore", "deleted": "delete"}
-_REASONS = {"unavailable": Gaps.REASON, "conflict": "it was written during the restore"}
+_COPIES = "copies by `dynafs mirror` have the time at which they were copied"
 
 
 @connected
@@ -36,11 +37,14 @@ def restore(
     at: AtOption = None,
     version_id: VersionIdOption = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", "-n", help="Only list what would change.")] = False,
+    yes: YesOption = False,
 ) -> None:
     """Bring a bucket, folder or file back to what it was at an earlier time.
 
     Old versions become current again, and files created since are deleted. No version is removed, so a restore can be
     repeated and undone. BUCKET/a is the file a and the folder a/, not ab/.
+
+    On a terminal, it shows its counts and asks before it deletes, and refuses a time before the bucket was made.
     """
     absolute = understood(at, version_id)
     if version_id is not None:
@@ -51,22 +55,26 @@ def restore(
     bucket, _, path = target.partition("/")
     if absolute is None or not bucket:
         fail("name a bucket and a time, as in: dynafs restore BUCKET --at 2h", EXIT_USAGE)
-    narrator = _Narrator(
-        shlex.join(["dynafs", *given_connection(context), "restore", target]), as_json=connection.as_json
-    )
+    gaps = Gaps()
 
-    async def work(client: DynafsClient) -> RestoreReport:
+    async def work(narrator: _Tally, client: DynafsClient, *, is_dry_run: bool) -> RestoreReport:
         # A dry run prints its lines instead: under a spinner, standard output would be redirected to the terminal.
-        with nullcontext(lambda _: None) if dry_run else err.waiting(f"restoring {target}") as status:
+        with nullcontext(lambda _: None) if dry_run else err.waiting(f"examining {target}") as status:
             on_progress = partial(narrator.progress, status)
             report = await client.restore(
-                bucket, path, at=absolute, dry_run=dry_run, on_begin=narrator.begin, on_progress=on_progress
+                bucket, path, at=absolute, dry_run=is_dry_run, on_begin=narrator.begin, on_progress=on_progress
             )
         if path and not any(report.counts.values()):
             raise NotFound("file or folder", target)
         return report
 
-    report = connection.talk(work, is_bulk=True)
+    if sys.stdin.isatty() and not (yes or dry_run):
+        tally = _Tally(target, gaps)
+        tally.ask(connection.talk(partial(work, tally, is_dry_run=True), is_bulk=True))
+    narrator = _Narrator(target, gaps, context, as_json=connection.as_json)
+    report = connection.talk(partial(work, narrator, is_dry_run=dry_run), is_bulk=True)
+    for line in unavailable_lines(narrator.unavailable):
+        complain(line)
     connection.show(report | {"changes": narrator.changes}, lambda _: narrator.end(report))
     if not report.is_complete:
         raise typer.Exit(EXIT_REFUSED)
@@ -81,43 +89,91 @@ async def _restore_version(client: DynafsClient, target: str, version_id: str, *
     return await client.copy(bucket, path, bucket, path, version_id=version_id)
 
 
-class _Narrator:
-    """Prints what a restore does. changes: collected only for --json."""
+class _Tally:
+    """Counts what a restore does, and warns of a time that is too early."""
 
-    def __init__(self, command: str, *, as_json: bool) -> None:
-        self._command, self._as_json = command, as_json
-        self._examined = self._changed = 0
+    def __init__(self, target: str, gaps: Gaps) -> None:
+        self._target, self._gaps = target, gaps
+        self._examined = self._changed = self._absent = 0
+
+    def begin(self, report: RestoreReport) -> None:
+        """Print the warnings. Raises RequestInvalid on a terminal; scripts may rely on any time being accepted."""
+        if (created_ms := report.bucket_created_unix_ms or 0) > report.at_unix_ms:
+            bucket = self._target.partition("/")[0]
+            problem = f"the bucket {bucket} did not exist then; it was made at {iso_time(created_ms)}"
+            if sys.stdin.isatty():
+                raise RequestInvalid("--at", f"{problem}, and {_COPIES}")
+            self._gaps.warn_once(problem)
+        for warning in report.warnings:
+            self._gaps.warn_once(warning)
+
+    def progress(self, status: Callable[[str], None], page: RestoreProgress) -> None:
+        """Count a page."""
+        self._examined += len(page.changes) + page.unchanged
+        self._changed += sum(change.action in _VERBS for change in page.changes)
+        self._absent += page.absent
+        status(self._status(page))
+
+    def _status(self, page: RestoreProgress) -> str:
+        return f"{self._examined:,} files examined, {self._changed:,} {'to change' if page.dry_run else 'changed'}"
+
+    def ask(self, plan: RestoreReport) -> None:
+        """Go on only if a dry run deletes nothing, or the answer is yes."""
+        if deleted := plan.counts["deleted"]:
+            err.say(_totals(plan))
+            self._warn_if_all_go(plan)
+            confirm(
+                f"Restore {self._target!r}, and delete {deleted} files that did not exist then? This can be undone."
+            )
+
+    def _warn_if_all_go(self, report: RestoreReport) -> None:
+        deleted = report.counts["deleted"]
+        if deleted and deleted + self._absent == self._examined:
+            self._gaps.warn_once(f"{self._target!r} had no files then, so this deletes all {deleted}; {_COPIES}")
+
+
+class _Narrator(_Tally):
+    """Also prints what a restore does. changes: collected only for --json. unavailable: paths."""
+
+    def __init__(self, target: str, gaps: Gaps, context: typer.Context, *, as_json: bool) -> None:
+        super().__init__(target, gaps)
+        self._context, self._as_json = context, as_json
         self._logged_s = time.monotonic()
         self.changes: list[RestoreChange] = []
+        self.unavailable: list[str] = []
 
     def begin(self, report: RestoreReport) -> None:
         """Print the commands before the first change, so that they are there however this process ends."""
-        for warning in report.warnings:
-            err.warn(warning)
+        super().begin(report)
         if not report.dry_run:
-            err.say(f"to repeat: {self._command} --at {iso_time(report.at_unix_ms)}")
-            err.say(f"to undo:   {self._command} --at {iso_time(report.started_unix_ms)}")
+            say_restore(self._context, "repeat", self._target, report.at_unix_ms)
+            say_restore(self._context, "undo", self._target, report.started_unix_ms, width=len("to repeat:"))
 
     def progress(self, status: Callable[[str], None], page: RestoreProgress) -> None:
         """Report a page."""
+        super().progress(status, page)
         for change in page.changes:
-            if change.action not in _VERBS:
-                complain(f"{change.path}: {change.error.message if change.error else _REASONS[change.action]}")
+            if change.action == "unavailable":
+                self.unavailable.append(change.path)
+            elif change.action not in _VERBS:
+                reason = change.error.message if change.error else "it was written during the restore"
+                complain(f"{change.path}: {reason}")
             elif page.dry_run and not self._as_json:
                 out.say(f"{_VERBS[change.action]:<8} {change.path}")
         if self._as_json:
             self.changes += page.changes
-        self._examined += len(page.changes) + page.unchanged
-        self._changed += sum(change.action in _VERBS for change in page.changes)
-        line = f"{self._examined:,} files examined, {self._changed:,} changed"
-        status(line)
         if not (err.is_interactive or page.dry_run) and time.monotonic() - self._logged_s >= LOG_INTERVAL_S:
             self._logged_s = time.monotonic()
-            err.say(line)
+            err.say(self._status(page))
 
     def end(self, report: RestoreReport) -> None:
         """Print the totals."""
-        counts = ", ".join(f"{count} {action}" for action, count in report.counts.items() if count or action in _VERBS)
-        out.say(f"would be {counts}" if report.dry_run else counts)
+        out.say(_totals(report))
+        self._warn_if_all_go(report)
         if report.dry_run:
-            err.say(f"to apply: {self._command} --at {iso_time(report.at_unix_ms)}")
+            say_restore(self._context, "apply", self._target, report.at_unix_ms)
+
+
+def _totals(report: RestoreReport) -> str:
+    counts = ", ".join(f"{count} {action}" for action, count in report.counts.items() if count or action in _VERBS)
+    return f"would be {counts}" if report.dry_run else counts

@@ -14,8 +14,9 @@ from dynafs.cli.targets import (
     BucketArgument,
     bucket_argument,
 )
-from dynafs.cli.terminal import out
+from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
+from dynafs.files.name import NOT_FOR_S3, S3_BUCKET_PATTERN
 
 
 @connected
@@ -45,6 +46,8 @@ def mb(
         conflict="keep-both" if keep_both else UNSET,
     )
     found = connection.talk(lambda client: client.make_bucket(bucket, policy))
+    if not S3_BUCKET_PATTERN.fullmatch(bucket):
+        err.warn(f"{bucket}: {NOT_FOR_S3}")
     connection.show(found, _print_bucket)
 
 

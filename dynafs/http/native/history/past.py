@@ -88,13 +88,15 @@ class RestoreRoutes:
             # A version created in the millisecond of `started_ms` would survive the undo.
             await asyncio.sleep(0.002)
         wanted = Restore(bucket, body.path, position.at_ms, body.dry_run)
+        created_ms = await services.history.created_ms(bucket)
         page = await services.history.restore(wanted, position.after, body.limit, call.access.require)
         changes = [_change(one) for one in page.files if one.outcome != "unchanged"]
+        absent = sum(one.outcome == "unchanged" and not one.version_id for one in page.files)
         if not body.dry_run:
             subject_of(call.request).deleted += [f"{bucket}/{one.path}" for one in changes if one.action == "deleted"]
         return json_response(RestoreProgress(
             bucket, position.at_ms, position.started_ms, body.dry_run, changes, len(page.files) - len(changes),
-            page.warnings, position.cursor(page.after),
+            page.warnings, position.cursor(page.after), absent, created_ms,
         ))  # fmt: skip
 
 

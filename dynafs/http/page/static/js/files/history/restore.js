@@ -17,6 +17,7 @@ const PAGE_SIZE = 200;
 const LEFT = { unavailable: "left alone: no version of that time is kept", conflict: "left alone: written meanwhile", failed: "failed" };
 const PLANNED = { restored: "will be restored", deleted: "did not exist then and will be deleted", ...LEFT };
 const DONE = { restored: "restored", deleted: "deleted", ...LEFT };
+const COPIES = "Copies by dynafs mirror have the time at which they were copied.";
 
 /** When an unfinished restore began: undoing the run that finishes it has to go back that far. @type {WeakMap<Scope, number>} */
 const firstStarts = new WeakMap();
@@ -29,6 +30,10 @@ class Pass {
     this.request = { at, path: prefix, dry_run: isDryRun, limit: PAGE_SIZE };
     this.tally = new Tally();
     this.unchanged = 0;
+    /** Of the unchanged files, those that exist neither then nor now. */
+    this.absent = 0;
+    /** When the bucket was made, if that is later than the time; else 0. */
+    this.laterCreationMs = 0;
     /** @type {Set<string>} */
     this.warnings = new Set();
     this.isComplete = false;
@@ -50,6 +55,8 @@ class Pass {
       for (const { action, path, error } of page.changes) this.tally.add(action, path, error ? sentence(error.message) : "");
       for (const warning of page.warnings) this.warnings.add(warning);
       this.unchanged += page.unchanged;
+      this.absent += page.absent ?? 0;
+      if (page.bucket_created_unix_ms > page.at_unix_ms) this.laterCreationMs = page.bucket_created_unix_ms;
       cursor = page.cursor;
       this.isComplete = !cursor;
     }
@@ -76,12 +83,22 @@ export async function restoreFolder(scope, at) {
     await plan.run(progress);
     progress.signal.throwIfAborted();
   });
+  if (plan.laterCreationMs) {
+    const content = [h("p", {}, "The bucket did not exist then: it was made on ", h("strong", {}, moment(plan.laterCreationMs)), ". Choose a later time."), h("p", { class: "soft" }, COPIES)];
+    await ask({ title: "This time is too early", content, submit: "Close", isResult: true, read: () => true });
+    return;
+  }
   if (!plan.tally.count("restored") && !plan.tally.count("deleted")) {
     await ask({ title: "Nothing to restore", content: plan.summary(PLANNED), submit: "Close", isResult: true, read: () => true });
     return;
   }
   const text = h("p", {}, "The folder and its subfolders go back to ", h("strong", {}, moment(Date.parse(at))), ". What is there now stays in the history, so you can undo this.");
-  const startedMs = await ask({ title: `Restore “${scope.bucket}/${scope.prefix}”?`, content: [text, ...plan.summary(PLANNED)], submit: "Restore", read: () => firstStarts.get(scope) ?? plan.now() });
+  const deleted = plan.tally.count("deleted");
+  const deletesAll = deleted + plan.absent === plan.examined;
+  const content = [text, ...plan.summary(PLANNED)];
+  if (deletesAll) content.unshift(h("p", { class: "bad" }, `The folder had no files then, so this deletes all of them. ${COPIES}`));
+  const submit = deletesAll ? `Delete ${counted(deleted, "file")}` : "Restore";
+  const startedMs = await ask({ title: `Restore “${scope.bucket}/${scope.prefix}”?`, content, submit, isDanger: deletesAll, read: () => firstStarts.get(scope) ?? plan.now() });
   if (!startedMs) return;
   firstStarts.set(scope, startedMs);
   const pass = new Pass(scope, at, false);

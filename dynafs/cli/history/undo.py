@@ -1,0 +1,105 @@
+"""Whether deleting many files can be undone, and the command that undoes it."""
+
+import asyncio
+from collections.abc import Iterable, Mapping
+from typing import NamedTuple
+
+import typer
+
+from dynafs.api.times import iso_time
+from dynafs.cli.options import given_connection, is_given
+from dynafs.cli.terminal import err, shell_line, shown
+from dynafs.client import DynafsClient
+from dynafs.errors import BucketStateInvalid, ServerRefused
+
+#: The longest wait for the cluster's time to pass that of a file, which a fast clock has written.
+SKEW_WAIT_MS_MAX = 5000
+_UNLESS = "This can be undone, unless a lifecycle rule removes the versions"
+
+
+class _Outlook(NamedTuple):
+    """What a delete in a bucket means. can_undo: None if that is unknown."""
+
+    can_undo: bool | None
+    sentence: str
+
+
+async def _outlook(client: DynafsClient, target: str) -> _Outlook:
+    """Return the outlook for BUCKET[/PATH]."""
+    bucket, _, path = target.partition("/")
+    try:
+        found = await client.versioning(bucket)
+    except ServerRefused:
+        return await _tried_outlook(client, bucket, path)
+    if found.status == "off":
+        return _Outlook(False, "The bucket has no versioning.")
+    if found.status == "suspended":
+        return _Outlook(False, "Versioning is suspended; only versions written while it was on stay.")
+    if found.other_rules:
+        limit = f" after {found.keep_days} days or sooner" if found.keep_days else ""
+        return _Outlook(True, f"{_UNLESS}{limit}: {', '.join(found.other_rules)}.")
+    return _Outlook(
+        True, f"This can be undone for {found.keep_days} days." if found.keep_days else "This can be undone."
+    )
+
+
+async def _tried_outlook(client: DynafsClient, bucket: str, path: str) -> _Outlook:
+    """Find out by a dry run of a restore, which a key that is confined to a folder may make, too."""
+    try:
+        await client.restore_point(bucket, path)
+    except ServerRefused as error:
+        if error.remote_code == BucketStateInvalid.code:
+            return _Outlook(False, "Versioning is off or suspended.")
+        return _Outlook(None, f"The bucket's versioning cannot be read ({error.message}).")
+    return _Outlook(True, f"{_UNLESS}.")
+
+
+async def end_of_question(client: DynafsClient, targets: Iterable[str]) -> str:
+    """Return what follows "Delete these files": whether that is for good, the question mark, and why."""
+    by_bucket = {target.partition("/")[0]: target for target in targets}
+    outlooks = {bucket: await _outlook(client, target) for bucket, target in by_bucket.items()}
+    answers, sentences = zip(*outlooks.values(), strict=True)
+    if False in answers:
+        ending = ", some for good?" if set(answers) != {False} else " for good?"
+    else:
+        ending = ", perhaps for good?" if None in answers else "?"
+    if len(set(sentences)) == 1:
+        return shown(f"{ending} {sentences[0]}")
+    return shown(" ".join([ending, *(f"{bucket}: {one.sentence}" for bucket, one in outlooks.items())]))
+
+
+def say_undo(context: typer.Context, times: Mapping[str, int]) -> None:
+    """Print the commands for the result of `undo_times`."""
+    for target, unix_ms in times.items():
+        say_restore(context, "undo", target, unix_ms)
+
+
+def say_restore(context: typer.Context, purpose: str, target: str, at_unix_ms: int, width: int = 0) -> None:
+    """Print the command that restores BUCKET[/PATH] in the cluster of the running command. width: of its label."""
+    line = shell_line(["dynafs", *given_connection(context), "restore", target, "--at", iso_time(at_unix_ms)])
+    needs_token = is_given(context, "token") or is_given(context.parent, "token")
+    label = f"to {purpose} (add your --token):" if needs_token else f"to {purpose}:"
+    err.say(f"{label.ljust(width)} {line}")
+
+
+async def undo_times(client: DynafsClient, targets: Iterable[str], written_ms: int = 0) -> dict[str, int]:
+    """Return {BUCKET[/PATH]: time to which a restore undoes what follows}, of the targets that can be restored.
+
+    written_ms: of their latest write, which a node with a fast clock dates ahead of the cluster's time.
+    """
+    times, can_undo = dict[str, int](), dict[str, bool | None]()
+    for target in targets:
+        bucket, _, path = target.partition("/")
+        try:
+            if bucket not in can_undo:
+                can_undo[bucket] = (await _outlook(client, target)).can_undo
+            if can_undo[bucket]:
+                times[target] = await client.restore_point(bucket, path)
+                if 0 < (ahead_ms := written_ms - times[target]) <= SKEW_WAIT_MS_MAX:
+                    await asyncio.sleep(ahead_ms / 1000)
+                    times[target] = await client.restore_point(bucket, path)
+                elif ahead_ms > 0:
+                    err.warn(f"a node's clock is ahead, so the undo misses the writes of the last {ahead_ms} ms")
+        except ServerRefused as error:
+            err.warn(f"there is no undo command for {target}: {error.message}")
+    return times
