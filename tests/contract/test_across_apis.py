@@ -106,7 +106,7 @@ async def console(deployment):
 async def upload_in_console(page, bucket, files):
     await page.goto(f"/ui/files/{bucket}/console/")
     async with page.expect_file_chooser() as chooser:
-        await page.get_by_role("button", name="Upload").first.click()
+        await page.get_by_role("button", name="Upload", exact=True).click()
     await (await chooser.value).set_files(files)
     for file in files:
         await page.get_by_role("row", name=file.name).wait_for()

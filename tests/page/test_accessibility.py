@@ -5,6 +5,8 @@ from typing import Any
 
 import pytest
 
+from tests.support.console import api, press
+
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
 OpenPage = Callable[..., Awaitable[Any]]
@@ -44,9 +46,16 @@ async def test_views_have_no_serious_findings(open_page: OpenPage, expect: Any, 
         await page.goto(f"/ui/{view}")
         await expect(page.locator(sign).first).to_be_visible()
         found[view] = await _findings(page)
+    await api(page, "PUT", "tags/seen/notes.md", {"tags": {"by": "axe"}})
     await page.goto("/ui/files/seen/")
+    for button, sign in (("Quota", "Files"), ("Tags", "Add a tag")):
+        await press(page, button)
+        await expect(page.get_by_role("dialog")).to_contain_text(sign)
+        found[button] = await _findings(page)
+        await press(page, "Cancel")
     await page.get_by_role("row", name="notes.md").click()
     await expect(page.get_by_role("heading", name="Seen")).to_be_visible()
+    await expect(page.get_by_role("region", name="Tags")).to_contain_text("axe")
     found["details"] = await _findings(page)
     await page.get_by_role("button", name="Share").click()
     found["dialog"] = await _findings(page)

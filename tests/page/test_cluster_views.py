@@ -1,6 +1,7 @@
 """The cluster in the console, while a node is away and while the ring is to change."""
 
 import os
+import re
 from collections.abc import Awaitable, Callable
 from typing import Any
 
@@ -24,8 +25,13 @@ async def test_node_that_ends_and_returns_is_seen(open_page: OpenPage, expect: A
     try:
         await expect(health).to_contain_text("n3")
         await expect(page.locator(".ring-and-nodes").get_by_role("row", name="n3")).to_contain_text("Down")
+        await page.locator(".ring-and-nodes").get_by_role("link", name="n3").click()
+        await expect(page.locator(".command")).to_have_text("dynafs join-token --replace n3")
+        await expect(page.get_by_role("main")).not_to_contain_text(re.compile("peer_unreachable|Drain|Restart"))
     finally:
         await nodes.start("n3")
+    await expect(page.get_by_role("button", name="Drain")).to_be_visible()
+    await page.go_back()
     await expect(health).to_contain_text("All 3 nodes are up")
 
 

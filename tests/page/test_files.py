@@ -55,7 +55,7 @@ async def test_upload_by_button_shows_how_far_it_is(open_page: OpenPage, expect:
     slow = {"offline": False, "latency": 0, "downloadThroughput": -1, "uploadThroughput": 200_000}
     await network.send("Network.emulateNetworkConditions", slow)
     async with page.expect_file_chooser() as chooser:
-        await page.get_by_role("button", name="Upload").click()
+        await page.get_by_role("button", name="Upload", exact=True).click()
     await (await chooser.value).set_files(large)
     tray = page.get_by_role("complementary", name="Transfers under way")
     await expect(tray).to_contain_text("Uploading 1 file")

@@ -6,6 +6,9 @@ from urllib.parse import quote
 
 import pytest
 
+from dynafs.cli.terminal import shown as printed
+from tests.support.console import api, download, press
+
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
 OpenPage = Callable[..., Awaitable[Any]]
@@ -30,14 +33,14 @@ CONTENTS = {
 
 
 async def test_names_are_shown_as_text(open_page: OpenPage, expect: Any, store: Store) -> None:
-    """Each name stands in the list and in the panel as it is, and runs nothing."""
+    """Each name stands in the list and in the panel as the command prints it, and runs nothing."""
     page = await open_page("/")
     for name in NAMES:
         await store(page, f"hostile/names/{quote(name, safe='')}", "x")
     await page.goto("/ui/files/hostile/names/")
     await expect(page.get_by_role("row")).to_have_count(len(NAMES))
     shown = await page.locator(".grid-row .name > span").all_text_contents()
-    assert sorted(shown) == sorted(NAMES)
+    assert sorted(shown) == sorted(map(printed, NAMES))
     panel = page.get_by_role("complementary", name="Details")
     for i in range(len(NAMES)):
         await page.get_by_role("row").nth(i).click()
@@ -52,10 +55,67 @@ async def test_names_stay_in_their_rows(open_page: OpenPage, expect: Any, store:
     for name in ("two\nlines.txt", "two\u2028parts.txt"):
         await store(page, f"broken/{quote(name)}", "x")
     await page.goto("/ui/files/broken/")
-    for shown in ("two↵lines.txt", "two↵parts.txt"):
+    for shown in (r"two\nlines.txt", r"two\u2028parts.txt"):
         await expect(page.get_by_role("row", name=shown)).to_be_visible()
     script = "[...document.querySelectorAll('.grid-row')].map((row) => row.scrollHeight - row.clientHeight)"
     assert await page.evaluate(script) == [0, 0]
+
+
+async def test_invisible_characters_are_escaped_wherever_they_appear(open_page, expect, store) -> None:
+    """Downloads and renames use the true name all the same."""
+    page = await open_page("/healthz")
+    folder, name, escaped = "in\u200bside", "rtl\u202egnp.exe", r"rtl\u202egnp.exe"
+    await store(page, f"disguised/{folder}/{name}", "a program")
+    copy = {"from_bucket": "disguised", "to_bucket": "disguised", "metadata": {"by": "a\u202eb"}}
+    await api(page, "POST", "copies", copy | dict.fromkeys(("from_path", "to_path"), f"{folder}/{name}"))
+
+    async def check(text: str) -> None:
+        await expect(page.get_by_text(text).last).to_be_visible()
+        script = """() => [
+            document.title, document.body.textContent,
+            ...[...document.querySelectorAll("*")].flatMap((one) => [one.title, one.ariaLabel, one.value]),
+        ].join()"""
+        assert not {"\u202e", "\u200b"} & set(await page.evaluate(script))
+
+    await page.goto(f"/ui/files/disguised/{folder}/")
+    await page.get_by_role("row", name=escaped).click()
+    await check(r"a\u202eb")
+    await expect(page).to_have_title("in\\u200bside \u2013 dynafs")
+    assert (await download(page)).read_text() == "a program"
+    await press(page, "Edit type and metadata")
+    await check(f"Edit {escaped}")
+    await press(page, "Cancel", "Rename")
+    await check(f"Rename or move {escaped}")
+    await page.get_by_label("Path in").press("End")
+    await page.keyboard.type(".old\n")
+    await expect(page.get_by_role("row", name=f"{escaped}.old")).to_be_visible()
+    [moved] = (await api(page, "GET", "files/disguised"))["files"]
+    assert moved["path"] == f"{folder}/{name}.old"
+    await page.get_by_role("link", name="Activity").click()
+    await check(f"{escaped}.old")
+
+
+async def test_other_scripts_stay_readable_and_in_their_place(open_page) -> None:
+    """Left to the browser, two folders in Hebrew would swap, and a number after them would jump before them."""
+    page = await open_page("/")
+    flag = "\U0001f3f4\U000e0067\U000e0062\U000e0073\U000e0063\U000e0074\U000e007f"
+    parts = ["שלום עולם", "/", "می\u200cروم", "/", "2026", " ", flag, "\u2764\ufe0f\u200d\U0001f525"]
+    script = """async (parts) => {
+        const { h } = await import(document.querySelector("script[type=module]").src.replace("main.js", "element.js"));
+        const line = document.body.appendChild(h("p", {}, parts.join("")));
+        const texts = [], walker = document.createTreeWalker(line, NodeFilter.SHOW_TEXT);
+        while (walker.nextNode()) texts.push(walker.currentNode);
+        const left = (letters) => {
+            const text = texts.find((one) => one.data.includes(letters)), range = new Range();
+            range.setStart(text, text.data.indexOf(letters));
+            range.setEnd(text, text.data.indexOf(letters) + letters.length);
+            return range.getBoundingClientRect().left;
+        };
+        return [line.textContent, [...parts[0].split(" ").reverse(), parts[2], parts[4]].map(left)];
+    }"""
+    text, places = await page.evaluate(script, parts)
+    assert text == "".join(parts)
+    assert places == sorted(set(places))
 
 
 async def test_folders_may_have_an_empty_name(open_page: OpenPage, expect: Any, store: Store) -> None:

@@ -83,7 +83,7 @@ async def test_a_reader_is_offered_no_changes(open_page: OpenPage, expect: Any, 
         await expect(reader.get_by_role("button", name=name)).to_have_count(0)
     await expect(reader.get_by_role("row", name="a.txt")).to_be_visible()
     await reader.goto("/ui/files/letterbox/")
-    await expect(reader.get_by_role("button", name="Upload")).to_be_visible()
+    await expect(reader.get_by_role("button", name="Upload", exact=True)).to_be_visible()
 
 
 async def test_phones_can_log_out(open_page: OpenPage, expect: Any) -> None:
@@ -107,7 +107,7 @@ async def test_a_letterbox_takes_files_unseen(open_page: OpenPage, expect: Any, 
     files = [{"name": name, "mimeType": "text/plain", "buffer": b"sent"} for name in ("old.txt", "new.txt")]
     for answer, found in (("Cancel", "old"), ("Replace", "sent")):
         async with writer.expect_file_chooser() as chooser:
-            await writer.get_by_role("button", name="Upload").click()
+            await writer.get_by_role("button", name="Upload", exact=True).click()
         await (await chooser.value).set_files(files)
         dialog = writer.get_by_role("dialog", name="Replace")
         await expect(dialog).to_contain_text("old.txt")

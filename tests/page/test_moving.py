@@ -16,7 +16,7 @@ Store = Callable[..., Awaitable[None]]
 
 async def _upload(page: Any, *paths: Path) -> None:
     async with page.expect_file_chooser() as chooser:
-        await page.get_by_role("button", name="Upload").click()
+        await page.get_by_role("button", name="Upload", exact=True).click()
     await (await chooser.value).set_files(paths)
 
 

@@ -15,7 +15,7 @@ OpenPage = Callable[..., Awaitable[Any]]
 async def _upload(page: Any, path: Path) -> None:
     path.write_text(path.name)
     async with page.expect_file_chooser() as chooser:
-        await page.get_by_role("button", name="Upload").click()
+        await page.get_by_role("button", name="Upload", exact=True).click()
     await (await chooser.value).set_files(path)
 
 
@@ -67,7 +67,7 @@ async def test_small_files_say_little_about_a_large_one(open_page: OpenPage, exp
         file.write_text("x")
     (tmp_path / "large.bin").write_bytes(bytes(15 << 20))
     async with page.expect_file_chooser() as chooser:
-        await page.get_by_role("button", name="Upload").click()
+        await page.get_by_role("button", name="Upload", exact=True).click()
     await (await chooser.value).set_files([*files, tmp_path / "large.bin"])
     summary = page.get_by_text("Uploading 1 file")
     await expect(summary).to_contain_text("left")

@@ -114,7 +114,7 @@ async def shoot_files(studio: Studio) -> None:
     limits = {"offline": False, "latency": 0, "downloadThroughput": -1, "uploadThroughput": UPLOAD_BYTES_PER_S}
     await network.send("Network.emulateNetworkConditions", limits)
     async with page.expect_file_chooser() as chooser:
-        await page.get_by_role("button", name="Upload").click()
+        await page.get_by_role("button", name="Upload", exact=True).click()
     await (await chooser.value).set_files(photos)
     await expect(page.locator(".tray")).to_contain_text("Uploading 8 files")
     await studio.shoot(page, "files")

@@ -1,6 +1,12 @@
 /**
  * Elements from data. Text always becomes a text node, so that no name or content of a file is read as markup.
+ * Strings, also those of labels and tooltips, pass through `text.js`, so that no view can forget to escape a name.
  */
+
+import { escaped, isolated, phrases } from "./text.js";
+
+/** Attributes that people see or hear. @type {Record<string, (text: string) => string>} */
+const SHOWN = { title: isolated, placeholder: isolated, alt: escaped, "aria-label": escaped };
 
 /** @typedef {Node | string | number | null | undefined | false} Child */
 
@@ -20,7 +26,7 @@ export function h(tag, attributes = {}, ...children) {
     if (value === null || value === undefined || value === false) continue;
     if (typeof value === "function") listen(element, name.slice(2), value);
     else if (name === "value" || name === "checked" || name === "indeterminate") /** @type {any} */ (element)[name] = value;
-    else element.setAttribute(name, value === true ? "" : String(value));
+    else element.setAttribute(name, value === true ? "" : (SHOWN[name] ?? String)(String(value)));
   }
   element.append(...nodes(children));
   return element;
@@ -31,7 +37,35 @@ function nodes(children) {
   return children
     .flat()
     .filter((one) => one !== null && one !== undefined && one !== false)
-    .map((one) => (typeof one === "number" ? String(one) : /** @type {Node | string} */ (one)));
+    .map((one) => (one instanceof Node ? one : shown(String(one))));
+}
+
+/** @param {string} text @returns {Node | string} one node, so that a flex or grid container does not take it apart */
+function shown(text) {
+  const parts = phrases(text);
+  return parts.length === 1 ? parts[0] : isolate("ltr", parts.map((part, i) => (i % 2 ? isolate("rtl", [part]) : part)));
+}
+
+/** @param {string} dir @param {(Node | string)[]} children */
+function isolate(dir, children) {
+  const element = h("bdi", { dir });
+  element.append(...children);
+  return element;
+}
+
+/** Text that is not escaped, such as the contents of a file. @param {string} text @returns {Node} */
+export function verbatim(text) {
+  return document.createTextNode(text);
+}
+
+/** Text that keeps its line breaks, such as JSON. @param {string} text @returns {Node} */
+export function multiline(text) {
+  return verbatim(text.split("\n").map(escaped).join("\n"));
+}
+
+/** @param {string} text what the tab shows */
+export function setTitle(text) {
+  document.title = `${isolated(text)} – dynafs`;
 }
 
 /**
@@ -106,6 +140,6 @@ const SVG = "http://www.w3.org/2000/svg";
 export function svg(tag, attributes = {}, ...children) {
   const element = document.createElementNS(SVG, tag);
   for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, String(value));
-  element.append(...children);
+  element.append(...children.map((one) => (typeof one === "string" ? isolated(one) : one)));
   return element;
 }

@@ -1,6 +1,7 @@
 /** Controls that several forms share. */
 
 import { h } from "./element.js";
+import { escaped, unescaped } from "./text.js";
 
 /** @param {string} label @param {HTMLElement} control */
 export function field(label, control) {
@@ -10,6 +11,12 @@ export function field(label, control) {
 /** An input for a name or path, which browsers must not correct. @param {Record<string, any>} attributes */
 export function textInput(attributes) {
   return h("input", { autocomplete: "off", autocapitalize: "off", spellcheck: "false", ...attributes });
+}
+
+/** An input for existing text, whose invisible characters are shown escaped and survive the edit. @param {string} text @param {Record<string, any>} attributes */
+export function editable(text, attributes) {
+  const input = textInput({ ...attributes, value: escaped(text) });
+  return { input, read: () => unescaped(input.value, text) };
 }
 
 /** A radio button or checkbox with an explanation. @param {HTMLInputElement} input @param {string} title @param {string} text */

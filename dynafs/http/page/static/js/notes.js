@@ -1,8 +1,10 @@
 /** Short notes at the bottom of the page, and dialogs: what happened, what can be undone, what has to be confirmed. */
 
 import { ApiError } from "./api.js";
-import { fill, h } from "./element.js";
+import { fill, h, multiline } from "./element.js";
+import { editable } from "./fields.js";
 import { icon } from "./icons.js";
+import { escaped } from "./text.js";
 
 /** Where notes appear; the shell puts it above what is at the bottom of the page. */
 export const shelf = h("div", { class: "notes", role: "status", "aria-live": "polite" });
@@ -109,9 +111,9 @@ export function ask({ title, content, submit, isDanger = false, isResult = false
  * @returns {Promise<any>}
  */
 export function askText({ title, label, submit, value = "", hint = "", read }) {
-  const field = h("input", { value, required: true, autocomplete: "off", spellcheck: "false", maxlength: 1024, autofocus: true });
-  const content = [h("label", { class: "field" }, h("span", {}, label), field, hint && h("span", { class: "soft" }, hint))];
-  return ask({ title, content, submit, read: () => read(field.value) });
+  const field = editable(value, { required: true, autofocus: true });
+  const content = [h("label", { class: "field" }, h("span", {}, label), field.input, hint && h("span", { class: "soft" }, hint))];
+  return ask({ title, content, submit, read: () => read(field.read()) });
 }
 
 /**
@@ -124,7 +126,7 @@ export function confirmByTyping({ title, text, name, submit, act }) {
   const field = h("input", { autocomplete: "off", spellcheck: "false", autofocus: true });
   const label = h("label", { class: "field" }, h("span", {}, "Type ", h("strong", {}, name), " to confirm"), field);
   const read = async () => {
-    if (field.value !== name) throw new ApiError(`That is not ${name}.`, 0, "not_confirmed");
+    if (escaped(field.value) !== escaped(name)) throw new ApiError(`That is not ${name}.`, 0, "not_confirmed");
     await act();
     return /** @type {true} */ (true);
   };
@@ -138,5 +140,5 @@ export function command(text) {
     note("Copied", { lasts_ms: 1500 });
   };
   const button = h("button", { type: "button", class: "plain square", onclick: copy, "aria-label": "Copy the command", title: "Copy" }, icon("copy"));
-  return h("div", { class: "command" }, h("code", {}, text), button);
+  return h("div", { class: "command" }, h("code", {}, multiline(text)), button);
 }

@@ -1,7 +1,7 @@
 /** The access check: may a key do this, and which grant or statement decides? */
 
 import { ApiError, call, sentence } from "../api.js";
-import { fill, h } from "../element.js";
+import { fill, h, multiline } from "../element.js";
 import { field, select, textInput } from "../fields.js";
 import { icon } from "../icons.js";
 import { ask } from "../notes.js";
@@ -68,7 +68,7 @@ function shown({ is_allowed, decisions, notes }) {
   const entries = [...new Set(ordered.map((one) => one.reason))].map((reason) => {
     const same = ordered.filter((one) => one.reason === reason);
     const [{ statement }] = same;
-    return h("li", {}, h("code", { class: same[0].is_allowed ? "good" : "bad" }, same.map((one) => one.action).join(", ")), h("p", {}, sentence(reason)), statement && h("pre", {}, JSON.stringify(JSON.parse(statement), null, 2)));
+    return h("li", {}, h("code", { class: same[0].is_allowed ? "good" : "bad" }, same.map((one) => one.action).join(", ")), h("p", {}, sentence(reason)), statement && h("pre", {}, multiline(JSON.stringify(JSON.parse(statement), null, 2))));
   });
   return [
     h("h2", { class: is_allowed ? "good" : "bad" }, icon(is_allowed ? "check" : "close"), is_allowed ? "Yes" : "No"),

@@ -1,7 +1,7 @@
 /** The editor for the policy of a bucket or key. The node validates it during typing, and stores the text as it is. */
 
 import { ApiError, call, readForEditing, sentence } from "../api.js";
-import { fill, h, redraw } from "../element.js";
+import { fill, h, redraw, verbatim } from "../element.js";
 import { ask, note, noteFailure } from "../notes.js";
 import { keyUrl } from "./grants.js";
 import { KEY_EXAMPLES, bucketExamples } from "./policy_examples.js";
@@ -138,8 +138,10 @@ class PolicyEditor {
 
   drawLines(badLine = 0) {
     const numbers = this.area.value.split("\n").map((_, i) => `${String(i + 1).padStart(4)}\n`);
-    if (badLine) fill(this.lines, numbers.slice(0, badLine - 1).join(""), h("mark", {}, numbers[badLine - 1]), numbers.slice(badLine).join(""));
-    else fill(this.lines, numbers.join(""));
+    /** @param {number} from @param {number} [to] */
+    const part = (from, to) => verbatim(numbers.slice(from, to).join(""));
+    if (badLine) fill(this.lines, part(0, badLine - 1), h("mark", {}, part(badLine - 1, badLine)), part(badLine));
+    else fill(this.lines, part(0));
     this.alignLines();
   }
 

@@ -22,6 +22,7 @@ const ACTIONS = [
   [/^DELETE \/v1\/files\/(.+)/, (name, purge) => (purge?.version_id ? `removed a version of ${name} for good` : `deleted ${name}`)],
   [/^POST \/v1\/restores\/(.+)/, (name, restore) => `${restore?.dry_run ? "previewed a restore of" : "restored"} ${name}${restore ? `/${restore.path} to ${restore.at}` : ""}`],
   [/^PUT \/v1\/retention\/(.+)/, (name) => `changed the retention of ${name}`],
+  [/^(?:PUT|DELETE) \/v1\/tags\/(.+)/, (name) => `changed the tags of ${name}`],
   [/^PUT \/v1\/legal-holds\/(.+)/, (name) => `changed the legal hold of ${name}`],
   [/^(?:PUT|DELETE) \/v1\/buckets\/([^/]+\/.+)/, (name) => `changed the bucket ${name.replace("/", " (")})`],
   [/^PUT \/v1\/buckets\/(.+)/, (name) => `made the bucket ${name}`],

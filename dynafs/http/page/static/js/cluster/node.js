@@ -1,10 +1,10 @@
 /** One node: how it is, and taking it out of service and back. */
 
 import { call } from "../api.js";
-import { fill, h, redraw } from "../element.js";
+import { fill, h, redraw, setTitle } from "../element.js";
 import { count, moment, size } from "../format.js";
 import { icon } from "../icons.js";
-import { confirmByTyping, note, noteFailure } from "../notes.js";
+import { command, confirmByTyping, note, noteFailure } from "../notes.js";
 import { follow } from "../repeat.js";
 import { spaceFacts } from "./capacity.js";
 import { jobsSection } from "./jobs.js";
@@ -15,7 +15,7 @@ import { stateInWords } from "./overview.js";
 /** @param {import("../main.js").Context} context */
 export function showNode({ view, route, signal }) {
   const name = route.parts[0] ?? "";
-  document.title = `${name} – dynafs`;
+  setTitle(name);
   const body = h("div", { class: "view-body cluster" });
   const crumbs = h("nav", { class: "breadcrumb grow", "aria-label": "Views above" }, h("a", { href: "/ui/cluster" }, "Cluster"), icon("right"), h("a", { "aria-current": "page", href: `/ui/nodes/${encodeURIComponent(name)}` }, name));
   fill(view, h("header", { class: "view-head" }, crumbs), body);
@@ -23,16 +23,52 @@ export function showNode({ view, route, signal }) {
     const status = await call("GET", "/v1/ring/status", { signal });
     const one = status.nodes.find((/** @type {NodeStatus} */ node) => node.node === name);
     const jobs = one && !one.problem ? (await call("GET", "/v1/jobs", { query: { node: name }, signal })).jobs : [];
-    redraw(body, one ? [facts(one, status.seen_by), actions(one, draw), jobs.length > 0 && jobsSection(name, jobs, draw)] : h("div", { class: "empty" }, h("h2", {}, `The ring has no node ${name}`)));
+    redraw(body, one ? sections(one, status, jobs, draw) : h("div", { class: "empty" }, h("h2", {}, `The ring has no node ${name}`)));
   };
   follow(draw, { watch: "jobs", node: name }, signal);
+}
+
+/** @param {NodeStatus} one @param {any} status of the ring @param {any[]} jobs @param {() => Promise<void>} draw */
+function sections(one, status, jobs, draw) {
+  if (one.problem) return [absence(one, status), facts(one, status.seen_by), remedies(one.node, status.has_quorum)];
+  return [facts(one, status.seen_by), actions(one, draw), jobs.length > 0 && jobsSection(one.node, jobs, draw)];
+}
+
+/** @param {NodeStatus} one that is down @param {any} status of the ring */
+function absence({ node, problem }, { seen_by: seenBy, has_quorum: hasQuorum }) {
+  const cause = problem === "peer_unreachable"
+    ? `${node} cannot be reached from ${seenBy}. It is stopped, its machine is off, or the network between them is broken.`
+    : `${node} does not answer ${seenBy} (${problem.replaceAll("_", " ")}). Its log may say why.`;
+  const effect = hasQuorum ? "Reads and writes go on, with fewer copies." : "Too few nodes are up: some files cannot be read or written.";
+  return h("section", { class: `health ${hasQuorum ? "attention" : "bad"}`, role: "status" }, icon("warning"), h("div", {}, h("strong", {}, cause), h("p", {}, effect)));
+}
+
+/** A node that is down takes no orders, so these are steps at its machine. @param {string} node @param {boolean} hasQuorum */
+function remedies(node, hasQuorum) {
+  const code = (/** @type {string} */ text) => h("code", {}, text);
+  /** @param {string} title @param {import("../element.js").Child[]} text @param {HTMLElement} [more] */
+  const remedy = (title, text, more) => h("li", {}, h("strong", {}, title), h("p", { class: "soft" }, text), more);
+  const leave = hasQuorum
+    ? [h("a", { href: "/ui/cluster/change" }, "Change the ring"), " to remove it. The other nodes take over its copies."]
+    : ["If the other nodes that are down cannot return either, see ", code("dynafs ring recover --help"), "."];
+  return h(
+    "ul",
+    { class: "remedies" },
+    remedy("If its disk is intact", ["Start it again on its machine. It catches up by itself."]),
+    remedy(
+      "If its disk or machine is lost",
+      ["Start it on an empty disk under the same name; the other nodes refill it. A node that runs with ", code("--data"), " needs ", code("--join TOKEN"), " for that. Get the token on another node:"],
+      command(`dynafs join-token --replace ${node}`),
+    ),
+    remedy("If it will not come back", leave),
+  );
 }
 
 /** @param {NodeStatus} one @param {string} seenBy the node that serves the page */
 function facts(one, seenBy) {
   /** @type {[string, string][]} */
   const rows = [
-    ["State", one.problem ? `Down: ${one.problem}` : stateInWords(one)],
+    ["State", stateInWords(one)],
     ["Zone", one.zone],
     ["Weight", String(one.weight)],
     ["Copies of partitions", `${count(one.partitions)} (${(one.share * 100).toFixed(1)} %)`],

@@ -28,13 +28,34 @@ export async function showBuckets({ view, session, signal }) {
   const mayMake = mayMakeBuckets(session);
   const add = mayMake && h("button", { class: "primary", onclick: () => makeBucket() }, icon("add"), "New bucket");
   const body = h("div", { class: "view-body" });
-  fill(view, h("header", { class: "view-head" }, h("h1", { class: "grow" }, "Files"), add), body);
+  const filter = h("input", { type: "search", placeholder: "Filter buckets", "aria-label": "Filter buckets", spellcheck: "false", hidden: true });
+  fill(view, h("header", { class: "view-head" }, h("h1", { class: "grow" }, "Files"), filter, add), body);
   try {
     const buckets = await allBuckets(signal);
-    fill(body, buckets.length ? h("ul", { class: "buckets" }, buckets.map((one) => bucketCard(one, signal))) : noBuckets(mayMake));
+    fill(body, buckets.length ? bucketList(buckets, filter, signal) : noBuckets(mayMake));
   } catch (error) {
     noteFailure(error);
   }
+}
+
+/** The cards of the buckets whose names contain what the filter has. @param {Bucket[]} buckets @param {HTMLInputElement} filter @param {AbortSignal} signal */
+function bucketList(buckets, filter, signal) {
+  const cards = buckets.map((one) => bucketCard(one, signal));
+  const status = h("p", { class: "soft", role: "status" });
+  filter.hidden = false;
+  filter.addEventListener("input", () => {
+    const wanted = filter.value.trim();
+    cards.forEach((card, i) => (card.hidden = !buckets[i].bucket.toLowerCase().includes(wanted.toLowerCase())));
+    fill(status, cards.every((card) => card.hidden) && `No bucket has “${wanted}” in its name.`);
+  });
+  /** @param {KeyboardEvent} event */
+  const onKey = (event) => {
+    if (event.key !== "/" || /** @type {Element} */ (event.target).closest("input, dialog")) return;
+    event.preventDefault();
+    filter.focus();
+  };
+  document.addEventListener("keydown", onKey, { signal });
+  return [h("ul", { class: "buckets" }, cards), status];
 }
 
 /** @param {AbortSignal} signal @returns {Promise<Bucket[]>} */
@@ -62,7 +83,7 @@ function bucketCard(one, signal) {
 }
 
 /** @param {Bucket} bucket @returns {string} like "3 files · 1.2 MiB of 5.0 GiB" */
-function contentsInWords({ files, size_bytes: bytes, quota, versioning = "off" }) {
+export function contentsInWords({ files, size_bytes: bytes, quota, versioning = "off" }) {
   if (files === null || bytes === null) return "Size unknown";
   const most = { files: quota.files_max, bytes: quota.size_bytes_max };
   const unit = versioning === "off" ? "file" : "version";

@@ -7,10 +7,11 @@ import { counted, moment, size } from "../format.js";
 import { icon } from "../icons.js";
 import { noteFailure } from "../notes.js";
 import { editAttributes } from "./attributes.js";
-import { versionUrl } from "./history/requests.js";
+import { readOnly, versionUrl } from "./history/requests.js";
 import { mayRestore, restoreVersion } from "./history/version_actions.js";
 import { preview } from "./preview.js";
 import { shareFile } from "./share.js";
+import { tagsSection } from "./tags.js";
 import { versionsSection } from "./versions.js";
 
 /** Rows of the picture of chunks; the rest is counted. */
@@ -20,7 +21,8 @@ const CHUNKS_SHOWN = 32;
 /** @typedef {import("./history/requests.js").Scope} Scope */
 
 /** @param {Scope} scope @param {Entry} entry @param {boolean} mayInspect */
-export function details({ bucket, may, onchanged, signal }, entry, mayInspect) {
+export function details(scope, entry, mayInspect) {
+  const { bucket, may, onchanged, signal } = scope;
   const [mayRead, mayWrite] = [may("s3:GetObject"), may("s3:GetObject", "s3:PutObject")];
   const address = fileUrl(bucket, entry.path);
   const versions = h("div");
@@ -32,6 +34,7 @@ export function details({ bucket, may, onchanged, signal }, entry, mayInspect) {
     mayRead && readActions(address, entry, () => shareFile(bucket, entry)),
     facts(entry),
     mayWrite && !entry.siblings && h("div", { class: "actions" }, h("button", { onclick: () => editAttributes(bucket, entry, onchanged) }, icon("edit"), "Edit type and metadata")),
+    tagsSection(scope, entry),
     mayRead && copies,
   ];
 }
@@ -45,6 +48,7 @@ export function pastDetails(scope, entry) {
     preview(address, entry, signal),
     readActions(address, entry, () => shareFile(bucket, entry, entry.version_id)),
     facts(entry),
+    tagsSection(readOnly(scope), entry, entry.version_id),
     mayRestore(scope) && h("div", { class: "actions" }, actionButton("Restore this version", () => restoreVersion(scope, entry))),
   ];
 }

@@ -6,7 +6,7 @@ import { waysDown } from "../access/home.js";
 import { editBucketPolicy } from "../access/policy_editor.js";
 import { publicBadge } from "../access/public.js";
 import { ApiError } from "../api.js";
-import { fill, h, redraw } from "../element.js";
+import { fill, h, redraw, setTitle } from "../element.js";
 import { count, counted, size } from "../format.js";
 import { Grid } from "../grid.js";
 import { icon } from "../icons.js";
@@ -14,7 +14,7 @@ import { noteFailure } from "../notes.js";
 import { follow, pollQuietly } from "../repeat.js";
 import { folderAddress, folderMode, go } from "../router.js";
 import { mayUse } from "../session.js";
-import { dropZone, pickFiles } from "../transfers/picking.js";
+import { dropZone, pickFiles, pickFolder } from "../transfers/picking.js";
 import { editCors, editLifecycle } from "./bucket_rules.js";
 import { deleteBucket } from "./buckets.js";
 import { finishDeletions, isBeingDeleted, newFolder, removeEntries } from "./changes.js";
@@ -26,6 +26,8 @@ import { FolderListing, WHOLE_MAX, sorted } from "./listing.js";
 import { dragToFolders, renameEntry } from "./moving.js";
 import { FilePanel } from "./panel.js";
 import { placesFor } from "./places.js";
+import { editQuota } from "./quota.js";
+import { editBucketTags } from "./tags.js";
 
 /** @typedef {import("./listing.js").Entry} Entry */
 
@@ -44,7 +46,7 @@ export async function showFolder(context) {
   const [bucket, ...folders] = route.parts;
   // A folder may have an empty name: that of "a//b.txt" has one.
   const prefix = folders.join("/").replace(/[^/]$/, "$&/");
-  document.title = `${folders.filter(Boolean).at(-1) ?? bucket} – dynafs`;
+  setTitle(folders.filter(Boolean).at(-1) ?? bucket);
   const access = await accessAt(bucket, prefix, signal);
   if (!signal.aborted) new Folder(context, bucket, prefix, access).start(view);
 }
@@ -102,8 +104,9 @@ class Folder {
   /** @param {HTMLElement} view */
   start(view) {
     const upload = h("button", { class: "primary", "aria-label": "Upload", onclick: () => pickFiles((files) => this.upload(files)) }, icon("upload"), h("span", {}, "Upload"));
+    const uploadFolder = h("button", { "aria-label": "Upload folder", title: "Upload folder", onclick: () => pickFolder((files) => this.upload(files)) }, icon("folderUp"), h("span", { class: "wide" }, "Upload folder"));
     const add = h("button", { "aria-label": "New folder", title: "New folder", onclick: () => newFolder(this.bucket, this.prefix) }, icon("folderAdd"), h("span", { class: "wide" }, "New folder"));
-    const head = h("header", { class: "view-head" }, breadcrumb(this.bucket, this.prefix, this.mode), this.mayList && this.filter, this.history.buttons, this.mayWrite && [add, upload]);
+    const head = h("header", { class: "view-head" }, breadcrumb(this.bucket, this.prefix, this.mode), this.mayList && this.filter, this.history.buttons, this.mayWrite && [add, uploadFolder, upload]);
     const list = h("div", { class: "folder-list" }, this.columns, this.grid.element, this.empty, h("footer", {}, this.status, this.actions));
     const body = h("div", { class: "folder" }, list, this.panel.element);
     fill(view, head, this.badge.element, this.history.bar, body);
@@ -261,6 +264,8 @@ class Folder {
       Versioning: may("s3:GetBucketVersioning", "s3:PutBucketVersioning") && (() => editVersioning(bucket, () => this.loadVersioning())),
       Lifecycle: may("s3:GetLifecycleConfiguration", "s3:PutLifecycleConfiguration") && (() => editLifecycle(bucket, this.scope.versioning).then(() => this.loadVersioning())),
       CORS: may("s3:GetBucketCORS", "s3:PutBucketCORS") && (() => editCors(bucket)),
+      Quota: this.context.session.rights.includes("operate") && may("s3:ListBucket") && (() => editQuota(bucket)),
+      Tags: may("s3:GetBucketTagging", "s3:PutBucketTagging") && (() => editBucketTags(bucket)),
       "Delete bucket…": may("s3:DeleteBucket") && (() => deleteBucket(bucket, this.history.isOffered)),
     };
     return Object.entries(actions).map(([text, act]) => act && h("button", { class: "plain soft", onclick: act }, text));
@@ -321,6 +326,7 @@ class Folder {
     else if (event.key === "t" && this.history.isOffered) void this.history.pickTime();
     else if (event.key === "a" && this.mayGrant) void this.editAccess();
     else if (event.key === "u" && this.mayWrite) pickFiles((files) => this.upload(files));
+    else if (event.key === "f" && this.mayWrite) pickFolder((files) => this.upload(files));
     else if (event.key === "n" && this.mayWrite) newFolder(this.bucket, this.prefix);
     else if (event.key === "F2" && this.mayMove) this.rename(this.grid.selection());
     else if (event.key === "Delete" && this.mayDelete) this.remove(this.grid.selection());

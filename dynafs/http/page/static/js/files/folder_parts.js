@@ -18,12 +18,9 @@ const ADDRESS_LENGTH_MAX = 8000;
 /** What stands for the name of a folder in "a//b.txt". */
 const NO_NAME = "(no name)";
 
-/** Characters that begin a new line whatever the style says; a row has one. */
-const LINE_BREAKS = /[\n\v\f\r\u0085\u2028\u2029]/g;
-
 /** @param {Entry} entry @returns {HTMLElement[]} */
 export function cells(entry) {
-  const name = h("span", { class: entry.is_delete_marker ? "name deleted" : "name", role: "gridcell" }, entry.isFolder ? icon("files") : typeIcon(entry.content_type), h("span", {}, entry.name.replace(LINE_BREAKS, "↵") || NO_NAME));
+  const name = h("span", { class: entry.is_delete_marker ? "name deleted" : "name", role: "gridcell" }, entry.isFolder ? icon("files") : typeIcon(entry.content_type), h("span", {}, entry.name || NO_NAME));
   if (entry.isFolder) return [name];
   return [
     name,

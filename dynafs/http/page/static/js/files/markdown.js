@@ -3,7 +3,7 @@
  * file is shown as it is written, and pictures of other hosts are not loaded.
  */
 
-import { h } from "../element.js";
+import { h, verbatim } from "../element.js";
 
 const INLINE = /(`+)(.+?)\1|\*\*(.+?)\*\*|__(.+?)__|\*([^*\s][^*]*)\*|!?\[([^\]]*)\]\((https?:\/\/[^\s)]+)\)/;
 
@@ -25,13 +25,13 @@ function block(lines) {
   if (/^\s*(```|~~~)/.test(line)) {
     const end = lines.findIndex((one) => /^\s*(```|~~~)\s*$/.test(one));
     const code = lines.splice(0, end < 0 ? lines.length : end + 1);
-    return h("pre", {}, (end < 0 ? code : code.slice(0, -1)).join("\n"));
+    return h("pre", {}, verbatim((end < 0 ? code : code.slice(0, -1)).join("\n")));
   }
   if (INDENTED.test(line)) {
     // Blank lines belong to the code when more of it follows.
     const end = lines.findIndex((one) => one.trim() && !INDENTED.test(one));
     const code = [line, ...lines.splice(0, end < 0 ? lines.length : end)];
-    return h("pre", {}, code.map((one) => one.replace(INDENTED, "")).join("\n").trimEnd());
+    return h("pre", {}, verbatim(code.map((one) => one.replace(INDENTED, "")).join("\n").trimEnd()));
   }
   if (/^\s*([-*_])(\s*\1){2,}\s*$/.test(line)) return h("hr");
   for (const [pattern, tag] of /** @type {[RegExp, "ul" | "ol"][]} */ ([[/^\s*[-*+]\s+/, "ul"], [/^\s*\d+[.)]\s+/, "ol"]])) {
@@ -43,7 +43,7 @@ function block(lines) {
     const quoted = [line, ...taken(lines, /^\s*>/)].map((one) => one.replace(/^\s*>\s?/, ""));
     return h("blockquote", {}, inline(quoted.join(" ")));
   }
-  if (!line.trim()) return document.createTextNode("");
+  if (!line.trim()) return verbatim("");
   return h("p", {}, inline([line, ...taken(lines, /^(?!\s*([-*+]\s|\d+[.)]\s|>|```|~~~|#{1,6}\s)).*\S/)].join(" ")));
 }
 
@@ -53,15 +53,15 @@ function taken(lines, pattern) {
   return lines.splice(0, end < 0 ? lines.length : end);
 }
 
-/** @param {string} text @returns {(Node | string)[]} */
+/** @param {string} text @returns {Node[]} */
 function inline(text) {
   const found = INLINE.exec(text);
-  if (!found) return [text];
+  if (!found) return [verbatim(text)];
   const [whole, , code, strong, strong2, emphasis, label, address] = found;
-  const before = text.slice(0, found.index);
+  const before = verbatim(text.slice(0, found.index));
   const after = inline(text.slice(found.index + whole.length));
   let element;
-  if (code !== undefined) element = h("code", {}, code.trim());
+  if (code !== undefined) element = h("code", {}, verbatim(code.trim()));
   else if (strong ?? strong2) element = h("strong", {}, inline(strong ?? strong2));
   else if (emphasis) element = h("em", {}, inline(emphasis));
   else element = h("a", { href: address, target: "_blank", rel: "noopener noreferrer" }, inline(label || address));

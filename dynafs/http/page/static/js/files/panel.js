@@ -6,6 +6,7 @@ import { fill, h } from "../element.js";
 import { icon } from "../icons.js";
 import { details, pastDetails } from "./details.js";
 import { FileHistory } from "./history/file_history.js";
+import { readOnly } from "./history/requests.js";
 
 /** @typedef {import("./listing.js").Entry} Entry */
 
@@ -75,9 +76,4 @@ export class FilePanel {
     else if (isPast) fill(body, pastDetails(scope, entry));
     else fill(body, publicBadge(bucket, entry.path, signal).element, details(scope, entry, mayInspect));
   }
-}
-
-/** @param {import("./history/requests.js").Scope} scope */
-function readOnly(scope) {
-  return { ...scope, may: (/** @type {string[]} */ ...actions) => actions.every((one) => one.startsWith("s3:Get")) && scope.may(...actions) };
 }

@@ -4,7 +4,7 @@
  */
 
 import { send } from "../api.js";
-import { fill, h } from "../element.js";
+import { fill, h, verbatim } from "../element.js";
 import { size } from "../format.js";
 import { showMarkdown } from "./markdown.js";
 
@@ -44,7 +44,7 @@ async function showText(frame, address, entry, signal) {
   const headers = isCut ? { Range: `bytes=0-${TEXT_SIZE_BYTES_MAX - 1}` } : {};
   try {
     const text = await (await send("GET", address, { headers, signal })).text();
-    const shown = /\.(md|markdown)$/i.test(entry.name) ? showMarkdown(text) : h("pre", { tabindex: "0" }, text);
+    const shown = /\.(md|markdown)$/i.test(entry.name) ? showMarkdown(text) : h("pre", { tabindex: "0" }, verbatim(text));
     fill(frame, shown, isCut && h("p", { class: "soft" }, `The first ${size(TEXT_SIZE_BYTES_MAX)} of ${size(entry.size_bytes)}`));
   } catch {
     frame.hidden = true;

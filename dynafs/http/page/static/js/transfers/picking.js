@@ -1,13 +1,23 @@
 /** Files and whole folders that people choose or drop. */
 
 import { fill, h } from "../element.js";
+import { note } from "../notes.js";
 
 /** @typedef {{file: File, path: string}} PickedFile path: as it stands below the folder chosen, with its folders */
 
 /** Open the browser's dialog for files. @param {(files: PickedFile[]) => void} onpicked */
 export function pickFiles(onpicked) {
-  const field = h("input", { type: "file", multiple: true });
-  field.addEventListener("change", () => onpicked([...(field.files ?? [])].map((file) => ({ file, path: file.name }))));
+  pick(h("input", { type: "file", multiple: true }), onpicked);
+}
+
+/** Open the browser's dialog for a folder, with all files below it. @param {(files: PickedFile[]) => void} onpicked */
+export function pickFolder(onpicked) {
+  pick(h("input", { type: "file", webkitdirectory: true }), (files) => (files.length ? onpicked(files) : note("That folder has no files.")));
+}
+
+/** @param {HTMLInputElement} field @param {(files: PickedFile[]) => void} onpicked */
+function pick(field, onpicked) {
+  field.addEventListener("change", () => onpicked([...(field.files ?? [])].map((file) => ({ file, path: file.webkitRelativePath || file.name }))));
   field.click();
 }
 

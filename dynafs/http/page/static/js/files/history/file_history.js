@@ -8,6 +8,7 @@ import { icon } from "../../icons.js";
 import { noteFailure } from "../../notes.js";
 import { folderAddress } from "../../router.js";
 import { preview } from "../preview.js";
+import { tagsSection } from "../tags.js";
 import { locksInWords } from "./locks.js";
 import { routeUrl, versionUrl } from "./requests.js";
 import { actionsFor } from "./version_actions.js";
@@ -98,6 +99,7 @@ export class FileHistory {
       ...locksInWords(version).map((text) => h("p", { class: "lock" }, icon("lock"), text)),
       h("div", { class: "actions" }, isReadable && h("a", { class: "button", href: address, download: version.name }, icon("download"), "Download"), buttons),
       h("dl", { class: "facts" }, h("dt", {}, "ID"), h("dd", { class: "cut", title: version.version_id }, version.version_id === "null" ? "null (written without versioning)" : version.version_id)),
+      !version.is_delete_marker && tagsSection(this.scope, version, version.version_id),
       h("a", { href: folderAddress(bucket, prefix, { at }) }, version.is_delete_marker ? "Show the folder just before" : "Show the folder at this time"),
     ];
   }

@@ -19,6 +19,11 @@ import { newRequestKey, withRetries } from "../../retries.js";
 /** @type {Versioning} */
 export const UNVERSIONED = { status: "off", keep_days: null, other_rules: [], object_lock: false, default_retention: null };
 
+/** @param {Scope} scope */
+export function readOnly(scope) {
+  return { ...scope, may: (/** @type {string[]} */ ...actions) => actions.every((one) => one.startsWith("s3:Get")) && scope.may(...actions) };
+}
+
 /** @param {string} bucket @param {AbortSignal} [signal] @returns {Promise<Versioning>} */
 export async function readVersioning(bucket, signal) {
   const path = `/v1/buckets/${encodeURIComponent(bucket)}`;
