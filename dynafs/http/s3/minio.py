@@ -7,12 +7,12 @@ from urllib.parse import quote, urlencode
 from dynafs.errors import NotFound
 from dynafs.files import Version
 from dynafs.files.encoded_words import encoded
+from dynafs.files.tags import tags_of
 from dynafs.files.version import HEADER_FIELDS
 from dynafs.http.s3.call import META_PREFIX
 from dynafs.http.s3.documents import rendered
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.parsing import S3Request
-from dynafs.http.s3.subresources.tags import tags_of
 from dynafs.services import Services
 
 #: What the paths of MinIO's APIs name if they are read as S3 requests.

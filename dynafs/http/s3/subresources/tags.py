@@ -5,7 +5,6 @@ from urllib.parse import parse_qsl
 
 from dynafs.errors import RequestInvalid
 from dynafs.files.tags import FILE_TAGS_MAX, encoded_tags
-from dynafs.files.tags import tags_of as tags_of  # noqa: PLC0414
 from dynafs.files.version import TAGS_FIELD
 from dynafs.http.fields import Headers
 from dynafs.http.s3.documents import Content, Element
