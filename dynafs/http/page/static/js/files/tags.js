@@ -22,10 +22,10 @@ export function tagsSection({ bucket, may, signal }, entry, versionId) {
   if (!may(`s3:Get${object}Tagging`)) return null;
   const mayEdit = may(`s3:Put${object}Tagging`) && !entry.siblings;
   const address = url(routeUrl("tags", bucket, entry.path), { version_id: versionId });
-  const list = h("dl", { class: "facts" });
+  const list = h("div");
   const load = async () => {
     const pairs = Object.entries((await call("GET", address, { signal })).tags);
-    fill(list, pairs.flatMap(([key, value]) => [h("dt", {}, key), h("dd", {}, value)]));
+    fill(list, pairs.length > 0 && h("dl", { class: "facts" }, pairs.flatMap(([key, value]) => [h("dt", {}, key), h("dd", {}, value)])));
     section.hidden = !pairs.length && !mayEdit;
   };
   const edit = mayEdit && actionButton("Edit tags", () => editFileTags(address, entry.name).then(load).catch(noteFailure));
