@@ -13,6 +13,7 @@ from dynafs.http.plain.whole_files import FoundFile
 from dynafs.http.s3.authentication import Authenticator
 from dynafs.http.s3.call import checksums_of, wants_checksum
 from dynafs.http.s3.errors import error_parts
+from dynafs.http.s3.exact_attributes import exact_values
 from dynafs.http.s3.files.objects import ObjectOperations
 from dynafs.http.s3.minio import API_BUCKET
 from dynafs.http.s3.parsing import OVERRIDES, parse_request
@@ -62,6 +63,7 @@ class S3Reads:
         except NotFound as error:
             await access.check_absence(error, Action.GET_FILE, name.bucket, name.path)
             raise
+        fields |= exact_values(parsed.headers, version)
         checksums = checksums_of(version) if wants_checksum(parsed.headers) else {}
         return FoundFile(name, version, fields, sender.caller, checksums)
 
