@@ -84,8 +84,9 @@ async def test_ring_is_shown(cluster) -> None:
     _, out, _ = await dynafs("ring", "locate", "demo/x", "--json", url=cluster.url())
     assert [node["role"] for node in json.loads(out)["nodes"]] == ["owner"] * 3
     await cluster.stop("n3")
-    code, out, _ = await dynafs("ring", "check", url=cluster.url())
+    code, out, err = await dynafs("ring", "check", url=cluster.url())
     assert (code, "n3 cannot be reached" in out) == (1, True)
+    assert ("`dynafs join-token --replace n3`" in err, "join-token" in out) == (True, False)
     _, out, _ = await dynafs("ring", "status", url=cluster.url())
     assert (out.count(" up "), out.count(" down ")) == (2, 1)
     await cluster.stop("n2")

@@ -123,7 +123,7 @@ def _size_of(row: ListedFile | Prefix | Bucket) -> str:
 def stat(
     connection: Connection, target: FileArgument, *, version_id: VersionIdOption = None, at: AtOption = None
 ) -> None:
-    """Show a file's version, metadata, and where its data is stored."""
+    """Show a file's version, metadata, tags, and where its data is stored."""
     bucket, path = split_target(target)
     at = understood(at, version_id)
 
@@ -171,6 +171,9 @@ def _print_stat(found: FileMetadata) -> None:
         out.warn(f"{len(found.siblings) + 1} concurrent versions; `dynafs get` explains how to choose one")
     for name, value in found.metadata.items():
         out.say(f"meta {name:<8} {value}")
+    if found.tags and sys.stdout.isatty():
+        for name, value in found.tags.items():
+            out.say(f"tag {name:<9} {value}")
     copies = "  ".join(f"{node} {state}" for node, state in found.record.items())
     out.say(f"{'record':<13} {copies}" + ("  (contents inline)" if found.is_inline else ""))
     if found.chunks:

@@ -20,7 +20,7 @@ from dynafs.cli.output import EXIT_REFUSED, human_size, split_target
 from dynafs.cli.targets import (
     path_argument,
 )
-from dynafs.cli.terminal import out
+from dynafs.cli.terminal import err, out
 from dynafs.client.requests.urls import quoted_name
 from dynafs.config.user_files import expand_home
 
@@ -120,6 +120,12 @@ def _print_problems(found: RingStatus) -> None:
         out.say(problem)
     if not found.problems:
         out.say(f"epoch {found.epoch}: all {len(found.nodes)} nodes are up and agree")
+    if down := [one.node for one in found.nodes if one.problem]:
+        name = down[0] if len(down) == 1 else "NODE"
+        err.say(
+            f"Start {', '.join(down)} again. A node whose disk is lost starts on an empty one under its old name; with "
+            f"--data, it needs --join and a token from `dynafs join-token --replace {name}` on another node."
+        )
 
 
 @ring_app.command()
