@@ -22,18 +22,26 @@ from tools.clients.clients import CLIENTS, environment_of
 from tools.clients.dev_cluster import DevCluster
 from tools.clients.installation import SYSTEM_PATH, Missing, install
 from tools.clients.shell import PAGES, ClientFailed, Shell
-from tools.migration import source
+from tools.migration import conditions, source
 from tools.migration.contents import contents_of
-from tools.migration.table import ALLOW, Request, explanation, requests
+from tools.migration.request import ALLOW, Request
+from tools.migration.table import explanation, requests
 
 GUIDE = "../from-minio"
 
 
-def _client(url: str, key_id: str, secret: str) -> Any:
+def _client(url: str, key_id: str, secret: str, authority: str | None = None) -> Any:
     config = Config(signature_version="s3v4" if secret else UNSIGNED, retries={"total_max_attempts": 1})
-    return boto3.client(
-        "s3", "us-east-1", endpoint_url=url, aws_access_key_id=key_id, aws_secret_access_key=secret, config=config
-    )
+    credentials = {"aws_access_key_id": key_id, "aws_secret_access_key": secret}
+    return boto3.client("s3", "us-east-1", endpoint_url=url, config=config, verify=authority, **credentials)
+
+
+def _sides(minio: Any, dynafs: Any, authority: str, caller: str, secret: str) -> list[tuple[Any, Any]]:
+    """Return the client of a caller and that of the root user, for each store."""
+    sides = [(_client(root.meta.endpoint_url, caller, secret, authority), root) for root in (minio, dynafs)]
+    # After a denied GET, MinIO may drop the connection without notice, which would hit the next request.
+    sides[0][0].meta.events.register("before-send", lambda request, **_: request.headers.update(Connection="close"))
+    return sides
 
 
 def compare_contents(minio: Any, dynafs: Any) -> int:
@@ -46,14 +54,12 @@ def compare_contents(minio: Any, dynafs: Any) -> int:
     return len(different)
 
 
-def compare_permissions(minio: Any, dynafs: Any) -> int:
+def compare_permissions(minio: Any, dynafs: Any, authority: str) -> int:
     """Send the table to both stores; return the number of differences that the guide does not explain."""
     counts, guide, table = Counter[str](), (PAGES / f"{GUIDE}.md").read_text(), list(requests())
     public: list[Request] = []
     for caller, secret in {"anonymous": "", **source.SECRETS}.items():
-        sides = [(_client(root.meta.endpoint_url, caller, secret), root) for root in (minio, dynafs)]
-        # After a denied GET, MinIO may drop the connection without notice, which would hit the next request.
-        sides[0][0].meta.events.register("before-send", lambda request, **_: request.headers.update(Connection="close"))
+        sides = _sides(minio, dynafs, authority, caller, secret)
         own = Request("put_object", {"Bucket": "home", "Key": f"{caller}/own"})
         # dynafs throttles an address after many requests with an invalid key.
         for request in [own] if caller in source.DISABLED else [own, *table]:
@@ -72,12 +78,30 @@ def compare_permissions(minio: Any, dynafs: Any) -> int:
     return counts["unexplained"]
 
 
+def compare_conditions(minio: Any, dynafs: Any, authority: str, report: str) -> int:
+    """Try each case on both stores; return the number of differences that should be none, or that lack a note."""
+    counts, sides = Counter[str](), _sides(minio, dynafs, authority, conditions.USER, conditions.SECRET)
+    for name, case in conditions.CASES.items():
+        for request in conditions.requests_in(name):
+            before, after = (request.outcome(*side) for side in sides)
+            if before == after:
+                counts[f"both {before}"] += 1
+            elif case.may_differ and f"policy {name}: check the condition" in report:
+                counts[f"noted: {name}"] += 1
+            else:
+                counts["unexplained"] += 1
+                print(f"FAILED {request}: MinIO {before}, dynafs {after}")
+    for name, count in sorted(counts.items()):
+        print(f"{count:5} conditions, {name}")
+    return counts["unexplained"]
+
+
 def move(work: Path) -> int:
     """Start both stores, follow the guide, and return the number of differences."""
     mc = shutil.which("mc")
     path = f"{Path(mc).parent}:{SYSTEM_PATH}" if mc else install(CLIENTS["mc"], work / "mc")
     with ExitStack() as stack:
-        cluster, url = DevCluster(work / "cluster", has_tls=False), f"http://127.0.0.1:{free_port()}"
+        cluster, url = DevCluster(work / "cluster", has_tls=True), f"http://127.0.0.1:{free_port()}"
         stack.callback(cluster.stop)
         given = {"MINIO_URL": url, "MINIO_ROOT_USER": source.ROOT_USER, "MINIO_ROOT_PASSWORD": source.ROOT_PASSWORD}
         shell = Shell("migration", work, environment_of(cluster, work, path) | given)
@@ -86,10 +110,11 @@ def move(work: Path) -> int:
         source.configure(shell, url)
         source.fill(minio)
         print(f"MinIO: {url}, dynafs: {cluster.exports['AWS_ENDPOINT_URL']}")
-        print(shell.run_page(GUIDE))
-        names = ("AWS_ENDPOINT_URL", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
-        dynafs = _client(*(cluster.exports[name] for name in names))
-        return compare_contents(minio, dynafs) + compare_permissions(minio, dynafs)
+        print(report := shell.run_page(GUIDE))
+        names = ("AWS_ENDPOINT_URL", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_CA_BUNDLE")
+        dynafs, authority = _client(*(cluster.exports[name] for name in names)), cluster.exports["AWS_CA_BUNDLE"]
+        different = compare_contents(minio, dynafs) + compare_permissions(minio, dynafs, authority)
+        return different + compare_conditions(minio, dynafs, authority, report)
 
 
 def main() -> int:

@@ -10,6 +10,7 @@ from typing import Any
 from tools.bench.minio_cluster import server_program
 from tools.bench.programs import wait_for
 from tools.clients.shell import Shell
+from tools.migration import conditions
 
 ROOT_USER, ROOT_PASSWORD = "minio-root", "root-password"
 USERS = {
@@ -63,7 +64,6 @@ POLICIES: Mapping[str, list[dict[str, object]]] = {
         _statement("Allow", "PutObject GetObject GetObjectRetention GetObjectTagging", "vault/* history/docs/*"),
         _statement("Allow", "DeleteObject", "history/docs/*"),
         _statement("Allow", "GetObject", "site/*", StringEquals={"s3:ExistingObjectTag/kind": "jpg"}),
-        _statement("Allow", "GetObject", "home/*", Bool={"aws:SecureTransport": "true"}),
         _statement("Allow", "PutObject", "home/${jwt:preferred_username}/*"),
     ],
     "ANNPHONE": [_statement("Allow", "Get* PutObject", "*.jpg"), _statement("Allow", "ListBucket", "*")],
@@ -83,6 +83,7 @@ admin policy attach source consoleAdmin --user former
 admin user disable source former
 mb source/home source/site
 mb --with-versioning source/history
+mb --with-versioning source/probes
 mb --with-lock source/vault
 retention set --default governance 1d source/vault
 anonymous set download source/site/public/
@@ -103,12 +104,14 @@ def running(shell: Shell, url: str) -> Iterator[None]:
 def configure(shell: Shell, url: str) -> None:
     """Create users, groups, policies and buckets with mc."""
     shell("mc", "alias", "set", "source", url, ROOT_USER, ROOT_PASSWORD)
-    for name, statements in POLICIES.items():
+    cases = {name: case.statements(name) for name, case in conditions.CASES.items()}
+    for name, statements in {**POLICIES, **cases}.items():
         (shell.work / f"{name}.json").write_text(json.dumps({"Version": "2012-10-17", "Statement": statements}))
         if name not in ACCOUNTS:
             shell("mc", "admin", "policy", "create", "source", name, f"{name}.json")
-    for name, secret in USERS.items():
+    for name, secret in {**USERS, conditions.USER: conditions.SECRET}.items():
         shell("mc", "admin", "user", "add", "source", name, secret)
+    shell("mc", "admin", "policy", "attach", "source", *cases, "--user", conditions.USER)
     for line in _SETUP.strip().splitlines():
         shell("mc", *line.split())
     expiry = (datetime.now(UTC) + timedelta(days=30)).date().isoformat()

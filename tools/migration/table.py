@@ -1,48 +1,17 @@
 """The requests that each caller sends to both stores, and the differences that from-minio.md explains."""
 
 from collections.abc import Iterator
-from typing import Any, NamedTuple
+from typing import Any
 
-from botocore.exceptions import ClientError
-
+from tools.migration.request import ALLOW, DENY, FRESH, Request
 from tools.migration.source import BUCKETS, FOLDERS
 
-ALLOW, DENY = "allow", "deny"
-#: Stands for the id of a version or multipart upload that the root user creates just before the request.
-FRESH = "fresh"
 _TAGS = {"TagSet": [{"Key": "a", "Value": "b"}]}
 _ON_BUCKETS = (
     "head_bucket", "get_bucket_location", "list_objects", "list_multipart_uploads", "get_bucket_versioning",
     "get_bucket_policy", "get_bucket_tagging", "get_bucket_lifecycle_configuration", "get_object_lock_configuration",
     "get_bucket_encryption", "get_bucket_acl", "delete_bucket",
 )  # fmt: skip
-
-
-class Request(NamedTuple):
-    """A call of boto3."""
-
-    operation: str
-    arguments: dict[str, Any]
-
-    @property
-    def place(self) -> str:
-        """The bucket and the file or prefix."""
-        return "/".join(self.arguments[one] for one in ("Bucket", "Key", "Prefix") if one in self.arguments)
-
-    def outcome(self, caller: Any, root: Any) -> str:
-        """Send it; return ALLOW, DENY, or the code of an error that shows neither."""
-        arguments = dict(self.arguments)
-        for field, create in (("VersionId", root.put_object), ("UploadId", root.create_multipart_upload)):
-            if arguments.get(field) == FRESH:
-                arguments[field] = create(Bucket=arguments["Bucket"], Key=arguments["Key"])[field]
-        try:
-            response = getattr(caller, self.operation)(**arguments)
-        except ClientError as error:
-            status = error.response["ResponseMetadata"]["HTTPStatusCode"]
-            return {403: DENY, 404: ALLOW, 409: ALLOW}.get(status, str(error.response["Error"]["Code"]))
-        if "Body" in response:
-            response["Body"].read()
-        return DENY if response.get("Errors") else ALLOW
 
 
 def requests() -> Iterator[Request]:
