@@ -7,7 +7,7 @@ from queue import SimpleQueue
 from dynafs.mirror.context import Context
 from dynafs.mirror.file import mirror_file
 from dynafs.mirror.guards import check_deletions, check_distinct
-from dynafs.mirror.inventory import Inventory
+from dynafs.mirror.inventory import Inventory, Totals
 from dynafs.mirror.report import MirrorFailed
 from dynafs.mirror.s3.attributes import check_readable
 from dynafs.mirror.s3.endpoint import RequestFailed
@@ -35,28 +35,36 @@ def mirror_bucket(context: Context) -> None:
             for page in side.pages():
                 inventory.add(page, is_target=side is target)
                 report.add("listed", len(page))
-        totals = inventory.totals(has_history=settings.will_have_history)
-        if options.delete and not options.force:
-            check_deletions(totals)
+        totals = _checked_totals(context, inventory, settings)
         _check_rights(context, inventory)
+        had_history = settings.will_have_history
         settings.before_files()
+        if settings.will_have_history != had_history:  # the target has no versioning, so only current files count
+            totals = _checked_totals(context, inventory, settings)
         if not options.dry_run:
             context.ledger.prune(target.bucket, inventory.target_has)
             for key in context.ledger.open_uploads(target.bucket):
                 abort_uploads(target, key)
                 context.ledger.end_upload(target.bucket, key)
         report.add("files", totals.keys)
-        errors_before = report.counts["errors"]
-        _Files(context, settings).run(inventory)
+        files = _Files(context, settings)
+        files.run(inventory)
     settings.has_surplus |= totals.surplus > 0 and not options.delete  # also counts files that failed
-    settings.after_files(is_complete=report.counts["errors"] == errors_before)
+    settings.after_files(expects_files=files.may_follow)
+
+
+def _checked_totals(context: Context, inventory: Inventory, settings: BucketSettings) -> Totals:
+    totals = inventory.totals(has_history=settings.will_have_history)
+    if context.options.delete and not context.options.force:
+        check_deletions(totals)
+    return totals
 
 
 def _exists(folder: Folder) -> bool:
     try:
         folder.inspect()
     except RequestFailed as error:
-        if error.code == "NoSuchBucket":
+        if error.code in ("NoSuchBucket", "InvalidBucketName"):
             return False
         raise
     return True
@@ -78,6 +86,8 @@ class _Files:
         self._running: dict[Future[None], tuple[str, int]] = {}
         self._done = SimpleQueue[Future[None]]()
         self._versions = self._outages = 0
+        #: Whether a file has failed for a cause that is not in the file, so that a later pass may copy it.
+        self.may_follow = False
 
     def run(self, inventory: Inventory) -> None:
         context = self._context
@@ -104,8 +114,10 @@ class _Files:
             future.result()
             self._outages = 0
         except MirrorFailed as error:
-            is_denied = isinstance(error, RequestFailed) and error.status == 403
+            is_denied = isinstance(error, RequestFailed) and error.status == 403 and error.code != "InvalidObjectState"
             report.error(self._context.source.name(key), f"{error}{_DENIED_HINT if is_denied else ''}")
-            self._outages += isinstance(error, RequestFailed) and error.is_transient
+            if isinstance(error, RequestFailed):
+                self._outages += error.is_transient
+                self.may_follow |= is_denied or error.is_transient or error.is_stale or error.is_full
         if self._outages >= OUTAGE_FILES:
             raise MirrorFailed(f"gave up for this pass after {OUTAGE_FILES} files failed in a row")

@@ -39,6 +39,19 @@ def parse_location(role: str, text: str, profile: str = "") -> Location:
     return Location(role, found["profile"] or profile, url, bucket, folder and folder.removesuffix("/") + "/")
 
 
+def parse_bucket_names(pairs: list[str]) -> dict[str, str]:
+    """Parse the values of --map-bucket. Raises RequestInvalid."""
+    names: dict[str, str] = {}
+    for pair in pairs:
+        source, _, target = pair.partition("=")
+        if not (_BUCKET.fullmatch(source) and _BUCKET.fullmatch(target)):
+            raise RequestInvalid("--map-bucket", "write two bucket names as SOURCE=TARGET")
+        if source in names or target in names.values():
+            raise RequestInvalid("--map-bucket", f"{source if source in names else target} is named twice")
+        names[source] = target
+    return names
+
+
 def endpoint_url(role: str, text: str) -> str:
     """Return the normal form of an endpoint's URL. Raises RequestInvalid, without the text: it may have a password."""
     try:

@@ -1,5 +1,6 @@
 """What the user asks of a mirror."""
 
+from collections.abc import Mapping
 from enum import StrEnum
 from typing import NamedTuple
 
@@ -21,7 +22,8 @@ class SettingName(StrEnum):
 
 
 class Options(NamedTuple):
-    """The flags of the command, under their names. skipped: settings that stay as they are on the target."""
+    """The flags of the command, under their names. skipped: settings that stay as they are on the target.
+    bucket_names: {bucket of the source: its name on the target}."""
 
     dry_run: bool
     verify: bool
@@ -30,3 +32,4 @@ class Options(NamedTuple):
     force: bool
     workers: int
     skipped: frozenset[SettingName]
+    bucket_names: Mapping[str, str]

@@ -15,7 +15,7 @@ from dynafs.mirror.ledger import Ledger
 from dynafs.mirror.locations import Location
 from dynafs.mirror.options import Options
 from dynafs.mirror.report import MirrorFailed, Report
-from dynafs.mirror.s3.endpoint import Endpoint
+from dynafs.mirror.s3.endpoint import Endpoint, EndpointFailed
 from dynafs.mirror.s3.folder import Folder, digest_of
 
 
@@ -27,8 +27,11 @@ class Mirror:
     ) -> None:
         if target.bucket and not source.bucket:
             raise RequestInvalid("TARGET", "a whole endpoint does not fit into a bucket; name a bucket in SOURCE, too")
+        if target.bucket and options.bucket_names:
+            raise RequestInvalid("--map-bucket", "TARGET names a bucket already")
         if not target.bucket:
-            target = target._replace(bucket=source.bucket, prefix=source.prefix)
+            bucket = options.bucket_names.get(source.bucket, source.bucket)
+            target = target._replace(bucket=bucket, prefix=source.prefix)
         self._source, self._target, self._options, self._now_s = source, target, options, now_s
         with ExitStack() as stack:
             stop = Event()
@@ -47,31 +50,49 @@ class Mirror:
     def run_pass(self, report: Report) -> None:
         """Mirror everything once. Failures go into the report."""
         started_s = self._now_s()
-        for bucket in self._buckets(report):
-            source = Folder(self._from, bucket, self._source.prefix)
-            target = Folder(self._to, self._target.bucket or bucket, self._target.prefix, lists_metadata=False)
-            try:
-                mirror_bucket(
-                    Context(source, target, self._options, self.ledger, report, self._files, self._parts, self._now_s)
-                )
-            except MirrorFailed as error:
-                report.error(source.name(), str(error))
-            except BrokenPipeError:
-                raise
-            except (sqlite3.Error, OSError) as error:
-                report.error(source.name(), f"the state directory or the temporary directory: {error}")
+        try:
+            for bucket, name in self._buckets(report).items():
+                self._mirror(bucket, name, report)
+        except EndpointFailed as error:
+            report.error(error.url, str(error))
         if not report.errors and not self._options.dry_run:
             self.ledger.complete_pass(started_s)
 
-    def _buckets(self, report: Report) -> list[str]:
+    def _mirror(self, bucket: str, name: str, report: Report) -> None:
+        source = Folder(self._from, bucket, self._source.prefix)
+        target = Folder(self._to, name, self._target.prefix, lists_metadata=False)
         try:
-            buckets = [self._source.bucket] if self._source.bucket else self._from.buckets()
+            mirror_bucket(
+                Context(source, target, self._options, self.ledger, report, self._files, self._parts, self._now_s)
+            )
+        except MirrorFailed as error:
+            report.error(source.name(), str(error))
+        except BrokenPipeError:
+            raise
+        except (sqlite3.Error, OSError) as error:
+            report.error(source.name(), f"the state directory or the temporary directory: {error}")
+
+    def _buckets(self, report: Report) -> dict[str, str]:
+        """Return {bucket of the source: its name on the target}."""
+        if self._source.bucket:
+            return {self._source.bucket: self._target.bucket}
+        try:
+            buckets, names = self._from.buckets(), self._options.bucket_names
         except MirrorFailed as error:
             report.error(self._from.url, str(error))
-            return []
+            return {}
         if not buckets:  # a backup of nothing must not count as complete
             report.error(self._from.url, "the source has no bucket that this access key can see")
-        return buckets
+        found = {bucket: names.get(bucket, bucket) for bucket in buckets}
+        for bucket, name in names.items():
+            if bucket not in found:
+                report.error(bucket, "--map-bucket: the source has no such bucket")
+            elif name != bucket and found.get(name) == name:
+                report.error(
+                    bucket, f"--map-bucket: the source's bucket {name} goes to {name}, too; choose another name"
+                )
+                del found[bucket]
+        return found
 
     def close(self) -> None:
         """Stop the transfers in flight, abort their multipart uploads, and release everything."""

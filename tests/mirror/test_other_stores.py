@@ -1,15 +1,140 @@
 """Bucket settings to and from real MinIO and Garage."""
 
-from tests.mirror.sites import changes, mirror
+import json
+
+import pytest
+from botocore.exceptions import ClientError
+
+from tests.mirror.sites import changes, link, mirror, site
+from tests.mirror.test_command import TAGS, policy
+from tests.mirror.test_settings import CORS, counting_writes, encryption, notes, rule, rules_of, set_rules
 from tests.support.local_cluster import shares_cluster
+from tests.support.other_stores import KMS_KEY
 
 pytestmark = shares_cluster
 
 
-async def test_files_arrive_from_both_stores(here, minio, garage, bucket):
+async def test_default_pass_to_garage_and_back_names_what_it_leaves(here, there, garage, bucket):
+    await here.create(bucket, locked=True)
+    await here.write(bucket, "ab", ContentType="text/plain")
+    await here.s3.put_bucket_tagging(Bucket=bucket, Tagging=TAGS)
+    await here.s3.put_bucket_cors(Bucket=bucket, CORSConfiguration=CORS)
+    await here.s3.put_bucket_acl(Bucket=bucket, ACL="public-read")
+    await here.s3.put_bucket_policy(Bucket=bucket, Policy=policy(bucket))
+    versions = {"NoncurrentVersionExpiration": {"NoncurrentDays": 2}}
+    await set_rules(here, bucket, rule("a", **versions), rule("b", Expiration={"ExpiredObjectDeleteMarker": True}))
+    first = await mirror(f"here:{bucket}", "garage:", "--verify")
+    for name in ("noncurrent versions", "Object Lock", "tags", "policy", "acl", *versions, "ExpiredObjectDeleteMarker"):
+        assert name in notes(first)
+    for flags in ([], ["--verify"], ["--verify", "--dry-run"]):
+        again = await mirror(f"here:{bucket}", "garage:", *flags)
+        assert (changes(again), notes(again)) == ({}, notes(first))
+    await mirror(f"garage:{bucket}", "there:", "--verify")
+    assert await there.history(bucket) == "b"
+    assert await rules_of(there, bucket) == [rule("a")]
+    assert (await there.s3.get_bucket_cors(Bucket=bucket))["CORSRules"] == CORS["CORSRules"]
+    assert changes(await mirror(f"garage:{bucket}", "there:")) == {}
+
+
+async def test_rule_never_covers_more_files_in_a_store_that_ignores_its_filter(minio, garage, bucket, lose_state):
+    name, old = minio.new_bucket(), {"ID": "old", "Status": "Enabled", "Prefix": "tmp/", "Expiration": {"Days": 3}}
+    tagged = rule("tagged", Filter={"Tag": {"Key": "a", "Value": "b"}})
+    minio.s3.put_bucket_lifecycle_configuration(Bucket=name, LifecycleConfiguration={"Rules": [tagged, old]})
+    seen = []
+
+    async def watch(request, forward):
+        response = await forward()
+        if request.method == "PUT" and "lifecycle" in request.query and response.status == 200:
+            seen.extend(garage.s3.get_bucket_lifecycle_configuration(Bucket=name)["Rules"])
+        return response
+
+    async with link(garage, watch) as url:
+        assert "Filter/Tag" in notes(await mirror(f"minio:{name}", url, "--target-profile", "garage"))
+    assert [one for one in seen if one["Status"] == "Enabled"] == [rule("old", Filter={"Prefix": "tmp/"})]
+    lose_state()
+    assert changes(await mirror(f"minio:{name}", "garage:")) == {}
+
+
+async def test_clause_of_minio_is_named_and_the_rest_of_its_rule_arrives(minio, there, bucket):
+    name = minio.new_bucket(versioned=True)
+    minio.mc("ilm", "rule", "add", "--expire-days", "3", "--expire-all-object-versions", f"minio/{name}")
+    minio.mc("version", "enable", "--excluded-prefixes", "logs/*", f"minio/{name}")
+    async with counting_writes(there) as (url, writes):
+        for _ in range(2):
+            writes.clear()
+            found = notes(await mirror(f"minio:{name}", url))
+            assert ("ExpiredObjectAllVersions" in found, "ExcludedPrefixes" in found) == (True, True)
+    assert writes == []
+    assert [one["Expiration"] for one in await rules_of(there, name)] == [{"Days": 3}]
+    await mirror(f"minio:{name}", f"minio:{name}-copy")
+    assert "ExpiredObjectAllVersions" in minio.mc("ilm", "rule", "export", f"minio/{name}-copy")
+
+
+async def test_rule_without_a_filter_applies_to_all_files(minio, there, bucket):
+    name, bare = minio.new_bucket(), {"ID": "all", "Status": "Enabled", "Expiration": {"Days": 3}}
+    minio.s3.put_bucket_lifecycle_configuration(Bucket=name, LifecycleConfiguration={"Rules": [bare]})
+    assert notes(await mirror(f"minio:{name}", "there:")) == ""
+    assert await rules_of(there, name) == [bare | {"Filter": {}}]
+    assert changes(await mirror(f"minio:{name}", "there:")) == {}
+
+
+async def test_policy_that_minio_spells_differently_is_written_once(here, minio, bucket, lose_state):
+    await here.create(bucket)
+    statement = json.loads(policy(bucket))["Statement"][0]
+    statement["Condition"] = {"Bool": {"aws:SecureTransport": True}, "IpAddress": {"aws:SourceIp": "127.0.0.1"}}
+    text = json.dumps({"Version": "2012-10-17", "Id": "site", "Statement": statement})
+    await here.s3.put_bucket_policy(Bucket=bucket, Policy=text)
+    await here.s3.put_bucket_cors(Bucket=bucket, CORSConfiguration=CORS)
+    name = minio.bucket_name()
+    assert "the setting cors" in notes(await mirror(f"here:{bucket}", f"minio:{name}"))
+    assert "aws:SourceIp" in minio.s3.get_bucket_policy(Bucket=name)["Policy"]
+    assert changes(await mirror(f"here:{bucket}", f"minio:{name}")) == {}
+
+
+@pytest.mark.parametrize("flags", [[], ["--delete"]])
+async def test_kms_default_of_the_backup_stays(minio, bucket, tmp_path, flags):
+    name, kms = minio.new_bucket(), encryption("aws:kms", KMSMasterKeyID=KMS_KEY)
+    minio.s3.put_bucket_encryption(Bucket=name, ServerSideEncryptionConfiguration=kms)
+    async with site(tmp_path / "main", has_encrypted_disks=True) as main:
+        await main.create(bucket)
+        await main.write(bucket, "a")
+        assert "kept: the target's encryption" in notes(await mirror(f"{main.url}/{bucket}", f"minio:{name}", *flags))
+    assert minio.s3.get_bucket_encryption(Bucket=name)["ServerSideEncryptionConfiguration"] == kms
+    assert minio.s3.head_object(Bucket=name, Key="k")["ServerSideEncryption"] == "aws:kms"
+
+
+async def test_encryption_is_raised(minio, bucket):
+    source, target, kms = minio.new_bucket(), minio.new_bucket(), encryption("aws:kms", KMSMasterKeyID=KMS_KEY)
+    for name, value in ((source, kms), (target, encryption("AES256"))):
+        minio.s3.put_bucket_encryption(Bucket=name, ServerSideEncryptionConfiguration=value)
+    await mirror(f"minio:{source}", f"minio:{target}")
+    assert minio.s3.get_bucket_encryption(Bucket=target)["ServerSideEncryptionConfiguration"] == kms
+
+
+async def test_bucket_that_cannot_get_object_lock_still_gets_its_files(here, minio, bucket):
+    await here.create(bucket, locked=True)
+    await here.write(bucket, "ab")
+    name = minio.new_bucket()
+    assert "--skip-setting object-lock" in str((await mirror(f"here:{bucket}", f"minio:{name}", code=1))["errors"])
+    assert len(minio.s3.list_object_versions(Bucket=name)["Versions"]) == 2
+
+
+async def test_invalid_name_is_explained_for_every_store(here, minio, garage, bucket):
+    await here.create(bucket)
     for store in (minio, garage):
-        name = store.new_bucket()
-        store.s3.put_object(Bucket=name, Key="k", Body=b"a")
-        assert changes(await mirror(f"{store.name}:{name}", "here:", "--no-settings"))["copied"] == 1
-        assert await here.history(name) == "a"
-    assert "minio-" in minio.mc("ls", "minio")
+        for flags in ([], ["--dry-run"]):
+            report = await mirror(f"here:{bucket}", f"{store.name}:Work_Files", *flags, code=1)
+            assert "--map-bucket" in str(report["errors"])
+    with pytest.raises(ClientError):
+        garage.s3.head_bucket(Bucket="Work_Files")
+
+
+@pytest.mark.parametrize("wrong", ["key_id", "secret"])
+async def test_wrong_key_ends_the_pass_at_every_store(here, minio, garage, bucket, aws_profiles, wrong):
+    for number in range(2):
+        await here.create(f"{bucket}-{number}")
+    for store in (minio, garage):
+        right = getattr(store, wrong)
+        aws_profiles(store.profile.replace(f" {store.name}]", f" bad-{store.name}]").replace(right, right[:-1] + "a"))
+        [error] = (await mirror("here:", f"bad-{store.name}:", code=1))["errors"]
+        assert "aws_secret_access_key" in error["message"]

@@ -13,7 +13,7 @@ from dynafs.cli.output import EXIT_USAGE, error_json, fail
 from dynafs.cli.terminal import print_json
 from dynafs.config.user_files import user_path
 from dynafs.errors import RequestInvalid
-from dynafs.mirror.locations import parse_location
+from dynafs.mirror.locations import parse_bucket_names, parse_location
 from dynafs.mirror.options import Options, SettingName
 
 _SOURCE = typer.Argument(
@@ -22,6 +22,7 @@ _SOURCE = typer.Argument(
 _SKIP = typer.Option(
     "--skip-setting", metavar="NAME", help=f"Leave a bucket setting alone; repeatable: {', '.join(SettingName)}."
 )
+_MAP = typer.Option("--map-bucket", metavar="SOURCE=TARGET", help="Give a bucket another name on TARGET; repeatable.")
 _STATE = typer.Option(
     "--state", metavar="DIRECTORY", parser=directory_path,
     help="Where to remember what was copied; default: ~/.cache/dynafs/mirror.",
@@ -47,6 +48,7 @@ def mirror(
     workers: Annotated[int, typer.Option(metavar="COUNT", min=1, max=128, help="Files, and parts, in parallel.")] = 16,
     skipped: Annotated[list[SettingName] | None, _SKIP] = None,
     no_settings: Annotated[bool, typer.Option("--no-settings", help="Leave all bucket settings alone.")] = False,
+    mapped: Annotated[list[str] | None, _MAP] = None,
     source_profile: Annotated[str, typer.Option(metavar="PROFILE", help="Credentials for a URL in SOURCE.")] = "",
     target_profile: Annotated[str, typer.Option(metavar="PROFILE", help="Credentials for a URL in TARGET.")] = "",
     state: Annotated[Path | None, _STATE] = None,
@@ -67,10 +69,11 @@ def mirror(
     from dynafs.cli.mirror.running import run_mirror  # noqa: PLC0415
 
     settings = frozenset(SettingName if no_settings else skipped or ())
-    options = Options(dry_run, verify, overwrite or delete, delete, force, workers, settings)
     state = state or user_path(os.environ.get("XDG_CACHE_HOME") or "~/.cache") / "dynafs/mirror"
     interval_s = parse_duration_s(interval) if watch else None
     try:
+        names = parse_bucket_names(mapped or [])
+        options = Options(dry_run, verify, overwrite or delete, delete, force, workers, settings, names)
         sides = parse_location("SOURCE", source, source_profile), parse_location("TARGET", target, target_profile)
         metrics = MirrorMetrics(source, target, metrics_listen, metrics_file)
         code = run_mirror(*sides, options, state, interval_s, metrics, as_json=as_json)

@@ -1,111 +1,213 @@
-"""Reads and writes bucket settings, all in one way."""
+"""Reads and writes bucket settings as the stores spell them. botocore would drop the elements that it does not know."""
 
 import json
-import re
-from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from dynafs.mirror.options import SettingName
 from dynafs.mirror.report import MirrorFailed
-from dynafs.mirror.s3.endpoint import Response
+from dynafs.mirror.s3 import lifecycle, policies
+from dynafs.mirror.s3.documents import Document, at, clauses, each, lost, normalized, parse, serialize
+from dynafs.mirror.s3.endpoint import RequestFailed, Response
 from dynafs.mirror.s3.folder import Folder
 
-_CANNED_ACLS = {(): "private", ("READ",): "public-read", ("READ", "WRITE"): "public-read-write"}
+BARE_LOCK = {"ObjectLockEnabled": "Enabled"}
+_PUBLIC_ACLS = {("READ",): "public-read", ("READ", "WRITE"): "public-read-write"}
 #: {setting that refers to things outside the bucket: the operation that reads it}
 UNPORTABLE = {
     "notifications": "get_bucket_notification_configuration",
     "replication": "get_bucket_replication",
     "website": "get_bucket_website",
     "access logging": "get_bucket_logging",
+    "requester pays": "get_bucket_request_payment",
+    "transfer acceleration": "get_bucket_accelerate_configuration",
+    "inventories": "list_bucket_inventory_configurations",
+    "metrics": "list_bucket_metrics_configurations",
+    "analytics": "list_bucket_analytics_configurations",
+    "intelligent tiering": "list_bucket_intelligent_tiering_configurations",
 }
 
 
-class Setting(NamedTuple):
-    """resource: botocore's operations without get_ or put_. argument: that of the PUT. value_in: finds its value in
-    the GET's response. delete: the operation, empty if the target's own stays."""
+class Unsupported(MirrorFailed):
+    """The store has no such setting."""
 
-    resource: str
-    argument: str
-    value_in: Callable[[Response], Any] | None = None
-    delete: str = ""
+
+def _response(folder: Folder, operation: str) -> Response:
+    try:
+        return folder.endpoint.call(operation, Bucket=folder.bucket)
+    except RequestFailed as error:
+        if error.is_unsupported:
+            raise Unsupported(str(error)) from None
+        if error.status == 404 and error.code != "NoSuchBucket":
+            return {}
+        raise
+
+
+def read_document(folder: Folder, operation: str) -> Document | None:
+    """Return a configuration of a bucket; None if it has none. Raises Unsupported and RequestFailed."""
+    xml = _response(folder, operation).get("Xml", b"").strip()
+    with folder.endpoint.translating(operation):
+        root, document = parse(xml) if xml else ("", {})
+    if root == "ListBucketResult":
+        raise Unsupported(f"{folder.endpoint.role}: the store does not know the request")
+    return document or None
+
+
+class Part(NamedTuple):
+    """A rule, an action or a tag, which can be left out without harm to the others."""
+
+    label: str
+    value: Document
+
+
+class Setting:
+    """An XML document that is written whole. resource: botocore's operations without get_ or put_. delete: the
+    operation; empty for a protection, which is never removed."""
+
+    def __init__(self, resource: str, root: str = "", delete: str = "") -> None:
+        self._get, self._put, self._root, self._delete = f"get_{resource}", f"put_{resource}", root, delete
+        self.is_removable = bool(delete)
 
     def read(self, folder: Folder) -> Any:
-        """Return the value, or None."""
-        response = folder.setting(f"get_{self.resource}")
-        return (self.value_in(response) if self.value_in else response.get(self.argument)) or None
+        """Return the value, or None. Raises Unsupported and MirrorFailed."""
+        return read_document(folder, self._get)
 
     def write(self, folder: Folder, value: Any) -> None:
         """Set the value; None removes it."""
         if value is None:
-            folder.endpoint.call(self.delete, Bucket=folder.bucket)
+            folder.endpoint.call(self._delete, Bucket=folder.bucket)
         else:
-            folder.endpoint.call(f"put_{self.resource}", Bucket=folder.bucket, **{self.argument: value})
+            folder.endpoint.call(self._put, Bucket=folder.bucket, Document=self._body(value))
+
+    def _body(self, value: Any) -> bytes:
+        return serialize(self._root, value)
+
+    def respelled(self, value: Any) -> Any:
+        """Return the value in the spelling that most stores know."""
+        return value
+
+    def parts(self, value: Any) -> list[Part]:  # noqa: ARG002
+        """Return the parts of a value; none if it cannot be divided."""
+        return []
+
+    def joined(self, parts: list[Part]) -> Any:
+        """Return the value with these parts."""
+        raise NotImplementedError
+
+    def _meaning(self, value: Any) -> Any:
+        return self.respelled(value)
+
+    def is_same(self, one: Any, other: Any) -> bool:
+        """Return whether two values mean the same."""
+        return bool(normalized(one and self._meaning(one)) == normalized(other and self._meaning(other)))
+
+    def lost(self, wanted: Any, kept: Any) -> list[str]:
+        """Return the paths of the clauses that are missing or different in what was kept."""
+        return lost(self._meaning(wanted), kept and self._meaning(kept))
 
 
-def _only(name: str) -> Callable[[Response], Any]:
-    return lambda response: response.get(name) and {name: response[name]}
+class _DefaultRetention(Setting):
+    def read(self, folder: Folder) -> Any:
+        return None if self.is_same(found := super().read(folder), BARE_LOCK) else found
 
 
-def _canned_acl(response: Response) -> str:
-    owner, public = response.get("Owner", {}).get("ID"), set()
-    for grant in response.get("Grants", ()):
-        grantee = grant.get("Grantee", {})
-        if grantee.get("URI", "").endswith("/AllUsers"):
-            public.add(grant["Permission"])
-        elif grantee.get("URI") or grantee.get("ID") not in (None, "", owner):
-            raise MirrorFailed("grants to other accounts or groups mean nothing on another store")
-    if (canned := _CANNED_ACLS.get(tuple(sorted(public)))) is None:
-        raise MirrorFailed("only private, public-read and public-read-write can be carried")
-    return canned
+class _Tags(Setting):
+    def read(self, folder: Folder) -> Any:
+        return found if normalized(found := super().read(folder)) else None
+
+    def parts(self, value: Any) -> list[Part]:
+        return [Part(f"the tag {at(one, 'Key')!r}", one) for one in each(at(value, "TagSet", "Tag"))]
+
+    def joined(self, parts: list[Part]) -> Any:
+        return {"TagSet": {"Tag": [part.value for part in parts]}}
+
+
+class _Cors(Setting):
+    def parts(self, value: Any) -> list[Part]:
+        return [Part(f"rule {number}", one) for number, one in enumerate(each(value.get("CORSRule")), 1)]
+
+    def joined(self, parts: list[Part]) -> Any:
+        return {"CORSRule": [part.value for part in parts]}
+
+    def is_same(self, one: Any, other: Any) -> bool:
+        """The first rule that matches decides, so their order counts."""
+        ours, theirs = ([normalized(rule) for rule in each(at(value, "CORSRule"))] for value in (one, other))
+        return ours == theirs and super().is_same(one, other)
+
+
+class _Lifecycle(Setting):
+    def read(self, folder: Folder) -> Any:
+        rules = lifecycle.rules_in(found := super().read(folder))
+        return found | {"Rule": [lifecycle.completed(rule) for rule in rules]} if rules else None
+
+    def respelled(self, value: Any) -> Any:
+        rest = {name: one for name, one in value.items() if name != "Rules"}
+        return rest | {"Rule": [lifecycle.respelled(rule) for rule in lifecycle.rules_in(value)]}
+
+    def parts(self, value: Any) -> list[Part]:
+        return [
+            Part(f"{action} of the rule {rule['ID']!r}", part)
+            for rule in lifecycle.rules_in(value) for action, part in lifecycle.split(rule)
+        ]  # fmt: skip
+
+    def joined(self, parts: list[Part]) -> Any:
+        return {"Rule": lifecycle.joined([part.value for part in parts])}
+
+
+class _Acl(Setting):
+    """The value is a public canned ACL, None for a private bucket, or words for what no canned ACL can say."""
+
+    def read(self, folder: Folder) -> Any:
+        document = super().read(folder)
+        if unknown := [path for path, _ in clauses(document) if not path.startswith(("Owner", "AccessControlList"))]:
+            return f"the element {unknown[0]}"
+        owner, public = at(document, "Owner", "ID"), set()
+        for grant in each(at(document, "AccessControlList", "Grant")):
+            group = at(grant, "Grantee", "URI") or ""
+            if group.endswith("/AllUsers"):
+                public.add(str(at(grant, "Permission")))
+            # A store that names no owner has no accounts: it lists the rights of the caller's own key.
+            elif group or (owner and at(grant, "Grantee", "ID") != owner):
+                return "grants to other accounts or groups"
+        return _PUBLIC_ACLS.get(tuple(sorted(public)), f"{', '.join(sorted(public))} for everyone") if public else None
+
+    def write(self, folder: Folder, value: Any) -> None:
+        if value and value not in _PUBLIC_ACLS.values():
+            raise Unsupported(f"it has {value}, and only private, public-read and public-read-write can be carried")
+        folder.endpoint.call(self._put, Bucket=folder.bucket, ACL=value or "private")
+
+    def _meaning(self, value: Any) -> Any:
+        return {"ACL": value}
+
+
+class _Policy(Setting):
+    """The value is the JSON text."""
+
+    def read(self, folder: Folder) -> Any:
+        return _response(folder, self._get).get("Policy") or None
+
+    def _body(self, value: Any) -> bytes:
+        return str(value).encode()
+
+    def respelled(self, value: Any) -> Any:
+        document = json.loads(value)
+        is_single = isinstance(document.get("Statement"), dict)
+        return json.dumps(document | {"Statement": [document["Statement"]]}) if is_single else value
+
+    def _meaning(self, value: Any) -> Any:
+        return {"Id" if name == "ID" else name: one for name, one in policies.parsed(value).items()}
 
 
 #: In the order of writing. The policy is last, because it may deny us the others; only a public ACL waits for it.
 SETTINGS = {
     SettingName.ENCRYPTION: Setting("bucket_encryption", "ServerSideEncryptionConfiguration"),
-    SettingName.DEFAULT_RETENTION: Setting("object_lock_configuration", "ObjectLockConfiguration"),
-    SettingName.TAGS: Setting("bucket_tagging", "Tagging", _only("TagSet"), "delete_bucket_tagging"),
-    SettingName.CORS: Setting("bucket_cors", "CORSConfiguration", _only("CORSRules"), "delete_bucket_cors"),
-    SettingName.LIFECYCLE: Setting(
-        "bucket_lifecycle_configuration", "LifecycleConfiguration", _only("Rules"), "delete_bucket_lifecycle"
+    SettingName.DEFAULT_RETENTION: _DefaultRetention("object_lock_configuration", "ObjectLockConfiguration"),
+    SettingName.TAGS: _Tags("bucket_tagging", "Tagging", "delete_bucket_tagging"),
+    SettingName.CORS: _Cors("bucket_cors", "CORSConfiguration", "delete_bucket_cors"),
+    SettingName.LIFECYCLE: _Lifecycle(
+        "bucket_lifecycle_configuration", "LifecycleConfiguration", "delete_bucket_lifecycle"
     ),
-    SettingName.OWNERSHIP: Setting("bucket_ownership_controls", "OwnershipControls"),
     SettingName.PUBLIC_ACCESS_BLOCK: Setting("public_access_block", "PublicAccessBlockConfiguration"),
-    SettingName.ACL: Setting("bucket_acl", "ACL", _canned_acl),
-    SettingName.POLICY: Setting("bucket_policy", "Policy", delete="delete_bucket_policy"),
+    SettingName.OWNERSHIP: Setting("bucket_ownership_controls", "OwnershipControls"),
+    SettingName.ACL: _Acl("bucket_acl", delete="put_bucket_acl"),
+    SettingName.POLICY: _Policy("bucket_policy", delete="delete_bucket_policy"),
 }
-
-
-def renamed(policy: str, old: str, new: str) -> str:
-    """Return a policy whose resources name another bucket."""
-    return re.sub(rf'(?<="arn:aws:s3:::){re.escape(old)}(?=["/*\\])', new, policy)
-
-
-def has_deny(policy: str) -> bool:
-    """Return whether a stored policy may have a Deny statement."""
-    return '"deny"' in json.dumps(json.loads(policy)).lower()
-
-
-def normalized(value: Any) -> Any:
-    """Return a setting without what stores change when they keep it: order, empty values, lists of one."""
-    if isinstance(value, list):
-        items = sorted(map(normalized, value), key=repr)
-        return items[0] if len(items) == 1 else items
-    if not isinstance(value, dict):
-        return value
-    fields = {name: normalized(value[name]) for name in sorted(value)}
-    return "*" if fields == {"AWS": "*"} else {name: one for name, one in fields.items() if one}
-
-
-def is_same(name: SettingName, ours: Any, theirs: Any) -> bool:
-    """Return whether two values of a setting mean the same."""
-    if name is SettingName.POLICY and ours and theirs:
-        try:
-            # In a condition, an empty or false value has a meaning.
-            ours, theirs = (json.loads(one, object_hook=_spelled_out) for one in (ours, theirs))
-        except ValueError:
-            raise MirrorFailed("the policy is not JSON") from None
-    return bool(normalized(ours) == normalized(theirs))
-
-
-def _spelled_out(fields: dict[str, Any]) -> dict[str, Any]:
-    return {name: normalized(value) or json.dumps(value) for name, value in fields.items() if value or name != "Sid"}

@@ -1,6 +1,7 @@
 """A botocore client for one explicit endpoint. Its own retries are off: they would duplicate versions."""
 
 import os
+import re
 from base64 import b64encode
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -19,6 +20,7 @@ from urllib3.exceptions import HTTPError
 from dynafs.errors import RequestInvalid
 from dynafs.mirror.locations import Location, endpoint_url
 from dynafs.mirror.report import MirrorFailed
+from dynafs.mirror.s3.cures import HINTS, STS_CURE, cure_for_connection, cure_for_other_service, cure_for_response
 from dynafs.mirror.s3.fast_path import METHODS, FastPath
 
 T = TypeVar("T")
@@ -27,10 +29,29 @@ Response = dict[str, Any]
 RETRY_DELAYS_S = (0.5, 2.0, 8.0)
 #: Shared by both endpoints: parsing the service model is much of the start-up time.
 _MODELS = create_loader()
+#: The first requests of a pass, and of a bucket. They show whether the endpoint can work at all.
+_FIRST = ("list_buckets", "get_bucket_versioning")
+_UNPARSED = re.compile(
+    r"ListObjectVersions|ListObjectsV2|ListBucket\w+Configurations|GetBucket(?!Policy)\w+|GetPublicAccessBlock"
+    r"|GetObjectLockConfiguration"
+)
+_NO_XML = re.compile(rb"\s*([^<\s\xef]|<html|<!doctype html)", re.IGNORECASE)
+
+
+class _NoXml(Exception):
+    """The response is a web page or other text."""
 
 
 class Stopped(BaseException):
     """The command is ending. Raised in worker threads, which get no signals."""
+
+
+class EndpointFailed(Exception):
+    """No bucket can get further with this endpoint, so the pass ends."""
+
+    def __init__(self, url: str, message: str) -> None:
+        super().__init__(message)
+        self.url = url
 
 
 class RequestFailed(MirrorFailed):
@@ -51,6 +72,11 @@ class RequestFailed(MirrorFailed):
         return self.status in (404, 412) or self.code == "ConditionalRequestConflict"
 
     @property
+    def is_full(self) -> bool:
+        """Whether a disk or a quota has no room."""
+        return self.status == 507 or "Quota" in self.code
+
+    @property
     def is_unsupported(self) -> bool:
         """Whether the store lacks the feature."""
         return self.status in (405, 501) or self.code in ("NotImplemented", "NotSupported")
@@ -68,17 +94,25 @@ class Endpoint:
         self.role, self._stop = location.role.lower(), stop
         try:
             self._client, self._fast_path = _connect(location, connections)
-        except (BotoCoreError, ClientError, ValueError) as error:
+        except (ClientError, ResponseParserError) as error:  # the only requests so far were for credentials
+            raise RequestInvalid(location.role, f"{error}; {STS_CURE}") from None
+        except (BotoCoreError, ValueError) as error:
             raise RequestInvalid(location.role, str(error)) from None
         self.url: str = self._client.meta.endpoint_url
         events = self._client.meta.events
         events.register("provide-client-params.s3", _take_extras)
         events.register_last("before-call.s3", _apply_extras)
-        for operation in ("ListObjectVersions", "ListObjectsV2"):
-            events.register(f"before-parse.s3.{operation}", _keep_xml)
+        names = self._client.meta.method_to_api_mapping
+        for operation in _FIRST:
+            events.register(f"response-received.s3.{names[operation]}", _check_is_xml)
+        for name in filter(_UNPARSED.fullmatch, names.values()):
+            events.register(f"before-parse.s3.{name}", _keep_xml)
 
     def call_once(self, operation: str, **arguments: Any) -> Response:
-        """Send one request. Beside botocore's arguments it takes raw `Headers` and `Query`. Raises RequestFailed."""
+        """Send one request. Beside botocore's arguments it takes a raw `Headers`, `Query` or `Document`.
+
+        Raises RequestFailed and EndpointFailed.
+        """
         with self.translating(operation):
             if operation in METHODS:
                 return self._fast_path.call(operation, arguments)
@@ -87,7 +121,12 @@ class Endpoint:
 
     def call(self, operation: str, **arguments: Any) -> Response:
         """Send an idempotent request, with retries."""
-        return self.retrying(lambda: self.call_once(operation, **arguments))
+        try:
+            return self.retrying(lambda: self.call_once(operation, **arguments))
+        except RequestFailed as error:
+            if operation in _FIRST and not error.status:
+                raise EndpointFailed(self.url, str(error)) from None
+            raise
 
     def retrying(self, attempt: Callable[[], T]) -> T:
         """Run something idempotent, and repeat it after transient failures."""
@@ -115,12 +154,17 @@ class Endpoint:
         except ClientError as error:
             code, message = (error.response.get("Error", {}).get(name) or "" for name in ("Code", "Message"))
             status = error.response["ResponseMetadata"]["HTTPStatusCode"]
-            if code.isdecimal() and operation in ("list_buckets", "get_bucket_versioning"):
-                message += "; is this the S3 port?"  # a first request, and no S3 error document
-            raise RequestFailed(f"{self.role}: {error.operation_name}: {message} ({code})", status, code) from None
+            text = f"{self.role}: {error.operation_name}: {message} ({code})"
+            if operation in _FIRST and (cure := cure_for_response(self.url, status, code, message)):
+                raise EndpointFailed(self.url, f"{text}; {cure}") from None
+            raise RequestFailed(text + HINTS.get(code, ""), status, code) from None
+        except _NoXml:
+            raise EndpointFailed(self.url, f"{self.role}: {cure_for_other_service(self.url)}") from None
         except (BotoCoreError, HTTPError, ResponseParserError, ParseError) as error:
             if isinstance(error.__context__, RequestFailed):  # reading the body from the other endpoint failed
                 raise error.__context__ from None
+            if operation in _FIRST and (cure := cure_for_connection(self.url, error)):
+                raise EndpointFailed(self.url, f"{self.role}: {cure}") from None
             raise RequestFailed(f"{self.role}: {str(error)[:500]}") from None
 
     def buckets(self) -> list[str]:
@@ -129,7 +173,7 @@ class Endpoint:
         while token := pages[-1].get("ContinuationToken"):
             pages.append(self.call("list_buckets", ContinuationToken=token))
         if "Buckets" not in pages[0]:
-            raise MirrorFailed(f"{self.role}: the response is no list of buckets; is this the S3 port?")
+            raise EndpointFailed(self.url, f"{self.role}: {cure_for_other_service(self.url)}")
         return [bucket["Name"] for page in pages for bucket in page.get("Buckets", ())]
 
     def create_bucket(self, name: str, *, has_lock: bool) -> None:
@@ -140,7 +184,9 @@ class Endpoint:
         try:
             self.call("create_bucket", Bucket=name, **arguments)
         except RequestFailed as error:
-            if error.code != "BucketAlreadyOwnedByYou":
+            if has_lock and error.is_unsupported:
+                self.create_bucket(name, has_lock=False)
+            elif error.code != "BucketAlreadyOwnedByYou":
                 raise
 
     def close(self) -> None:
@@ -182,12 +228,13 @@ def _connect(location: Location, connections: int) -> tuple[Any, FastPath]:
 
 
 def _take_extras(params: dict[str, Any], context: dict[str, Any], **_: Any) -> None:
-    context["extras"] = params.pop("Headers", {}), params.pop("Query", "")
+    context["extras"] = params.pop("Headers", {}), params.pop("Query", ""), params.pop("Document", b"")
 
 
 def _apply_extras(params: dict[str, Any], context: dict[str, Any], **_: Any) -> None:
     """Add what botocore would reject or reformat, such as an `Expires` that is no date."""
-    headers, body, (more, query) = params["headers"], params["body"], context["extras"]
+    headers, (more, query, document) = params["headers"], context["extras"]
+    body = params["body"] = document or params["body"]
     headers.update(more)
     if query:
         params["url"] += f"&{query}"
@@ -195,7 +242,18 @@ def _apply_extras(params: dict[str, Any], context: dict[str, Any], **_: Any) -> 
         headers["Content-MD5"] = b64encode(md5(body, usedforsecurity=False).digest()).decode()
 
 
-def _keep_xml(response_dict: dict[str, Any], customized_response_dict: Response, **_: Any) -> None:
-    """Pass a listing on unparsed: botocore separates versions from delete markers, which loses their order."""
+def _keep_xml(
+    operation_model: Any, response_dict: dict[str, Any], customized_response_dict: Response, **_: Any
+) -> None:
+    """Pass documents on unparsed. botocore separates versions from delete markers, which loses their order, and drops
+    the elements of a setting that it does not know."""
     if response_dict["status_code"] < 300:
-        customized_response_dict["Xml"], response_dict["body"] = response_dict["body"], b""
+        customized_response_dict["Xml"] = response_dict["body"]
+        if operation_model.name not in ("GetBucketVersioning", "GetObjectLockConfiguration"):  # for `Folder.inspect`
+            response_dict["body"] = b""
+
+
+def _check_is_xml(response_dict: dict[str, Any] | None, **_: Any) -> None:
+    """botocore would take a web page for a server error, which is retried."""
+    if response_dict and response_dict["status_code"] < 300 and _NO_XML.match(response_dict["body"]):
+        raise _NoXml

@@ -1,0 +1,45 @@
+"""What the mirror has to know of a bucket policy, which may use anything that its store accepts. Pure."""
+
+import json
+import re
+from fnmatch import fnmatchcase
+
+from dynafs.mirror.report import MirrorFailed
+from dynafs.mirror.s3.documents import Document, at, each
+
+_COPYING = ("putobject", "putobjecttagging", "putobjectretention", "putobjectlegalhold", "deleteobject")
+
+
+def parsed(policy: str) -> Document:
+    """Return a policy in one spelling. Raises MirrorFailed."""
+    try:
+        found = json.loads(policy, object_hook=lambda one: "*" if one in ({"AWS": "*"}, {"AWS": ["*"]}) else one)
+    except ValueError:
+        found = None
+    if not isinstance(found, dict):
+        raise MirrorFailed("the policy is not JSON")
+    return found
+
+
+def renamed(policy: str, old: str, new: str) -> str:
+    """Return a policy whose resources name another bucket."""
+    return re.sub(rf'(?<="arn:aws:s3:::){re.escape(old)}(?=["/*\\])', new, policy)
+
+
+def statements(policy: str | None, effect: str) -> list[Document]:
+    """Return the statements with an effect, without their names."""
+    found = each(parsed(policy).get("Statement")) if policy else []
+    return [one | {"Sid": ""} for one in found if str(at(one, "Effect")).lower() == effect.lower()]
+
+
+def is_public(policy: str | None) -> bool:
+    """Return whether it may allow something to everyone."""
+    return any("NotPrincipal" in one or "*" in json.dumps(one.get("Principal")) for one in statements(policy, "Allow"))
+
+
+def may_deny_copying(policy: str) -> bool:
+    """Return whether it may refuse a write of the mirror."""
+    return any(
+        "NotAction" in one or fnmatchcase(f"s3:{action}", str(pattern).lower())
+        for one in statements(policy, "Deny") for pattern in each(one.get("Action", "")) for action in _COPYING
+    )  # fmt: skip

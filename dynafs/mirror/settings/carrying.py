@@ -1,0 +1,214 @@
+"""Decides for each setting whether it is written, held back, kept or removed, and reports what differs."""
+
+from contextlib import suppress
+from typing import Any
+
+from dynafs.mirror.context import Context
+from dynafs.mirror.options import SettingName
+from dynafs.mirror.report import MirrorFailed
+from dynafs.mirror.s3 import policies
+from dynafs.mirror.s3.configuration import SETTINGS, UNPORTABLE, Unsupported, read_document
+from dynafs.mirror.s3.documents import normalized
+from dynafs.mirror.s3.endpoint import RequestFailed
+from dynafs.mirror.settings.protection import at_least, disables_acls, is_amazons_default, switches
+from dynafs.mirror.settings.writing import Outcome, Writer
+
+_ACL, _POLICY, _BLOCK = SettingName.ACL, SettingName.POLICY, SettingName.PUBLIC_ACCESS_BLOCK
+#: {setting that grants access: (the switch that refuses a public one, the switch that makes it ineffective)}
+_SWITCHES = {_ACL: ("BlockPublicAcls", "IgnorePublicAcls"), _POLICY: ("BlockPublicPolicy", "RestrictPublicBuckets")}
+
+
+def report_change(context: Context, action: str) -> None:
+    """Record a change of the target's settings, or one that a dry run would make."""
+    context.report.change("settings", context.target.bucket, action)
+    if context.options.dry_run and context.options.verify:
+        context.report.error(context.target.bucket, f"the target differs; a mirror would {action}")
+
+
+class Carrier:
+    """The settings of one bucket during one pass. has_target: False only in a dry run."""
+
+    def __init__(self, context: Context, *, has_target: bool) -> None:
+        self._context, self._source, self._target = context, context.source, context.target
+        self._options, self._ledger, self._has_target = context.options, context.ledger, has_target
+        self._settled: dict[SettingName, bool] = {}
+        self._expects_files = self._has_surplus = False
+
+    def carry_all(self, *, expects_files: bool, has_surplus: bool) -> None:
+        """expects_files: some have failed that a later pass may copy. has_surplus: some are only on the target."""
+        self._expects_files, self._has_surplus = expects_files, has_surplus
+        with suppress(MirrorFailed):  # a public access block would hide an outdated public ACL, so that goes first
+            if _ACL not in self._options.skipped and self._ours(_ACL) is None:
+                self.carry(_ACL)
+        for name in SETTINGS:
+            self.carry(name)
+        for what, operation in UNPORTABLE.items():
+            try:
+                with suppress(Unsupported):
+                    if normalized(read_document(self._source, operation)):
+                        self._note(f"not carried: the bucket's {what}")
+            except RequestFailed:
+                self._note(f"not carried: the bucket's {what}, if any; the source does not show it")
+
+    def carry(self, name: SettingName) -> bool:
+        """Carry a setting, once in a pass. Return False if the target lacks some of it, unless that was asked for."""
+        if name in self._options.skipped:
+            return True
+        if name is SettingName.DEFAULT_RETENTION and not (self._source.has_lock and self._target.has_lock):
+            return True
+        if name not in self._settled:
+            try:
+                self._settled[name] = self._settle(name)
+            except MirrorFailed as error:
+                self._settled[name] = False
+                self._context.report.error(self._target.name(), f"{error}; to leave this out: --skip-setting {name}")
+        return self._settled[name]
+
+    def _settle(self, name: SettingName) -> bool:
+        setting, ours = SETTINGS[name], self._ours(name)
+        if ours is None and not setting.is_removable and name is not SettingName.DEFAULT_RETENTION:
+            return True
+        try:
+            theirs = self._theirs(name)
+        except Unsupported as error:
+            return ours is None or self._note_losses([f"the setting {name} ({error})"])
+        if setting.is_same(ours, theirs):
+            self._ledger.record_setting(self._target.bucket, name, ours)
+            return True
+        if ours is None:
+            if setting.is_removable and (self._options.delete or self._is_harmful_copy(name, theirs)):
+                self._remove(name, f"remove {name}")
+            else:
+                self._note(f"kept: the setting {name}, which only the target has")
+            return True
+        wanted = at_least(name, ours, theirs, is_copy=self._is_copy(name, theirs))
+        if not setting.is_same(wanted, ours):
+            self._note(f"kept: the target's {name}, which protects more than the source's")
+            if setting.is_same(wanted, theirs):
+                return True
+        if (known := self._known_outcome(name, wanted, theirs)) is not None:
+            return self._note_losses(known.losses)
+        if reason := self._reason_to_hold(name, wanted, theirs):
+            self._note(reason)
+            if self._is_harmful_copy(name, theirs):
+                self._remove(name, f"remove the outdated {name}")
+            return False
+        return self._write(name, wanted, theirs)
+
+    def _ours(self, name: SettingName) -> Any:
+        try:
+            ours = SETTINGS[name].read(self._source)
+        except Unsupported:
+            return None
+        return policies.renamed(ours, self._source.bucket, self._target.bucket) if name is _POLICY and ours else ours
+
+    def _theirs(self, name: SettingName) -> Any:
+        return SETTINGS[name].read(self._target) if self._has_target else None
+
+    def _reason_to_hold(self, name: SettingName, ours: Any, theirs: Any) -> str:
+        if self._expects_files and theirs is None:
+            if name is SettingName.DEFAULT_RETENTION:
+                return f"not carried until the failed files are: the setting {name}, which would lock them"
+            if name is _POLICY and policies.may_deny_copying(ours):
+                return f"not carried until the failed files are: the setting {name}, which may deny writing them"
+        if name is SettingName.LIFECYCLE and self._has_surplus:
+            return "not carried: lifecycle rules, which could delete what only the target has"
+        if name is _POLICY and not self._options.delete and self._would_lift_deny(ours, theirs):
+            return "kept: the target's policy, which has a Deny of its own; --delete replaces it"
+        if is_amazons_default(name, ours) and any(map(self._stays_public, _SWITCHES)):
+            return f"not carried: the setting {name}, which would end public access that only the target has"
+        for limit in self._limits_of(name, ours):
+            if not self.carry(limit):
+                return f"not carried until the {limit} is: the setting {name}, which would grant more without it"
+        return ""
+
+    def _limits_of(self, name: SettingName, ours: Any) -> list[SettingName]:
+        """Return the source's settings without which this one would grant more than it does there."""
+        if not _is_public(name, ours):
+            return []
+        skipped = self._options.skipped
+        is_ineffective = _BLOCK not in skipped and _SWITCHES[name][1] in switches(self._ours(_BLOCK))
+        is_denied = name is _ACL and _POLICY not in skipped and bool(policies.statements(self._ours(_POLICY), "Deny"))
+        return [_BLOCK] * is_ineffective + [_POLICY] * is_denied
+
+    def _would_lift_deny(self, ours: str, theirs: str | None) -> bool:
+        our, their = ([normalized(one) for one in policies.statements(text, "Deny")] for text in (ours, theirs))
+        return any(one not in our for one in their) and not self._is_copy(_POLICY, theirs)
+
+    def _stays_public(self, name: SettingName) -> bool:
+        """Return whether the target has a public policy or ACL of its own, which this pass leaves in place."""
+        try:
+            ours, theirs = self._ours(name), self._theirs(name)
+        except MirrorFailed:
+            return False
+        is_own = not (SETTINGS[name].is_same(ours, theirs) or self._is_copy(name, theirs))
+        stays = name in self._options.skipped or (ours is None and not self._options.delete)
+        return _is_public(name, theirs) and is_own and stays
+
+    def _is_blocked(self, name: SettingName, wanted: Any) -> bool:
+        """Return whether the target's protections refuse a value."""
+        with suppress(MirrorFailed):
+            return _is_public(name, wanted) and (
+                _SWITCHES[name][0] in switches(self._theirs(_BLOCK))
+                or (name is _ACL and disables_acls(self._theirs(SettingName.OWNERSHIP)))
+            )
+        return False
+
+    def _is_copy(self, name: SettingName, theirs: Any) -> bool:
+        return theirs is not None and SETTINGS[name].is_same(self._ledger.setting(self._target.bucket, name), theirs)
+
+    def _is_harmful_copy(self, name: SettingName, theirs: Any) -> bool:
+        """Return whether the target's outdated value came from the source, and can only delete or expose files."""
+        if name is _POLICY and policies.statements(theirs, "Deny"):
+            return False
+        return name in (SettingName.LIFECYCLE, _ACL, _POLICY) and self._is_copy(name, theirs)
+
+    def _known_outcome(self, name: SettingName, wanted: Any, theirs: Any) -> Outcome | None:
+        """Return what came of writing this value, if nothing has changed since. Asking again after a refusal writes
+        nothing, and finds out when the target has learned the setting."""
+        if (stored := self._ledger.setting(self._target.bucket, f"{name} outcome")) is None:
+            return None
+        known, is_same = Outcome(*stored), SETTINGS[name].is_same
+        is_current = is_same(known.wanted, wanted) and is_same(known.kept, theirs)
+        return known if is_current and (self._options.dry_run or not known.is_refused) else None
+
+    def _write(self, name: SettingName, wanted: Any, theirs: Any) -> bool:
+        if self._options.dry_run:
+            report_change(self._context, f"set {name}")
+            return True
+        bucket, setting = self._target.bucket, SETTINGS[name]
+        fallback = None if self._is_harmful_copy(name, theirs) else theirs
+        try:
+            outcome = Writer(name, self._target, theirs, fallback).write(wanted)
+        except RequestFailed as error:
+            if error.is_transient:
+                raise
+            if theirs != fallback:
+                self._remove(name, f"remove the outdated {name}")
+            if not self._is_blocked(name, wanted):
+                raise
+            loss = f"the setting {name}, because the target blocks public access"
+            outcome, theirs = Outcome(wanted, fallback, [loss], is_refused=True), fallback
+        self._ledger.record_setting(bucket, f"{name} outcome", outcome)
+        if not setting.is_same(outcome.kept, theirs):
+            self._ledger.record_setting(bucket, name, outcome.kept)
+            report_change(self._context, f"set {name}")
+        return self._note_losses(outcome.losses)
+
+    def _remove(self, name: SettingName, action: str) -> None:
+        if not self._options.dry_run:
+            SETTINGS[name].write(self._target, None)
+            self._ledger.record_setting(self._target.bucket, name, None)
+        report_change(self._context, action)
+
+    def _note_losses(self, losses: list[str]) -> bool:
+        for loss in losses:
+            self._note(f"not carried: {loss}")
+        return not losses
+
+    def _note(self, text: str) -> None:
+        self._context.note("", text)
+
+
+def _is_public(name: SettingName, value: Any) -> bool:
+    return policies.is_public(value) if name is _POLICY else name is _ACL and str(value).startswith("public")

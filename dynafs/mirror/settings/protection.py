@@ -1,0 +1,67 @@
+"""The one rule that no setting weakens the target, whatever the flags. Pure."""
+
+from typing import Any
+
+from dynafs.mirror.options import SettingName
+from dynafs.mirror.s3.documents import Document, at, normalized
+
+#: From the weakest.
+_ALGORITHMS = ("AES256", "aws:kms", "aws:kms:dsse")
+_SWITCHES = frozenset({"BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets"})
+
+
+def at_least(name: SettingName, ours: Any, theirs: Any, *, is_copy: bool) -> Any:
+    """Return the source's value as far as it takes no protection from the target. is_copy: theirs came from there."""
+    if theirs is None:
+        return ours
+    match name:
+        case SettingName.ENCRYPTION:
+            return _encryption(ours, theirs, is_copy=is_copy)
+        case SettingName.DEFAULT_RETENTION:
+            return ours if _retains_as_strictly(ours, theirs) else theirs
+        case SettingName.PUBLIC_ACCESS_BLOCK:
+            return ours | dict.fromkeys(switches(theirs), "true")
+        case SettingName.OWNERSHIP if disables_acls(theirs) and not disables_acls(ours):
+            return theirs
+    return ours
+
+
+def _encryption(ours: Document, theirs: Document, *, is_copy: bool) -> Document:
+    """A key that the target has chosen stays, and so does an algorithm that we cannot rank."""
+    our, their = (at(one, "Rule", "ApplyServerSideEncryptionByDefault", "SSEAlgorithm") for one in (ours, theirs))
+    if our not in _ALGORITHMS or their not in _ALGORITHMS:
+        return theirs
+    gain = _ALGORITHMS.index(our) - _ALGORITHMS.index(their)
+    if not (gain >= 0 if is_copy else gain > 0 and their == "AES256"):
+        return theirs
+    blocked = at(theirs, "Rule", "BlockedEncryptionTypes")
+    is_blocking = at(blocked, "EncryptionType") not in (None, "NONE")
+    return ours | {"Rule": ours["Rule"] | {"BlockedEncryptionTypes": blocked}} if is_blocking else ours
+
+
+def _retains_as_strictly(ours: Document, theirs: Document) -> bool:
+    def strictness(document: Document) -> tuple[bool, int]:
+        mode, days, years = (at(document, "Rule", "DefaultRetention", name) for name in ("Mode", "Days", "Years"))
+        return mode == "COMPLIANCE", int(days or 0) + 365 * int(years or 0)
+
+    try:
+        return all(our >= their for our, their in zip(strictness(ours), strictness(theirs), strict=True))
+    except (TypeError, ValueError):
+        return False
+
+
+def switches(block: Document | None) -> set[str]:
+    """Return the switches of a public access block that are on."""
+    return {name for name, value in (block or {}).items() if normalized(value) == "true"}
+
+
+def disables_acls(ownership: Document | None) -> bool:
+    """Return whether a bucket with these ownership controls has no ACL."""
+    return bool(at(ownership, "Rule", "ObjectOwnership") == "BucketOwnerEnforced")
+
+
+def is_amazons_default(name: SettingName, value: Any) -> bool:
+    """Return whether it is one of the limits on public access that Amazon gives every new bucket."""
+    if name is SettingName.OWNERSHIP:
+        return disables_acls(value)
+    return name is SettingName.PUBLIC_ACCESS_BLOCK and switches(value) == _SWITCHES

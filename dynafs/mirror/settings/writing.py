@@ -1,0 +1,160 @@
+"""Writes as much of a setting as the target keeps, and finds out what that is by reading it back.
+
+Stores refuse a whole document for one clause, or accept it and drop the clause. So a refused document is halved until
+the parts at fault are found. Lifecycle rules are tried out disabled: one without its filter would delete all files.
+"""
+
+from collections import Counter
+from contextlib import suppress
+from itertools import count
+from typing import Any, NamedTuple
+
+from dynafs.mirror.options import SettingName
+from dynafs.mirror.report import MirrorFailed
+from dynafs.mirror.s3.configuration import SETTINGS, Part, Unsupported
+from dynafs.mirror.s3.documents import clauses
+from dynafs.mirror.s3.endpoint import RequestFailed
+from dynafs.mirror.s3.folder import Folder
+from dynafs.mirror.s3.lifecycle import rules_in
+from dynafs.mirror.s3.policies import parsed
+
+#: Codes with which stores refuse a clause, beside those for a missing feature.
+_REFUSALS = ("MalformedXML", "MalformedPolicy", "InvalidTag", "InvalidStorageClass")
+
+
+class Outcome(NamedTuple):
+    """kept: the target's value afterwards. losses: what it lacks of the wanted one, and why. is_refused: it took no
+    write at all."""
+
+    wanted: Any
+    kept: Any
+    losses: list[str]
+    is_refused: bool = False
+
+
+class _Unchanged(RequestFailed):
+    """The target still shows the value from before a write, as Amazon may for a moment."""
+
+
+class Writer:
+    """One setting of one bucket. before: its value. fallback: what it is to have if nothing can be carried."""
+
+    def __init__(self, name: SettingName, target: Folder, before: Any, fallback: Any) -> None:
+        self._name, self._setting, self._target = name, SETTINGS[name], target
+        self._shown, self._fallback, self._trials = before, fallback, count(1)
+        self._has_written = False
+
+    def write(self, wanted: Any) -> Outcome:
+        """Raises MirrorFailed if that fails for another reason than what the target supports."""
+        value, losses = wanted, list[str]()
+        refusal = self._try(value)
+        if refusal and (respelled := self._setting.respelled(value)) != value:
+            value, refusal = respelled, self._try(respelled)
+        if refusal:
+            value, losses = self._reduce(value, refusal)
+        if value is None:
+            return self._give_up(wanted, losses)
+        if self._name is SettingName.LIFECYCLE:
+            self._setting.write(self._target, value)
+        try:
+            self._read_back(value)
+        except RequestFailed as error:
+            if self._name is not SettingName.POLICY or error.status != 403:
+                raise
+            return Outcome(
+                wanted, value, [f"any clause of the policy that the target drops, which is unknown ({error})"]
+            )
+        self._check_limits(value)
+        if paths := self._setting.lost(value, self._shown):
+            losses.append(f"{', '.join(paths)} of the setting {self._name}, which the target drops or changes")
+        return Outcome(wanted, self._shown, losses)
+
+    def _try(self, value: Any) -> MirrorFailed | None:
+        """Write a value, and return the reason if the target refuses it. Rules stay disabled."""
+        if is_trial := self._name is SettingName.LIFECYCLE:
+            trial = next(self._trials)  # tells what we read from what an earlier trial left
+            rules = enumerate(rules_in(value))
+            value = value | {"Rule": [one | {"ID": f"trial-{trial}-{i}", "Status": "Disabled"} for i, one in rules]}
+        try:
+            self._setting.write(self._target, value)
+        except Unsupported as error:
+            return error
+        except RequestFailed as error:
+            if error.is_unsupported:
+                return Unsupported(str(error))
+            if error.may_lack_feature or error.code in _REFUSALS:
+                return error
+            raise
+        self._has_written = True
+        if is_trial:
+            self._read_back(value, may_be_missing=True)
+            if paths := self._setting.lost(value, self._shown):
+                return Unsupported(f"the target drops {', '.join(paths)}")
+        return None
+
+    def _reduce(self, value: Any, refusal: MirrorFailed) -> tuple[Any, list[str]]:
+        """Return the most of a refused value that the target takes, or None, and what is left out."""
+        parts, whole = self._setting.parts(value), f"the setting {self._name}"
+        if not parts and not isinstance(refusal, Unsupported):
+            raise refusal
+        taken: list[Part] = []
+        refused: dict[str, str] = {}
+
+        def offer(group: list[Part]) -> None:
+            if not (error := self._try(self._setting.joined(taken + group))):
+                taken.extend(group)
+            elif len(group) == 1:
+                refused[group[0].label] = str(error)
+            else:
+                offer(group[: len(group) // 2])
+                offer(group[len(group) // 2 :])
+
+        if parts:
+            offer(parts)
+        if not self._has_written and len(set(refused.values())) <= 1 and len(parts) != 1:
+            return None, [f"{whole} ({refusal})"]
+        losses = [f"{label} of {whole} ({error})" for label, error in refused.items()]
+        if paths := self._setting.lost(value, self._setting.joined(parts)):
+            losses.append(f"{', '.join(paths)} of {whole} ({refusal})")
+        return self._setting.joined(taken) if taken else None, losses
+
+    def _give_up(self, wanted: Any, losses: list[str]) -> Outcome:
+        if self._has_written or not self._setting.is_same(self._shown, self._fallback):
+            self._setting.write(self._target, self._fallback)
+        return Outcome(wanted, self._fallback, losses, is_refused=not self._has_written)
+
+    def _read_back(self, written: Any, *, may_be_missing: bool = False) -> None:
+        before = self._shown
+
+        def read() -> None:
+            self._shown = self._setting.read(self._target)
+            if self._setting.is_same(self._shown, before) and not self._setting.is_same(written, before):
+                raise _Unchanged("")
+
+        with suppress(_Unchanged):  # it may also have dropped just what was new
+            self._target.endpoint.retrying(read)
+        if self._shown is None and not may_be_missing and self._setting.lost(written, None):
+            raise MirrorFailed(f"the target has accepted the setting {self._name}, but does not show it")
+
+    def _check_limits(self, written: Any) -> None:
+        """Withdraw a policy or rules from which the target has dropped what may have limited them."""
+        paths = []
+        if self._name is SettingName.LIFECYCLE:
+            paths = [path for path in self._setting.lost(written, self._shown) if path != "Rule/ID"]
+        elif self._name is SettingName.POLICY:
+            ours, theirs = (_limits_in(one) for one in (written, self._shown))
+            paths = sorted(set(ours - theirs))
+        if paths:
+            self._setting.write(self._target, self._fallback)
+            raise MirrorFailed(f"the target drops {', '.join(paths)}, so the setting {self._name} was withdrawn")
+
+
+def _limits_in(policy: str) -> Counter[str]:
+    """Count the Denies, and the clauses of statements by their paths: stores respell values, such as addresses."""
+    found = Counter[str]()
+    for (path, text), number in clauses(parsed(policy)).items():
+        if path.startswith(("Statement/Condition", "Statement/Not")):
+            found[path] += number
+        elif (path, text.lower()) == ("Statement/Effect", "deny"):
+            found["a Deny"] += number
+    return found

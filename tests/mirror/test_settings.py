@@ -1,0 +1,326 @@
+"""A setting arrives whole or is named, blocks no other, and never weakens the target."""
+
+import json
+import re
+from contextlib import asynccontextmanager
+
+import pytest
+from aiohttp import web
+
+from dynafs.mirror.ledger import Ledger
+from tests.mirror.sites import changes, link, mirror
+from tests.mirror.test_command import DEFAULT_LOCK, EXPIRY, TAGS, policy
+from tests.mirror.test_protection import anonymous, has_no_lifecycle
+from tests.s3.conftest import refusal
+from tests.support.local_cluster import shares_cluster
+
+pytestmark = shares_cluster
+
+CORS = {"CORSRules": [{"AllowedOrigins": ["*"], "AllowedMethods": ["GET"], "MaxAgeSeconds": 5}]}
+ALL_BLOCKED = dict.fromkeys(("BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets"), True)
+AES = b"<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault><SSEAlgorithm>AES256"
+AES += b"</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>"
+
+
+def notes(report):
+    return "\n".join(sorted(note["text"] for note in report["notes"]))
+
+
+def rule(name, **more):
+    return {"ID": name, "Status": "Enabled", "Filter": {"Prefix": f"{name}/"}, "Expiration": {"Days": 3}} | more
+
+
+def encryption(algorithm, **more):
+    return {"Rules": [{"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": algorithm, **more}}]}
+
+
+def retention(mode, **period):
+    return {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": mode, **period}}}
+
+
+async def set_rules(store, bucket, *rules):
+    await store.s3.put_bucket_lifecycle_configuration(Bucket=bucket, LifecycleConfiguration={"Rules": list(rules)})
+
+
+async def rules_of(store, bucket):
+    return (await store.s3.get_bucket_lifecycle_configuration(Bucket=bucket))["Rules"]
+
+
+async def block(store, bucket, switches):
+    await store.s3.put_public_access_block(Bucket=bucket, PublicAccessBlockConfiguration=switches)
+
+
+async def like_amazon(store, bucket, *, exists=False):
+    if not exists:
+        await store.create(bucket)
+    await block(store, bucket, ALL_BLOCKED)
+    controls = {"Rules": [{"ObjectOwnership": "BucketOwnerEnforced"}]}
+    await store.s3.put_bucket_ownership_controls(Bucket=bucket, OwnershipControls=controls)
+
+
+async def publish(store, bucket, way):
+    if way == "acl":
+        await store.s3.put_bucket_acl(Bucket=bucket, ACL="public-read")
+    else:
+        await store.s3.put_bucket_policy(Bucket=bucket, Policy=policy(bucket))
+
+
+@asynccontextmanager
+async def counting_writes(store):
+    writes = []
+
+    async def count(request, forward):
+        if request.method not in ("GET", "HEAD"):
+            writes.append(request.raw_path)
+        return await forward()
+
+    async with link(store, count) as url:
+        yield url, writes
+
+
+def showing(store, subresource, edit):
+    """Return a link to a store that shows an edited setting."""
+
+    async def intercept(request, forward):
+        response = await forward()
+        if request.method == "GET" and subresource in request.query and response.status == 200:
+            response.body = edit(response.body)
+        return response
+
+    return link(store, intercept)
+
+
+def failing(store, key, status, code):
+    async def intercept(request, forward):
+        if request.path.endswith(f"/{key}"):
+            return web.Response(status=status, text=f"<Error><Code>{code}</Code><Message>no</Message></Error>")
+        return await forward()
+
+    return link(store, intercept)
+
+
+@pytest.mark.parametrize(
+    ("subresource", "end"),
+    [("lifecycle", b"</Rule>"), ("cors", b"</CORSRule>"), ("tagging", b"</Tagging>"), ("versioning", b"</Versioning"),
+     ("object-lock", b"</DefaultRetention>"), ("object-lock", b"</ObjectLockConfiguration>"),
+     ("publicAccessBlock", b"</PublicAccessBlockConfiguration>"), ("lifecycle", b"</LifecycleConfiguration>"),
+     ("ownershipControls", b"</Rule>"), ("acl", b"</AccessControlPolicy>")],
+)  # fmt: skip
+async def test_unknown_element_is_named_or_an_error_on_every_pass(here, there, bucket, subresource, end):
+    await like_amazon(here, bucket)
+    await here.versioning(bucket, "Enabled")
+    await here.s3.put_object_lock_configuration(Bucket=bucket, ObjectLockConfiguration=DEFAULT_LOCK)
+    await here.s3.put_bucket_cors(Bucket=bucket, CORSConfiguration=CORS)
+    await here.s3.put_bucket_tagging(Bucket=bucket, Tagging=TAGS)
+    await set_rules(here, bucket, rule("a"))
+    async with showing(here, subresource, lambda body: body.replace(end, b"<Novelty/>" + end)) as url:
+        for is_first in (True, False):
+            is_refused = subresource in ("object-lock", "publicAccessBlock")  # and cannot be divided
+            report = await mirror(f"{url}/{bucket}", "there:", code=int(is_refused))
+            assert "--skip-setting" in str(report["errors"]) if is_refused else "Novelty" in notes(report)
+            assert is_first or changes(report) == {}
+
+
+async def test_rules_that_the_target_refuses_block_no_others(here, there, bucket):
+    await here.create(bucket)
+    await set_rules(here, bucket, *map(rule, "abcde"))
+
+    def edit(body):
+        body = body.replace(b"<Prefix>b/</Prefix>", b"<Tag><Key>k</Key><Value>v</Value></Tag>")
+        return body.replace(b"<ID>d</ID>", b"<ID>d</ID><Transition><Days>1</Days></Transition>")
+
+    async with showing(here, "lifecycle", edit) as source, counting_writes(there) as (target, writes):
+        first = await mirror(f"{source}/{bucket}", target)
+        assert await rules_of(there, bucket) == [rule(name) for name in "acde"]
+        assert re.search(r"rule 'b'.*Tag", notes(first))
+        assert re.search(r"Transition.*rule 'd'", notes(first))
+        await there.write(bucket, "x")  # a surplus must not withdraw rules that are up to date
+        writes.clear()
+        assert notes(first) in notes(await mirror(f"{source}/{bucket}", target))
+    assert writes == []
+
+
+async def test_own_rules_of_the_target_stay_if_none_can_be_carried(here, there, bucket):
+    for store, name in ((here, "a"), (there, "own")):
+        await store.create(bucket)
+        await set_rules(store, bucket, rule(name))
+    async with showing(there, "lifecycle", lambda body: body.replace(b"<Prefix>a/</Prefix>", b"")) as url:
+        assert "Filter/Prefix" in notes(await mirror(f"here:{bucket}", url))
+    assert await rules_of(there, bucket) == [rule("own")]
+
+
+async def test_clause_that_the_target_drops_is_named(here, there, bucket):
+    await here.create(bucket)
+    await here.s3.put_bucket_cors(Bucket=bucket, CORSConfiguration=CORS)
+    async with showing(there, "cors", lambda body: body.replace(b"<MaxAgeSeconds>5</MaxAgeSeconds>", b"")) as url:
+        for expected in ({"settings": 2}, {}):
+            report = await mirror(f"here:{bucket}", url)
+            assert ("CORSRule/MaxAgeSeconds" in notes(report), changes(report)) == (True, expected)
+
+
+async def test_order_of_cors_rules_is_carried(here, there, bucket):
+    await here.create(bucket)
+    rules = [CORS["CORSRules"][0] | {"MaxAgeSeconds": age} for age in (1, 2)]
+    for ordered in (rules, rules[::-1]):
+        await here.s3.put_bucket_cors(Bucket=bucket, CORSConfiguration={"CORSRules": ordered})
+        await mirror(f"here:{bucket}", "there:")
+        assert (await there.s3.get_bucket_cors(Bucket=bucket))["CORSRules"] == ordered
+
+
+async def test_policy_that_loses_a_condition_is_withdrawn(here, there, bucket):
+    await here.create(bucket)
+    document = json.loads(policy(bucket))
+    document["Statement"][0]["Condition"] = {"Bool": {"aws:SecureTransport": "true"}}
+    await here.s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps(document))
+    async with showing(there, "policy", lambda _: policy(bucket).encode()) as url:
+        assert "aws:SecureTransport" in str((await mirror(f"here:{bucket}", url, code=1))["errors"])
+    assert (await refusal(there.s3.get_bucket_policy(Bucket=bucket)))[1] == 404
+
+
+@pytest.mark.parametrize(("stale_reads", "code"), [(2, 0), (99, 1)])
+async def test_setting_may_show_late_but_not_never(here, there, bucket, stale_reads, code):
+    await here.create(bucket)
+    await here.s3.put_bucket_tagging(Bucket=bucket, Tagging=TAGS)
+    stale = iter(range(stale_reads))
+
+    async def lag(request, forward):
+        response = await forward()
+        is_stale = request.method == "GET" and "tagging" in request.query and response.status == 200
+        return web.Response(status=404) if is_stale and next(stale, None) is not None else response
+
+    async with link(there, lag) as url:
+        assert notes(await mirror(f"here:{bucket}", url, code=code)) == ""
+
+
+async def test_grants_to_other_accounts_are_named(here, there, bucket):
+    await here.create(bucket)
+    grant = b"<Grant><Grantee><ID>other</ID></Grantee><Permission>READ</Permission></Grant></AccessControlList>"
+    async with showing(here, "acl", lambda body: body.replace(b"</AccessControlList>", grant)) as url:
+        assert "other accounts" in notes(await mirror(f"{url}/{bucket}", "there:"))
+
+
+async def test_file_that_cannot_be_copied_holds_back_no_setting(here, there, bucket):
+    await here.create(bucket, locked=True)
+    for key in ("k", "archived"):
+        await here.write(bucket, "a", key)
+    await here.s3.put_object_lock_configuration(Bucket=bucket, ObjectLockConfiguration=DEFAULT_LOCK)
+    await here.s3.put_bucket_policy(Bucket=bucket, Policy=policy(bucket, "Deny", "s3:PutObject"))
+    await set_rules(here, bucket, rule("a"))
+    async with failing(here, "archived", 403, "InvalidObjectState") as url:
+        await mirror(f"{url}/{bucket}", "there:", code=1)
+    assert await rules_of(there, bucket) == [rule("a")]
+    assert (await there.s3.get_object_lock_configuration(Bucket=bucket))["ObjectLockConfiguration"] == DEFAULT_LOCK
+    assert "Deny" in (await there.s3.get_bucket_policy(Bucket=bucket))["Policy"]
+
+
+@pytest.mark.parametrize(("effect", "waits"), [("Allow", False), ("Deny", True)])
+async def test_outage_holds_back_only_what_would_harm_the_late_files(here, there, bucket, effect, waits):
+    await here.create(bucket, locked=True)
+    await here.write(bucket, "a")
+    await here.s3.put_object_lock_configuration(Bucket=bucket, ObjectLockConfiguration=DEFAULT_LOCK)
+    await here.s3.put_bucket_policy(Bucket=bucket, Policy=policy(bucket, effect, "s3:Put*"))
+    await set_rules(here, bucket, rule("a"))
+    async with failing(there, "k", 503, "SlowDown") as url:
+        found = notes(await mirror(f"here:{bucket}", url, code=1))
+    assert ("default-retention, which would lock" in found, "policy, which may deny" in found) == (True, waits)
+    assert await rules_of(there, bucket) == [rule("a")]
+    assert changes(await mirror(f"here:{bucket}", "there:")) == {"copied": 1, "settings": 1 + waits}
+    assert "ObjectLockMode" not in await there.s3.head_object(Bucket=bucket, Key="k")
+
+
+@pytest.mark.parametrize(
+    ("ours", "is_carried"),
+    [({"ObjectLockEnabled": "Enabled"}, False), (retention("COMPLIANCE", Days=2), False),
+     (retention("GOVERNANCE", Years=1), False), (retention("COMPLIANCE", Years=1), True)],
+)  # fmt: skip
+async def test_default_retention_is_never_weakened(here, there, bucket, ours, is_carried):
+    await here.create(bucket, locked=True)
+    for value in (DEFAULT_LOCK, ours):
+        await here.s3.put_object_lock_configuration(Bucket=bucket, ObjectLockConfiguration=value)
+        report = await mirror(f"here:{bucket}", "there:", "--delete")
+    found = (await there.s3.get_object_lock_configuration(Bucket=bucket))["ObjectLockConfiguration"]
+    assert (found, "kept" in notes(report)) == (ours if is_carried else DEFAULT_LOCK, not is_carried)
+
+
+async def test_versioning_of_the_target_is_never_suspended(here, there, bucket):
+    for store in (here, there):
+        await store.create(bucket, versioned=True)
+    await here.versioning(bucket, "Suspended")
+    assert "kept: the target's versioning" in notes(await mirror(f"here:{bucket}", "there:", "--delete"))
+    assert (await there.s3.get_bucket_versioning(Bucket=bucket))["Status"] == "Enabled"
+
+
+async def test_switches_of_the_public_access_block_only_turn_on(here, there, bucket):
+    for store, switch in ((here, "BlockPublicAcls"), (there, "BlockPublicPolicy")):
+        await store.create(bucket)
+        await block(store, bucket, {switch: True})
+    for expected in ({"settings": 1}, {}):
+        assert changes(await mirror(f"here:{bucket}", "there:", "--delete")) == expected
+    found = (await there.s3.get_public_access_block(Bucket=bucket))["PublicAccessBlockConfiguration"]
+    assert {name for name in found if found[name]} == {"BlockPublicAcls", "BlockPublicPolicy"}
+
+
+@pytest.mark.parametrize("way", ["policy", "acl"])
+async def test_backup_that_blocks_public_access_stays_closed(here, there, bucket, way):
+    await here.create(bucket)
+    await here.write(bucket, "a")
+    await block(here, bucket, dict.fromkeys(ALL_BLOCKED, False))
+    controls = {"Rules": [{"ObjectOwnership": "ObjectWriter"}]}
+    await here.s3.put_bucket_ownership_controls(Bucket=bucket, OwnershipControls=controls)
+    await publish(here, bucket, way)
+    await like_amazon(there, bucket)
+    found = notes(await mirror(f"here:{bucket}", "there:", "--delete"))
+    assert (f"not carried: the setting {way}" in found, "kept: the target's ownership" in found) == (True, True)
+    assert await anonymous(there, f"{bucket}/k") == 403
+
+
+async def test_deny_of_the_target_is_not_replaced(here, there, bucket):
+    own = policy(bucket, "Deny", "s3:DeleteObjectVersion")
+    for store, text in ((here, policy(bucket)), (there, own)):
+        await store.create(bucket)
+        await store.s3.put_bucket_policy(Bucket=bucket, Policy=text)
+    assert "kept: the target's policy" in notes(await mirror(f"here:{bucket}", "there:"))
+    assert (await there.s3.get_bucket_policy(Bucket=bucket))["Policy"] == own
+
+
+@pytest.mark.parametrize("way", ["policy", "acl"])
+async def test_restore_from_a_bucket_with_amazons_defaults_leaves_public_buckets_open(here, there, bucket, way):
+    await like_amazon(there, bucket)
+    await there.write(bucket, "a")
+    await here.create(bucket)
+    await publish(here, bucket, way)
+
+    async def encrypted(request, forward):
+        return web.Response(body=AES) if "encryption" in request.query else await forward()
+
+    async with link(there, encrypted) as url:
+        for _ in range(2):
+            found = notes(await mirror(f"{url}/{bucket}", "here:", "--verify"))
+            assert ("encryption" in found, "public-access-block" in found) == (True, True)
+            assert await anonymous(here, f"{bucket}/k") == 200
+
+
+@pytest.mark.parametrize("way", ["policy", "acl"])
+async def test_backup_closes_when_its_source_does(here, there, bucket, way):
+    await here.create(bucket)
+    await here.write(bucket, "a")
+    await publish(here, bucket, way)
+    await mirror(f"here:{bucket}", "there:")
+    if way == "acl":
+        await here.s3.put_bucket_acl(Bucket=bucket, ACL="private")
+    await like_amazon(here, bucket, exists=True)
+    await mirror(f"here:{bucket}", "there:")
+    assert await anonymous(there, f"{bucket}/k") == 403
+
+
+async def test_copies_of_settings_are_recognized_in_the_state_of_release_0_2(here, there, bucket, tmp_path):
+    await here.create(bucket)
+    await mirror(f"here:{bucket}", "there:")
+    await set_rules(there, bucket, *EXPIRY["Rules"])
+    await publish(there, bucket, "policy")
+    ledger = Ledger(next(tmp_path.rglob("cache/**/*.sqlite")), is_dry_run=False)
+    ledger.record_setting(bucket, "lifecycle", EXPIRY)
+    ledger.record_setting(bucket, "policy", policy(bucket))
+    ledger.close()
+    assert changes(await mirror(f"here:{bucket}", "there:")) == {"settings": 2}
+    assert await has_no_lifecycle(there, bucket)
