@@ -12,9 +12,7 @@ import typer
 from dynafs.cli.connection import Connection, connected_without_json
 from dynafs.cli.ending import EXIT_SIGNAL
 from dynafs.cli.output import complain, message_of, split_target
-from dynafs.cli.targets import (
-    path_argument,
-)
+from dynafs.cli.targets import path_argument
 from dynafs.client import DynafsClient
 from dynafs.client.lock import Lock
 from dynafs.errors import DynafsError

@@ -18,6 +18,7 @@ from typing import NoReturn
 
 import msgspec
 from rich.console import Console, HighlighterType, JustifyMethod, OverflowMethod
+from rich.filesize import pick_unit_and_suffix
 from rich.progress import (
     BarColumn,
     DownloadColumn,
@@ -26,7 +27,6 @@ from rich.progress import (
     ProgressColumn,
     Task,
     TimeRemainingColumn,
-    TransferSpeedColumn,
 )
 from rich.style import Style
 from rich.text import Text
@@ -122,10 +122,21 @@ class _NameColumn(ProgressColumn):
         return Text(shown(task.description))
 
 
+class _SpeedColumn(ProgressColumn):
+    """That of rich counts in powers of 1000, and its MB/s would mean more when typed back in."""
+
+    def render(self, task: Task) -> Text:
+        speed = task.finished_speed or task.speed
+        if speed is None:
+            return Text("?", style="progress.data.speed")
+        unit, name = pick_unit_and_suffix(int(speed), ["B", "KiB", "MiB", "GiB", "TiB"], 1024)
+        return Text(f"{int(speed) / unit:.1f} {name}/s", style="progress.data.speed")
+
+
 def transfer_bar() -> Progress:
     """Return a progress bar for bytes. It shows on a terminal only."""
     return Progress(
-        _NameColumn(), BarColumn(), DownloadColumn(binary_units=True), TransferSpeedColumn(), TimeRemainingColumn(),
+        _NameColumn(), BarColumn(), DownloadColumn(binary_units=True), _SpeedColumn(), TimeRemainingColumn(),
         console=err, disable=not sys.stderr.isatty(), transient=True,
     )  # fmt: skip
 

@@ -7,9 +7,12 @@ from pathlib import Path
 import pytest
 import typer
 
+from dynafs.api.times import iso_time, local_time
+from dynafs.cli import ending
 from dynafs.cli.main import app
 from dynafs.client import DynafsClient
 from tests.cli.in_process import dynafs
+from tests.cli.test_terminal import on_terminal
 
 
 @pytest.fixture
@@ -132,7 +135,52 @@ async def test_folders_without_r_name_the_option(run) -> None:
     for line, code in {
         "put docs photos/": 2, "put docs/ s3://photos/docs": 2, "get photos/2026/": 2, "get s3://photos": 2,
         "get photos/2026": 1, "get photos/2026/ out": 1, "cp photos/2026/ photos/x/": 1, "mv photos/2026 photos/x": 1,
-        "cp s3://photos/ s3://other/": 2,
+        "cp s3://photos/ s3://other/": 2, "rm s3://photos/2026/": 1, "rm photos/2026": 1, "rm photos": 2,
     }.items():  # fmt: skip
         assert "add -r" in await run(line, code), line
     assert "-r" not in await run("get photos/202", 1)
+
+
+async def test_cp_to_a_bucket_that_is_missing_may_be_a_download(run) -> None:
+    assert "dynafs get s3://photos/lake.jpg out/\n" in await run("mv s3://photos/lake.jpg out/", 2)
+    assert await run("ls -0") == "photos/\0"
+
+
+async def test_times_are_shown_on_a_terminal_and_with_l(run, cluster) -> None:
+    unix_ms = json.loads(await run("stat --json photos/lake.jpg"))["modified_unix_ms"]
+    listing = f"{'':31}  2026/\n{local_time(unix_ms):<19}         6 B  lake.jpg\n"
+    assert await run("ls -l photos") == await run("ls -lh photos") == listing
+    assert (await on_terminal("ls", "photos", url=cluster.url())).replace("\r", "") == listing
+    assert f"written       {iso_time(unix_ms)}" in await on_terminal("stat", "photos/lake.jpg", url=cluster.url())
+    assert (
+        await run("ls photos") == await run("ls --human-readable photos") == f"{'':14}2026/\n         6 B  lake.jpg\n"
+    )
+    assert "written" not in await run("stat photos/lake.jpg")
+    assert (await run("ls -l"), await run("du -sh photos")) == (await run("ls"), await run("du -s photos"))
+
+
+async def test_no_bar_is_shown_for_no_files(run, cluster) -> None:
+    shown = await on_terminal("get", "-r", "photos", "copy", url=cluster.url())
+    assert ("transfer 2 files" in shown, "0 files" in shown) == (True, False)
+    assert "0 files" not in await on_terminal("sync", "s3://photos", "copy", url=cluster.url())
+
+
+@pytest.mark.parametrize(("line", "advice"), [
+    ("s3 ls", "leave out s3"), ("presign s3://a/b", "dynafs share"), ("rb --force s3://a", "dynafs rm -r BUCKET"),
+    ("rm --recursive --force a/b", "--yes"), ("--endpoint-url x ls", "--url"), ("ls --rewind=1h a", "--at"),
+    ("ls --summarize a", "dynafs du"), ("share a/b --expires-in 60", "--expires 1h"), ("cp -R a/b c/", "use -r"),
+    ("sync . s3://a --exclude x", "no filters"),
+])  # fmt: skip
+def test_words_of_other_tools_get_ours(line, advice, capsys) -> None:
+    assert ending._exit_code(lambda: app(line.split(), standalone_mode=False)) == 2
+    assert advice in capsys.readouterr().err.splitlines()[-1]
+
+
+async def test_h_is_help_except_for_sizes(run) -> None:
+    for words in ("", "put", "key create"):
+        assert await run(f"{words} -h") == await run(f"{words} --help")
+
+
+async def test_url_without_a_bucket_is_not_all_buckets(run) -> None:
+    for line in ("rm -r -y s3://", "rm -r -y --all-versions s3://", "tree s3://", "cp -r s3:// s3://a/"):
+        assert "bucket: use 1 to 63" in await run(line, 2), line

@@ -4,7 +4,6 @@
 """
 
 import os
-import shlex
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 
@@ -12,7 +11,7 @@ from dynafs.cli.connection import Connection
 from dynafs.cli.files.comparison import policy_of
 from dynafs.cli.output import EXIT_USAGE, fail
 from dynafs.cli.targets import is_url, without_scheme
-from dynafs.cli.terminal import err
+from dynafs.cli.terminal import err, shell_line
 from dynafs.client import DynafsClient
 from dynafs.errors import DynafsError, NotFound, ServerRefused
 from dynafs.files.name import BUCKET_PATTERN, NOT_FOR_S3, S3_BUCKET_PATTERN
@@ -30,10 +29,12 @@ def instead(command: str, sources: Sequence[str], target: str, *, is_recursive: 
     has_folder = is_recursive or (command == "put" and any(map(os.path.isdir, sources)))
     start = ["dynafs", command, "-r"] if has_folder else ["dynafs", command]
     groups = [[source] for source in sources] if command == "get" else [sources]
-    return [f"{_PURPOSES[command]}: {shlex.join([*start, *group, target])}" for group in groups[:3]]
+    return [f"{_PURPOSES[command]}: {shell_line([*start, *group, target])}" for group in groups[:3]]
 
 
-def refuse_local_paths(command: str, sources: Sequence[str], target: str, *, is_recursive: bool) -> None:
+def refuse_local_paths(
+    connection: Connection, command: str, sources: Sequence[str], target: str, *, is_recursive: bool
+) -> None:
     """Exit with a usage error if an argument of `cp` or `mv` is meant as a local path."""
     has_url = any(map(is_url, [*sources, target]))
 
@@ -41,14 +42,18 @@ def refuse_local_paths(command: str, sources: Sequence[str], target: str, *, is_
         if is_url(text):
             return False
         first, slash, _ = text.partition("/")
-        # Beside a URL it is, as in aws. Otherwise only if it cannot name a file of a bucket.
+        # A path that exists here may exist in the cluster too, unless it lacks the slash of BUCKET/PATH or the s3://
+        # of the other arguments.
         is_likely = os.path.lexists(first) and (has_url or not (slash or is_recursive))
         return text == "-" or is_plainly_local(text) or is_likely
 
     source = next(filter(is_local, sources), None)
     is_download = is_local(target) or not (source or is_recursive or "/" in target)
     if source is None and not is_download:
-        return
+        # With aws, `mv s3://a/b new/` makes a local folder. It must not move the file to a new bucket instead.
+        is_mixed = has_url and not is_url(target)
+        if not (is_mixed and _is_new_bucket(connection, target.partition("/")[0])):
+            return
     other = "get" if source is None else "put"
     advice = [] if source and is_download else instead(other, sources, target, is_recursive=is_recursive)
     problem = f"'{source or target}' looks like a local path, but {command} works within the cluster"
@@ -75,7 +80,7 @@ async def advice_if_missing(client: DynafsClient, source: str, upload_to: str = 
         yield
     except (NotFound, ServerRefused) as error:
         if isinstance(error, NotFound) or error.remote_code == NotFound.code:
-            if await is_folder(client, without_scheme(source)):
+            if await _is_folder(client, source):
                 error.add_note(f"'{source}' is a folder; add -r to take its files")
             elif upload_to and os.path.lexists(source):  # noqa: ASYNC240
                 error.add_note(*instead("put", [source], upload_to, is_recursive=False))
@@ -85,17 +90,20 @@ async def advice_if_missing(client: DynafsClient, source: str, upload_to: str = 
 def warn_of_new_bucket(connection: Connection, target: str) -> None:
     """Warn if a write to BUCKET/PATH makes a bucket whose name S3 refuses. Other names cost no request."""
     bucket = without_scheme(target).partition("/")[0]
+    if not S3_BUCKET_PATTERN.fullmatch(bucket) and _is_new_bucket(connection, bucket):
+        err.warn(f"{bucket}: {NOT_FOR_S3}")
 
-    async def warn(client: DynafsClient) -> None:
+
+def _is_new_bucket(connection: Connection, bucket: str) -> bool:
+    async def is_missing(client: DynafsClient) -> bool:
         with suppress(DynafsError):  # the write reports it
-            if await policy_of(client, bucket) is None:
-                err.warn(f"{bucket}: {NOT_FOR_S3}")
+            return await policy_of(client, bucket) is None
+        return False
 
-    if BUCKET_PATTERN.fullmatch(bucket) and not S3_BUCKET_PATTERN.fullmatch(bucket):
-        connection.talk(warn)
+    return bool(BUCKET_PATTERN.fullmatch(bucket)) and connection.talk(is_missing)
 
 
-async def is_folder(client: DynafsClient, target: str) -> bool:
+async def _is_folder(client: DynafsClient, target: str) -> bool:
     """Return whether this key can see files below BUCKET/PATH."""
     bucket, _, path = target.partition("/")
     with suppress(DynafsError):

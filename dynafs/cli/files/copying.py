@@ -13,10 +13,7 @@ from dynafs.cli.files.advice import advice_if_missing, refuse_local_paths, warn_
 from dynafs.cli.files.bulk import Outcome, Progress, Step, run_steps
 from dynafs.cli.files.folders import RecursiveOption, files_at, finish
 from dynafs.cli.output import EXIT_USAGE, fail, split_target
-from dynafs.cli.targets import (
-    as_destination,
-    without_scheme,
-)
+from dynafs.cli.targets import as_destination, without_scheme
 from dynafs.client import DynafsClient
 from dynafs.client.requests.retries import asks_for_patience, with_retries
 from dynafs.files import FileName
@@ -34,7 +31,7 @@ def cp(
     connection: Connection, sources: SourcesArgument, target: TargetArgument, recursive: RecursiveOption = False
 ) -> None:
     """Copy files within the cluster. Contents are not sent: both files refer to the same chunks."""
-    refuse_local_paths("cp", sources, target, is_recursive=recursive)
+    refuse_local_paths(connection, "cp", sources, target, is_recursive=recursive)
     warn_of_new_bucket(connection, target)
     work = partial(_for_each, verb="copy", act=_copy, sources=sources, target=target, is_recursive=recursive)
     finish(connection.talk(work), "copied", as_json=connection.as_json)
@@ -45,7 +42,7 @@ def mv(
     connection: Connection, sources: SourcesArgument, target: TargetArgument, recursive: RecursiveOption = False
 ) -> None:
     """Move or rename files within the cluster. Contents are not sent. A file that changes meanwhile stays."""
-    refuse_local_paths("mv", sources, target, is_recursive=recursive)
+    refuse_local_paths(connection, "mv", sources, target, is_recursive=recursive)
     warn_of_new_bucket(connection, target)
     work = partial(_for_each, verb="move", act=_move, sources=sources, target=target, is_recursive=recursive)
     finish(connection.talk(work), "moved", as_json=connection.as_json)

@@ -11,14 +11,13 @@ from dynafs.api.files import ListedFile
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.files.bulk import Outcome
 from dynafs.cli.output import human_size
-from dynafs.cli.targets import (
-    path_argument,
-)
+from dynafs.cli.targets import path_argument
 from dynafs.cli.terminal import out, print_json
 from dynafs.client import DynafsClient
 from dynafs.client.folders import list_permitted
 from dynafs.errors import NotFound
 from dynafs.files import FileName
+from dynafs.files.name import check_bucket
 
 FolderArgument = Annotated[str, path_argument("A bucket, or a folder in it.", "BUCKET[/PREFIX]")]
 RecursiveOption = Annotated[
@@ -40,6 +39,7 @@ class Usage(msgspec.Struct, frozen=True):
 async def files_at(client: DynafsClient, target: str) -> dict[FileName, ListedFile]:
     """Return the file of this name, and all in the folder of this name. Raises NotFound when there are none."""
     bucket, _, path = target.partition("/")
+    check_bucket(bucket)
     inside = path if path.endswith("/") or not path else f"{path}/"
     listed = [one for one in await list_permitted(partial(client.list, bucket), path) if isinstance(one, ListedFile)]
     found = {FileName(bucket, one.path): one for one in listed if one.path == path or one.path.startswith(inside)}

@@ -9,6 +9,7 @@ import typer
 
 from dynafs.api.files import ListedFile
 from dynafs.cli.connection import Connection, connected
+from dynafs.cli.files.advice import advice_if_missing
 from dynafs.cli.files.bulk import Outcome, run_deletes
 from dynafs.cli.files.folders import RecursiveOption, files_at, finish
 from dynafs.cli.history.options import BypassOption, VersionIdOption
@@ -16,9 +17,7 @@ from dynafs.cli.history.purge import Purge, amount_of, print_purges, purge_json
 from dynafs.cli.history.undo import end_of_question, say_undo, undo_times
 from dynafs.cli.options import IfMatchOption, YesOption
 from dynafs.cli.output import EXIT_USAGE, confirm, fail, human_size, split_target
-from dynafs.cli.targets import (
-    path_argument,
-)
+from dynafs.cli.targets import path_argument
 from dynafs.cli.terminal import out
 from dynafs.client import DynafsClient
 from dynafs.client.terms import write_terms
@@ -66,7 +65,8 @@ def rm(
                 out.say(f"delete   {name}")
             return asdict(name)
         if version_id is None:
-            return await _delete(client, name, if_match)
+            async with advice_if_missing(client, target):
+                return await _delete(client, name, if_match)
         await client.purge(name.bucket, name.path, version_id, bypass_governance=bypass_governance)
         return {**asdict(name), "version_id": version_id}
 

@@ -13,10 +13,7 @@ from dynafs.cli.files.mirror import Report, Wish, show_report
 from dynafs.cli.files.recursive import folder_of
 from dynafs.cli.history.undo import say_undo, undo_times
 from dynafs.cli.output import EXIT_USAGE, fail
-from dynafs.cli.targets import (
-    is_url,
-    without_scheme,
-)
+from dynafs.cli.targets import is_url, without_scheme
 from dynafs.client import DynafsClient
 from dynafs.config.user_files import expand_home
 

@@ -20,11 +20,7 @@ from dynafs.cli.files.upload import upload_file
 from dynafs.cli.history.options import AtOption, VersionIdOption, understood
 from dynafs.cli.options import IfMatchOption
 from dynafs.cli.output import EXIT_USAGE, fail, human_size, message_of, split_target
-from dynafs.cli.targets import (
-    as_destination,
-    path_argument,
-    without_scheme,
-)
+from dynafs.cli.targets import as_destination, path_argument, without_scheme
 from dynafs.cli.terminal import out, print_json, transfer_bar
 from dynafs.client import DynafsClient, LocalSource, RemoteFile, open_source, open_standard_input
 from dynafs.client.destination import local_path, open_destination

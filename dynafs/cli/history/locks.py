@@ -12,9 +12,7 @@ from dynafs.cli.history.options import BypassOption, VersionIdOption
 from dynafs.cli.history.versioning import chosen_mode
 from dynafs.cli.options import YesOption
 from dynafs.cli.output import EXIT_USAGE, confirm, fail, split_target, usage_errors
-from dynafs.cli.targets import (
-    path_argument,
-)
+from dynafs.cli.targets import path_argument
 from dynafs.cli.terminal import out, print_json
 from dynafs.client import DynafsClient
 from dynafs.client.versions import now_ms

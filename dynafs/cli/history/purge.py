@@ -17,6 +17,7 @@ from dynafs.client.requests.retries import asks_for_patience, delete_with_retrie
 from dynafs.errors import NotFound, NotSupported, ServerRefused, VersionLocked
 from dynafs.files import FileName
 from dynafs.files.history.ids import NULL_ID, check_version_id
+from dynafs.files.name import check_bucket
 
 #: The versions of each file, newest first.
 Histories = dict[FileName, list[VersionEntry]]
@@ -39,6 +40,7 @@ class Purge(NamedTuple):
 
     async def _find(self, client: DynafsClient, target: str) -> Histories:
         bucket, path = target.partition("/")[::2] if self.is_recursive else split_target(target)
+        check_bucket(bucket)
         wanted = None if self.version_id is None else check_version_id(self.version_id)
         folder = path if path.endswith("/") or not path else f"{path}/"
         found: Histories = {}

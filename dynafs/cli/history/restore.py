@@ -16,9 +16,7 @@ from dynafs.cli.history.options import AtOption, Gaps, VersionIdOption, unavaila
 from dynafs.cli.history.undo import say_restore
 from dynafs.cli.options import YesOption
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, complain, confirm, fail, split_target
-from dynafs.cli.targets import (
-    path_argument,
-)
+from dynafs.cli.targets import path_argument
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
 from dynafs.errors import BucketStateInvalid, NotFound, RequestInvalid

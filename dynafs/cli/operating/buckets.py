@@ -10,10 +10,7 @@ from dynafs.api.buckets import Bucket, NewBucket
 from dynafs.api.sizes import parse_size_bytes
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.output import human_size, usage_errors
-from dynafs.cli.targets import (
-    BucketArgument,
-    bucket_argument,
-)
+from dynafs.cli.targets import BucketArgument, bucket_argument
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
 from dynafs.files.name import NOT_FOR_S3, S3_BUCKET_PATTERN

@@ -8,9 +8,7 @@ from rich.table import Table
 from dynafs.api.operating.placement import Explanation
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.output import EXIT_REFUSED, split_target
-from dynafs.cli.targets import (
-    path_argument,
-)
+from dynafs.cli.targets import path_argument
 from dynafs.cli.terminal import marked, out
 
 

@@ -8,9 +8,7 @@ from dynafs.api.buckets import Bucket
 from dynafs.api.durations import parse_days
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.output import usage_errors
-from dynafs.cli.targets import (
-    BucketArgument,
-)
+from dynafs.cli.targets import BucketArgument
 from dynafs.cli.terminal import out
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused

@@ -8,9 +8,7 @@ from dynafs.api.policies import AccessAnswer
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.keys import KeyArgument
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE
-from dynafs.cli.targets import (
-    path_argument,
-)
+from dynafs.cli.targets import path_argument
 from dynafs.cli.terminal import out
 
 

@@ -11,9 +11,7 @@ from dynafs.cli.connection import Connection, connected
 from dynafs.cli.options import JsonOption, shared_options
 from dynafs.cli.output import EXIT_USAGE, fail, message_of, show
 from dynafs.cli.policies.files import read_policy_file
-from dynafs.cli.targets import (
-    BucketArgument,
-)
+from dynafs.cli.targets import BucketArgument
 from dynafs.cli.terminal import err, out, print_json, print_text
 from dynafs.config.user_files import user_path
 from dynafs.errors import RequestInvalid
