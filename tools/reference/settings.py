@@ -19,6 +19,9 @@ A node reads one TOML file: `dynafs serve --config node.toml`. Every table below
 [configs/node.toml](../../../configs/node.toml) is a complete example. Names end in their unit. Unknown settings and
 values outside their range stop the node at its start, and the message names each of them.
 
+A size, rate or duration is a number in that unit, or [text with any unit](command-line.md#sizes-durations-and-times):
+`cache_size_bytes = "1GiB"`, `--set healing.hint_age_s=6h`.
+
 The secret and the token may come from the environment instead: `DYNAFS_CLUSTER_SECRET`, `DYNAFS_HTTP_TOKEN`.
 """
 

@@ -17,10 +17,7 @@ from dynafs.cli.files.folders import HumanReadableOption
 from dynafs.cli.history.locks import locks_of
 from dynafs.cli.history.options import AtOption, Gaps, VersionIdOption, unavailable_lines, understood
 from dynafs.cli.output import EXIT_USAGE, fail, human_size, split_target
-from dynafs.cli.targets import (
-    FileArgument,
-    path_argument,
-)
+from dynafs.cli.targets import FileArgument, path_argument
 from dynafs.cli.terminal import err, out, print_json, print_null
 from dynafs.client import DynafsClient, Prefix
 from dynafs.client.folders import list_permitted

@@ -17,9 +17,7 @@ from dynafs.cli.operating.transition import add_transition_commands
 from dynafs.cli.operating.trust import add_trust_commands
 from dynafs.cli.options import shared_options
 from dynafs.cli.output import EXIT_REFUSED, human_size, split_target
-from dynafs.cli.targets import (
-    path_argument,
-)
+from dynafs.cli.targets import path_argument
 from dynafs.cli.terminal import err, out
 from dynafs.client.requests.urls import quoted_name
 from dynafs.config.user_files import expand_home
