@@ -138,3 +138,12 @@ async def test_wrong_key_ends_the_pass_at_every_store(here, minio, garage, bucke
         aws_profiles(store.profile.replace(f" {store.name}]", f" bad-{store.name}]").replace(right, right[:-1] + "a"))
         [error] = (await mirror("here:", f"bad-{store.name}:", code=1))["errors"]
         assert "aws_secret_access_key" in error["message"]
+
+
+async def test_deletions_are_counted_by_current_files_where_the_target_has_no_versioning(here, garage, bucket):
+    await here.create(bucket, versioned=True)
+    await here.write(bucket, "a")
+    await mirror(f"here:{bucket}", "garage:")
+    await here.write(bucket, "-")
+    assert "--force" in str((await mirror(f"here:{bucket}", "garage:", "--delete", code=1))["errors"])
+    assert garage.s3.get_object(Bucket=bucket, Key="k")["Body"].read() == b"a"

@@ -7,6 +7,7 @@ from contextlib import asynccontextmanager
 import pytest
 from aiohttp import web
 
+from dynafs.files.lifecycle import RULES_MAX
 from dynafs.mirror.ledger import Ledger
 from tests.mirror.sites import changes, link, mirror
 from tests.mirror.test_command import DEFAULT_LOCK, EXPIRY, TAGS, policy
@@ -324,3 +325,35 @@ async def test_copies_of_settings_are_recognized_in_the_state_of_release_0_2(her
     ledger.close()
     assert changes(await mirror(f"here:{bucket}", "there:")) == {"settings": 2}
     assert await has_no_lifecycle(there, bucket)
+
+
+async def test_rules_with_the_same_id_stay_apart(here, there, bucket):
+    await here.create(bucket)
+    await set_rules(here, bucket, rule("a"), rule("b"))
+    async with showing(here, "lifecycle", lambda body: body.replace(b"<ID>b<", b"<ID>a<")) as url:
+        await mirror(f"{url}/{bucket}", "there:")
+    assert [one["Filter"]["Prefix"] for one in await rules_of(there, bucket)] == ["a/", "b/"]
+
+
+async def test_failure_after_a_trial_leaves_the_targets_rules(here, there, bucket):
+    for store, name in ((here, "a"), (there, "own")):
+        await store.create(bucket)
+        await set_rules(store, bucket, rule(name))
+
+    async def refuse(request, forward):
+        return web.Response(status=400) if b"<ID>a<" in await request.read() else await forward()
+
+    async with link(there, refuse) as url:
+        await mirror(f"here:{bucket}", url, code=1)
+    assert await rules_of(there, bucket) == [rule("own")]
+
+
+async def test_rules_beyond_the_targets_limit_are_named(here, there, bucket):
+    await here.create(bucket)
+    rules = [rule(str(number)) for number in range(RULES_MAX)]
+    await set_rules(here, bucket, *rules)
+    end = b"</LifecycleConfiguration>"
+    more = b"<Rule><ID>last</ID><Status>Enabled</Status><Expiration><Days>1</Days></Expiration></Rule>"
+    async with showing(here, "lifecycle", lambda body: body.replace(end, more + end)) as url:
+        assert "rule 'last'" in notes(await mirror(f"{url}/{bucket}", "there:"))
+    assert await rules_of(there, bucket) == rules

@@ -137,7 +137,7 @@ class _Cors(Setting):
 class _Lifecycle(Setting):
     def read(self, folder: Folder) -> Any:
         rules = lifecycle.rules_in(found := super().read(folder))
-        return found | {"Rule": [lifecycle.completed(rule) for rule in rules]} if rules else None
+        return found | {"Rule": lifecycle.completed(rules)} if rules else None
 
     def respelled(self, value: Any) -> Any:
         rest = {name: one for name, one in value.items() if name != "Rules"}

@@ -23,10 +23,15 @@ def rules_in(document: Document | None) -> list[Document]:
     return [rule for rule in each(at(document, "Rule") or at(document, "Rules")) if isinstance(rule, dict)]
 
 
-def completed(rule: Document) -> Document:
-    """Return a rule with a filter, which some stores demand, and with an ID, which some would make up."""
-    rule = rule if "Filter" in rule or "Prefix" in rule else rule | {"Filter": ""}
-    return rule if rule.get("ID") else rule | {"ID": f"rule-{digest_of(normalized(respelled(rule)))}"}
+def completed(rules: list[Document]) -> list[Document]:
+    """Give each rule a filter and a unique ID, which some stores demand and others would make up."""
+    found: dict[str, Document] = {}
+    for rule in rules:
+        name = rule.get("ID")
+        if not name or name in found:
+            name = f"rule-{digest_of(normalized(respelled(rule)))}"
+        found[name] = rule | {"ID": name} | ({} if "Filter" in rule or "Prefix" in rule else {"Filter": ""})
+    return list(found.values())
 
 
 def respelled(rule: Document) -> Document:

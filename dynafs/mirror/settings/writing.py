@@ -46,6 +46,15 @@ class Writer:
 
     def write(self, wanted: Any) -> Outcome:
         """Raises MirrorFailed if that fails for another reason than what the target supports."""
+        try:
+            return self._write(wanted)
+        except MirrorFailed:
+            if self._has_written and self._name is SettingName.LIFECYCLE:
+                with suppress(MirrorFailed):  # the rules of a trial do nothing, and the next pass replaces them
+                    self._setting.write(self._target, self._fallback)
+            raise
+
+    def _write(self, wanted: Any) -> Outcome:
         value, losses = wanted, list[str]()
         refusal = self._try(value)
         if refusal and (respelled := self._setting.respelled(value)) != value:
