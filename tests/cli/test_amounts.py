@@ -92,6 +92,7 @@ def test_spec_file() -> None:
     *((f"keys.a.expires = '{text}'", "a time with its zone") for text in ("30d", "tomorrow", "2090-01-31 12:00")),
     ("keys.a.expires = '2090-01-31 12:00 IST'", "unknown or ambiguous"),
     ("buckets.a.lifecycle = [{ id = 'x', expire_on = '2090-01-31 12:00Z' }]", "midnight UTC"),
+    ("buckets.a.lifecycle = [{ id = 'x', expire_on = '0001-01-01 00:00+01:00' }]", "midnight UTC"),
     ("buckets.a.lifecycle = [{ id = 'x', expire_days = '36h' }]", "whole days"),
     ("buckets.a.default_retention = { mode = 'governance', years = '400d' }", "whole years"),
 ])  # fmt: skip

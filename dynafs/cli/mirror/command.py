@@ -10,10 +10,11 @@ import typer
 from dynafs.cli.arguments import parse_duration_s
 from dynafs.cli.options import JsonOption, directory_path, is_given
 from dynafs.cli.output import EXIT_USAGE, error_json, fail
+from dynafs.cli.targets import is_url, without_scheme
 from dynafs.cli.terminal import print_json
 from dynafs.config.user_files import user_path
 from dynafs.errors import RequestInvalid
-from dynafs.mirror.locations import parse_bucket_names, parse_location
+from dynafs.mirror.locations import Location, parse_bucket_names, parse_location
 from dynafs.mirror.options import Options, SettingName
 
 _SOURCE = typer.Argument(
@@ -44,7 +45,7 @@ def mirror(
     ] = False,
     force: Annotated[bool, typer.Option("--force", help="Let --delete remove more than half of a bucket.")] = False,
     watch: Annotated[bool, typer.Option("--watch", help="Repeat until stopped.")] = False,
-    interval: Annotated[str, typer.Option(metavar="TIME", help="The pause between the passes of --watch.")] = "5m",
+    interval: Annotated[str, typer.Option(metavar="DURATION", help="The pause between passes of --watch.")] = "5m",
     workers: Annotated[int, typer.Option(metavar="COUNT", min=1, max=128, help="Files, and parts, in parallel.")] = 16,
     skipped: Annotated[list[SettingName] | None, _SKIP] = None,
     no_settings: Annotated[bool, typer.Option("--no-settings", help="Leave all bucket settings alone.")] = False,
@@ -74,7 +75,7 @@ def mirror(
     try:
         names = parse_bucket_names(mapped or [])
         options = Options(dry_run, verify, overwrite or delete, delete, force, workers, settings, names)
-        sides = parse_location("SOURCE", source, source_profile), parse_location("TARGET", target, target_profile)
+        sides = _location("SOURCE", source, source_profile), _location("TARGET", target, target_profile)
         metrics = MirrorMetrics(source, target, metrics_listen, metrics_file)
         code = run_mirror(*sides, options, state, interval_s, metrics, as_json=as_json)
     except RequestInvalid as error:
@@ -82,3 +83,12 @@ def mirror(
             print_json(error_json(error))
         fail(error.message, EXIT_USAGE)
     raise typer.Exit(code)
+
+
+def _location(role: str, text: str, profile: str) -> Location:
+    """Return SOURCE or TARGET. With a profile, s3://BUCKET is PROFILE:BUCKET. Raises RequestInvalid."""
+    if not is_url(text):
+        return parse_location(role, text, profile)
+    if not profile:
+        raise RequestInvalid(role, f"name the endpoint: add --{role.lower()}-profile PROFILE, or write PROFILE:BUCKET")
+    return parse_location(role, f"{profile}:{without_scheme(text)}")

@@ -4,7 +4,7 @@ import os
 import re
 import tomllib
 from collections.abc import Iterable
-from datetime import UTC, datetime, time
+from datetime import datetime, time
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -156,8 +156,8 @@ def _from_text(field: str, text: str) -> object:
             return years
         raise ValueError("write whole years, or use days")
     if field == "expire_on":
-        moment = fixed_time(text, field).astimezone(UTC)
-        if moment.time() != time():
+        moment = fixed_time(text, field)
+        if moment.utcoffset() or moment.time() != time():
             raise ValueError("expire_on takes a date; days begin at midnight UTC")
         return moment.date()
     return text
