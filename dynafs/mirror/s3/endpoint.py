@@ -102,6 +102,7 @@ class Endpoint:
         events = self._client.meta.events
         events.register("provide-client-params.s3", _take_extras)
         events.register_last("before-call.s3", _apply_extras)
+        events.register_first("before-parse.s3.CompleteMultipartUpload", _drop_key)
         names = self._client.meta.method_to_api_mapping
         for operation in _FIRST:
             events.register(f"response-received.s3.{names[operation]}", _check_is_xml)
@@ -251,6 +252,11 @@ def _keep_xml(
         customized_response_dict["Xml"] = response_dict["body"]
         if operation_model.name not in ("GetBucketVersioning", "GetObjectLockConfiguration"):  # for `Folder.inspect`
             response_dict["body"] = b""
+
+
+def _drop_key(response_dict: dict[str, Any], **_: Any) -> None:
+    """The response repeats the key, which may have characters that no XML parser takes."""
+    response_dict["body"] = re.sub(rb"<Key>[^<]*</Key>", b"", response_dict["body"])
 
 
 def _check_is_xml(response_dict: dict[str, Any] | None, **_: Any) -> None:
