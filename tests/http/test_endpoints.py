@@ -90,4 +90,5 @@ async def test_s3_clients_at_the_port_of_the_console_are_sent_on(make_cluster, s
         if version is not UNSIGNED:
             assert wanted in await (await session.get(link)).text()
     signed = {"Authorization": "AWS4-HMAC-SHA256 Credential=a"}
+    assert wanted in (await session.head(f"{cluster.url()}/photos/", headers=signed)).reason
     assert (await session.get(f"{cluster.url()}/healthz", headers=signed)).status == 200
