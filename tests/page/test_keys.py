@@ -40,9 +40,9 @@ async def test_key_is_made_and_revoked(open_page: OpenPage, expect: Any, nodes: 
     await dialog.get_by_label("Name").fill("backup")
     await dialog.get_by_label("Bucket").fill("archive")
     await dialog.get_by_role("button", name="Make key").click()
-    export = await dialog.locator("code").first.inner_text()
+    export = await dialog.locator("code").last.inner_text()
     await dialog.get_by_role("button", name="Done").click()
-    key = {"Authorization": f"Bearer {export.partition('=')[2]}"}
+    key = {"Authorization": f"Bearer {export.rpartition('=')[2]}"}
     stranger = await open_page("/", is_logged_in=False)
     address = f"{nodes.url('n2')}/v1/files/archive"
     assert (await stranger.request.get(address, headers=key)).status == 404

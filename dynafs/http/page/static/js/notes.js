@@ -133,12 +133,19 @@ export function confirmByTyping({ title, text, name, submit, act }) {
   return ask({ title, content: [h("p", {}, text), label], submit, isDanger: true, read });
 }
 
-/** @param {string} text @returns {HTMLElement} a command to copy */
-export function command(text) {
+/** @param {string} text @param {string} [label] of the button @returns {HTMLElement} a command or value to copy */
+export function command(text, label = "Copy the command") {
+  const code = h("code", {}, multiline(text));
   const copy = async () => {
-    await navigator.clipboard.writeText(text);
+    if (navigator.clipboard) {
+      await navigator.clipboard.writeText(text);
+    } else {
+      // Browsers withhold the clipboard from pages on plain HTTP.
+      getSelection()?.selectAllChildren(code);
+      if (!document.execCommand("copy")) return;
+    }
     note("Copied", { lasts_ms: 1500 });
   };
-  const button = h("button", { type: "button", class: "plain square", onclick: copy, "aria-label": "Copy the command", title: "Copy" }, icon("copy"));
-  return h("div", { class: "command" }, h("code", {}, multiline(text)), button);
+  const button = h("button", { type: "button", class: "plain square", onclick: copy, "aria-label": label, title: "Copy" }, icon("copy"));
+  return h("div", { class: "command" }, code, button);
 }

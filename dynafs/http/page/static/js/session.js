@@ -2,6 +2,7 @@
 
 import { call, whenUnauthorized } from "./api.js";
 import { fill, h } from "./element.js";
+import { learnEndpoints } from "./endpoints.js";
 import { finishDeletions } from "./files/changes.js";
 import { showKeyboardHelp } from "./help.js";
 import { icon } from "./icons.js";
@@ -10,6 +11,7 @@ import { icon } from "./icons.js";
  * @typedef {object} Session
  * @property {string} id @property {string} name @property {boolean} needs_key @property {number} expires_unix_ms
  * @property {Record<string, string[]>} grants @property {string[]} rights
+ * @property {import("./endpoints.js").Endpoints | null} [endpoints]
  */
 
 /** Resolve to the session, after a login where the node needs a key. @returns {Promise<Session>} */
@@ -18,6 +20,7 @@ export async function openSession() {
   const isAnonymous = session.needs_key && session.id === "anonymous";
   const opened = isAnonymous ? await logIn() : session;
   whenUnauthorized(() => location.reload());
+  learnEndpoints(opened);
   return opened;
 }
 

@@ -2,6 +2,7 @@
 
 import { ApiError, call, fileUrl, sentence } from "../api.js";
 import { h, redraw } from "../element.js";
+import { linkTo } from "../endpoints.js";
 import { choice, field, select } from "../fields.js";
 import { icon } from "../icons.js";
 import { ask, command, noteFailure } from "../notes.js";
@@ -49,7 +50,7 @@ async function publicSection(keys, bucket, folder, onchanged) {
     {},
     h("header", {}, h("h2", { class: actions.length ? "attention" : "" }, actions.length ? `Public: ${everyoneCan(actions)}` : "Not public"), change),
     [...new Set(reasons)].map((reason) => h("p", { class: "soft" }, sentence(reason))),
-    actions.includes("s3:GetObject") && command(`${location.origin}${fileUrl(bucket, folder)}FILE`),
+    actions.includes("s3:GetObject") && command(linkTo(`${fileUrl(bucket, folder)}FILE`)),
   );
 }
 

@@ -4,10 +4,11 @@ import { accessAt } from "../access/allowed.js";
 import { publicInWords } from "../access/public.js";
 import { ApiError, call } from "../api.js";
 import { fill, h } from "../element.js";
+import { s3Footer, uploadExample } from "../endpoints.js";
 import { choice } from "../fields.js";
 import { count, counted, size } from "../format.js";
 import { icon } from "../icons.js";
-import { ask, command, note, noteFailure } from "../notes.js";
+import { ask, note, noteFailure } from "../notes.js";
 import { folderAddress, go } from "../router.js";
 import { mayMakeBuckets } from "../session.js";
 import { finishDeletions } from "./changes.js";
@@ -29,7 +30,7 @@ export async function showBuckets({ view, session, signal }) {
   const add = mayMake && h("button", { class: "primary", onclick: () => makeBucket() }, icon("add"), "New bucket");
   const body = h("div", { class: "view-body" });
   const filter = h("input", { type: "search", placeholder: "Filter buckets", "aria-label": "Filter buckets", spellcheck: "false", hidden: true });
-  fill(view, h("header", { class: "view-head" }, h("h1", { class: "grow" }, "Files"), filter, add), body);
+  fill(view, h("header", { class: "view-head" }, h("h1", { class: "grow" }, "Files"), filter, add), body, s3Footer());
   try {
     const buckets = await allBuckets(signal);
     fill(body, buckets.length ? bucketList(buckets, filter, signal) : noBuckets(mayMake));
@@ -113,7 +114,7 @@ function noBuckets(mayMake) {
     icon("bucket"),
     h("h2", {}, "No files yet"),
     h("p", {}, "Files live in buckets. Make one here, or store a first file and its bucket is made with it:"),
-    command(`curl -T photo.jpg ${location.origin}/v1/files/demo/photo.jpg`),
+    uploadExample("/v1/files/demo/photo.jpg"),
   );
 }
 

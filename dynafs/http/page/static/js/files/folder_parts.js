@@ -2,9 +2,10 @@
 
 import { fileUrl, url } from "../api.js";
 import { h } from "../element.js";
+import { uploadExample } from "../endpoints.js";
 import { ago, moment, size } from "../format.js";
 import { icon, typeIcon } from "../icons.js";
-import { command, note } from "../notes.js";
+import { note } from "../notes.js";
 import { folderAddress } from "../router.js";
 import { makeBucket } from "./buckets.js";
 import { versionUrl } from "./history/requests.js";
@@ -70,9 +71,7 @@ export function nothingFound(letters) {
 /** @param {string} bucket @param {string} prefix @param {boolean} mayWrite */
 export function nothingHere(bucket, prefix, mayWrite) {
   if (!mayWrite) return h("div", { class: "empty" }, icon("files"), h("h2", {}, "There are no files here"));
-  // A quote in the name of a folder would end that of the command.
-  const address = `${location.origin}${fileUrl(bucket, `${prefix}photo.jpg`)}`.replaceAll("'", "%27");
-  return h("div", { class: "empty" }, icon("upload"), h("h2", {}, "Drop files or folders here"), h("p", {}, "or store one from a terminal:"), command(`curl -T photo.jpg '${address}'`));
+  return h("div", { class: "empty" }, icon("upload"), h("h2", {}, "Drop files or folders here"), h("p", {}, "or store one from a terminal:"), uploadExample(fileUrl(bucket, `${prefix}photo.jpg`)));
 }
 
 /** @param {string} refusal of the node, or empty */

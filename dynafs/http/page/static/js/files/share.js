@@ -2,6 +2,7 @@
 
 import { call } from "../api.js";
 import { h } from "../element.js";
+import { linkTo } from "../endpoints.js";
 import { ask, command } from "../notes.js";
 
 const HOUR_S = 3600;
@@ -22,5 +23,5 @@ export async function shareFile(bucket, entry, version_id) {
   });
   if (!signed) return;
   const text = "Anyone with this link can get the file, until then or until your key is revoked.";
-  await ask({ title: `Share ${entry.name}`, submit: "Done", isResult: true, content: [command(`${location.origin}${signed.url}`), h("p", { class: "soft" }, text)], read: () => true });
+  await ask({ title: `Share ${entry.name}`, submit: "Done", isResult: true, content: [command(linkTo(signed.url)), h("p", { class: "soft" }, text)], read: () => true });
 }

@@ -5,6 +5,7 @@ import { ANONYMOUS, changeGrant, grantChip, grantsOf, isExpired, keyUrl, rightBo
 import { editKeyPolicy } from "../access/policy_editor.js";
 import { ApiError, call } from "../api.js";
 import { fill, h, redraw } from "../element.js";
+import { copyField, linkTo, s3Fields, s3Footer } from "../endpoints.js";
 import { field, textInput } from "../fields.js";
 import { ago, moment } from "../format.js";
 import { icon } from "../icons.js";
@@ -38,7 +39,7 @@ export async function showKeys({ view, signal }) {
     }
   };
   const add = h("button", { class: "primary", onclick: () => makeKey(draw) }, icon("add"), "New key");
-  fill(view, h("header", { class: "view-head" }, h("h1", { class: "grow" }, "Keys"), add), body);
+  fill(view, h("header", { class: "view-head" }, h("h1", { class: "grow" }, "Keys"), add), body, s3Footer());
   await draw();
 }
 
@@ -150,8 +151,10 @@ async function makeKey(draw) {
 function showSecret({ key, secret }) {
   const content = [
     h("p", {}, "This is the only time that the secret is shown. Keep it in a safe place."),
-    command(`export DYNAFS_TOKEN=${key.id}.${secret}`),
-    command(`curl -H 'Authorization: Bearer ${key.id}.${secret}' ${location.origin}/v1/files`),
+    copyField("Access key id", key.id),
+    copyField("Secret access key", secret),
+    ...s3Fields(),
+    copyField("For the dynafs command", `export DYNAFS_URL='${linkTo("")}' DYNAFS_TOKEN=${key.id}.${secret}`),
   ];
   return ask({ title: `Key ${key.name}`, content, submit: "Done", isResult: true, read: () => true });
 }
