@@ -8,6 +8,7 @@ from dynafs.mirror.context import Context
 from dynafs.mirror.file import mirror_file
 from dynafs.mirror.guards import check_deletions, check_distinct
 from dynafs.mirror.inventory import Inventory, Totals
+from dynafs.mirror.listed import check_listed
 from dynafs.mirror.report import MirrorFailed
 from dynafs.mirror.s3.attributes import check_readable
 from dynafs.mirror.s3.endpoint import RequestFailed
@@ -47,8 +48,9 @@ def mirror_bucket(context: Context) -> None:
                 abort_uploads(target, key)
                 context.ledger.end_upload(target.bucket, key)
         report.add("files", totals.keys)
-        files = _Files(context, settings)
-        files.run(inventory)
+        files = _Files(context, settings, inventory)
+        files.run()
+        check_listed(context, settings, inventory)
     settings.has_surplus |= totals.surplus > 0 and not options.delete  # also counts files that failed
     settings.after_files(expects_files=files.may_follow)
 
@@ -81,18 +83,18 @@ def _check_rights(context: Context, inventory: Inventory) -> None:
 class _Files:
     """Runs keys in parallel, with a bounded number in flight."""
 
-    def __init__(self, context: Context, settings: BucketSettings) -> None:
-        self._context, self._settings = context, settings
-        self._running: dict[Future[None], tuple[str, int]] = {}
-        self._done = SimpleQueue[Future[None]]()
+    def __init__(self, context: Context, settings: BucketSettings, inventory: Inventory) -> None:
+        self._context, self._settings, self._inventory = context, settings, inventory
+        self._running: dict[Future[list[str]], tuple[str, int]] = {}
+        self._done = SimpleQueue[Future[list[str]]]()
         self._versions = self._outages = 0
         #: Whether a file has failed for a cause that is not in the file, so that a later pass may copy it.
         self.may_follow = False
 
-    def run(self, inventory: Inventory) -> None:
+    def run(self) -> None:
         context = self._context
         try:
-            for key, originals, copies in inventory.histories():
+            for key, originals, copies in self._inventory.histories():
                 future = context.file_threads.submit(mirror_file, context, self._settings, key, originals, copies)
                 self._running[future] = key, len(originals) + len(copies)
                 self._versions += len(originals) + len(copies)
@@ -111,7 +113,7 @@ class _Files:
         self._versions -= versions
         report.add("files_done")
         try:
-            future.result()
+            self._inventory.expect(key, future.result())
             self._outages = 0
         except MirrorFailed as error:
             is_denied = isinstance(error, RequestFailed) and error.status == 403 and error.code != "InvalidObjectState"

@@ -1,47 +1,64 @@
-"""Brings one key up to date: appends missing versions, updates attributes, deletes if asked, and verifies."""
+"""Brings one key up to date: appends missing versions, refreshes the others, and deletes if asked."""
 
 from functools import partial
 
 from dynafs.mirror.context import Context
-from dynafs.mirror.fingerprints import fingerprints
-from dynafs.mirror.ledger import Origin, identity_of
-from dynafs.mirror.pairing import Pairs, has_gaps, pair_up, without_idle_markers
+from dynafs.mirror.fingerprints import Fingerprints
+from dynafs.mirror.ledger import identity_of
+from dynafs.mirror.listed import EXPIRED
+from dynafs.mirror.omissions import Omissions
+from dynafs.mirror.pairing import Pairs, has_gaps, is_later, without_idle_markers
 from dynafs.mirror.report import MirrorFailed
-from dynafs.mirror.s3.attributes import Attributes, read_attributes, read_tags
-from dynafs.mirror.s3.download import hash_contents
+from dynafs.mirror.s3.attributes import read_attributes
 from dynafs.mirror.s3.endpoint import RETRY_DELAYS_S, RequestFailed, Response
-from dynafs.mirror.s3.folder import NULL_ID, Entry, digest_of
+from dynafs.mirror.s3.folder import NULL_ID, Entry
 from dynafs.mirror.settings import BucketSettings
 from dynafs.mirror.transfer import Transfer
-from dynafs.mirror.updates import updates
+from dynafs.mirror.version import Version, differs
 
-_CONDITIONAL_DELETES = "conditional deletes"
+_CONDITIONAL_DELETES, _FOLDER_VERSIONS = "conditional deletes", "versions of folder markers"
 _IDLE_MARKERS = "not carried: delete markers that hide nothing, which the target does not store"
+_FOLDER_HISTORY = "not carried: the history of folder markers, of which the target makes no versions"
+_NO_VERSION = (
+    "the target lacks older versions, since it made no version of this file; once its versioning covers the key, "
+    "--delete rebuilds the history"
+)
+
+
+class _StartOver(Exception):
+    """A version has been left out, so the others may pair up differently."""
 
 
 def mirror_file(
     context: Context, settings: BucketSettings, key: str, originals: list[Entry], copies: list[Entry]
-) -> None:
-    """Mirror a key. After a failure it is listed again, since a write may have succeeded. Raises MirrorFailed."""
+) -> list[str]:
+    """Mirror a key, and return the ids of the versions that the target has to list, oldest first. Raises MirrorFailed.
+
+    After a failure the key is listed again, since a write may have succeeded.
+    """
     if not context.target.prefix + key:
         context.note(key, "not carried: the marker of the folder that becomes the bucket")
-        return
+        return []
     delays_s, deletable = iter(RETRY_DELAYS_S), set(_identities(copies)) if context.options.delete else None
-    expected = len(originals) + len(copies)
+    expected, omissions, done = len(originals) + len(copies), Omissions(context), set[tuple[str, str]]()
     while True:
+        is_taken = False
         try:
-            _Attempt(context, settings, key, originals, copies, deletable).run()
+            return _Attempt(context, settings, key, originals, copies, deletable, omissions, done).run()
+        except _StartOver:
+            pass
         except RequestFailed as error:
             delay_s = next(delays_s, None)
             if delay_s is None or not (error.is_transient or error.is_stale):
-                raise
+                raise omissions.explained(error, originals) from None
             context.target.endpoint.pause(delay_s if error.is_transient else 0)
-        else:
-            return
+            is_taken = error.status == 412 and not copies and context.target.has(key)
         listed, originals = originals, context.source.history(key)
         if _identities(listed) != _identities(originals):
             deletable = None  # the bucket's guard saw only the first listing
         before, copies = len(copies), context.target.history(key) if settings.has_target else []
+        if is_taken and not copies:
+            return [NULL_ID]  # the target has a file there, and hides it
         if before < len(copies) <= expected:  # a long history may meet many failures, as long as it advances
             delays_s = iter(RETRY_DELAYS_S)
 
@@ -61,18 +78,28 @@ class _Attempt:
         originals: list[Entry],
         copies: list[Entry],
         deletable: set[str] | None,
+        omissions: Omissions,
+        done: set[tuple[str, str]],
     ) -> None:
-        """deletable: identities of the target's versions when the pass listed them; None if nothing may be deleted."""
+        """deletable: identities of the target's versions when the pass listed them; None if nothing may be deleted.
+        done: (identity of the original, id of the copy) for what earlier attempts have finished."""
         self._context, self._settings, self._key, self._listed = context, settings, key, originals
         self._source, self._target, self._options = context.source, context.target, context.options
-        self._name, self._deletable = context.target.name(key), deletable
+        self._name, self._deletable, self._omissions, self._done = context.target.name(key), deletable, omissions, done
         self._top = copies[-1] if copies else None
         if not context.has_history:
             originals, copies = ([one for one in side[-1:] if not one.is_marker] for side in (originals, copies))
-        self._originals, self._copies = originals, copies
+        self._originals, self._copies = omissions.without(originals), copies
         self._origins = context.ledger.origins(context.target.bucket, copies)
+        #: The ids of the versions that this attempt has added.
+        self._added: list[str] = []
+        #: Whether a write has made no version, although the target is versioned.
+        self._is_flat = False
 
-    def run(self) -> None:
+    def run(self) -> list[str]:
+        if self._is_flat_folder():
+            self._context.note(self._key, _FOLDER_HISTORY)
+            self._originals = [one for one in self._originals[-1:] if not one.is_marker]
         pairs = self._pair()
         originals, copies = self._originals, self._copies
         paired = set(pairs.values())
@@ -87,24 +114,65 @@ class _Attempt:
             self._refresh(originals[i], copies[j])
         if missing and copies and len(copies) - 1 not in paired:
             self._check_may_replace(copies[-1], is_source_unchanged=len(originals) - 1 in pairs)
-        for original in missing:
-            self._append(original)
+        self._append_all(missing)
+        if self._is_flat:
+            return self._report_flat()
         self._delete(doomed)
-        if has_gaps(pairs) and self._settings.expires_versions(self._key):
-            self._context.note(self._key, "not carried: older versions, which the target's lifecycle rules remove")
-        elif has_gaps(pairs):
+        if has_gaps(pairs):
+            self._report_gaps()
+        return [copies[j].version_id if self._target.versioning else NULL_ID for j in pairs.values()] + self._added
+
+    @property
+    def _is_folder(self) -> bool:
+        return (self._target.prefix + self._key).endswith("/")
+
+    def _is_flat_folder(self) -> bool:
+        """Return whether this is a folder marker of which the target has the current state, and keeps no versions."""
+        if not self._is_folder or len(self._originals) < 2:
+            return False
+        current = self._originals[-1]
+        if current.is_marker:
+            return not self._copies and _FOLDER_VERSIONS in self._target.unsupported
+        if [copy.version_id for copy in self._copies] != [NULL_ID]:
+            return False
+        origin = self._origins.get(self._copies[0])
+        return origin.identity == identity_of(current) if origin else is_later(self._copies[0], current)
+
+    def _report_flat(self) -> list[str]:
+        """A folder marker has no contents, so only the lost history of a file is an error."""
+        if self._is_folder:
+            self._target.unsupported.add(_FOLDER_VERSIONS)
+            if len(self._originals) > 1:
+                self._context.note(self._key, _FOLDER_HISTORY)
+        elif len(self._originals) > 1:
+            raise MirrorFailed(_NO_VERSION)
+        else:
+            self._context.note(self._key, "not versioned: files that the target's next write replaces for good")
+        return [] if self._originals[-1].is_marker else self._added[-1:]
+
+    def _report_gaps(self) -> None:
+        if self._settings.expires_versions(self._key):
+            self._context.note(self._key, EXPIRED)
+        elif self._top and self._top.version_id == NULL_ID:
+            raise MirrorFailed(_NO_VERSION)
+        else:
             raise MirrorFailed("the target lacks older versions, which S3 cannot insert; --delete rebuilds the history")
 
     def _pair(self) -> Pairs:
-        fingerprint = partial(fingerprints, self._context, self._origins)
-        pairs = pair_up(self._originals, self._copies, self._origins, fingerprint)
+        pair = partial(Fingerprints(self._context, self._origins).pair, copies=self._copies)
+        pairs = pair(self._originals)
+        if has_gaps(pairs) and not self._settings.expires_versions(self._key):
+            gaps = [self._originals[i] for i in range(max(pairs)) if i not in pairs]
+            if self._omissions.add_unreadable(gaps, self._listed):
+                self._originals = self._omissions.without(self._originals)
+                pairs = pair(self._originals)
         if len(pairs) < len(self._originals) > len(fewer := without_idle_markers(self._originals)):
-            others = pair_up(fewer, self._copies, self._origins, fingerprint)
+            others = pair(fewer)
             if (len(others), has_gaps(pairs)) > (len(pairs), has_gaps(others)):
                 self._context.note(self._key, _IDLE_MARKERS)
                 self._originals, pairs = fewer, others
         if self._deletable is not None and has_gaps(pairs) and not self._settings.expires_versions(self._key):
-            return pair_up(self._originals, self._copies, {}, fingerprint, allows_gaps=False)
+            return pair(self._originals, allows_gaps=False)
         return pairs
 
     def _check_may_replace(self, top: Entry, *, is_source_unchanged: bool) -> None:
@@ -113,89 +181,70 @@ class _Attempt:
         if is_source_unchanged or top.modified_s >= int(self._originals[-1].modified_s):
             raise MirrorFailed("the target has a newer version that the source lacks; --overwrite replaces it")
 
-    def _append(self, original: Entry) -> None:
-        report, seen = self._context.report, ""
-        if self._options.dry_run:
-            report.add("copied_bytes", original.size_bytes)
-            self._differs("a version is missing or different on the target")
-        else:
-            self._settings.before_write()
-            if original.is_marker:
-                marker = self._add_marker()
-                if marker.version_id == (self._top.version_id if self._top else NULL_ID):
-                    self._context.note(self._key, _IDLE_MARKERS)
-                    return
-                self._top = marker
-            else:
-                self._top, attributes = Transfer(self._context, original, self._top).run()
-                seen = self._seen(original, attributes)
-            self._context.ledger.record(self._target.bucket, original, self._top, seen)
-        if original.is_marker:
-            report.change("delete_markers", self._name, "add a delete marker")
-            return
-        report.change("copied", self._name, "copy")
-        if self._options.verify and not self._options.dry_run and self._top:
-            self._verify(original, self._top, attributes)
-
-    def _seen(self, original: Entry, attributes: Attributes | None) -> str:
-        """Return a value that changes with the attributes. It comes from the listing if that shows all of them."""
-        if original.described and not self._source.has_lock:
-            return original.described
-        return digest_of((attributes, self._target.has_lock))
-
     def _refresh(self, original: Entry, copy: Entry) -> None:
         """Carry over later changes of a version that the target has."""
-        known, verify = self._origins.get(copy), self._options.verify
-        origin = partial(Origin, identity_of(original), original.etag)
-        if original.is_marker:
-            if known != origin(""):
-                self._context.ledger.record(self._target.bucket, original, copy, "")
+        if original.version_id != NULL_ID and (identity_of(original), copy.version_id) in self._done:
             return
-        if known == origin(self._seen(original, None)) and not verify:
-            return
-        wanted = read_attributes(self._source, original)
-        seen = self._seen(original, wanted)
-        if known == origin(seen) and not verify:
-            return
-        found = read_attributes(self._target, copy)
-        if found.tags and not wanted.tags:  # headers omit the tags if the access key may not read them
-            wanted = wanted._replace(tags=read_tags(self._source, original))
-        # A rewrite with other metadata can leave a null version's id, ETag and time as they were.
-        is_rewritten = wanted.metadata != found.metadata and original.version_id == NULL_ID and original.is_latest
-        if is_rewritten and copy == self._top and (known != origin(seen) or self._options.overwrite):
-            self._append(original)
-            return
-        for update in updates(self._context, self._key, wanted, found):
-            if self._options.dry_run:
-                self._differs(f"the target differs in its {update.what}")
-            else:
-                self._target.call(update.operation, copy, **update.arguments)
-            self._context.report.change("updated", self._name, f"update the {update.what}")
-        self._context.ledger.record(self._target.bucket, original, copy, seen)
-        if verify:
-            self._verify(original, copy, wanted)
+        is_last = original == self._originals[-1]
+        try:
+            version = Version(self._context, original, copy)
+            if not version.refresh(self._origins.get(copy), is_current=is_last and copy == self._top):
+                self._append(original)
+        except RequestFailed as error:
+            if is_last or error.is_transient or error.is_stale:
+                raise
+            self._omissions.report_unchecked(original, error)
+        self._done.add((identity_of(original), copy.version_id))
 
-    def _verify(self, original: Entry, copy: Entry, wanted: Attributes) -> None:
-        found = read_attributes(self._target, copy)
-        differences = sorted({name for name, _ in wanted.metadata.items() ^ found.metadata.items()})
-        if not self._options.dry_run:
-            differences += [update.what for update in updates(self._context, self._key, wanted, found)]
-        if hash_contents(self._source, original, "sha256") != hash_contents(self._target, copy, "sha256"):
-            differences.append("contents")
-        if differences:
-            self._differs(f"the target's version {copy.version_id} differs in: {', '.join(differences)}")
+    def _append_all(self, missing: list[Entry]) -> None:
+        for i, original in enumerate(missing):
+            try:
+                if not self._is_flat or original is missing[-1]:  # or the next one would replace it
+                    self._append(original)
+            except RequestFailed as error:
+                if self._omissions.add_failed(missing[i:], error, self._listed):
+                    raise _StartOver from None
+                raise
+
+    def _append(self, original: Entry) -> None:
+        context = self._context
+        if self._options.dry_run:
+            context.report.add("copied_bytes", original.size_bytes)
+            differs(context, self._key, "a version is missing or different on the target")
+            self._count(original)
+            return
+        self._settings.before_write()
+        top = self._top
+        copy, attributes = (self._add_marker(), None) if original.is_marker else Transfer(context, original, top).run()
+        hides_nothing = original.is_marker and (top is None or top.is_marker)
+        if hides_nothing and copy.version_id in (NULL_ID, top and top.version_id):
+            context.note(self._key, _IDLE_MARKERS)
+            return
+        self._top = copy
+        self._added.append(copy.version_id)
+        if context.has_history and copy.version_id == NULL_ID:
+            self._is_flat = True
+            if original != self._originals[-1] or (original.is_marker and not self._copies):
+                return  # it leaves no trace
+        self._count(original)
+        if attributes:
+            Version(context, original, copy).check_new(attributes)
         else:
-            self._context.report.add("verified")
+            context.ledger.record(self._target.bucket, original, copy, "", ())
+        self._done.add((identity_of(original), copy.version_id))
 
-    def _differs(self, message: str) -> None:
-        if self._options.verify:
-            self._context.report.error(self._name, message)
+    def _count(self, original: Entry) -> None:
+        if original.is_marker:
+            self._context.report.change("delete_markers", self._name, "add a delete marker")
+        else:
+            self._context.report.change("copied", self._name, "copy")
 
     def _doomed(self, extras: list[Entry]) -> list[Entry]:
         """Return those of the target's extra versions that are to be deleted."""
         if not extras:
             return []
-        if not (self._deletable or set()).issuperset(_identities(extras)) or not self._is_source_confirmed():
+        may_delete = (self._deletable or set()).issuperset(_identities(extras))
+        if not may_delete or self._omissions.may_include(extras) or not self._is_source_confirmed():
             self._context.note(self._key, "kept: files or versions that only the target has")
             self._settings.has_surplus = True
             return []
@@ -212,13 +261,7 @@ class _Attempt:
             return False
         if self._listed or not self._source.prefix + self._key:
             return bool(self._listed)
-        try:
-            self._source.endpoint.call("head_object", **self._source.at(self._key))
-        except RequestFailed as error:
-            if error.status == 404:
-                return True
-            raise
-        return False
+        return not self._source.has(self._key)
 
     def _is_locked(self, copy: Entry) -> bool:
         if copy.is_marker or not (self._target.has_lock and self._context.has_history):
@@ -229,7 +272,7 @@ class _Attempt:
     def _delete(self, doomed: list[Entry]) -> None:
         for copy in doomed:
             if self._options.dry_run:
-                self._differs("only the target has this file or version")
+                differs(self._context, self._key, "only the target has this file or version")
             elif self._context.has_history and copy.version_id != NULL_ID:
                 self._target.call("delete_object", copy)
             else:

@@ -2,39 +2,82 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Mapping
+from functools import partial
 
 from dynafs.mirror.context import Context
-from dynafs.mirror.ledger import Origin
-from dynafs.mirror.pairing import Prints
+from dynafs.mirror.ledger import Origin, identity_of
+from dynafs.mirror.metadata import Metadata, may_be_stored_as, meaning_of
+from dynafs.mirror.pairing import Pairs, Prints, is_later, pair_up
 from dynafs.mirror.s3.attributes import head, md5_in, metadata_in
 from dynafs.mirror.s3.download import hash_contents
+from dynafs.mirror.s3.endpoint import RequestFailed
 from dynafs.mirror.s3.folder import Entry, Folder, digest_of
 
 
-def fingerprints(
-    context: Context, origins: Mapping[Entry, Origin], originals: list[Entry], copies: list[Entry]
-) -> tuple[Prints, Prints]:
-    """Return values that are equal for versions with equal contents and metadata, and for all delete markers."""
-    origin = None if context.has_history else origins.get(copies[0])
-    if origin and originals[0].etag not in (origin.etag, copies[0].etag):
-        return ["changed"], ["outdated"]  # copying it costs no more than comparing it
-    ours, theirs = _etags_by_size(originals), _etags_by_size(copies)
-    # Different ETags prove nothing: they also depend on part sizes, encryption and the store.
-    etags_suffice = {size: ours[size] <= theirs[size] or theirs[size] <= ours[size] for size in ours if size in theirs}
+class Fingerprints:
+    """Pairs the versions of one key, and reads each of them at most once. origins: what the ledger knows."""
 
-    def fingerprint(folder: Folder, entry: Entry) -> Hashable:
-        if entry.is_marker:
-            return None
-        if entry.size_bytes not in etags_suffice:
-            return entry.size_bytes
-        headers = head(folder, entry)
-        if etags_suffice[entry.size_bytes]:
-            contents = entry.etag
-        else:
-            contents = md5_in(headers) or hash_contents(folder, entry, "md5")
-        return digest_of((entry.size_bytes, contents, metadata_in(headers)))
+    def __init__(self, context: Context, origins: Mapping[Entry, Origin]) -> None:
+        self._context, self._origins = context, origins
+        self._source, self._target = context.source, context.target
+        #: Both by (whether it is the source's, version).
+        self._metadata: dict[tuple[bool, Entry], Metadata] = {}
+        self._md5s: dict[tuple[bool, Entry], str] = {}
 
-    return [fingerprint(context.source, one) for one in originals], [fingerprint(context.target, one) for one in copies]
+    def pair(self, originals: list[Entry], copies: list[Entry], *, allows_gaps: bool = True) -> Pairs:
+        """Pair by contents and metadata, or by contents alone if the target may have changed the metadata itself."""
+        pair = partial(pair_up, originals, copies, self._origins if allows_gaps else {}, allows_gaps=allows_gaps)
+        pairs = pair(partial(self._prints, with_metadata=True))
+        if len(pairs) == min(len(originals), len(copies)):
+            return pairs
+        more = pair(partial(self._prints, with_metadata=False))
+        new = [(originals[i], copies[j]) for i, j in more.items() - pairs.items()]
+        return more if len(more) > len(pairs) and all(self._may_be_copy(*one) for one in new) else pairs
+
+    def _may_be_copy(self, original: Entry, copy: Entry) -> bool:
+        origin = self._origins.get(copy)
+        if original.is_marker or (origin and origin.identity == identity_of(original)):
+            return True
+        wanted, found = self._metadata_of(self._source, original), self._metadata_of(self._target, copy)
+        if meaning_of(wanted) == meaning_of(found):
+            return True
+        return not origin and is_later(copy, original) and may_be_stored_as(wanted, found)
+
+    def _prints(self, originals: list[Entry], copies: list[Entry], *, with_metadata: bool) -> tuple[Prints, Prints]:
+        """Return values that are equal for equal versions, and for all delete markers."""
+        origin = None if self._context.has_history else self._origins.get(copies[0])
+        if origin and originals[0].etag not in (origin.etag, copies[0].etag):
+            return ["changed"], ["outdated"]  # copying it costs no more than comparing it
+        ours, theirs = _etags_by_size(originals), _etags_by_size(copies)
+        # Different ETags prove nothing: they also depend on part sizes, encryption and the store.
+        suffice = {size: ours[size] <= theirs[size] or theirs[size] <= ours[size] for size in ours if size in theirs}
+
+        def fingerprint(folder: Folder, entry: Entry) -> Hashable:
+            if entry.is_marker:
+                return None
+            if entry.size_bytes not in suffice:
+                return entry.size_bytes
+            try:
+                metadata = meaning_of(self._metadata_of(folder, entry))
+                contents = entry.etag if suffice[entry.size_bytes] else self._md5_of(folder, entry)
+            except RequestFailed as error:
+                if folder is self._target or entry.is_latest or error.is_transient or error.is_stale:
+                    raise
+                return entry  # an unreadable old version equals no other
+            return digest_of((entry.size_bytes, contents, with_metadata and metadata))
+
+        return [fingerprint(self._source, one) for one in originals], [fingerprint(self._target, one) for one in copies]
+
+    def _metadata_of(self, folder: Folder, entry: Entry) -> Metadata:
+        if (at := (folder is self._source, entry)) not in self._metadata:
+            headers = head(folder, entry)
+            self._metadata[at], self._md5s[at] = metadata_in(headers), md5_in(headers)
+        return self._metadata[at]
+
+    def _md5_of(self, folder: Folder, entry: Entry) -> str:
+        if not self._md5s.get(at := (folder is self._source, entry)):
+            self._md5s[at] = hash_contents(folder, entry, "md5")
+        return self._md5s[at]
 
 
 def _etags_by_size(entries: list[Entry]) -> dict[int, Counter[str]]:

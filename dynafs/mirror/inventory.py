@@ -31,6 +31,7 @@ class Inventory:
             PRAGMA journal_mode = OFF;
             CREATE TABLE entries (is_target, {", ".join(Entry._fields)});
             CREATE INDEX by_key ON entries (key, version_id);
+            CREATE TABLE expected (key, version_id, is_newest);
         """)
 
     def add(self, page: list[Entry], *, is_target: bool) -> None:
@@ -38,10 +39,30 @@ class Inventory:
         rows = [(is_target, *entry) for entry in page]
         self._db.executemany("INSERT INTO entries VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", rows)
 
-    def target_has(self, key: str, version_id: str) -> bool:
-        """Return whether the target has listed a version."""
+    def forget_target(self) -> None:
+        """Make room for another listing of the target."""
+        self._db.execute("DELETE FROM entries WHERE is_target")
+
+    def target_has(self, key: str, version_id: str | None = None) -> bool:
+        """Return whether the target has listed a version, or any version of a key."""
+        if version_id is None:
+            return bool(self._db.execute("SELECT 1 FROM entries WHERE key = ? AND is_target", (key,)).fetchone())
         query = "SELECT 1 FROM entries WHERE key = ? AND version_id = ? AND is_target"
         return self._db.execute(query, (key, version_id)).fetchone() is not None
+
+    def expect(self, key: str, version_ids: list[str]) -> None:
+        """Store the versions of a key that the target has to list, oldest first."""
+        rows = [(key, one, one == version_ids[-1]) for one in version_ids]
+        self._db.executemany("INSERT INTO expected VALUES (?, ?, ?)", rows)
+
+    def unlisted(self) -> Iterator[tuple[str, bool]]:
+        """Yield each key of which the target has not listed all expected versions, and whether the newest is one."""
+        query = """
+            SELECT key, max(is_newest) FROM expected WHERE NOT EXISTS (
+                SELECT 1 FROM entries WHERE key = expected.key AND version_id = expected.version_id AND is_target
+            ) GROUP BY key
+        """
+        return iter(self._db.execute(query))
 
     def sample(self) -> Entry | None:
         """Return any version of the source that has contents."""

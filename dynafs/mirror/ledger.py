@@ -25,16 +25,25 @@ _SCHEMA = """
 
 
 class Origin(NamedTuple):
-    """The source version behind a copy. seen: a digest of its attributes when they were last carried over."""
+    """The source version behind a copy. seen: a digest of its attributes when they were last carried over.
+
+    lost: notes on what the target has not kept; None until the copy has been read back.
+    """
 
     identity: str
     etag: str
     seen: str
+    lost: tuple[str, ...] | None = None
 
 
 def identity_of(entry: Entry) -> str:
     """Return what tells a version from all others of its key. Null versions share their id."""
     return f"{entry.etag} {entry.modified_s}" if entry.version_id == NULL_ID else f"{entry.etag} {entry.version_id}"
+
+
+def _origin(identity: str, etag: str, stored: str) -> Origin:
+    seen, _, lost = stored.partition(" ")
+    return Origin(identity, etag, seen, tuple(json.loads(lost)) if lost else None)
 
 
 class Ledger:
@@ -72,10 +81,12 @@ class Ledger:
         listed = {(copy.version_id, copy.etag): copy for copy in copies}
         columns = "version_id, etag, origin, origin_etag, seen"
         rows = self._run(f"SELECT {columns} FROM copies WHERE bucket = ? AND key = ?", bucket, copies[0].key)  # noqa: S608
-        return {listed[row[:2]]: Origin(*row[2:]) for row in rows if row[:2] in listed}
+        return {listed[row[:2]]: _origin(*row[2:]) for row in rows if row[:2] in listed}
 
-    def record(self, bucket: str, original: Entry, copy: Entry, seen: str) -> None:
+    def record(self, bucket: str, original: Entry, copy: Entry, seen: str, lost: tuple[str, ...] | None) -> None:
         """Remember a copy."""
+        # The losses share a column with the digest, so that every release can use the file.
+        seen += "" if lost is None else f" {json.dumps(lost)}"
         row = (bucket, copy.key, copy.version_id, copy.etag, identity_of(original), original.etag, seen)
         self._run("REPLACE INTO copies VALUES (?, ?, ?, ?, ?, ?, ?)", *row)
 

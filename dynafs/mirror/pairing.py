@@ -51,6 +51,11 @@ def has_gaps(pairs: Pairs) -> bool:
     return len(pairs) <= max(pairs, default=-1)
 
 
+def is_later(copy: Entry, original: Entry) -> bool:
+    """Return whether a version was written after another one. Some stores list whole seconds only."""
+    return copy.modified_s >= (original.modified_s if copy.modified_s % 1 else int(original.modified_s))
+
+
 def without_idle_markers(history: list[Entry]) -> list[Entry]:
     """Return a history without the delete markers that hide nothing, which MinIO does not store."""
     return [one for i, one in enumerate(history) if not one.is_marker or (i and not history[i - 1].is_marker)]

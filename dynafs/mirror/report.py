@@ -7,7 +7,7 @@ from typing import Literal
 
 import msgspec
 
-ERRORS_MAX, EXAMPLES_MAX = 1000, 5
+ERRORS_MAX, NAMES_MAX, EXAMPLES_MAX = 1000, 1000, 5
 NEVER_CARRIED = (
     "version ids and modification times: the target assigns its own, and the order of versions is kept",
     "owners and ACLs of files",
@@ -26,11 +26,12 @@ class MirrorFailed(Exception):
 
 
 class Note(msgspec.Struct):
-    """One kind of difference that does not fail a pass."""
+    """One kind of difference that does not fail a pass. examples: the first few of the names."""
 
     text: str
     count: int = 0
     examples: list[str] = []
+    names: list[str] = []
 
 
 class Report:
@@ -65,5 +66,6 @@ class Report:
         with self._lock:
             note = self.notes.setdefault(text, Note(text))
             note.count += 1
-            if len(note.examples) < EXAMPLES_MAX and name not in note.examples:
-                note.examples.append(name)
+            if len(note.names) < NAMES_MAX and name not in note.names:
+                note.names.append(name)
+                note.examples = note.names[:EXAMPLES_MAX]

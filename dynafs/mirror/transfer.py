@@ -1,6 +1,7 @@
 """Copies the contents and attributes of one version, in constant memory.
 
 A multipart file is copied with the same part sizes, so it keeps its ETag and can be recognized without being read.
+If either side cannot reproduce them, it is copied by ranges.
 """
 
 from base64 import b64encode
@@ -23,10 +24,17 @@ from dynafs.mirror.s3.endpoint import RequestFailed, Response
 from dynafs.mirror.s3.fast_path import SMALL_BYTES
 from dynafs.mirror.s3.folder import NULL_ID, Entry
 from dynafs.mirror.s3.uploads import abort_upload, abort_uploads
+from dynafs.mirror.updates import TAGS, with_default_retention
 
 PART_BYTES, PARTS_MAX, PUT_BYTES_MAX = 16 << 20, 10_000, 5 << 30
+#: Of every part but the last one.
+PART_BYTES_MIN = 5 << 20
 _CONDITIONS, _PART_ETAGS = "conditions", "part ETags"
 _Written = tuple[Response, Attributes]
+
+
+class _PartsDiffer(MirrorFailed):
+    """The source has sent other bytes than the parts or ranges that it was asked for."""
 
 
 class Transfer:
@@ -38,39 +46,64 @@ class Transfer:
         self._checksum: Checksum | None = None
         self._dropped = set(context.target.unsupported)
         self._lost: list[str] = []
+        self._has_tags = False
 
     def run(self) -> tuple[Entry, Attributes]:
         """Return the copy, and the attributes of the original. After RequestFailed the copy may exist or not."""
-        entry, pieces = self._entry, self._pieces()
-        response, attributes = self._with_fallback(partial(self._multipart, pieces) if pieces else self._single)
-        if (self._target.prefix + entry.key).startswith("/") and not self._target.history(entry.key):
-            raise MirrorFailed("the target has stored the file without its leading slash")  # as MinIO does
-        copy = entry._replace(version_id=response.get("VersionId") or NULL_ID, etag=response["ETag"].strip('"'))
-        if copy.etag != entry.etag:
+        entry, same = self._entry, self._in_same_parts()
+        response, attributes = same or self._by_ranges()
+        # Some stores without versioning return an id too, which they never list.
+        version_id = (self._target.versioning and response.get("VersionId")) or NULL_ID
+        copy = entry._replace(version_id=version_id, etag=response["ETag"].strip('"'))
+        if "-" in entry.etag and not same:
+            self._lost.append("parts that cannot be reproduced, so the copy has a new ETag")
+        elif copy.etag != entry.etag:
             self._lost.append("an ETag that the target computes differently")
         for what in self._lost:
             self._context.note(entry.key, f"not carried: {what}")
         return copy, attributes
 
+    def _in_same_parts(self) -> _Written | None:
+        """Copy a multipart file part by part. Return None if it is none, or if either side refuses its parts."""
+        if not (pieces := self._original_parts()):
+            return None
+        try:
+            return self._with_fallback(partial(self._multipart, pieces))
+        except _PartsDiffer:
+            return None
+        except RequestFailed as error:
+            if not _is_refusal(error):
+                raise
+        return None
+
+    def _by_ranges(self) -> _Written:
+        size = self._entry.size_bytes
+        if size <= (PART_BYTES if "-" in self._entry.etag else PUT_BYTES_MAX):
+            return self._with_fallback(self._single)
+        step = max(PART_BYTES, -(-size // PARTS_MAX))
+        pieces = [{"Range": f"bytes={start}-{min(start + step, size) - 1}"} for start in range(0, size, step)]
+        return self._with_fallback(partial(self._multipart, pieces))
+
     def _with_fallback(self, write: Callable[[], _Written]) -> _Written:
-        """Write; if the target refuses, find out whether it lacks conditional writes, the checksum, or both."""
-        known = self._dropped
+        """Write; if the target refuses, find out which of conditional writes, checksum and tags it does not take."""
+        known = self._dropped = set(self._target.unsupported)
         try:
             return write()
         except RequestFailed as error:
-            if not error.may_lack_feature:
+            if not _may_lack_feature(error):
                 raise
             refusal = error
-        features = sorted({_CONDITIONS, *([self._checksum.algorithm] if self._checksum else [])} - known)
-        for dropped in (*combinations(features, 1), *combinations(features, 2)):
+        used = {_CONDITIONS, self._checksum.algorithm if self._checksum else "", TAGS if self._has_tags else ""}
+        features = sorted(used - known - {""})
+        for dropped in (some for count in range(1, len(used) + 1) for some in combinations(features, count)):
             self._dropped = known.union(dropped)
             try:
                 written = write()
             except RequestFailed as error:
-                if not error.may_lack_feature:
+                if not _may_lack_feature(error):
                     raise
             else:
-                self._target.unsupported.update(dropped)
+                self._target.unsupported.update(set(dropped) - {TAGS})  # it may take those of other files
                 return written
         raise refusal
 
@@ -80,31 +113,31 @@ class Transfer:
             return {}
         return {"IfNoneMatch": "*"} if self._top is None or self._top.is_marker else {"IfMatch": f'"{self._top.etag}"'}
 
-    def _pieces(self) -> list[dict[str, Any]]:
-        """Return the GET arguments of each part; none for a single PUT."""
-        size, (_, dash, count) = self._entry.size_bytes, self._entry.etag.partition("-")
-        if count == "1" and size <= PUT_BYTES_MAX:
-            return [{}]
-        if count.isdecimal() and int(count) > 1 and self._readable_parts() == int(count):
-            return [{"PartNumber": number} for number in range(1, int(count) + 1)]
-        if size <= (PART_BYTES if dash else PUT_BYTES_MAX):
+    def _original_parts(self) -> list[dict[str, Any]]:
+        """Return the GET arguments of each part; none unless the file has parts that S3 allows."""
+        count = self._entry.etag.partition("-")[2]
+        if count == "1":
+            return [{}] if self._entry.size_bytes <= PUT_BYTES_MAX else []
+        if not count.isdecimal() or int(count) > PARTS_MAX:
             return []
-        step = max(PART_BYTES, -(-size // PARTS_MAX))
-        return [{"Range": f"bytes={start}-{min(start + step, size) - 1}"} for start in range(0, size, step)]
-
-    def _readable_parts(self) -> int:
         try:
-            return int(self._source.call("head_object", self._entry, PartNumber=1).get("PartsCount", 0))
+            first = self._source.call("head_object", self._entry, PartNumber=1)
         except RequestFailed as error:
-            if error.is_unsupported or error.status in (400, 416):
-                return 0
-            raise
+            if not _is_refusal(error):
+                raise
+            return []
+        if int(first["PartsCount"]) != int(count) or int(headers_of(first).get("content-length", 0)) < PART_BYTES_MIN:
+            return []
+        return [{"PartNumber": number} for number in range(1, int(count) + 1)]
 
     def _describe(self, found: Headers, *, is_multipart: bool) -> tuple[dict[str, str], Attributes]:
         """Return the headers of the copy, and find out what it will lack."""
         attributes, now_s = read_attributes(self._source, self._entry, found), self._context.now_s()
-        headers = attributes.headers(now_s, has_lock=self._target.has_lock)
-        self._lost, self._checksum = list(left_behind(found)), None
+        sent = with_default_retention(
+            self._context, attributes._replace(tags=[]) if TAGS in self._dropped else attributes
+        )
+        headers = sent.headers(now_s, has_lock=self._target.has_lock)
+        self._lost, self._checksum, self._has_tags = list(left_behind(found)), None, bool(attributes.tags)
         if checksum := checksum_in(found):
             fits = checksum.algorithm in COMPUTABLE if is_multipart else not checksum.is_composite
             if fits and checksum.algorithm not in self._dropped:
@@ -178,7 +211,7 @@ class Transfer:
         finally:
             wait([future for future in futures if not future.cancel()])
         if sum(size for size, _ in parts) != self._entry.size_bytes:
-            raise MirrorFailed("source: the parts do not add up to the size of the file")
+            raise _PartsDiffer("source: the parts do not add up to the size of the file")
         return [part for _, part in parts]
 
     def _part(
@@ -200,6 +233,15 @@ class Transfer:
             raise RequestFailed(f"target: part {number} arrived damaged")
         self._context.report.add("copied_bytes", download.size_bytes)
         return download.size_bytes, part | {"ETag": response["ETag"]}
+
+
+def _is_refusal(error: RequestFailed) -> bool:
+    """Return whether a store does not take a request in this form."""
+    return error.is_unsupported or (error.status in (400, 416) and not error.is_transient)
+
+
+def _may_lack_feature(error: RequestFailed) -> bool:
+    return error.may_lack_feature or error.code == "InvalidTag"
 
 
 @contextmanager

@@ -118,19 +118,21 @@ async def test_changes_of_the_same_size_and_second_arrive(here, there, bucket):
         assert await there.contents(bucket) == await here.contents(bucket)
 
 
-async def test_later_tags_and_locks_arrive_but_no_retention_is_weakened(here, there, bucket):
+async def test_later_tags_and_locks_arrive_but_none_is_weakened(here, there, bucket):
     await here.create(bucket, locked=True)
-    at = {"Bucket": bucket, "Key": "k", "VersionId": (await here.write(bucket, "a", ObjectLockLegalHoldStatus="ON"))[0]}
+    at = {"Bucket": bucket, "Key": "k", "VersionId": (await here.write(bucket, "a"))[0]}
     await here.write(bucket, "b")
     await mirror(f"here:{bucket}", "there:")
     await here.s3.put_object_tagging(**at, Tagging=TAGS)
-    await here.s3.put_object_legal_hold(**at, LegalHold={"Status": "OFF"})
+    await here.s3.put_object_legal_hold(**at, LegalHold={"Status": "ON"})
     await here.s3.put_object_retention(**at, Retention={"Mode": "GOVERNANCE", "RetainUntilDate": TOMORROW})
     assert changes(await mirror(f"here:{bucket}", "there:")) == {"updated": 3}
     locked = await there.contents(bucket)
     assert locked == await here.contents(bucket)
     await here.s3.put_object_retention(**at, Retention={}, BypassGovernanceRetention=True)
-    assert "stricter on the target" in str(await mirror(f"here:{bucket}", "there:", "--delete"))
+    await here.s3.put_object_legal_hold(**at, LegalHold={"Status": "OFF"})
+    report = str(await mirror(f"here:{bucket}", "there:", "--delete"))
+    assert ("stricter on the target" in report, "kept: a legal hold" in report) == (True, True)
     await here.s3.delete_object(**at)
     assert "kept: locked versions" in str(await mirror(f"here:{bucket}", "there:", "--delete"))
     assert await there.contents(bucket) == locked

@@ -8,12 +8,13 @@ from datetime import datetime
 from typing import NamedTuple
 from urllib.parse import quote, urlencode
 
+from dynafs.files.content_encoding import without_framing
 from dynafs.mirror.s3.endpoint import RequestFailed, Response
 from dynafs.mirror.s3.folder import NULL_ID, Entry, Folder
 
 Headers = Mapping[str, str]
 
-_META = "x-amz-meta-"
+META = "x-amz-meta-"
 _STANDARD = ("cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires")
 _MODE, _UNTIL, _HOLD = (f"x-amz-object-lock-{name}" for name in ("mode", "retain-until-date", "legal-hold"))
 _ENCRYPTION = "x-amz-server-side-encryption"
@@ -97,11 +98,9 @@ def check_readable(folder: Folder, entry: Entry) -> None:
 
 def metadata_in(headers: Headers) -> dict[str, str]:
     """Return the metadata in response headers, in a form that every store returns unchanged."""
-    found = {
-        name: _text(name, headers[name]) for name in sorted(headers) if name in _STANDARD or name.startswith(_META)
-    }
+    found = {name: _text(name, headers[name]) for name in sorted(headers) if name in _STANDARD or name.startswith(META)}
     # Some stores keep this framing of an upload as if it were an encoding of the contents.
-    if encoding := re.sub(r"aws-chunked,?\s*", "", found.pop("content-encoding", "")).rstrip(", "):
+    if encoding := without_framing(found.pop("content-encoding", "")):
         found["content-encoding"] = encoding
     return found
 
@@ -111,7 +110,7 @@ def _text(name: str, value: str) -> str:
         return value
     with suppress(UnicodeError):
         value = value.encode("latin-1").decode()  # http.client reads all headers as Latin-1
-    return f"=?UTF-8?B?{b64encode(value.encode()).decode()}?=" if name.startswith(_META) else value
+    return f"=?UTF-8?B?{b64encode(value.encode()).decode()}?=" if name.startswith(META) else value
 
 
 def md5_in(headers: Headers) -> str:

@@ -40,10 +40,14 @@ class Folder:
     #: Enabled, Suspended or empty
     versioning: str = ""
     has_lock: bool = False
+    #: as the store sent it: Mode, and Days or Years
+    default_retention: dict[str, Any] = field(default_factory=dict)
     #: turned off when the store turns out to lack the feature
     lists_metadata: bool = True
     #: features of writes that it has refused
     unsupported: set[str] = field(default_factory=set)
+    #: digests of the attributes that it has been seen to keep
+    proven: set[str] = field(default_factory=set)
 
     def name(self, key: str = "") -> str:
         """Return the full name of a key, or that of the folder."""
@@ -75,7 +79,19 @@ class Folder:
         """Find out whether the bucket has versioning and Object Lock."""
         self.versioning = self.setting("get_bucket_versioning").get("Status", "")
         lock = self.setting("get_object_lock_configuration") if self.versioning else {}
-        self.has_lock = lock.get("ObjectLockConfiguration", {}).get("ObjectLockEnabled") == "Enabled"
+        configuration = lock.get("ObjectLockConfiguration", {})
+        self.has_lock = configuration.get("ObjectLockEnabled") == "Enabled"
+        self.default_retention = configuration.get("Rule", {}).get("DefaultRetention", {})
+
+    def has(self, key: str) -> bool:
+        """Return whether a key has a current file, listed or not."""
+        try:
+            self.endpoint.call("head_object", **self.at(key))
+        except RequestFailed as error:
+            if error.status == 404:
+                return False
+            raise
+        return True
 
     def history(self, key: str) -> list[Entry]:
         """List the versions of one key, oldest first."""

@@ -1,0 +1,101 @@
+"""Old versions that cannot be copied. They are reported and left out, so that they hold back no later one.
+
+S3 cannot insert a version afterwards. So a version is left out only for a fault of its own, never for an outage or for
+rights that are missing altogether.
+"""
+
+from contextlib import closing
+
+from dynafs.mirror.context import Context
+from dynafs.mirror.report import MirrorFailed
+from dynafs.mirror.s3.download import Download
+from dynafs.mirror.s3.endpoint import RequestFailed
+from dynafs.mirror.s3.folder import Entry
+
+#: {error code of a GET that no right cures: its cause}
+_UNREADABLE = {
+    "InvalidObjectState": "in an archive class, and not restored",
+    "InvalidRequest": "encrypted with a customer key (SSE-C)",
+}
+#: With these codes a target refuses one version, and may take the next.
+_REFUSED = ("EntityTooLarge", "InvalidArgument", "MetadataTooLarge", "RequestHeaderSectionTooLarge")
+
+
+class Omissions:
+    """Those of one key in one pass. history: all its versions on the source. Raises RequestFailed in an outage."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._left_out: dict[str, Entry] = {}
+        self._read_errors: dict[Entry, RequestFailed | None] = {}
+
+    def without(self, history: list[Entry]) -> list[Entry]:
+        """Return the versions that are to be copied."""
+        return [one for one in history if one.version_id not in self._left_out or one is history[-1]]
+
+    def may_include(self, copies: list[Entry]) -> bool:
+        """Return whether one of these may be the copy of an omitted version, from the time when it could be read."""
+        sizes = {one.size_bytes for one in self._left_out.values()}
+        return any(copy.size_bytes in sizes and not copy.is_marker for copy in copies)
+
+    def add_unreadable(self, versions: list[Entry], history: list[Entry]) -> bool:
+        """Leave out those old versions that the source does not hand out; return whether there are any."""
+        before, newest = len(self._left_out), next((one for one in reversed(history) if not one.is_marker), None)
+        for version in versions:
+            if version == history[-1] or (error := self._read_error(version)) is None:
+                continue
+            if error.code in _UNREADABLE:
+                self._note(version, f"not carried: old versions that are {_UNREADABLE[error.code]}")
+            elif newest and self._read_error(newest) is None:
+                self._error(version, f"is left out: {error}")
+            else:
+                break
+            self._left_out[version.version_id] = version
+        return len(self._left_out) > before
+
+    def add_failed(self, missing: list[Entry], error: RequestFailed, history: list[Entry]) -> bool:
+        """Return whether the first of the missing versions, which has failed, is left out."""
+        version = missing[0]
+        if error.is_transient or error.is_stale or version.is_marker or version == history[-1]:
+            return False
+        if self._read_error(version):
+            self.add_unreadable(missing, history)
+        elif error.code in _REFUSED:
+            self._error(version, f"is left out: {error}")
+            self._left_out[version.version_id] = version
+        return version.version_id in self._left_out
+
+    def report_unchecked(self, version: Entry, error: RequestFailed) -> None:
+        """Report an old version whose copy could not be updated or verified."""
+        if cause := self._cause(version):
+            self._note(version, f"not checked: copies of old versions that are {cause}")
+        else:
+            self._error(version, f"could not be checked: {error}")
+
+    def explained(self, error: RequestFailed, history: list[Entry]) -> MirrorFailed:
+        """Return the error that ends the work on a key, with its cause if the current version is unreadable."""
+        cause = self._cause(history[-1]) if history and error.status in (400, 403) else ""
+        return MirrorFailed(f"{error}; the file is {cause}") if cause else error
+
+    def _cause(self, version: Entry) -> str:
+        error = self._read_error(version)
+        return _UNREADABLE.get(error.code, "") if error else ""
+
+    def _read_error(self, version: Entry) -> RequestFailed | None:
+        """Start a GET: a HEAD succeeds for an archived version, and its errors have no code."""
+        source = self._context.source
+        if not version.is_marker and version not in self._read_errors:
+            try:
+                with closing(source.endpoint.retrying(lambda: Download(source, version))):
+                    self._read_errors[version] = None
+            except RequestFailed as error:
+                if error.is_transient or error.is_stale:
+                    raise
+                self._read_errors[version] = error
+        return self._read_errors.get(version)
+
+    def _note(self, version: Entry, text: str) -> None:
+        self._context.note(f"{version.key} (version {version.version_id})", text)
+
+    def _error(self, version: Entry, text: str) -> None:
+        self._context.report.error(self._context.source.name(version.key), f"version {version.version_id} {text}")

@@ -1,0 +1,167 @@
+"""A version and its copy: finds out what the target has kept, carries later changes over, and verifies.
+
+A store may accept a write and still drop or alter a part of it. So a copy is read back, and what it lacks goes into the
+ledger, from which each later pass reports it again.
+"""
+
+from dynafs.mirror.context import Context
+from dynafs.mirror.ledger import Origin, identity_of
+from dynafs.mirror.metadata import differences, may_be_stored_as
+from dynafs.mirror.pairing import is_later
+from dynafs.mirror.s3.attributes import META, Attributes, read_attributes, read_tags
+from dynafs.mirror.s3.download import hash_contents
+from dynafs.mirror.s3.endpoint import RequestFailed
+from dynafs.mirror.s3.folder import NULL_ID, Entry, digest_of
+from dynafs.mirror.updates import TAGS, Update, stricter_locks, updates
+
+#: How many sets of attributes a pass remembers as kept by the target.
+PROVEN_MAX = 10_000
+_UNCHECKED = "not checked: what the target has kept, since its access key may not read files"
+
+
+def differs(context: Context, key: str, message: str) -> None:
+    """Report what a dry run would change as an error, if the pass is to verify."""
+    if context.options.verify:
+        context.report.error(context.target.name(key), message)
+
+
+class Version:
+    """The attributes of one version on both sides. Its methods raise RequestFailed."""
+
+    def __init__(self, context: Context, original: Entry, copy: Entry) -> None:
+        self._context, self._original, self._copy = context, original, copy
+        self._source, self._target, self._options = context.source, context.target, context.options
+        self._name = context.target.name(copy.key)
+
+    def check_new(self, wanted: Attributes) -> None:
+        """Read a new copy back, unless the target has kept the same attributes earlier in this pass."""
+        seen, proven, kind = self._seen(wanted), self._target.proven, digest_of((wanted, "-" in self._copy.etag))
+        if kind in proven and not self._options.verify:
+            self._record(seen, ())
+            return
+        self._record(seen, None)
+        if (found := self._read_unless_denied(wanted, seen)) is None:
+            return
+        self._settle(wanted, found, seen)
+        is_exact = not differences(wanted.metadata, found.metadata) and not any(updates(self._context, wanted, found))
+        if is_exact and len(proven) < PROVEN_MAX:
+            proven.add(kind)
+
+    def refresh(self, known: Origin | None, *, is_current: bool) -> bool:
+        """Bring an earlier copy up to date. Return False if that takes a new one, which only a current one can get."""
+        original = self._original
+        if original.is_marker:
+            if not self._is_unchanged(known, ""):
+                self._record("", ())
+            return True
+        if self._is_settled(known, self._seen(None)):
+            return True
+        wanted = read_attributes(self._source, original)
+        if self._is_settled(known, seen := self._seen(wanted)):
+            return True
+        is_unchanged = self._is_unchanged(known, seen)
+        if (found := self._read_unless_denied(wanted, seen) if is_unchanged else self._read(wanted)) is None:
+            return True
+        if found.tags and not wanted.tags:  # headers omit the tags if the access key may not read them
+            wanted = wanted._replace(tags=read_tags(self._source, original))
+        lost = known.lost if known and known.lost != (_UNCHECKED,) else None
+        if names := differences(wanted.metadata, found.metadata):
+            # A rewrite with other metadata can leave a null version's id, ETag and time as they were.
+            is_outdated = not (is_unchanged if known else is_later(self._copy, original))
+            is_known = set(map(_loss_of, names)) <= set(lost or ())
+            may_replace = self._options.overwrite and not is_known
+            if is_current and (may_replace or (is_outdated and original.version_id == NULL_ID)):
+                return False
+            if not is_known and (lost is not None or not may_be_stored_as(wanted.metadata, found.metadata)):
+                self._error(", ".join(names) + "; --overwrite replaces it" * is_current)
+                return True
+        self._settle(wanted, found, seen, lost or ())
+        return True
+
+    def _seen(self, attributes: Attributes | None) -> str:
+        """Return a value that changes with the attributes. It comes from the listing if that shows all of them."""
+        if self._original.described and not self._source.has_lock:
+            return self._original.described
+        return digest_of((attributes, self._target.has_lock))
+
+    def _is_unchanged(self, known: Origin | None, seen: str) -> bool:
+        return known is not None and known[:3] == (identity_of(self._original), self._original.etag, seen)
+
+    def _is_settled(self, known: Origin | None, seen: str) -> bool:
+        """Return whether the ledger knows all about the copy; if so, repeat what it lacks."""
+        if self._options.verify or not known or known.lost is None or not self._is_unchanged(known, seen):
+            return False
+        self._note(*known.lost)
+        return True
+
+    def _read(self, wanted: Attributes) -> Attributes:
+        found = read_attributes(self._target, self._copy)
+        if found.tags or not wanted.tags or TAGS in self._target.unsupported:
+            return found
+        try:  # not every store counts the tags in its headers
+            return found._replace(tags=read_tags(self._target, self._copy))
+        except RequestFailed as error:
+            if error.is_unsupported:
+                self._target.unsupported.add(TAGS)
+            elif error.status != 403:
+                raise
+        return found
+
+    def _read_unless_denied(self, wanted: Attributes, seen: str) -> Attributes | None:
+        try:
+            return self._read(wanted)
+        except RequestFailed as error:
+            if error.status != 403 or self._options.verify:
+                raise
+        self._record(seen, (_UNCHECKED,))
+        return None
+
+    def _settle(self, wanted: Attributes, found: Attributes, seen: str, lost_before: tuple[str, ...] = ()) -> None:
+        """Update and verify the copy, and record what it still lacks."""
+        context, lacking = self._context, set(map(_loss_of, differences(wanted.metadata, found.metadata)))
+        self._note(*stricter_locks(wanted, found, context.now_s()))
+        needed = list(updates(context, wanted, found))
+        possible = [update for update in needed if update.what not in self._target.unsupported]
+        if self._options.dry_run:
+            lacking |= {update.loss for update in needed if update not in possible or update.loss in lost_before}
+        else:
+            for update in possible:
+                self._send(update)
+            lacking |= {update.loss for update in updates(context, wanted, self._read(wanted) if possible else found)}
+        for update in needed:
+            if update.loss not in lacking:
+                context.report.change("updated", self._name, f"update the {update.what}")
+                if self._options.dry_run:
+                    differs(context, self._copy.key, f"the target differs in its {update.what}")
+        self._record(seen, tuple(sorted(lacking)))
+        if self._options.verify:
+            self._verify_contents()
+
+    def _send(self, update: Update) -> None:
+        try:
+            self._target.call(update.operation, self._copy, **update.arguments)
+        except RequestFailed as error:
+            if not (error.is_unsupported or (update.what == TAGS and error.status == 400)):
+                raise
+
+    def _verify_contents(self) -> None:
+        if hash_contents(self._source, self._original, "sha256") == hash_contents(self._target, self._copy, "sha256"):
+            self._context.report.add("verified")
+        else:
+            self._error("contents")
+
+    def _record(self, seen: str, lost: tuple[str, ...] | None) -> None:
+        self._context.ledger.record(self._target.bucket, self._original, self._copy, seen, lost)
+        self._note(*lost or ())
+
+    def _note(self, *texts: str) -> None:
+        for text in texts:
+            self._context.note(self._original.key, text)
+
+    def _error(self, what: str) -> None:
+        self._context.report.error(self._name, f"the target's version {self._copy.version_id} differs in: {what}")
+
+
+def _loss_of(header: str) -> str:
+    what = "metadata" if header.startswith(META) else f"the header {header.title()}"
+    return f"not carried: {what}, which the target drops or alters"

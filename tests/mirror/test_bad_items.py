@@ -1,0 +1,168 @@
+"""A version that cannot be copied as it is holds back nothing else."""
+
+import hashlib
+from random import Random
+
+import pytest
+from aiohttp import web
+
+from tests.mirror.reports import errors, later_passes, named
+from tests.mirror.sites import MIB, changes, link, mirror
+from tests.support.local_cluster import shares_cluster
+
+pytestmark = shares_cluster
+
+#: {cause: (status of a HEAD, status of a GET, error code)}
+UNREADABLE = {"archive": (200, 403, "InvalidObjectState"), "SSE-C": (400, 400, "InvalidRequest")}
+
+
+def refusal(status, code):
+    return web.Response(status=status, text=f"<Error><Code>{code}</Code><Message>No</Message></Error>")
+
+
+def unreadable(ids, head_status, get_status, code):
+    """Return a link's function for a source that does not hand out these versions."""
+
+    async def intercept(request, forward):
+        status = head_status if request.method == "HEAD" else get_status
+        is_hit = request.query.get("versionId") in ids and "tagging" not in request.query
+        return refusal(status, code) if is_hit and status != 200 else await forward()
+
+    return intercept
+
+
+@pytest.mark.parametrize("cause", UNREADABLE)
+@pytest.mark.parametrize(("steps", "expected"), [("Xb", "b"), ("aXXb", "ab"), ("aX-", "a-"), ("X-", "-")])
+async def test_unreadable_old_version_is_named_and_left_out(here, there, bucket, lose_state, cause, steps, expected):
+    await here.create(bucket, versioned=True)
+    ids = [one for one, step in zip(await here.write(bucket, steps), steps, strict=True) if step == "X"]
+    async with link(here, unreadable(ids, *UNREADABLE[cause])) as url:
+        command = (f"{url}/{bucket}", "there:")
+        reports = [await mirror(*command, "--verify"), *await later_passes(lose_state, *command)]
+        reports.append(await mirror(*command, "--delete"))
+        assert [named(report, cause) for report in reports] == [sorted(f"k (version {one})" for one in ids)] * 6
+        assert (await there.history(bucket), changes(reports[-1])) == (expected, {})
+        await here.write(bucket, "c")
+        assert changes(await mirror(*command)) == {"copied": 1}
+    await mirror(f"here:{bucket}", "there:", "--delete")
+    assert await there.history(bucket) == f"{steps}c"
+
+
+@pytest.mark.parametrize("cause", UNREADABLE)
+async def test_copy_of_a_version_that_became_unreadable_stays(here, there, bucket, lose_state, cause):
+    await here.create(bucket, versioned=True)
+    ids = await here.write(bucket, "ab")
+    await mirror(f"here:{bucket}", "there:")
+    await here.write(bucket, "c")
+    async with link(here, unreadable(ids[:1], *UNREADABLE[cause])) as url:
+        await mirror(f"{url}/{bucket}", "there:", "--verify")
+        await later_passes(lose_state, f"{url}/{bucket}", "there:", "--delete")
+    assert await there.history(bucket) == "abc"
+
+
+@pytest.mark.parametrize("cause", UNREADABLE)
+async def test_unreadable_current_version_is_an_error_with_its_cause(here, there, bucket, cause):
+    await here.create(bucket, versioned=True)
+    ids = await here.write(bucket, "aX")
+    async with link(here, unreadable(ids[1:], *UNREADABLE[cause])) as url:
+        message = errors(await mirror(f"{url}/{bucket}", "there:", code=1))["k"]
+    assert (cause in message, "rights" in message, await there.history(bucket)) == (True, False, "a")
+
+
+async def test_file_with_a_customer_key_is_an_error_with_its_cause(here, garage, bucket):
+    name = garage.new_bucket()
+    garage.s3.put_object(Bucket=name, Key="k", Body=b"a", SSECustomerAlgorithm="AES256", SSECustomerKey="k" * 32)
+    assert "SSE-C" in errors(await mirror(f"garage:{name}", "here:", "--no-settings", code=1))["k"]
+
+
+@pytest.mark.parametrize(("denied", "expected"), [(1, "-b"), (3, "")])
+async def test_denied_version_is_left_out_only_if_a_later_one_can_be_read(here, there, bucket, denied, expected):
+    await here.create(bucket, versioned=True)
+    ids = await here.write(bucket, "a-b")
+    async with link(here, unreadable(ids[:denied], 403, 403, "AccessDenied")) as url:
+        for _ in range(2):
+            assert "AccessDenied" in str(errors(await mirror(f"{url}/{bucket}", "there:", code=1)))
+    assert await there.history(bucket) == expected
+
+
+@pytest.mark.parametrize("flags", [[], ["--delete"]])
+async def test_old_version_that_the_target_refuses_is_an_error_and_left_out(here, there, bucket, flags):
+    await here.create(bucket, versioned=True)
+    await here.write(bucket, "aXb")
+
+    async def refuse(request, forward):
+        return refusal(400, "MetadataTooLarge") if await request.read() == b"X" else await forward()
+
+    async with link(there, refuse) as url:
+        assert "MetadataTooLarge" in str(errors(await mirror(f"here:{bucket}", url, *flags, code=1)))
+        await here.write(bucket, "c")
+        assert changes(await mirror(f"here:{bucket}", url, *flags, code=1)) == {"copied": 1}
+    assert await there.history(bucket) == "abc"
+
+
+def upload(s3, bucket, sizes):
+    """Store the file k in parts, given as {number: size}; return its MD5."""
+    at, random = {"Bucket": bucket, "Key": "k"}, Random(1)
+    at["UploadId"] = s3.create_multipart_upload(**at, Metadata={"by": "me"})["UploadId"]
+    bodies = {number: random.randbytes(size) for number, size in sizes.items()}
+    parts = [
+        {"PartNumber": number, "ETag": s3.upload_part(**at, PartNumber=number, Body=body)["ETag"]}
+        for number, body in bodies.items()
+    ]
+    s3.complete_multipart_upload(**at, MultipartUpload={"Parts": parts})
+    return hashlib.md5(b"".join(bodies.values())).hexdigest()
+
+
+async def check_arrival(target, lose_state, command, name, md5):
+    report = await mirror(*command)
+    got = await target.s3.get_object(Bucket=name, Key="k")
+    assert (hashlib.md5(got["Body"]).hexdigest(), got["Metadata"]) == (md5, {"by": "me"})
+    assert (named(report, "new ETag"), await target.uploads(name)) == (["k"], [])
+    await later_passes(lose_state, *command)
+
+
+@pytest.mark.parametrize(
+    ("store", "sizes"),
+    [
+        ("minio", {1: 5 * MIB, 3: 1}),
+        ("minio", {1: 9 * MIB, 3: 8 * MIB, 7: 1}),
+        ("minio", {1: 5 * MIB, 2: 0}),
+        ("garage", {1: MIB, 2: MIB}),
+        ("garage", {1: 5 * MIB, 2: 1, 3: 1}),
+    ],
+)
+async def test_parts_that_cannot_be_reproduced_are_copied_by_ranges(here, bucket, lose_state, request, store, sizes):
+    source = request.getfixturevalue(store)
+    name = source.new_bucket()
+    md5 = upload(source.s3, name, sizes)
+    await check_arrival(here, lose_state, (f"{store}:{name}", "here:", "--no-settings"), name, md5)
+
+
+@pytest.mark.parametrize("sizes", [{1: 0}, {1: 5 * MIB, 2: 0}])
+async def test_empty_part_reaches_a_target_that_refuses_it(here, garage, bucket, lose_state, sizes):
+    await here.create(bucket)
+    await here.multipart(bucket, "k", *map(bytes, sizes.values()))
+    command = (f"here:{bucket}", f"garage:{garage.bucket_name()}", "--no-settings")
+    assert (await mirror(*command, "--verify"))["counts"]["verified"] == 1
+    await later_passes(lose_state, *command)
+
+
+@pytest.mark.parametrize("fault", ["refuses", "ignores", "too many"])
+async def test_source_whose_part_numbers_are_of_no_use(here, there, bucket, lose_state, monkeypatch, fault):
+    await here.create(bucket)
+    bodies = bytes(5 * MIB), b"a"
+    await here.multipart(bucket, "k", *bodies, Metadata={"by": "me"})
+    if fault == "too many":
+        monkeypatch.setattr("dynafs.mirror.transfer.PARTS_MAX", 1)
+
+    async def spoil(request, forward):
+        if fault == "refuses" and request.method == "GET" and "partNumber" in request.query:
+            return refusal(501, "NotImplemented")
+        response = await forward()
+        if fault == "ignores" and request.method == "GET" and "partNumber" in request.query:
+            response.body = b"".join(bodies)
+        return response
+
+    async with link(here, spoil) as url:
+        md5 = hashlib.md5(b"".join(bodies)).hexdigest()
+        await check_arrival(there, lose_state, (f"{url}/{bucket}", "there:"), bucket, md5)

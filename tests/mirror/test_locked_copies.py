@@ -1,0 +1,63 @@
+"""No copy is less protected than the target wants it to be."""
+
+from datetime import timedelta
+
+import pytest
+
+from tests.mirror.reports import later_passes, named
+from tests.mirror.sites import MIB, changes, mirror
+from tests.mirror.test_command import DEFAULT_LOCK, TOMORROW
+from tests.support.local_cluster import shares_cluster
+from tests.support.other_stores import KMS_KEY
+
+pytestmark = shares_cluster
+
+SHORT = {"ObjectLockMode": "GOVERNANCE", "ObjectLockRetainUntilDate": TOMORROW}
+
+
+async def test_hold_and_longer_retention_of_the_target_stay(here, there, bucket, lose_state):
+    await here.create(bucket, locked=True)
+    await here.write(bucket, "a", ObjectLockLegalHoldStatus="OFF", **SHORT)
+    await mirror(f"here:{bucket}", "there:")
+    at, later = {"Bucket": bucket, "Key": "k"}, TOMORROW + timedelta(days=1)
+    await there.s3.put_object_legal_hold(**at, LegalHold={"Status": "ON"})
+    await there.s3.put_object_retention(**at, Retention={"Mode": "GOVERNANCE", "RetainUntilDate": later})
+    before = await there.contents(bucket)
+    reports = await later_passes(lose_state, f"here:{bucket}", "there:", "--overwrite", "--delete")
+    assert named(reports[-1], "kept: a legal hold") == named(reports[-1], "kept: a retention") == ["k"]
+    assert await there.contents(bucket) == before
+
+
+@pytest.mark.parametrize("lock", [SHORT, {"ObjectLockLegalHoldStatus": "OFF"}])
+async def test_lock_of_a_file_does_not_undercut_the_targets_own_default(here, minio, bucket, lose_state, lock):
+    await here.create(bucket, locked=True)
+    await here.write(bucket, "a", **lock)
+    copy = minio.new_bucket(locked=True)
+    minio.s3.put_object_lock_configuration(Bucket=copy, ObjectLockConfiguration=DEFAULT_LOCK)
+    command = (f"here:{bucket}", f"minio:{copy}", "--skip-setting", "default-retention")
+    assert changes(await mirror(*command, "--verify")) == {"copied": 1}
+    found = minio.s3.head_object(Bucket=copy, Key="k")
+    assert found.get("ObjectLockMode") == "COMPLIANCE"
+    assert found["ObjectLockRetainUntilDate"] >= TOMORROW + timedelta(days=2)
+    await later_passes(lose_state, *command)
+
+
+async def test_default_retention_that_both_sides_have_changes_no_lock(here, there, bucket):
+    for store in (here, there):
+        await store.create(bucket, locked=True)
+        await store.s3.put_object_lock_configuration(Bucket=bucket, ObjectLockConfiguration=DEFAULT_LOCK)
+    await here.write(bucket, "a", **SHORT)
+    await mirror(f"here:{bucket}", "there:")
+    assert await there.contents(bucket) == await here.contents(bucket)
+
+
+async def test_copies_get_the_targets_default_encryption(here, minio, bucket, lose_state):
+    source, copy = minio.new_bucket(), minio.new_bucket()
+    minio.mc("encrypt", "set", "sse-kms", KMS_KEY, f"minio/{copy}")
+    minio.s3.put_object(Bucket=source, Key="small", Body=b"a", ServerSideEncryption="AES256")
+    await here.create(bucket)
+    await here.multipart(bucket, "parts", bytes(5 * MIB), b"a")
+    for location, key in ((f"minio:{source}", "small"), (f"here:{bucket}", "parts")):
+        await mirror(location, f"minio:{copy}", "--verify")
+        assert minio.s3.head_object(Bucket=copy, Key=key)["ServerSideEncryption"] == "aws:kms"
+        await later_passes(lose_state, location, f"minio:{copy}")
