@@ -90,6 +90,18 @@ async def test_tags_that_the_target_ignores_are_named_in_every_pass(here, garage
     assert [named(report, "not carried: tags") for report in reports] == [["k"]] * 6
 
 
+async def test_target_without_versioning_gets_current_files_and_the_history_is_named(here, garage, bucket, lose_state):
+    await here.create(bucket, locked=True)
+    await here.write(bucket, "aab", Tagging="team=a", ObjectLockLegalHoldStatus="ON")
+    await here.write(bucket, "a-", "deleted")
+    copy = garage.bucket_name()
+    command = (f"here:{bucket}", f"garage:{copy}")
+    for report in (await mirror(*command), *await later_passes(lose_state, *command)):
+        assert all(named(report, words) for words in ("noncurrent versions", "legal holds", "not carried: tags"))
+    assert [one["Key"] for one in garage.s3.list_objects_v2(Bucket=copy)["Contents"]] == ["k"]
+    assert garage.s3.get_object(Bucket=copy, Key="k")["Body"].read() == b"b"
+
+
 async def test_copies_are_remembered_although_an_unversioned_target_returns_version_ids(here, garage, bucket):
     await here.create(bucket)
     command = (f"here:{bucket}", f"garage:{garage.bucket_name()}", "--no-settings")
