@@ -87,7 +87,7 @@ async def test_only_the_actions_of_a_policy_are_offered(open_page, expect, store
     await page.get_by_role("row", name="secret.txt").click()
     await expect(page.get_by_text("ETag")).to_be_visible()
     await expect(page.get_by_role("button", name=re.compile("Upload|Rename|Delete|History|Share"))).to_have_text(
-        ["Upload folder", "Upload"]
+        ["Upload", "Upload folder"]
     )
     await page.goto("/ui/files/narrow/home/other/")
     await expect(page.get_by_text("may not list this folder")).to_be_visible()

@@ -37,7 +37,7 @@ function sections(one, status, jobs, draw) {
 /** @param {NodeStatus} one that is down @param {any} status of the ring */
 function absence({ node, problem }, { seen_by: seenBy, has_quorum: hasQuorum }) {
   const cause = problem === "peer_unreachable"
-    ? `${node} cannot be reached from ${seenBy}. It is stopped, its machine is off, or the network between them is broken.`
+    ? `${node} cannot be reached from ${seenBy}. It may be stopped, or cut off by the network.`
     : `${node} does not answer ${seenBy} (${problem.replaceAll("_", " ")}). Its log may say why.`;
   const effect = hasQuorum ? "Reads and writes go on, with fewer copies." : "Too few nodes are up: some files cannot be read or written.";
   return h("section", { class: `health ${hasQuorum ? "attention" : "bad"}`, role: "status" }, icon("warning"), h("div", {}, h("strong", {}, cause), h("p", {}, effect)));
@@ -49,7 +49,7 @@ function remedies(node, hasQuorum) {
   /** @param {string} title @param {import("../element.js").Child[]} text @param {HTMLElement} [more] */
   const remedy = (title, text, more) => h("li", {}, h("strong", {}, title), h("p", { class: "soft" }, text), more);
   const leave = hasQuorum
-    ? [h("a", { href: "/ui/cluster/change" }, "Change the ring"), " to remove it. The other nodes take over its copies."]
+    ? [h("a", { href: "/ui/cluster/change" }, "Change the ring"), " to remove it, and add another node if too few would be left for all copies."]
     : ["If the other nodes that are down cannot return either, see ", code("dynafs ring recover --help"), "."];
   return h(
     "ul",

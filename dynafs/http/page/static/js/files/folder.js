@@ -104,9 +104,9 @@ class Folder {
   /** @param {HTMLElement} view */
   start(view) {
     const upload = h("button", { class: "primary", "aria-label": "Upload", onclick: () => pickFiles((files) => this.upload(files)) }, icon("upload"), h("span", {}, "Upload"));
-    const uploadFolder = h("button", { "aria-label": "Upload folder", title: "Upload folder", onclick: () => pickFolder((files) => this.upload(files)) }, icon("folderUp"), h("span", { class: "wide" }, "Upload folder"));
+    const uploadFolder = h("button", { class: "primary", "aria-label": "Upload folder", title: "Upload folder", onclick: () => pickFolder((files) => this.upload(files)) }, icon("folderUp"), h("span", { class: "wide" }, "Upload folder"));
     const add = h("button", { "aria-label": "New folder", title: "New folder", onclick: () => newFolder(this.bucket, this.prefix) }, icon("folderAdd"), h("span", { class: "wide" }, "New folder"));
-    const head = h("header", { class: "view-head" }, breadcrumb(this.bucket, this.prefix, this.mode), this.mayList && this.filter, this.history.buttons, this.mayWrite && [add, uploadFolder, upload]);
+    const head = h("header", { class: "view-head" }, breadcrumb(this.bucket, this.prefix, this.mode), this.mayList && this.filter, this.history.buttons, this.mayWrite && [add, upload, uploadFolder]);
     const list = h("div", { class: "folder-list" }, this.columns, this.grid.element, this.empty, h("footer", {}, this.status, this.actions));
     const body = h("div", { class: "folder" }, list, this.panel.element);
     fill(view, head, this.badge.element, this.history.bar, body);
