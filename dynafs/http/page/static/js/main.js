@@ -5,7 +5,7 @@ import { showActivity } from "./activity/overview.js";
 import { showChange } from "./cluster/change.js";
 import { showNode } from "./cluster/node.js";
 import { showCluster } from "./cluster/overview.js";
-import { fill, h } from "./element.js";
+import { fill, h, setTitle } from "./element.js";
 import { showBuckets } from "./files/buckets.js";
 import { showFolder } from "./files/folder.js";
 import { listenForHelp } from "./help.js";
@@ -46,7 +46,7 @@ function render() {
 
 /** @param {Context} context */
 function showUnknown({ view }) {
-  document.title = "Not found – dynafs";
+  setTitle("Not found");
   const home = h("a", { href: "/ui/files/", class: "button primary" }, "Go to files");
   const text = "Perhaps the address is cut off or has a typing error. Stored files have addresses like this one:";
   const example = h("code", {}, "/v1/files/BUCKET/PATH");

@@ -2,7 +2,7 @@
 
 import { call } from "../api.js";
 import { censusReader, health } from "../cluster/health.js";
-import { fill, h, redraw } from "../element.js";
+import { fill, h, redraw, setTitle } from "../element.js";
 import { count, size } from "../format.js";
 import { icon } from "../icons.js";
 import { follow } from "../repeat.js";
@@ -17,7 +17,7 @@ import { chart } from "./chart.js";
 
 /** @param {import("../main.js").Context} context */
 export function showActivity({ view, session, signal }) {
-  document.title = "Activity – dynafs";
+  setTitle("Activity");
   const state = h("div");
   const charts = h("div", { class: "charts" });
   const changes = h("section", { class: "changes-section", hidden: true });

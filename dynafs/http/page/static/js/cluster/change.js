@@ -1,7 +1,7 @@
 /** Changing the ring in three steps: what should change, what that takes, and yes. */
 
 import { call } from "../api.js";
-import { fill, h } from "../element.js";
+import { fill, h, setTitle } from "../element.js";
 import { counted, size } from "../format.js";
 import { icon } from "../icons.js";
 import { ask, confirmByTyping, note, noteFailure } from "../notes.js";
@@ -12,7 +12,7 @@ import { ringPicture, zonesOf } from "./ring.js";
 
 /** @param {import("../main.js").Context} context */
 export async function showChange({ view, signal }) {
-  document.title = "Change the ring – dynafs";
+  setTitle("Change the ring");
   const body = h("div", { class: "view-body cluster" });
   const crumbs = h("nav", { class: "breadcrumb grow", "aria-label": "Views above" }, h("a", { href: "/ui/cluster" }, "Cluster"), icon("right"), h("a", { "aria-current": "page", href: "/ui/cluster/change" }, "Change the ring"));
   fill(view, h("header", { class: "view-head" }, crumbs), body);

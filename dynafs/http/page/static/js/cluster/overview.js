@@ -1,7 +1,7 @@
 /** The cluster at a glance: one sentence first, then what stands behind it. */
 
 import { call } from "../api.js";
-import { fill, h, redraw } from "../element.js";
+import { fill, h, redraw, setTitle } from "../element.js";
 import { ago, count, counted, duration, moment, size } from "../format.js";
 import { icon } from "../icons.js";
 import { noteFailure } from "../notes.js";
@@ -15,7 +15,7 @@ import { ringPicture } from "./ring.js";
 
 /** @param {import("../main.js").Context} context */
 export function showCluster({ view, signal }) {
-  document.title = "Cluster – dynafs";
+  setTitle("Cluster");
   const change = h("a", { class: "button", href: "/ui/cluster/change" }, icon("edit"), "Change the ring");
   const body = h("div", { class: "view-body cluster" });
   fill(view, h("header", { class: "view-head" }, h("h1", { class: "grow" }, "Cluster"), change), body);

@@ -3,7 +3,7 @@
 import { accessAt } from "../access/allowed.js";
 import { publicInWords } from "../access/public.js";
 import { ApiError, call } from "../api.js";
-import { fill, h } from "../element.js";
+import { fill, h, setTitle } from "../element.js";
 import { s3Footer, uploadExample } from "../endpoints.js";
 import { choice } from "../fields.js";
 import { count, counted, size } from "../format.js";
@@ -25,7 +25,7 @@ const S3_NAMES = /** @type {HTMLMetaElement} */ (document.querySelector("meta[na
 
 /** @param {import("../main.js").Context} context */
 export async function showBuckets({ view, session, signal }) {
-  document.title = "Files – dynafs";
+  setTitle("Files");
   const mayMake = mayMakeBuckets(session);
   const add = mayMake && h("button", { class: "primary", onclick: () => makeBucket() }, icon("add"), "New bucket");
   const body = h("div", { class: "view-body" });

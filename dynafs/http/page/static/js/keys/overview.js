@@ -4,7 +4,7 @@ import { checkAccess } from "../access/check.js";
 import { ANONYMOUS, changeGrant, grantChip, grantsOf, isExpired, keyUrl, rightBoxes, scopeOf } from "../access/grants.js";
 import { editKeyPolicy } from "../access/policy_editor.js";
 import { ApiError, call } from "../api.js";
-import { fill, h, redraw } from "../element.js";
+import { fill, h, redraw, setTitle } from "../element.js";
 import { copyField, linkTo, s3Fields, s3Footer } from "../endpoints.js";
 import { field, textInput } from "../fields.js";
 import { ago, moment } from "../format.js";
@@ -28,7 +28,7 @@ const LIFETIMES = [
 
 /** @param {import("../main.js").Context} context */
 export async function showKeys({ view, signal }) {
-  document.title = "Keys – dynafs";
+  setTitle("Keys");
   const body = h("div", { class: "view-body" });
   const draw = async () => {
     try {

@@ -1,7 +1,7 @@
 /** What is on its way: a line at the bottom of every view, and the list of all transfers. */
 
 import { call } from "../api.js";
-import { fill, h, redraw } from "../element.js";
+import { fill, h, redraw, setTitle } from "../element.js";
 import { count, counted, duration, size } from "../format.js";
 import { icon } from "../icons.js";
 import { note, noteFailure } from "../notes.js";
@@ -26,7 +26,7 @@ export function showTray(shell, transfers) {
 
 /** @param {import("../main.js").Context} context */
 export function showTransfers({ view, transfers, signal }) {
-  document.title = "Transfers – dynafs";
+  setTitle("Transfers");
   const list = h("ul", { class: "transfers" });
   const total = h("div");
   const clear = h("button", { onclick: () => transfers.clear() }, "Clear finished");
