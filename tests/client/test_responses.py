@@ -183,7 +183,7 @@ async def test_a_page_of_another_server_is_not_a_file(head: bytes) -> None:
 
 
 @pytest.mark.parametrize(
-    "answer", [b"SSH-2.0-OpenSSH_9.2\r\n", b"\0\xff\n" * 100, b"HTTP/1.1 200 OK\r\nX: " + b"y" * 9000]
+    "answer", [b"SSH-2.0-OpenSSH_9.2\r\n", b"\0\xff\n" * 100, b"HTTP/1.1 200 OK\r\nX: " + b"y" * 100_000]
 )
 async def test_other_protocols_are_reported_in_one_line(answer: bytes) -> None:
     """Without an excerpt of what arrived."""
