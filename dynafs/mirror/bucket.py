@@ -21,6 +21,7 @@ VERSIONS_IN_FLIGHT = 50_000
 #: After this many files in a row have used up their retries, an endpoint counts as down.
 OUTAGE_FILES = 32
 _DENIED_HINT = "; check the key's rights, and whether a copied policy denies this (see --skip-setting policy)"
+_TAKEN_HINT = "; check the key's rights, or if the bucket is someone else's, choose another name with --map-bucket"
 
 
 def mirror_bucket(context: Context) -> None:
@@ -68,6 +69,8 @@ def _exists(folder: Folder) -> bool:
     except RequestFailed as error:
         if error.code in ("NoSuchBucket", "InvalidBucketName"):
             return False
+        if error.status == 403:
+            raise MirrorFailed(f"{error}{_TAKEN_HINT}") from None
         raise
     return True
 

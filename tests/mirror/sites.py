@@ -87,9 +87,9 @@ async def site(path, count=1, **s3):
 
 
 async def mirror(*arguments, code=0):
-    """Run the command, check its exit code unless that is None, and return its report."""
+    """Run the command, check its exit code, and return its report."""
     ended, out, err = await dynafs("mirror", *arguments, "--json")
-    assert code in (ended, None), err or out
+    assert ended == code, err or out
     return json.loads(out)
 
 

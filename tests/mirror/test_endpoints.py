@@ -124,6 +124,7 @@ async def test_role_needs_an_endpoint_of_its_own_for_sts(here, bucket, aws_profi
 @pytest.mark.parametrize(
     ("method", "status", "code", "cure"),
     [
+        ("GET", 403, "AccessDenied", "--map-bucket"),
         ("GET", 301, "PermanentRedirect", "a profile for each region"),
         ("PUT", 409, "BucketAlreadyExists", "--map-bucket"),
     ],

@@ -83,7 +83,7 @@ class Carrier:
             return True
         wanted = at_least(name, ours, theirs, is_copy=self._is_copy(name, theirs))
         if not setting.is_same(wanted, ours):
-            self._note(f"kept: the target's {name}, which protects more than the source's")
+            self._note(f"kept: the target's {name}, which the source's could weaken")
             if setting.is_same(wanted, theirs):
                 return True
         if (known := self._known_outcome(name, wanted, theirs)) is not None:
