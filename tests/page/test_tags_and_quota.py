@@ -23,6 +23,7 @@ async def test_file_tags_are_shown_and_edited_without_a_new_version(open_page, e
     await page.goto("/ui/files/tagged/")
     await page.get_by_role("row", name="a.txt").click()
     section, dialog = page.get_by_role("region", name="Tags"), page.get_by_role("dialog")
+    await expect(page.get_by_role("button", name="History")).to_be_visible()
     await expect(section.get_by_role("term")).to_have_text(["old"])
     await press(page, "Edit tags")
     await add_tag(page, "old", "again")
@@ -40,10 +41,11 @@ async def test_file_tags_are_shown_and_edited_without_a_new_version(open_page, e
 
     await press(page, "Edit tags")
     await expect(dialog).to_be_visible()
-    await store(page, "tagged/a.txt", "b")
+    await store(page, "tagged/a.txt", "bb")
     await press(page, "Save")
     await expect(dialog).to_contain_text("someone else has changed")
     assert (await api(page, "GET", "tags/tagged/a.txt"))["tags"] == {}
+    await expect(page.get_by_text("2 bytes")).to_be_visible()
     await press(page, "Cancel", "History")
     await page.locator(".file-history summary").nth(1).click()
     await expect(section.get_by_role("term")).to_have_text(["new", "old"])
