@@ -18,9 +18,10 @@ from typing import Any
 from dynafs.mirror.context import Context
 from dynafs.mirror.report import MirrorFailed
 from dynafs.mirror.s3.attributes import Attributes, Headers, headers_of, left_behind, md5_in, read_attributes
-from dynafs.mirror.s3.checksums import COMPUTABLE, PREFIX, Checksum, checksum_in, compute
+from dynafs.mirror.s3.checksums import PREFIX, Checksum, checksum_in, compute
 from dynafs.mirror.s3.download import WITH_CHECKSUM, Download
 from dynafs.mirror.s3.endpoint import RequestFailed, Response
+from dynafs.mirror.s3.exact_attributes import create_upload_with_body, fits_in_headers, has_exact_values
 from dynafs.mirror.s3.fast_path import SMALL_BYTES
 from dynafs.mirror.s3.folder import NULL_ID, Entry
 from dynafs.mirror.s3.uploads import abort_upload, abort_uploads
@@ -29,7 +30,7 @@ from dynafs.mirror.updates import TAGS, with_default_retention
 PART_BYTES, PARTS_MAX, PUT_BYTES_MAX = 16 << 20, 10_000, 5 << 30
 #: Of every part but the last one.
 PART_BYTES_MIN = 5 << 20
-_CONDITIONS, _PART_ETAGS = "conditions", "part ETags"
+_CONDITIONS, _PART_ETAGS, _NON_ASCII = "conditions", "part ETags", "headers beyond ASCII"
 _Written = tuple[Response, Attributes]
 
 
@@ -46,7 +47,8 @@ class Transfer:
         self._checksum: Checksum | None = None
         self._dropped = set(context.target.unsupported)
         self._lost: list[str] = []
-        self._has_tags = False
+        #: Those features of the latest write that a target may lack.
+        self._used = {_CONDITIONS}
 
     def run(self) -> tuple[Entry, Attributes]:
         """Return the copy, and the attributes of the original. After RequestFailed the copy may exist or not."""
@@ -85,7 +87,7 @@ class Transfer:
         return self._with_fallback(partial(self._multipart, pieces))
 
     def _with_fallback(self, write: Callable[[], _Written]) -> _Written:
-        """Write; if the target refuses, find out which of conditional writes, checksum and tags it does not take."""
+        """Write; if the target refuses, find out which of the write's optional features it does not take."""
         known = self._dropped = set(self._target.unsupported)
         try:
             return write()
@@ -93,9 +95,8 @@ class Transfer:
             if not _may_lack_feature(error):
                 raise
             refusal = error
-        used = {_CONDITIONS, self._checksum.algorithm if self._checksum else "", TAGS if self._has_tags else ""}
-        features = sorted(used - known - {""})
-        for dropped in (some for count in range(1, len(used) + 1) for some in combinations(features, count)):
+        features = sorted(self._used - known)
+        for dropped in (some for count in range(1, len(features) + 1) for some in combinations(features, count)):
             self._dropped = known.union(dropped)
             try:
                 written = write()
@@ -103,7 +104,7 @@ class Transfer:
                 if not _may_lack_feature(error):
                     raise
             else:
-                self._target.unsupported.update(set(dropped) - {TAGS})  # it may take those of other files
+                self._target.unsupported.update(set(dropped) - {TAGS, _NON_ASCII})  # it may take those of other files
                 return written
         raise refusal
 
@@ -137,11 +138,16 @@ class Transfer:
             self._context, attributes._replace(tags=[]) if TAGS in self._dropped else attributes
         )
         headers = sent.headers(now_s, has_lock=self._target.has_lock)
-        self._lost, self._checksum, self._has_tags = list(left_behind(found)), None, bool(attributes.tags)
+        self._lost, self._checksum = list(left_behind(found)), None
+        self._used |= {TAGS} if attributes.tags else set()
+        if not all(value.isascii() for value in headers.values()):
+            self._used.add(_NON_ASCII)
+            if _NON_ASCII in self._dropped:
+                headers = {name: value for name, value in headers.items() if value.isascii()}
         if checksum := checksum_in(found):
-            fits = checksum.algorithm in COMPUTABLE if is_multipart else not checksum.is_composite
-            if fits and checksum.algorithm not in self._dropped:
+            if checksum.fits(is_multipart=is_multipart) and checksum.algorithm not in self._dropped:
                 self._checksum = checksum
+                self._used.add(checksum.algorithm)
                 headers |= checksum.upload_headers() if is_multipart else {PREFIX + checksum.algorithm: checksum.value}
             else:
                 self._lost.append(f"a stored {checksum.algorithm.upper()} checksum")
@@ -155,6 +161,9 @@ class Transfer:
     def _single(self, *, trusts_etag: bool = True) -> _Written:
         with closing(Download(self._source, self._entry)) as download:
             headers, attributes = self._describe(download.headers, is_multipart=False)
+            if not fits_in_headers(headers, download.headers):
+                download.close()
+                return self._multipart([{}])
             known = md5_in(download.headers) if trusts_etag else ""
             try:
                 with _body(download, known, must_spool=not known) as body:
@@ -172,7 +181,7 @@ class Transfer:
         headers, attributes = self._describe(found, is_multipart=True)
         abort_uploads(target, key)  # left by a killed run, whose ledger may be gone
         ledger.begin_upload(target.bucket, key)
-        upload_id = self._send("create_multipart_upload", Headers=headers)["UploadId"]
+        upload_id = self._create_upload(headers, found)
         try:
             parts = {"Parts": self._checked_parts(upload_id, pieces)}
             response = self._send(
@@ -185,6 +194,14 @@ class Transfer:
             raise
         ledger.end_upload(target.bucket, key)
         return response, attributes
+
+    def _create_upload(self, headers: dict[str, str], found: Headers) -> str:
+        if not fits_in_headers(headers, found):
+            if upload_id := create_upload_with_body(self._target, self._entry.key, headers, found):
+                return upload_id
+            if has_exact_values(found):
+                self._lost.append("metadata or headers with spaces at their ends, or that look like RFC 2047")
+        return str(self._send("create_multipart_upload", Headers=headers)["UploadId"])
 
     @property
     def _must_spool(self) -> bool:
@@ -241,7 +258,7 @@ def _is_refusal(error: RequestFailed) -> bool:
 
 
 def _may_lack_feature(error: RequestFailed) -> bool:
-    return error.may_lack_feature or error.code == "InvalidTag"
+    return error.may_lack_feature or error.code in ("InvalidTag", "InvalidHeaderValue")
 
 
 @contextmanager

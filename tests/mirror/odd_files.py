@@ -197,7 +197,9 @@ class Way(NamedTuple):
         }
         shared = sum(len(name) + len(value.encode()) for name, value in fields.items() if name != "Content-Type")
         room_bytes = self.metadata_bytes - (shared if self.write in (by_put, by_form) else 0)
-        metadata = self._metadata(rng, size(room_bytes), size(self.names) or 1)
+        metadata = self._metadata(
+            rng, size(room_bytes), self.names if is_full else up_to(rng, min(self.names, 120)) or 1
+        )
         for values, prefix in ((fields, ""), (metadata, "x-amz-meta-")):
             for name, value in values.items():
                 if re.fullmatch(self.padded, prefix + name) and value[:2].isascii() and rng.random() < 0.3:

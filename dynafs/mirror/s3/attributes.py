@@ -1,7 +1,6 @@
 """What a version has beside its contents: metadata, tags, retention and legal hold."""
 
 import re
-from base64 import b64encode
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from datetime import datetime
@@ -9,6 +8,7 @@ from typing import NamedTuple
 from urllib.parse import quote, urlencode
 
 from dynafs.files.content_encoding import without_framing
+from dynafs.files.encoded_words import encoded
 from dynafs.mirror.s3.endpoint import RequestFailed, Response
 from dynafs.mirror.s3.folder import NULL_ID, Entry, Folder
 
@@ -100,17 +100,17 @@ def metadata_in(headers: Headers) -> dict[str, str]:
     """Return the metadata in response headers, in a form that every store returns unchanged."""
     found = {name: _text(name, headers[name]) for name in sorted(headers) if name in _STANDARD or name.startswith(META)}
     # Some stores keep this framing of an upload as if it were an encoding of the contents.
-    if encoding := without_framing(found.pop("content-encoding", "")):
-        found["content-encoding"] = encoding
-    return found
+    found["content-encoding"] = without_framing(found.pop("content-encoding", ""))
+    return {name: value for name, value in found.items() if value or name.startswith(META)}
 
 
 def _text(name: str, value: str) -> str:
+    value = value.strip(" \t")
     if value.isascii():
         return value
     with suppress(UnicodeError):
         value = value.encode("latin-1").decode()  # http.client reads all headers as Latin-1
-    return f"=?UTF-8?B?{b64encode(value.encode()).decode()}?=" if name.startswith(META) else value
+    return encoded(value) if name.startswith(META) else value
 
 
 def md5_in(headers: Headers) -> str:

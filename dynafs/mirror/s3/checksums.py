@@ -18,15 +18,17 @@ _CRCS: dict[str, Callable[[bytes, int], int]] = {"crc32": zlib.crc32, "crc32c": 
 
 
 class Checksum(NamedTuple):
-    """algorithm: in lower case. value: in base64."""
+    """algorithm: in lower case. value: in base64. is_composite: whether it is a checksum of the parts' checksums."""
 
     algorithm: str
     value: str
+    is_composite: bool
 
-    @property
-    def is_composite(self) -> bool:
-        """Whether it is a checksum of the parts' checksums."""
-        return "-" in self.value
+    def fits(self, *, is_multipart: bool) -> bool:
+        """Return whether a copy can have it. Of a hash, a multipart upload has only the composite form."""
+        if not is_multipart:
+            return not self.is_composite
+        return self.algorithm in (COMPUTABLE if self.is_composite else _CRCS)
 
     def upload_headers(self) -> dict[str, str]:
         """Return the headers that create a multipart upload with this kind of checksum."""
@@ -37,7 +39,12 @@ class Checksum(NamedTuple):
 def checksum_in(headers: Headers) -> Checksum | None:
     """Return the checksum in a response."""
     names = [name for name in headers if name.startswith(PREFIX) and name != f"{PREFIX}type"]
-    return Checksum(names[0].removeprefix(PREFIX), headers[names[0]]) if names else None
+    if not names:
+        return None
+    algorithm, value = names[0].removeprefix(PREFIX), headers[names[0]]
+    # Garage marks a composite checksum neither with the number of parts nor with a type.
+    may_be_composite = "-" in headers.get("etag", "") and f"{PREFIX}type" not in headers
+    return Checksum(algorithm, value, "-" in value or may_be_composite)
 
 
 def compute(algorithm: str, file: IO[bytes]) -> str:

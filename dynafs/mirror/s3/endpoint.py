@@ -102,7 +102,8 @@ class Endpoint:
         events = self._client.meta.events
         events.register("provide-client-params.s3", _take_extras)
         events.register_last("before-call.s3", _apply_extras)
-        events.register_first("before-parse.s3.CompleteMultipartUpload", _drop_key)
+        # With the wildcard it runs before botocore looks for an error in the body.
+        events.register("before-parse.*.CompleteMultipartUpload", _drop_key)
         names = self._client.meta.method_to_api_mapping
         for operation in _FIRST:
             events.register(f"response-received.s3.{names[operation]}", _check_is_xml)
