@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 
 from dynafs.access.actions import Action
-from dynafs.access.policy.condition_keys import EXISTING_TAG, SIGNATURE_AGE
+from dynafs.access.policy.condition_keys import EXISTING_TAG
 from dynafs.access.policy.conditions import Condition
 from dynafs.access.policy.patterns import Patterns
 from dynafs.access.policy.request import Facts
@@ -88,7 +88,7 @@ class Policy:
         self.is_public = any(one.is_public for one in statements)
         self.has_deny = any(one.is_deny for one in statements)
         self.reads_file_tags = any(one.reads_file_tags for one in statements)
-        self.reads_signature_age = any(test.key == SIGNATURE_AGE for one in statements for test in one.conditions)
+        self.condition_keys = frozenset(test.key for one in statements for test in one.conditions)
         self.denies: dict[Action, list[Statement]] = {}
         self.allows: dict[Action, list[Statement]] = {}
         for one in statements:

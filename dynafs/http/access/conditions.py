@@ -26,6 +26,12 @@ IF_MATCH, IF_NONE_MATCH = PRECONDITIONS = ("s3:if-match", "s3:if-none-match")
 AUTH_TYPE = "s3:authtype"
 #: Prefixes of several keys.
 REQUEST_TAG, METADATA = "s3:requestobjecttag", "s3:x-amz-meta-"
+LOCK = "s3:object-lock-"
+#: What the beginning of a multipart upload settles for all its steps.
+SETTLED = (
+    REQUEST_TAG, LOCK, DIRECTIVE, "s3:x-amz-acl", "s3:x-amz-grant-", "s3:x-amz-server-side-", "s3:x-amz-storage-class",
+    "s3:x-amz-website-", METADATA,
+)  # fmt: skip
 #: Describes the steps of a multipart upload that precede its completion.
 NO_CREATION: Facts = {CREATES_FILE: ("false",)}
 

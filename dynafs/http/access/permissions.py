@@ -13,7 +13,7 @@ from dynafs.files import FileName, Version
 from dynafs.files.history.ids import NULL_ID
 from dynafs.files.history.locks import Lock
 from dynafs.files.version import TAGS_FIELD
-from dynafs.http.access.conditions import VERSION_ID, Facts, present, tag_facts
+from dynafs.http.access.conditions import SETTLED, VERSION_ID, Facts, present, tag_facts
 from dynafs.http.access.permit import Permit
 from dynafs.services import Services
 
@@ -70,10 +70,10 @@ class Access(NamedTuple):
         """Return whether a policy applies. If none does, checks of each file can be skipped."""
         return bool(await self.services.authorizer.policies(await self.permit.key(), bucket))
 
-    async def tests_signature_age(self, bucket: str) -> bool:
-        """Return whether a policy that applies depends on the age of a link."""
+    async def tests(self, bucket: str, *prefixes: str) -> bool:
+        """Return whether a policy that applies has a condition on a key with one of these prefixes."""
         policies = await self.services.authorizer.policies(await self.permit.key(), bucket)
-        return any(policy.reads_signature_age for policy in policies)
+        return any(key.startswith(prefixes) for policy in policies for key in policy.condition_keys)
 
     async def refuse_denied(self, action: Action, name: FileName, file: Version | None = None) -> None:
         """Raise like `require` if a statement denies an action that needs no Allow here."""
@@ -107,13 +107,11 @@ class Access(NamedTuple):
         is_known = self.services.buckets.cached_versioning(name.bucket) is not None
         return not is_known and await self.includes(Action.PUT_FILE, Action.CREATE_BUCKET, name.bucket, name.path)
 
-    async def check_completion(self, name: FileName, *settled: str) -> None:
-        """Refuse to begin a multipart upload whose completion would pass only because it defers what is settled now.
-        settled: prefixes of those condition keys."""
-        if await self.has_policies(name.bucket):
-            completion = self.given({CREATES_FILE: ("true",)})
-            if await completion.deferring(*settled).allows(Action.PUT_FILE, name.bucket, name.path):
-                await completion.require(Action.PUT_FILE, name.bucket, name.path)
+    async def check_completion(self, name: FileName) -> None:
+        """Authorize the beginning of a multipart upload as a creation too, if policies test what it settles. The
+        completion defers those conditions, and can come from another client or through the other API."""
+        if await self.tests(name.bucket, *SETTLED):
+            await self.given({CREATES_FILE: ("true",)}).require(Action.PUT_FILE, name.bucket, name.path)
 
     async def confirm(self, action: Action, name: FileName, *versions: Version) -> None:
         """Authorize a read again, for the versions that it has found. They need not be the one whose tags were checked:

@@ -77,7 +77,7 @@ class UploadRoutes:
         # Preconditions come with the completion.
         access = call.access.deferring(*PRECONDITIONS).given({**metadata_facts(new.metadata), **NO_CREATION})
         await access.require(Action.PUT_FILE, name.bucket, name.path)
-        await access.check_completion(name, METADATA)
+        await access.check_completion(name)
         info = BodyInfo(content_type=check_content_type(content_type), metadata=check_user_metadata(new.metadata))
         write = Write(name, creates_bucket=await access.may_create_bucket(name))
         new_id, session = await self._uploads.begin(write, info)

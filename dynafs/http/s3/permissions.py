@@ -9,9 +9,11 @@ from dynafs.http.access.callers import Caller
 from dynafs.http.access.conditions import (
     COPY_SOURCE,
     DIRECTIVE,
+    LOCK,
     METADATA,
     PRECONDITIONS,
     REQUEST_TAG,
+    SETTLED,
     Facts,
     Values,
     present,
@@ -27,16 +29,10 @@ from dynafs.http.s3.subresources.locks import lock_in
 from dynafs.http.s3.subresources.tags import given_tags
 from dynafs.services import Services
 
-_LOCK = "s3:object-lock-"
 _CREATIONS = ("PutObject", "PostObject", "CopyObject", "CreateMultipartUpload")
 _BEFORE_COMPLETION = ("CreateMultipartUpload", "UploadPart", "UploadPartCopy")
 #: As on Amazon: a signature of version 2 does not tell when it was made.
 AGELESS: Facts = {SIGNATURE_AGE: ("0",)}
-#: What CreateMultipartUpload has settled for the whole upload.
-SETTLED = (
-    REQUEST_TAG, _LOCK, DIRECTIVE, "s3:x-amz-acl", "s3:x-amz-grant-", "s3:x-amz-server-side-", "s3:x-amz-storage-class",
-    "s3:x-amz-website-", METADATA,
-)  # fmt: skip
 #: {operation: prefixes of condition keys that its handler checks with the body, or another request of the upload does}
 CHECKED_ELSEWHERE: Mapping[str, tuple[str, ...]] = {
     "CreateMultipartUpload": (*PRECONDITIONS, COPY_SOURCE),
@@ -45,8 +41,8 @@ CHECKED_ELSEWHERE: Mapping[str, tuple[str, ...]] = {
     "CompleteMultipartUpload": (COPY_SOURCE, *SETTLED),
     "DeleteObjects": (*PRECONDITIONS, conditions.VERSION_ID),
     "PutObjectTagging": (REQUEST_TAG,),
-    "PutObjectRetention": (_LOCK,),
-    "PutObjectLegalHold": (_LOCK,),
+    "PutObjectRetention": (LOCK,),
+    "PutObjectLegalHold": (LOCK,),
 }
 
 
@@ -95,7 +91,7 @@ def _facts_with(name: str, request: S3Request, operation: str) -> Facts:
         return conditions.NO_CREATION if operation in _BEFORE_COMPLETION else {}
     if name in PRECONDITIONS:
         return conditions.precondition_facts(headers)
-    if name.startswith(_LOCK) and operation in _CREATIONS:
+    if name.startswith(LOCK) and operation in _CREATIONS:
         return conditions.lock_facts(lock_in(headers))
     if name.startswith(REQUEST_TAG) and sets_tags(headers, operation):
         return conditions.tag_facts(given_tags(headers))

@@ -8,6 +8,7 @@ import msgspec
 from aiohttp import web
 
 from dynafs.access import Action, BucketRight, Credential, Right, sign_url
+from dynafs.access.policy.condition_keys import SIGNATURE_AGE
 from dynafs.access.rights import names_of
 from dynafs.access.signed_url import SIGNED_AT
 from dynafs.api.keys import Login, Session, SignedUrl, UrlToSign
@@ -78,7 +79,7 @@ class SessionRoutes:
         now_s = int(time.time())
         expires_s = now_s + wanted.lasts_s
         # Only where it is needed, since nodes of 0.2.0 refuse this field.
-        if await access.tests_signature_age(name.bucket):
+        if await access.tests(name.bucket, SIGNATURE_AGE):
             query[SIGNED_AT] = str(now_s)
         url = sign_url(caller.key.id, caller.secret, wanted.method, f"/v1/files/{name}", expires_s, query)
         return json_response(SignedUrl(url, expires_s * 1000), 201)

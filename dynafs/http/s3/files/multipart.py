@@ -36,7 +36,7 @@ from dynafs.http.s3.exact_attributes import attributes_in_body
 from dynafs.http.s3.files.copy_checksums import copied_checksum, may_checksum_parts
 from dynafs.http.s3.files.parts import described
 from dynafs.http.s3.listing import ListingQuery
-from dynafs.http.s3.permissions import CHECKED_ELSEWHERE, SETTLED
+from dynafs.http.s3.permissions import CHECKED_ELSEWHERE
 from dynafs.http.s3.subresources.acl import check_file_acl
 from dynafs.http.s3.subresources.lifecycle import abortion_of
 from dynafs.http.s3.subresources.locks import given_lock
@@ -70,7 +70,7 @@ class MultipartOperations:
             call, attributes, tags = await attributes_in_body(call, self._services)
         else:
             attributes, tags = attributes_of(call.headers), given_field(call.headers)
-        await call.access.deferring(*CHECKED_ELSEWHERE["CreateMultipartUpload"]).check_completion(name, *SETTLED)
+        await call.access.deferring(*CHECKED_ELSEWHERE["CreateMultipartUpload"]).check_completion(name)
         check_write(call.headers, self._services.settings.s3)
         await check_file_acl(self._services, call.bucket, call.headers)
         kind, checksum_fields = _checksum_type(call.headers), _checksum_fields(call.headers)
