@@ -15,6 +15,8 @@ CHUNK_SIZE = "X-Dynafs-Chunk-Size"
 OWNERS = "X-Dynafs-Owners"
 #: In errors of the S3 API for paths of the native one: the port of the native API.
 NATIVE_PORT = "X-Dynafs-Native-Port"
+#: In the response to plain HTTP at an HTTPS port, which has not read the request: `https`.
+SCHEME = "X-Dynafs-Scheme"
 #: Identifies a request in the node's log.
 REQUEST_ID = "X-Request-Id"
 #: Prefix of a file's own metadata.

@@ -10,8 +10,9 @@ from aiohttp import ClientSession
 
 from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.login import greeting
+from dynafs.client import DynafsClient
 from dynafs.config.endpoint import read_endpoint
-from dynafs.errors import ConfigError
+from dynafs.errors import ConfigError, ServerUnreachable
 from dynafs.node import Node
 from tests.cli.in_process import dynafs
 from tests.support.commands import start_command
@@ -166,3 +167,14 @@ async def test_the_s3_port_is_recognized(start):
     for arguments in (("ls",), ("ls", "--token", "wrong"), ("stat", "photos/a"), ("ring", "status")):
         code, _, err = await dynafs(*arguments, url=f"http://127.0.0.1:{s3_port}")
         assert (code, "is the S3 port" in err, f"port {port}" in err) == (2, True, True), err
+
+
+async def test_plain_http_at_an_https_port_counts_as_unreachable(start):
+    _, port, s3_port = await start("http.tls_auto=true")
+    for url in (f"http://127.0.0.1:{port}", f"http://127.0.0.1:{s3_port}"):
+        for arguments in (("ls",), ("stat", "photos/a"), ("rm", "photos/a")):
+            code, _, err = await dynafs(*arguments, url=url)
+            assert (code, "use https:// instead of http://" in err) == (2, True), err
+        async with DynafsClient(url) as client:
+            with pytest.raises(ServerUnreachable):
+                await client.get("photos", "a")

@@ -16,6 +16,7 @@ from yarl import URL
 
 from dynafs import __version__
 from dynafs.api.files import Siblings
+from dynafs.api.headers import SCHEME
 from dynafs.api.older_clients import widened
 from dynafs.client.requests.failures import reason_of, refusal
 from dynafs.client.requests.own_writes import OwnWrites
@@ -167,7 +168,7 @@ class Connection:
         body = request.data() if callable(request.data) else request.data
         options: dict[str, Any] = {} if limits is None else {"timeout": limits}
         try:
-            return await session.request(
+            response = await session.request(
                 request.method, URL(base + request.target, encoded=True), data=body, headers=request.headers,
                 allow_redirects=False, **options,
             )  # fmt: skip
@@ -177,6 +178,10 @@ class Connection:
             raise RequestInvalid("url", f"{base[:200]!r} has no valid host name; use http://HOST:PORT") from error
         except (aiohttp.ClientError, TimeoutError) as error:
             raise ServerUnreachable(f"no response from {base}: {reason_of(error)}", url=base) from error
+        if SCHEME in response.headers:
+            response.close()
+            raise ServerUnreachable(f"{base} serves HTTPS; use https:// instead of http://", url=base)
+        return response
 
     def base_of(self, response: aiohttp.ClientResponse) -> str:
         """Return the address that a response came from, for messages."""

@@ -6,7 +6,7 @@
 import asyncio
 import contextlib
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from email.utils import formatdate
 from http import HTTPStatus
 from socket import IPPROTO_TCP
@@ -16,7 +16,7 @@ from aiohttp import EMPTY_PAYLOAD, StreamReader, web
 from aiohttp.http import RawRequestMessage
 from aiohttp.http_exceptions import HttpProcessingError, LineTooLong
 
-from dynafs.api.headers import REQUEST_ID
+from dynafs.api.headers import REQUEST_ID, SCHEME
 from dynafs.config import HttpSettings
 from dynafs.errors import DynafsError, HeadersTooLarge, Overloaded, RequestInvalid, RequestMalformed, TargetTooLong
 from dynafs.http.common_fields import COMMON_HEADERS, DEFAULT_CONTENT_SECURITY_POLICY
@@ -117,14 +117,15 @@ class ClientConnection(web.RequestHandler):
                 socket.setsockopt(IPPROTO_TCP, _TCP_NOTSENT_LOWAT, UNSENT_SIZE_BYTES_MAX)
         super().connection_made(transport)
         if self._is_cut:
-            self._end_with(RequestInvalid("URL", "this port serves HTTPS; use https:// instead of http://"), LINGER_S)
+            error = RequestInvalid("URL", "this port serves HTTPS; use https:// instead of http://")
+            self._end_with(error, LINGER_S, {SCHEME: "https"})
 
     def _refuse(self, limit: str) -> None:
         self._events.refused(limit, self.address)
         self._end_with(Overloaded("too many connections"), 0 if limit == "descriptors" else LINGER_S)
         self._limits.add_refused(self)
 
-    def _end_with(self, error: DynafsError, linger_s: float) -> None:
+    def _end_with(self, error: DynafsError, linger_s: float, headers: Mapping[str, str] | None = None) -> None:
         """Send an error to a client without a request under way, and close when the client has had time to read it."""
         assert self._socket is not None
         self._is_cut = True
@@ -133,7 +134,7 @@ class ClientConnection(web.RequestHandler):
         fields = {
             **own_fields, **COMMON_HEADERS, "Content-Security-Policy": DEFAULT_CONTENT_SECURITY_POLICY,
             REQUEST_ID: self._next_id(), "Date": formatdate(usegmt=True), "Content-Length": str(len(body)),
-            "Connection": "close",
+            "Connection": "close", **(headers or {}),
         }  # fmt: skip
         head = f"HTTP/1.1 {status} {HTTPStatus(status).phrase}\r\n" + "".join(
             f"{n}: {v}\r\n" for n, v in fields.items()
