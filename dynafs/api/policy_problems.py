@@ -13,10 +13,10 @@ _SEPARATORS = re.compile(r"[\s,:\ufeff]*")
 _decoder = json.JSONDecoder()
 
 
-def problems_of(text: str, bucket: str | None) -> list[PolicyProblem]:
-    """Return why a policy would be refused. bucket: None for a key's policy."""
+def problems_of(text: str, bucket: str | None, *, is_stored: bool = False) -> list[PolicyProblem]:
+    """Return why a policy would be refused. bucket: None for a key's policy. is_stored: see `parse_policy`."""
     try:
-        parse_policy(text, bucket)
+        parse_policy(text, bucket, is_stored=is_stored)
     except PolicyInvalid as error:
         line, column = (error.line, error.column) if error.line else _position(text, error.at)
         return [PolicyProblem(error.reason, tuple(error.at), line, column)]

@@ -20,12 +20,13 @@ import msgspec
 
 from dynafs.access.policy import Policy, parse_policy
 from dynafs.access.policy.bucket_rules import NO_RULES, POLICY, BucketRules, policy_text, rules_of
+from dynafs.access.policy.document import is_reformatted
 from dynafs.catalog.all_members import drain_all_members
 from dynafs.catalog.bucket_settings import ATTEMPTS_MAX, CACHED_MAX, LIFETIME_S, BucketSettings
 from dynafs.catalog.buckets import GUARD, Buckets
 from dynafs.catalog.policy_support import PolicySupport
 from dynafs.catalog.public_access import PublicAccess
-from dynafs.errors import BucketInUse, NotFound, Overloaded, PublicAccessBlocked, ReadQuorumLost
+from dynafs.errors import BucketInUse, NotFound, Overloaded, PolicyInvalid, PublicAccessBlocked, ReadQuorumLost
 from dynafs.files.acl_controls import LEGACY_POLICY, switches_of
 from dynafs.files.write_condition import WriteCondition
 from dynafs.jobs.tasks import SharedTasks
@@ -136,7 +137,14 @@ class BucketPolicies:
 
         Raises PolicyInvalid, PublicAccessBlocked, NotSafe, and what `BucketSettings.change` raises.
         """
-        await self._store(bucket, parse_policy(document, bucket), only_if)
+        try:
+            policy = parse_policy(document, bucket)
+        except PolicyInvalid:
+            # Programs keep setting the policy that an earlier release has accepted from them.
+            policy = parse_policy(document, bucket, is_stored=True)
+            if not is_reformatted(await self.read(bucket), policy.text):
+                raise
+        await self._store(bucket, policy, only_if)
 
     async def remove(self, bucket: str, only_if: WriteCondition | None = None) -> None:
         """Remove the policy, if there is one. Raises what `BucketSettings.change` raises."""

@@ -15,13 +15,14 @@ from msgspec import UNSET
 
 from dynafs.access import ANONYMOUS_ID, AccessKey, check_key_id
 from dynafs.access.key import SECRET_PATTERN, check_existing_secret, new_anonymous_key
+from dynafs.access.policy.document import is_reformatted
 from dynafs.access.rights import given_by
 from dynafs.api.spec import KeySpec, SpecChange
 from dynafs.errors import NotFound, RequestInvalid
 from dynafs.gateway.authorization import ROOT_KEY
 from dynafs.provisioning.catalog import State
 from dynafs.provisioning.plan import Plan, Step, given_fields
-from dynafs.provisioning.policies import check_storable, is_reformatted
+from dynafs.provisioning.policies import check_storable
 
 _EPOCH, _MS = datetime.fromtimestamp(0, UTC), timedelta(milliseconds=1)
 

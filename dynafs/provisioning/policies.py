@@ -8,6 +8,7 @@ from msgspec import UNSET
 from dynafs.access import Action
 from dynafs.access.policy import Policy, parse_policy
 from dynafs.access.policy.bucket_rules import policy_text, rules_of
+from dynafs.access.policy.document import is_reformatted
 from dynafs.access.rights import BUCKET_RIGHTS
 from dynafs.api.spec import BucketSpec, SpecChange
 from dynafs.errors import PublicAccessBlocked
@@ -15,11 +16,6 @@ from dynafs.files.acl_controls import LEGACY_POLICY, SWITCHES, switches_of
 from dynafs.provisioning.plan import Plan, Step
 
 _BLOCK = "BlockPublicPolicy"
-
-
-def is_reformatted(current: str, wanted: str) -> bool:
-    """Return whether two valid policies differ at most in whitespace and in the order of fields."""
-    return len({text and json.dumps(json.loads(text), sort_keys=True) for text in (current, wanted)}) == 1
 
 
 def check_storable(plan: Plan, holder: str, current: Policy | None, wanted: Policy | None) -> None:
@@ -34,11 +30,13 @@ def check_storable(plan: Plan, holder: str, current: Policy | None, wanted: Poli
 def plan_bucket_policy(plan: Plan, name: str, spec: BucketSpec, settings: Mapping[str, str]) -> None:
     """Add the step for a bucket's policy, which must precede those for its public access and its block."""
     at, catalog, current = ("buckets", name), plan.catalog, policy_text(settings)
-    policy = parse_policy(spec.policy, name) if spec.policy else None
+    policy = parse_policy(spec.policy, name, is_stored=True) if spec.policy else None
     wanted = policy.text if policy else ""
     change = plan.difference((*at, "policy"), current, UNSET if spec.policy is UNSET else wanted)
     if change is None or is_reformatted(current, wanted):
         return
+    if policy is not None:
+        parse_policy(wanted, name)  # a new one has stricter rules
     check_storable(plan, f"bucket {name}", rules_of(name, settings).policy, policy)
     switches = _interim_switches(plan, name, spec, settings) if policy and policy.is_public else switches_of(settings)
     changes = [change]

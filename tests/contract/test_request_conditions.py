@@ -7,8 +7,11 @@ from datetime import UTC, datetime, timedelta
 import pytest
 import pytest_asyncio
 from aiohttp import ClientSession
+from botocore.exceptions import ClientError
 
 from dynafs.access import sign_url
+from dynafs.errors import ServerRefused
+from tests.cli.in_process import dynafs
 from tests.contract.deployment import deploy
 from tests.contract.policies import bucket_policy, document, refused, statement
 from tests.contract.write_requests import WITH_CONTENTS, Attempt, native, s3, s3_post
@@ -124,6 +127,18 @@ async def test_a_multipart_upload_does_not_escape_a_condition_on_creations(one) 
         await one.user.s3.complete_multipart_upload(**await begin_and_add_parts(one, Metadata={"team": "a"}))
 
 
+async def test_a_multipart_upload_is_checked_whichever_request_will_complete_it(one) -> None:
+    """The completion can come through the other API, or from another client."""
+    files = f"{one.bucket}/file*"
+    untagged = statement(
+        "Deny", "s3:PutObject", files, Bool={CREATES: "true"}, Null={"s3:RequestObjectTag/team": "true"}
+    )
+    by_boto = statement("Deny", "s3:PutObject", files, Bool={CREATES: "true"}, StringLike={"aws:UserAgent": "Boto*"})
+    async with bucket_policy(one.deployment, one.bucket, untagged, by_boto):
+        await refused(s3(one.user.s3.create_multipart_upload(**one.named)))
+        await refused(native(one.user.http.post("/v1/uploads", json={"bucket": one.bucket, "path": one.path})))
+
+
 async def test_a_deny_finds_a_tag_in_any_case(one) -> None:
     client = one.user.s3
     await client.put_object(**one.named, Tagging="Class=open&class=secret")
@@ -135,13 +150,45 @@ async def test_a_deny_finds_a_tag_in_any_case(one) -> None:
         await refused(s3(client.put_object_tagging(**one.named, Tagging={"TagSet": [{"Key": "open", "Value": "yes"}]})))
 
 
-async def test_a_stored_policy_that_names_another_account_can_be_closed(one) -> None:
+async def store_as_release_0_2(one) -> str:
+    """Give the bucket a public policy that also allows a user of another account, and return it."""
     allowed = statement("Allow", "s3:GetObject", f"{one.bucket}/*")
     partner = {"AWS": f"arn:aws:iam::999988887777:user/{one.user.key_id}"}
     text = document({**allowed, "Principal": "*"}, {**allowed, "Principal": partner})
     services = one.deployment.cluster.nodes["n1"].services
     await services.bucket_policies.support.enable()
     await services.bucket_settings.change(one.bucket, "access_policy", json.dumps(text))
+    return text
+
+
+async def test_a_stored_policy_that_names_another_account_can_be_closed(one) -> None:
+    await store_as_release_0_2(one)
     assert await status_of(one.deployment.url + one.url) == 200
     await one.user.client.close_public_access(one.bucket)
     assert await status_of(one.deployment.url + one.url) == 401
+
+
+@pytest.mark.parametrize("way", ["s3", "native", "policy set", "apply"])
+async def test_a_stored_policy_that_names_another_account_can_be_set_again_unchanged(one, tmp_path, way) -> None:
+    (tmp_path / "spec.toml").write_text(f'[buckets.{one.bucket}]\npolicy_file = "p.json"\nversioning = "enabled"\n')
+
+    async def refusal_of(text: str) -> str:
+        (tmp_path / "p.json").write_text(text)
+        try:
+            if way == "s3":
+                await one.user.s3.put_bucket_policy(Bucket=one.bucket, Policy=text)
+            elif way == "native":
+                await one.user.client.set_bucket_policy(one.bucket, text)
+            else:
+                named = ["-f", tmp_path / "spec.toml"] if way == "apply" else [one.bucket, tmp_path / "p.json"]
+                code, _, err = await dynafs(*way.split(), *named, "--token", one.user.token, url=one.deployment.url)
+                return err if code else ""
+        except (ClientError, ServerRefused) as error:
+            return str(error)
+        return ""
+
+    stored = await store_as_release_0_2(one)
+    assert "another account" in await refusal_of(stored.replace("s3:GetObject", "s3:*"))
+    assert await one.user.client.bucket_policy(one.bucket) == stored
+    assert not await refusal_of(stored)
+    assert not await refusal_of(json.dumps(json.loads(stored), indent=3, sort_keys=True))

@@ -83,6 +83,11 @@ def read_document(document: str | bytes) -> tuple[str, Element]:
         raise PolicyInvalid("a number has too many digits") from None
 
 
+def is_reformatted(current: str, wanted: str) -> bool:
+    """Return whether two valid policies differ at most in whitespace and in the order of fields."""
+    return len({text and json.dumps(json.loads(text), sort_keys=True) for text in (current, wanted)}) == 1
+
+
 def _cause_of(error: json.JSONDecodeError) -> str:
     """Name the usual mistakes of editing and pasting, for which the decoder only says what it expected."""
     before, rest = error.doc[: error.pos].rstrip(), error.doc[error.pos :]

@@ -77,9 +77,8 @@ def for_keys_only(bucket: str, policy: Policy) -> tuple[str, set[int]]:
     if len(text.encode()) > POLICY_SIZE_BYTES_MAX:
         narrowed = dict.fromkeys(narrowed)
         text = _text(document, statements | narrowed)
-    return text and parse_policy(text, bucket, is_stored=True).text, {
-        index for index, one in narrowed.items() if one is None
-    }
+    removed = {index for index, one in narrowed.items() if one is None}
+    return text and parse_policy(text, bucket, is_stored=True).text, removed
 
 
 def _needing_key(written: dict[str, Any]) -> dict[str, Any] | None:

@@ -34,7 +34,8 @@ def show_of_bucket(connection: Connection, bucket: BucketArgument) -> None:
 @connected
 def set_of_bucket(connection: Connection, bucket: BucketArgument, file: FileArgument) -> None:
     """Replace a bucket's policy."""
-    text = _valid(file, bucket, as_json=connection.as_json)
+    # Only the node knows whether the bucket has this policy already.
+    text = _valid(file, bucket, as_json=connection.as_json, is_stored=True)
     connection.talk(lambda client: client.set_bucket_policy(bucket, text))
     _show_change(bucket, text, as_json=connection.as_json)
 
@@ -85,13 +86,13 @@ def remove_of_key(connection: Connection, key_id: KeyArgument) -> None:
     _show_change(key_id, "", as_json=connection.as_json)
 
 
-def _valid(name: str, bucket: str | None, *, as_json: bool) -> str:
-    """Return the policy in a file; exit unless it is valid."""
+def _valid(name: str, bucket: str | None, *, as_json: bool, is_stored: bool = False) -> str:
+    """Return the policy in a file; exit unless it is valid. is_stored: see `parse_policy`."""
     try:
         file = read_policy_file(None if name == "-" else user_path(name.removeprefix("file://")))
     except OSError as error:
         fail(message_of(error), EXIT_USAGE)
-    if problems := problems_of(file.text, bucket):
+    if problems := problems_of(file.text, bucket, is_stored=is_stored):
         message = file.describe(problems[0])
         if as_json:
             print_json({"error": {"code": RequestInvalid.code, "message": message, "problems": problems}})

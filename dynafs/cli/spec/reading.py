@@ -113,7 +113,7 @@ class SpecFile:
             file = read_policy_file(self._folder / user_path(name))
         except OSError as error:
             raise ValueError(message_of(error)) from None
-        if problems := problems_of(file.text, bucket):
+        if problems := problems_of(file.text, bucket, is_stored=True):
             raise ValueError(file.describe(problems[0]))
         return file.text
 

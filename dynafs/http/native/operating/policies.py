@@ -32,9 +32,13 @@ class PolicyRoutes:
 
     async def set_of_bucket(self, call: Call[str, NoQuery, PolicyText]) -> web.StreamResponse:
         """Replace a bucket's policy."""
-        text = _valid(call.body.policy, call.target)
-        await self._policies.replace(call.target, text, write_condition_of(call.request.headers))
-        return _shown(text)
+        text = call.body.policy
+        try:
+            await self._policies.replace(call.target, text, write_condition_of(call.request.headers))
+        except PolicyInvalid:
+            _valid(text, call.target)  # adds the line and the column
+            raise
+        return _shown(text.removeprefix("\ufeff"))
 
     async def remove_of_bucket(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Remove a bucket's policy."""

@@ -62,7 +62,7 @@ class PolicyOperations:
         """Replace the policy."""
         bucket, services = call.bucket, self._services
         await services.buckets.find(bucket)
-        policy = parse_policy(await call.body(services)[0].whole(services.seats), bucket)
+        policy = parse_policy(await call.body(services)[0].whole(services.seats), bucket, is_stored=True)
         call.request[DETAILS] = {"policy": policy_etag(policy.text), "is_public": policy.is_public}
         try:
             await services.bucket_policies.replace(bucket, policy.text)
