@@ -38,6 +38,7 @@ TYPED_TOOLS = (
     "tools/migration",
     "tools/reference/surface.py",
     "tools/reference/surface_listing.py",
+    "tools/round_trip",
 )
 #: In the order of how fast they fail.
 CHECKS = (

@@ -1,0 +1,1 @@
+"""Backups to MinIO and Garage and their restores, in both directions."""
