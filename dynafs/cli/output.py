@@ -1,7 +1,8 @@
 """How commands end: results, errors on standard error, exit codes."""
 
+import sys
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, redirect_stdout
 from typing import NoReturn, TypeVar
 
 import typer
@@ -56,7 +57,8 @@ def usage_errors() -> Iterator[None]:
 def confirm(question: str) -> None:
     """Go on only if the answer is yes. Without an answer, as in a script, name the option that replaces it."""
     try:
-        typer.confirm(question, abort=True, err=True)
+        with redirect_stdout(sys.stderr):  # typer writes the end of the prompt there, whatever `err` says
+            typer.confirm(question, abort=True, err=True)
     except typer.Abort as aborted:
         # Typer turns Ctrl-C and the end of the input into an Abort, too.
         if isinstance(aborted.__context__, KeyboardInterrupt):
@@ -139,6 +141,11 @@ def split_target(target: str, *, has_recursive: bool = False) -> tuple[str, str]
         whole = ", or add -r for the whole bucket" if bucket and has_recursive else ""
         fail(f"'{target}': name a file as BUCKET/PATH{example}{whole}", EXIT_USAGE)
     return bucket, path
+
+
+def counted(count: int, noun: str) -> str:
+    """Return "1 file" or "2 files". Not for lines of results that scripts may match with the plural."""
+    return f"{count} {noun}{'s' * (count != 1)}"
 
 
 def human_size(size_bytes: int) -> str:

@@ -117,6 +117,11 @@ class Screen(Console):
 out, err = Screen(), Screen(stderr=True)
 
 
+def is_attended() -> bool:
+    """Return whether all standard streams are terminals. A script that was started from one keeps it as its input."""
+    return all(stream.isatty() for stream in (sys.stdin, sys.stdout, sys.stderr))
+
+
 class _NameColumn(ProgressColumn):
     def render(self, task: Task) -> Text:
         return Text(shown(task.description))

@@ -13,6 +13,7 @@ from dynafs.cli.history.undo import undo_times
 from dynafs.client import DynafsClient
 from dynafs.files.lifecycle import Lifecycle, LifecycleRule
 from tests.cli.in_process import dynafs
+from tests.cli.test_terminal import read_all
 from tests.support.history import current, moment
 
 FILES = {"a/1": b"one", "a/2": b"two"}
@@ -37,19 +38,22 @@ async def store(client, files=FILES, bucket="work"):
 
 
 async def typed(client, line, answer=""):
-    """Run a line in a shell whose standard input is a terminal; return exit code, standard output and error."""
-    parent, child = pty.openpty()
-    os.write(parent, f"{answer}\n".encode())
-    environment = {**os.environ, "DYNAFS_URL": client.url, "PATH": f"{Path(sys.executable).parent}:{os.defpath}"}
-    try:
-        process = await asyncio.create_subprocess_exec(
-            "bash", "-c", line, env=environment, stdin=child, stdout=-1, stderr=-1
-        )
-        out, err = await process.communicate()
-    finally:
-        os.close(parent)
+    """Run a line in a shell with a terminal for each stream; return exit code, standard output and error."""
+    parents, children = zip(*(pty.openpty() for _ in range(3)), strict=True)
+    os.write(parents[0], f"{answer}\n".encode())
+    path = f"{Path(sys.executable).parent}:{os.defpath}"
+    process = await asyncio.create_subprocess_exec(
+        "bash", "-c", line, env={**os.environ, "DYNAFS_URL": client.url, "PATH": path, "TERM": "dumb"},
+        stdin=children[0], stdout=children[1], stderr=children[2],
+    )  # fmt: skip
+    for child in children:
         os.close(child)
-    return process.returncode, out.decode(), err.decode()
+    try:
+        outputs = await asyncio.gather(*(asyncio.to_thread(read_all, parent) for parent in parents[1:]))
+        return await process.wait(), *(output.decode().replace("\r", "") for output in outputs)
+    finally:
+        for parent in parents:
+            os.close(parent)
 
 
 def undo_commands(text):
@@ -64,10 +68,10 @@ async def test_restore_shows_its_counts_and_asks_before_it_deletes(client):
     code, _, err = await typed(client, line, "n")
     assert (code, await current(client, "work")) == (1, damaged)
     assert "would be 1 restored, 1 deleted, 1 unchanged\n" in err
-    assert "[y/N]" in err
+    assert "and delete all files that did not exist then (1 so far)? This can be undone. [y/N]" in err
     assert "no file" not in err
     code, out, _ = await typed(client, line, "y")
-    assert (code, out.strip()) == (0, "1 restored, 1 deleted, 1 unchanged")
+    assert (code, out) == (0, "1 restored, 1 deleted, 1 unchanged\n")
     assert await current(client, "work") == FILES
     for files, more in (({"a/1": b"changed"}, ""), ({"new": b"new"}, " --yes")):
         await store(client, files)
@@ -85,6 +89,21 @@ async def test_restore_to_before_the_bucket_is_refused_on_a_terminal_and_a_warni
     code, out, err = await dynafs("restore", "work", "--at", "1h", url=client.url)
     assert (code, out, await current(client, "work")) == (0, "0 restored, 2 deleted\n", {})
     assert "warning: the bucket work did not exist then" in err
+
+
+@pytest.mark.parametrize("redirection", ["| cat", "2> /dev/null"])
+async def test_restore_in_a_script_that_was_started_from_a_terminal_neither_asks_nor_refuses(client, redirection):
+    await store(client)
+    code, out, _ = await typed(client, f"set -o pipefail; dynafs restore work --at 1h {redirection}", "n")
+    assert (code, out, await current(client, "work")) == (0, "0 restored, 2 deleted\n", {})
+
+
+async def test_question_leaves_nothing_in_a_pipe(client):
+    await store(client)
+    await client.set_versioning("work", keep_days=1)
+    _, out, err = await typed(client, "dynafs rm -r work/a/1 | cat", "y")
+    assert out == "1 files deleted\n"
+    assert err.startswith("Delete 1 file (3 B) in 'work/a/1'? This can be undone for 1 day. [y/N]: ")
 
 
 async def test_restore_says_when_every_file_is_younger_than_the_time(client):
@@ -173,6 +192,14 @@ async def test_undo_commands_of_rm_work_when_pasted(client):
     assert await current(client, "work") == files
     await typed(client, undo_commands(err)[0], "y")
     assert list(await current(client, "work")) == [f"{folders[0]}/1"]
+
+
+async def test_undo_commands_of_one_bucket_share_their_time(client):
+    """Asking for a time for each of the thousands of arguments from xargs would take longer than the deletes."""
+    await store(client)
+    _, _, err = await dynafs("rm", "-r", "work/a/1", "work/a/2", url=client.url)
+    first, second = undo_commands(err)
+    assert first.replace("work/a/1", "work/a/2") == second
 
 
 async def test_sync_that_deletes_prints_an_undo_command(client, tmp_path):

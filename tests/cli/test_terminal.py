@@ -125,13 +125,13 @@ async def on_terminal(*arguments: object, url: str, module: tuple[str, ...] = ("
         stdin=child, stdout=child, stderr=child,
     )  # fmt: skip
     os.close(child)
-    output = await asyncio.to_thread(_read_all, parent)
+    output = await asyncio.to_thread(read_all, parent)
     await process.wait()
     os.close(parent)
     return output.decode()
 
 
-def _read_all(descriptor: int) -> bytes:
+def read_all(descriptor: int) -> bytes:
     data = bytearray()
     while True:
         try:

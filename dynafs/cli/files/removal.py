@@ -16,7 +16,7 @@ from dynafs.cli.history.options import BypassOption, VersionIdOption
 from dynafs.cli.history.purge import Purge, amount_of, print_purges, purge_json
 from dynafs.cli.history.undo import end_of_question, say_undo, undo_times
 from dynafs.cli.options import IfMatchOption, YesOption
-from dynafs.cli.output import EXIT_USAGE, confirm, fail, human_size, split_target
+from dynafs.cli.output import EXIT_USAGE, confirm, counted, fail, human_size, split_target
 from dynafs.cli.targets import path_argument
 from dynafs.cli.terminal import out
 from dynafs.client import DynafsClient
@@ -107,7 +107,7 @@ def _delete_folders(
         connection.show([asdict(name) for name in found], lambda _: _print_deletions(sizes))
         return
     if not yes and sys.stdin.isatty():
-        what = f"{len(found)} files ({human_size(sum(sizes.values()))}) in {', '.join(map(repr, targets))}"
+        what = f"{counted(len(found), 'file')} ({human_size(sum(sizes.values()))}) in {', '.join(map(repr, targets))}"
         confirm(f"Delete {what}{connection.talk(partial(end_of_question, targets=targets))}")
     finish(connection.talk(delete, is_bulk=True), "deleted", as_json=connection.as_json)
 

@@ -1,6 +1,5 @@
 """`dynafs restore`: files as they were."""
 
-import sys
 import time
 from collections.abc import Callable
 from contextlib import nullcontext
@@ -17,7 +16,7 @@ from dynafs.cli.history.undo import say_restore
 from dynafs.cli.options import YesOption
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, complain, confirm, fail, split_target
 from dynafs.cli.targets import path_argument
-from dynafs.cli.terminal import err, out
+from dynafs.cli.terminal import err, is_attended, out
 from dynafs.client import DynafsClient
 from dynafs.errors import BucketStateInvalid, NotFound, RequestInvalid
 
@@ -66,7 +65,7 @@ def restore(
             raise NotFound("file or folder", target)
         return report
 
-    if sys.stdin.isatty() and not (yes or dry_run):
+    if is_attended() and not (yes or dry_run):
         tally = _Tally(target, gaps)
         tally.ask(connection.talk(partial(work, tally, is_dry_run=True), is_bulk=True))
     narrator = _Narrator(target, gaps, context, as_json=connection.as_json)
@@ -99,7 +98,7 @@ class _Tally:
         if (created_ms := report.bucket_created_unix_ms or 0) > report.at_unix_ms:
             bucket = self._target.partition("/")[0]
             problem = f"the bucket {bucket} did not exist then; it was made at {iso_time(created_ms)}"
-            if sys.stdin.isatty():
+            if is_attended():
                 raise RequestInvalid("--at", f"{problem}, and {_COPIES}")
             self._gaps.warn_once(problem)
         for warning in report.warnings:
@@ -120,9 +119,9 @@ class _Tally:
         if deleted := plan.counts["deleted"]:
             err.say(_totals(plan))
             self._warn_if_all_go(plan)
-            confirm(
-                f"Restore {self._target!r}, and delete {deleted} files that did not exist then? This can be undone."
-            )
+            # Files that are written while the question waits go too.
+            what = f"all files that did not exist then ({deleted:,} so far)"
+            confirm(f"Restore {self._target!r}, and delete {what}? This can be undone.")
 
     def _warn_if_all_go(self, report: RestoreReport) -> None:
         deleted = report.counts["deleted"]

@@ -8,6 +8,7 @@ import typer
 
 from dynafs.api.times import iso_time
 from dynafs.cli.options import given_connection, is_given
+from dynafs.cli.output import counted
 from dynafs.cli.terminal import err, shell_line, shown
 from dynafs.client import DynafsClient
 from dynafs.errors import BucketStateInvalid, ServerRefused
@@ -35,12 +36,11 @@ async def _outlook(client: DynafsClient, target: str) -> _Outlook:
         return _Outlook(False, "The bucket has no versioning.")
     if found.status == "suspended":
         return _Outlook(False, "Versioning is suspended; only versions written while it was on stay.")
+    period = counted(found.keep_days, "day") if found.keep_days else ""
     if found.other_rules:
-        limit = f" after {found.keep_days} days or sooner" if found.keep_days else ""
+        limit = f" after {period} or sooner" if period else ""
         return _Outlook(True, f"{_UNLESS}{limit}: {', '.join(found.other_rules)}.")
-    return _Outlook(
-        True, f"This can be undone for {found.keep_days} days." if found.keep_days else "This can be undone."
-    )
+    return _Outlook(True, f"This can be undone for {period}." if period else "This can be undone.")
 
 
 async def _tried_outlook(client: DynafsClient, bucket: str, path: str) -> _Outlook:
@@ -87,19 +87,27 @@ async def undo_times(client: DynafsClient, targets: Iterable[str], written_ms: i
 
     written_ms: of their latest write, which a node with a fast clock dates ahead of the cluster's time.
     """
-    times, can_undo = dict[str, int](), dict[str, bool | None]()
+    times, of_bucket = dict[str, int](), dict[str, int | None]()
     for target in targets:
-        bucket, _, path = target.partition("/")
-        try:
-            if bucket not in can_undo:
-                can_undo[bucket] = (await _outlook(client, target)).can_undo
-            if can_undo[bucket]:
-                times[target] = await client.restore_point(bucket, path)
-                if 0 < (ahead_ms := written_ms - times[target]) <= SKEW_WAIT_MS_MAX:
-                    await asyncio.sleep(ahead_ms / 1000)
-                    times[target] = await client.restore_point(bucket, path)
-                elif ahead_ms > 0:
-                    err.warn(f"a node's clock is ahead, so the undo misses the writes of the last {ahead_ms} ms")
-        except ServerRefused as error:
-            err.warn(f"there is no undo command for {target}: {error.message}")
+        bucket = target.partition("/")[0]
+        if bucket not in of_bucket:
+            try:
+                of_bucket[bucket] = await _undo_time(client, target, written_ms)
+            except ServerRefused as error:
+                err.warn(f"there is no undo command for {target}: {error.message}")
+        if (unix_ms := of_bucket.get(bucket)) is not None:
+            times[target] = unix_ms
     return times
+
+
+async def _undo_time(client: DynafsClient, target: str, written_ms: int) -> int | None:
+    if not (await _outlook(client, target)).can_undo:
+        return None
+    bucket, _, path = target.partition("/")
+    unix_ms = await client.restore_point(bucket, path)
+    if 0 < (ahead_ms := written_ms - unix_ms) <= SKEW_WAIT_MS_MAX:
+        await asyncio.sleep(ahead_ms / 1000)
+        return await client.restore_point(bucket, path)
+    if ahead_ms > 0:
+        err.warn(f"a node's clock is ahead, so the undo misses the writes of the last {ahead_ms} ms")
+    return unix_ms
