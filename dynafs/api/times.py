@@ -39,6 +39,8 @@ _NAMED_MONTH = re.compile(
     re.ASCII,
 )
 _YEAR_LAST = re.compile(r"\d\d?([-./])\d\d?\1\d\d", re.ASCII)
+#: As in the names of backups. Only after a date in ISO 8601 is what follows the dash a UTC offset.
+_DASH_AFTER_DAY = re.compile(r"(?!\d{4}-\d\d-\d\d)\d{4}([-./])\d\d?\1\d\d?-", re.ASCII)
 
 
 class _Unclear(ValueError):
@@ -133,6 +135,8 @@ def _calendar_parts(text: str) -> re.Match[str]:
     plain = (text[1:-1] if text.startswith("[") and text.endswith("]") else text).upper()
     if _YEAR_LAST.match(plain):
         raise _Unclear("countries differ in the order of day and month, so write the year first: 2026-12-24")
+    if _DASH_AFTER_DAY.match(plain):
+        raise _Unclear("write a space before the time of day: '2026-12-24 18:30'")
     if named := _NAMED_MONTH.fullmatch(plain):
         plain = f"{_named_date(named)}{named['before'] or ''}{named['after'] or ''}"
     found = _CALENDAR.fullmatch(plain)
