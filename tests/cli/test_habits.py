@@ -16,6 +16,14 @@ from tests.cli.test_terminal import on_terminal
 
 
 @pytest.fixture
+async def cluster(make_cluster):
+    """One node: with more, `stat` and the sizes of buckets change when the last copy of a write arrives."""
+    made = make_cluster(count=1, n=1, r=1, w=1)
+    await made.launch("n1")
+    return made
+
+
+@pytest.fixture
 async def run(cluster, tmp_path, monkeypatch):
     """Run commands in a folder with big.bin and docs/a.txt, against a bucket photos with lake.jpg and 2026/b.txt."""
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
@@ -95,6 +103,13 @@ async def test_url_tells_sync_which_side_is_remote(run) -> None:
     assert Path("not-yet-here/a.txt").read_bytes() == b"local"
     assert "dynafs cp -r" in await run("sync s3://photos s3://other", 2)
     assert "name a folder" in await run("sync docs s3://", 2)
+
+
+async def test_unset_variable_is_not_the_working_directory_for_sync(run) -> None:
+    for sides in ("s3://photos ''", "'' s3://photos"):
+        assert "the local folder is an empty argument" in await run(f"sync --delete {sides}", 2)
+    assert Path("big.bin").exists()
+    assert await run("ls -r -0 photos") == "photos/2026/b.txt\0photos/lake.jpg\0"
 
 
 async def test_misplaced_local_paths_get_the_right_command(run) -> None:

@@ -67,6 +67,8 @@ def _is_local(source: str, target: str) -> bool:
     if is_url(source) and is_url(target):
         fail("one side of sync is a local folder", EXIT_USAGE, instead("cp", [source], target, is_recursive=True))
     if is_url(source) or is_url(target):
+        if not (source and target):  # an unset shell variable must not stand for the working directory
+            fail("the local folder is an empty argument; write . for the working directory", EXIT_USAGE)
         return is_url(target)
     plain = [is_plainly_local(side) for side in (source, target)]
     sides = plain if any(plain) else [Path(side).is_dir() for side in (source, target)]
