@@ -29,6 +29,13 @@ async def test_sizes(run) -> None:
     assert "--size: '-1G': it cannot be negative" in await run("quota demo --size -1G", 2)
 
 
+async def test_number_of_files_as_quota_prints_it(run) -> None:
+    await run("mb demo")
+    assert "files  0  (at most 1,250,000)" in await run("quota demo --files 1,250,000")
+    assert "write a number of files" in await run("quota demo --files 1,25", 2)
+    assert "at most" not in await run("quota demo --files 'no limit' --size 'no limit'")
+
+
 async def test_rates_without_a_unit_are_mib_per_s(run) -> None:
     for text, bytes_per_s in {"3": 3 << 20, "0.5": 1 << 19, "1.5 GiB/s": 3 << 29, "100k": 102_400}.items():
         jobs = json.loads(await run(f"jobs --json --limit 'walk={text}'"))["jobs"]

@@ -32,3 +32,15 @@ async def test_wait_for_copies_ends_at_the_deadline_and_names_what_is_missing(
     assert "copies of 1 file and 1 partition are missing" in messages[0]
     assert "demo/missed record (n3 missing)" in messages[0]
     assert "; waiting up to" in capsys.readouterr().err
+
+
+async def test_wait_without_a_timeout_names_no_time_left(monkeypatch, capsys) -> None:
+    monkeypatch.setattr("dynafs.cli.operating.maintenance.PROGRESS_S", 0)
+    lines = []
+
+    async def has_reported() -> bool:
+        lines.extend(capsys.readouterr().err.splitlines())
+        return bool(lines)
+
+    await _Wait(None, "n3", float("inf")).until(has_reported, "is down")
+    assert lines[0] == "n3 is down; waiting"

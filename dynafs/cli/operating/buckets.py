@@ -1,5 +1,6 @@
 """`dynafs mb`, `rb` and `quota`: make a bucket, delete an empty one, and limit what one may hold."""
 
+import re
 from typing import Annotated
 
 import msgspec
@@ -14,6 +15,9 @@ from dynafs.cli.targets import BucketArgument, bucket_argument
 from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
 from dynafs.files.name import NOT_FOR_S3, S3_BUCKET_PATTERN
+
+_NO_LIMIT = ("none", "no limit")
+_COUNT = re.compile(r"[0-9]{1,18}|[1-9][0-9]{0,2}(,[0-9]{3}){1,5}")
 
 
 @connected
@@ -91,9 +95,9 @@ def quota(
     changes: dict[str, int | None] = {}
     if size:
         with usage_errors():
-            changes["size_bytes_max"] = None if size in ("none", "no limit") else parse_size_bytes(size, "--size")
+            changes["size_bytes_max"] = None if size in _NO_LIMIT else parse_size_bytes(size, "--size")
     if files:
-        changes["files_max"] = None if files == "none" else _parse_count(files)
+        changes["files_max"] = None if files in _NO_LIMIT else _parse_count(files)
 
     async def work(client: DynafsClient) -> Bucket:
         found = await client.bucket(bucket)
@@ -103,9 +107,9 @@ def quota(
 
 
 def _parse_count(text: str) -> int:
-    if not (text.isascii() and text.isdigit() and len(text) <= 18):
+    if not _COUNT.fullmatch(text):
         raise typer.BadParameter(f"{text[:50]!r}: write a number of files, or none")
-    return int(text)
+    return int(text.replace(",", ""))
 
 
 def _print_quota(found: Bucket) -> None:

@@ -1,6 +1,7 @@
 """`dynafs node` and `dynafs cluster`: maintain nodes while the cluster serves."""
 
 import asyncio
+import math
 import time
 from collections.abc import Awaitable, Callable
 from typing import Annotated
@@ -157,7 +158,8 @@ class _Wait:
         while True:
             await asyncio.sleep(PROGRESS_S)
             left_s = max(self._deadline_s - time.monotonic(), 0)
-            err.say(f"{self._node} {self._missing}; waiting up to {left_s:.0f} s more")
+            limit = f" up to {left_s:.0f} s more" if math.isfinite(left_s) else ""
+            err.say(f"{self._node} {self._missing}; waiting{limit}")
 
     async def _poll(self, is_met: Callable[[], Awaitable[bool]]) -> None:
         while True:
