@@ -115,4 +115,4 @@ async def test_invalid_numbers_are_rejected_before_any_request(arguments: list[s
     assert code == 2
     assert "Traceback" not in err
     assert "no response from" not in err
-    assert re.search(r"Invalid value|use JOB=MIB|name a job", " ".join(err.split())), err
+    assert re.search(r"Invalid value|use JOB=RATE|name a job", " ".join(err.split())), err
