@@ -106,8 +106,8 @@ async def test_url_tells_sync_which_side_is_remote(run) -> None:
 
 
 async def test_unset_variable_is_not_the_working_directory_for_sync(run) -> None:
-    for sides in ("s3://photos ''", "'' s3://photos"):
-        assert "the local folder is an empty argument" in await run(f"sync --delete {sides}", 2)
+    for sides in ("s3://photos ''", "'' s3://photos", "photos ''", "'' photos"):
+        assert "an argument is empty" in await run(f"sync --delete {sides}", 2)
     assert Path("big.bin").exists()
     assert await run("ls -r -0 photos") == "photos/2026/b.txt\0photos/lake.jpg\0"
 

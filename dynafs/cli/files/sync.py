@@ -38,6 +38,8 @@ def sync(
 
     One of the two is a local folder, the other one a folder of a bucket.
     """
+    if delete and not (source and target):  # an unset shell variable must not stand for the working directory
+        fail("an argument is empty; write . for the working directory", EXIT_USAGE)
     source, target = expand_home(source), expand_home(target)
     wish = Wish(dry_run, delete, spares_changes=True)
     is_upload = _is_local(source, target)
@@ -67,8 +69,6 @@ def _is_local(source: str, target: str) -> bool:
     if is_url(source) and is_url(target):
         fail("one side of sync is a local folder", EXIT_USAGE, instead("cp", [source], target, is_recursive=True))
     if is_url(source) or is_url(target):
-        if not (source and target):  # an unset shell variable must not stand for the working directory
-            fail("the local folder is an empty argument; write . for the working directory", EXIT_USAGE)
         return is_url(target)
     plain = [is_plainly_local(side) for side in (source, target)]
     sides = plain if any(plain) else [Path(side).is_dir() for side in (source, target)]
