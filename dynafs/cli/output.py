@@ -108,11 +108,11 @@ def details_of(error: DynafsError | OSError) -> list[str]:
     """Return more lines about an error, such as what to do next."""
     if notes := getattr(error, "__notes__", ()):
         return list(notes)
+    log_in = 'on the node\'s machine, add --data DIR, or first run: eval "$(dynafs credentials --data DIR)"'
     if isinstance(error, ServerRefused) and error.remote_code == Unauthorized.code:
-        return [
-            "use --token or set DYNAFS_TOKEN: an access key as ID.SECRET, or the node's http.token",
-            'on the node\'s machine, add --data DIR, or first run: eval "$(dynafs credentials --data DIR)"',
-        ]
+        return ["use --token or set DYNAFS_TOKEN: an access key as ID.SECRET, or the node's http.token", log_in]
+    if isinstance(error, ServerRefused) and error.evidence.get("right") == "token":
+        return [log_in]
     if isinstance(error, ServerRefused) and error.evidence.get("what") == "bucket":
         return [f"dynafs ls shows all buckets; dynafs mb {error.evidence.get('name')} makes this one"]
     if isinstance(error, RestartRefused):

@@ -258,7 +258,8 @@ async def test_generated_secrets_rights_and_rotation(store):
     assert "store.toml:4: buckets.made.tags: the key lacks the right" in out
     assert "the key that you are using" in out
     assert "[buckets" not in await store.run("export", token=token)
-    assert "http.token" in await store.run("export", "--secrets", "all", token=token, code=1)
+    refusal = await store.run("export", "--secrets", "all", token=token, code=1)
+    assert ("http.token" in refusal, "dynafs credentials --data DIR" in refusal) == (True, True)
     assert await store.apply(key + 'secret_env = "WEBSITE_SECRET"') == "~ keys.ops.secret\napplied\n"
     await store.run("export", token=token, code=1)
     await store.run("export", token=f"ops.{SECRET}")
