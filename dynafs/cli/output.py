@@ -108,7 +108,7 @@ def details_of(error: DynafsError | OSError) -> list[str]:
     """Return more lines about an error, such as what to do next."""
     if notes := getattr(error, "__notes__", ()):
         return list(notes)
-    log_in = 'on the node\'s machine, add --data DIR, or first run: eval "$(dynafs credentials --data DIR)"'
+    log_in = 'on the node\'s machine, use dynafs --data DIR COMMAND, or first: eval "$(dynafs credentials --data DIR)"'
     if isinstance(error, ServerRefused) and error.remote_code == Unauthorized.code:
         return ["use --token or set DYNAFS_TOKEN: an access key as ID.SECRET, or the node's http.token", log_in]
     if isinstance(error, ServerRefused) and error.evidence.get("right") == "token":

@@ -259,7 +259,7 @@ async def test_generated_secrets_rights_and_rotation(store):
     assert "the key that you are using" in out
     assert "[buckets" not in await store.run("export", token=token)
     refusal = await store.run("export", "--secrets", "all", token=token, code=1)
-    assert ("http.token" in refusal, "dynafs credentials --data DIR" in refusal) == (True, True)
+    assert ("http.token" in refusal, "dynafs --data DIR COMMAND" in refusal) == (True, True)
     assert await store.apply(key + 'secret_env = "WEBSITE_SECRET"') == "~ keys.ops.secret\napplied\n"
     await store.run("export", token=token, code=1)
     await store.run("export", token=f"ops.{SECRET}")
