@@ -14,7 +14,7 @@ import msgspec
 from msgspec import UNSET
 
 from dynafs.access import ANONYMOUS_ID, AccessKey, check_key_id
-from dynafs.access.key import SECRET_PATTERN, check_existing_secret, new_anonymous_key
+from dynafs.access.key import FIRST_KEY_ID, SECRET_PATTERN, check_existing_secret, new_anonymous_key
 from dynafs.access.policy.document import is_reformatted
 from dynafs.access.rights import given_by
 from dynafs.api.spec import KeySpec, SpecChange
@@ -30,7 +30,9 @@ _EPOCH, _MS = datetime.fromtimestamp(0, UTC), timedelta(milliseconds=1)
 def export_key(state: State, key: AccessKey, secret: str | None) -> KeySpec:
     """Return the spec of an existing key."""
     fields = {**_fields_of(key, state.buckets if key.is_anonymous else ()), "secret": secret}
-    return KeySpec(**{field: value for field, value in fields.items() if value})
+    # What a spec omits is kept, and in a new cluster this id already has all rights.
+    even_if_empty = ("grants", "rights") if key.id == FIRST_KEY_ID else ()
+    return KeySpec(**{field: value for field, value in fields.items() if value or field in even_if_empty})
 
 
 def plan_keys(plan: Plan, caller: AccessKey) -> None:

@@ -123,6 +123,18 @@ async def test_an_export_recreates_everything_with_another_n(cluster, store):
     assert await on_three("apply", "-f", "back.toml") == "no changes\n"
 
 
+async def test_a_restored_key_does_not_inherit_the_rights_of_the_first_key(store):
+    await store.apply('[keys.admin]\nname = "a user"\nsecret_env = "WEBSITE_SECRET"')
+    await store.run("export", "-o", "backup.toml", "--secrets", "secrets")
+    await store.run("key", "revoke", "admin", "--yes")
+    await store.run("key", "create", "first key", "--id", "admin", "--allow", "*=admin", "--cluster", "operate")
+    await store.run("apply", "-f", "backup.toml")
+    async with DynafsClient(store.nodes.url(), f"admin.{SECRET}") as client:
+        session = await client.session()
+    assert (session.name, session.grants, session.rights) == ("a user", {}, ())
+    assert await store.run("apply", "-f", "backup.toml") == "no changes\n"
+
+
 async def test_versioning_and_lock_change_only_where_they_can(store):
     locked = '[buckets.a]\nobject_lock = true\ndefault_retention = { mode = "compliance", years = 1 }\n'
     assert '+ buckets.a.versioning = "enabled"' in await store.apply(locked)

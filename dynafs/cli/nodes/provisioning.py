@@ -10,6 +10,7 @@ from contextlib import suppress
 from typing import NamedTuple, Self
 
 from dynafs.access import ANONYMOUS_ID, AccessKey, Credential, check_key_id, check_secret
+from dynafs.access.key import FIRST_KEY_ID
 from dynafs.cli.nodes.managed import ACCESS_KEY_FILE, PROVISIONED_FILE, ManagedDirectory
 from dynafs.config.problems import Problems
 from dynafs.config.secret_files import secret_in
@@ -48,7 +49,7 @@ class Provisions(NamedTuple):
 
 def new_access_key() -> str:
     """Return a first access key as ID.SECRET."""
-    return f"admin.{secrets.token_hex(30)}"
+    return f"{FIRST_KEY_ID}.{secrets.token_hex(30)}"
 
 
 def provisions_of(managed: ManagedDirectory, environment: Mapping[str, str]) -> Provisions:
