@@ -169,7 +169,7 @@ async def shoot_policy(studio: Studio) -> None:
 async def shoot_change(studio: Studio) -> None:
     """A fourth node is to join: what that takes."""
     await studio.cluster.add()
-    page = await studio.open("cluster/change", {"width": 1200, "height": 760})
+    page = await studio.open("cluster/change", {"width": 1200, "height": 800})
     await page.get_by_role("button", name="Add n4").click()
     await expect(page.locator(".losses li")).not_to_have_count(0)
     await studio.shoot(page, "change")
