@@ -6,12 +6,12 @@ from dynafs.mirror.context import Context
 from dynafs.mirror.fingerprints import Fingerprints
 from dynafs.mirror.ledger import identity_of
 from dynafs.mirror.listed import EXPIRED
-from dynafs.mirror.omissions import Omissions
+from dynafs.mirror.omissions import Omissions, StartOver
 from dynafs.mirror.pairing import Pairs, has_gaps, is_later, without_idle_markers
 from dynafs.mirror.report import MirrorFailed
 from dynafs.mirror.s3.attributes import read_attributes
 from dynafs.mirror.s3.endpoint import RETRY_DELAYS_S, RequestFailed, Response
-from dynafs.mirror.s3.folder import NULL_ID, Entry
+from dynafs.mirror.s3.folder import NULL_ID, Entry, newest_file
 from dynafs.mirror.settings import BucketSettings
 from dynafs.mirror.transfer import Transfer
 from dynafs.mirror.version import Version, differs
@@ -19,14 +19,11 @@ from dynafs.mirror.version import Version, differs
 _CONDITIONAL_DELETES, _FOLDER_VERSIONS = "conditional deletes", "versions of folder markers"
 _IDLE_MARKERS = "not carried: delete markers that hide nothing, which the target does not store"
 _FOLDER_HISTORY = "not carried: the history of folder markers, of which the target makes no versions"
+_HELD_MARKERS = "not carried: delete markers that could replace the target's only copy, which it has not versioned"
 _NO_VERSION = (
     "the target lacks older versions, since it made no version of this file; once its versioning covers the key, "
     "--delete rebuilds the history"
 )
-
-
-class _StartOver(Exception):
-    """A version has been left out, so the others may pair up differently."""
 
 
 def mirror_file(
@@ -39,19 +36,23 @@ def mirror_file(
     if not context.target.prefix + key:
         context.note(key, "not carried: the marker of the folder that becomes the bucket")
         return []
+    is_deleted = context.has_history and len(originals) > 1 and originals[-1].is_marker
+    if is_deleted and not copies and settings.has_target and context.target.has_marker(key):
+        return [NULL_ID]  # the target hides it, and no condition would keep each pass from adding the history again
     delays_s, deletable = iter(RETRY_DELAYS_S), set(_identities(copies)) if context.options.delete else None
     expected, omissions, done = len(originals) + len(copies), Omissions(context), set[tuple[str, str]]()
     while True:
         is_taken = False
         try:
             return _Attempt(context, settings, key, originals, copies, deletable, omissions, done).run()
-        except _StartOver:
+        except StartOver:
             pass
         except RequestFailed as error:
             delay_s = next(delays_s, None)
             if delay_s is None or not (error.is_transient or error.is_stale):
                 raise omissions.explained(error, originals) from None
             context.target.endpoint.pause(delay_s if error.is_transient else 0)
+            omissions.is_retry |= error.is_transient
             is_taken = error.status == 412 and not copies and context.target.has(key)
         listed, originals = originals, context.source.history(key)
         if _identities(listed) != _identities(originals):
@@ -124,7 +125,17 @@ class _Attempt:
 
     @property
     def _is_folder(self) -> bool:
-        return (self._target.prefix + self._key).endswith("/")
+        return (self._target.prefix + self._key).endswith("/") and not any(one.size_bytes for one in self._listed)
+
+    @property
+    def _spares_files(self) -> bool:
+        """Whether a delete marker is left out where it would take the place of a file."""
+        return not (self._options.delete or self._is_folder)
+
+    @property
+    def _survivor(self) -> Entry | None:
+        """The version that is to remain on a target that makes none."""
+        return newest_file(self._originals) if self._spares_files else self._originals[-1]
 
     def _is_flat_folder(self) -> bool:
         """Return whether this is a folder marker of which the target has the current state, and keeps no versions."""
@@ -144,11 +155,11 @@ class _Attempt:
             self._target.unsupported.add(_FOLDER_VERSIONS)
             if len(self._originals) > 1:
                 self._context.note(self._key, _FOLDER_HISTORY)
-        elif len(self._originals) > 1:
+        elif sum(not (one.is_marker and self._spares_files) for one in self._originals) > 1:
             raise MirrorFailed(_NO_VERSION)
         else:
             self._context.note(self._key, "not versioned: files that the target's next write replaces for good")
-        return [] if self._originals[-1].is_marker else self._added[-1:]
+        return [] if self._top and self._top.is_marker else self._added[-1:]
 
     def _report_gaps(self) -> None:
         if self._settings.expires_versions(self._key):
@@ -159,7 +170,8 @@ class _Attempt:
             raise MirrorFailed("the target lacks older versions, which S3 cannot insert; --delete rebuilds the history")
 
     def _pair(self) -> Pairs:
-        pair = partial(Fingerprints(self._context, self._origins).pair, copies=self._copies)
+        on_failure = partial(self._omissions.check_broken, history=self._listed)
+        pair = partial(Fingerprints(self._context, self._origins, on_failure).pair, copies=self._copies)
         pairs = pair(self._originals)
         if has_gaps(pairs) and not self._settings.expires_versions(self._key):
             gaps = [self._originals[i] for i in range(max(pairs)) if i not in pairs]
@@ -191,20 +203,32 @@ class _Attempt:
             if not version.refresh(self._origins.get(copy), is_current=is_last and copy == self._top):
                 self._append(original)
         except RequestFailed as error:
-            if is_last or error.is_transient or error.is_stale:
+            if is_last or error.is_stale or (error.is_transient and not self._omissions.may_last(error)):
                 raise
+            if error.is_transient:  # an outage ends the attempt here
+                self._source.has(self._key)
+                self._target.has(self._key)
             self._omissions.report_unchecked(original, error)
         self._done.add((identity_of(original), copy.version_id))
 
     def _append_all(self, missing: list[Entry]) -> None:
         for i, original in enumerate(missing):
             try:
-                if not self._is_flat or original is missing[-1]:  # or the next one would replace it
+                if original.is_marker and self._spares_files and self._may_lose_file_to_marker():
+                    self._context.note(self._key, _HELD_MARKERS)
+                elif not self._is_flat or original == self._survivor:
                     self._append(original)
             except RequestFailed as error:
-                if self._omissions.add_failed(missing[i:], error, self._listed):
-                    raise _StartOver from None
+                self._omissions.check_failed(missing[i:], error, self._listed)
                 raise
+
+    def _may_lose_file_to_marker(self) -> bool:
+        """Where a store makes no versions, a delete removes the null version for good."""
+        at_risk = [one for one in (*self._copies, self._top) if one and one.version_id == NULL_ID and not one.is_marker]
+        if not at_risk or self._is_flat or self._target.excludes(self._key):
+            return bool(at_risk)
+        # Unless the key is older than the source's versioning, the target has failed to version it before.
+        return self._top in at_risk and all(one.version_id != NULL_ID for one in self._listed)
 
     def _append(self, original: Entry) -> None:
         context = self._context
@@ -215,7 +239,8 @@ class _Attempt:
             return
         self._settings.before_write()
         top = self._top
-        copy, attributes = (self._add_marker(), None) if original.is_marker else Transfer(context, original, top).run()
+        written = (self._add_marker(), None, ()) if original.is_marker else Transfer(context, original, top).run()
+        copy, attributes, left_behind = written
         hides_nothing = original.is_marker and (top is None or top.is_marker)
         if hides_nothing and copy.version_id in (NULL_ID, top and top.version_id):
             context.note(self._key, _IDLE_MARKERS)
@@ -224,13 +249,13 @@ class _Attempt:
         self._added.append(copy.version_id)
         if context.has_history and copy.version_id == NULL_ID:
             self._is_flat = True
-            if original != self._originals[-1] or (original.is_marker and not self._copies):
+            if original != self._survivor or (original.is_marker and not self._copies):
                 return  # it leaves no trace
         self._count(original)
         if attributes:
-            Version(context, original, copy).check_new(attributes)
+            Version(context, original, copy).check_new(attributes, left_behind)
         else:
-            context.ledger.record(self._target.bucket, original, copy, "", ())
+            Version(context, original, copy).record_marker()
         self._done.add((identity_of(original), copy.version_id))
 
     def _count(self, original: Entry) -> None:

@@ -1,7 +1,7 @@
 """Recognizes equal versions with as few reads as possible: by size, then by ETag, and only then by contents."""
 
 from collections import Counter, defaultdict
-from collections.abc import Hashable, Mapping
+from collections.abc import Callable, Hashable, Mapping
 from functools import partial
 
 from dynafs.mirror.context import Context
@@ -15,10 +15,15 @@ from dynafs.mirror.s3.folder import Entry, Folder, digest_of
 
 
 class Fingerprints:
-    """Pairs the versions of one key, and reads each of them at most once. origins: what the ledger knows."""
+    """Pairs the versions of one key, and reads each of them at most once. origins: what the ledger knows.
 
-    def __init__(self, context: Context, origins: Mapping[Entry, Origin]) -> None:
-        self._context, self._origins = context, origins
+    on_failure: is told of a version of the source that could not be read.
+    """
+
+    def __init__(
+        self, context: Context, origins: Mapping[Entry, Origin], on_failure: Callable[[Entry, RequestFailed], None]
+    ) -> None:
+        self._context, self._origins, self._on_failure = context, origins, on_failure
         self._source, self._target = context.source, context.target
         #: Both by (whether it is the source's, version).
         self._metadata: dict[tuple[bool, Entry], Metadata] = {}
@@ -61,6 +66,8 @@ class Fingerprints:
                 metadata = meaning_of(self._metadata_of(folder, entry))
                 contents = entry.etag if suffice[entry.size_bytes] else self._md5_of(folder, entry)
             except RequestFailed as error:
+                if folder is self._source:
+                    self._on_failure(entry, error)
                 if folder is self._target or entry.is_latest or error.is_transient or error.is_stale:
                     raise
                 return entry  # an unreadable old version equals no other

@@ -28,12 +28,14 @@ class Origin(NamedTuple):
     """The source version behind a copy. seen: a digest of its attributes when they were last carried over.
 
     lost: notes on what the target has not kept; None until the copy has been read back.
+    left_behind: notes on what was never sent.
     """
 
     identity: str
     etag: str
     seen: str
     lost: tuple[str, ...] | None = None
+    left_behind: tuple[str, ...] = ()
 
 
 def identity_of(entry: Entry) -> str:
@@ -42,8 +44,9 @@ def identity_of(entry: Entry) -> str:
 
 
 def _origin(identity: str, etag: str, stored: str) -> Origin:
-    seen, _, lost = stored.partition(" ")
-    return Origin(identity, etag, seen, tuple(json.loads(lost)) if lost else None)
+    seen, _, notes = stored.partition(" ")
+    lost, left_behind = json.loads(notes) if notes else (None, ())
+    return Origin(identity, etag, seen, None if lost is None else tuple(lost), tuple(left_behind))
 
 
 class Ledger:
@@ -83,11 +86,11 @@ class Ledger:
         rows = self._run(f"SELECT {columns} FROM copies WHERE bucket = ? AND key = ?", bucket, copies[0].key)  # noqa: S608
         return {listed[row[:2]]: _origin(*row[2:]) for row in rows if row[:2] in listed}
 
-    def record(self, bucket: str, original: Entry, copy: Entry, seen: str, lost: tuple[str, ...] | None) -> None:
+    def record(self, bucket: str, copy: Entry, origin: Origin) -> None:
         """Remember a copy."""
-        # The losses share a column with the digest, so that every release can use the file.
-        seen += "" if lost is None else f" {json.dumps(lost)}"
-        row = (bucket, copy.key, copy.version_id, copy.etag, identity_of(original), original.etag, seen)
+        # The notes share a column with the digest, so that every release can use the file.
+        seen = f"{origin.seen} {json.dumps([origin.lost, origin.left_behind])}"
+        row = (bucket, copy.key, copy.version_id, copy.etag, origin.identity, origin.etag, seen)
         self._run("REPLACE INTO copies VALUES (?, ?, ?, ?, ?, ?, ?)", *row)
 
     def prune(self, bucket: str, exists: Callable[[str, str], bool]) -> None:

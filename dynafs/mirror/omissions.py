@@ -10,7 +10,7 @@ from dynafs.mirror.context import Context
 from dynafs.mirror.report import MirrorFailed
 from dynafs.mirror.s3.download import Download
 from dynafs.mirror.s3.endpoint import RequestFailed
-from dynafs.mirror.s3.folder import Entry
+from dynafs.mirror.s3.folder import Entry, newest_file
 
 #: {error code of a GET that no right cures: its cause}
 _UNREADABLE = {
@@ -21,6 +21,10 @@ _UNREADABLE = {
 _REFUSED = ("EntityTooLarge", "InvalidArgument", "MetadataTooLarge", "RequestHeaderSectionTooLarge")
 
 
+class StartOver(Exception):
+    """A version has been left out, so the others may pair up differently."""
+
+
 class Omissions:
     """Those of one key in one pass. history: all its versions on the source. Raises RequestFailed in an outage."""
 
@@ -28,6 +32,9 @@ class Omissions:
         self._context = context
         self._left_out: dict[str, Entry] = {}
         self._read_errors: dict[Entry, RequestFailed | None] = {}
+        self._intact: set[Entry] = set()
+        #: Whether the key has met a transient error, and both sides have answered since.
+        self.is_retry = False
 
     def without(self, history: list[Entry]) -> list[Entry]:
         """Return the versions that are to be copied."""
@@ -40,10 +47,14 @@ class Omissions:
 
     def add_unreadable(self, versions: list[Entry], history: list[Entry]) -> bool:
         """Leave out those old versions that the source does not hand out; return whether there are any."""
-        before, newest = len(self._left_out), next((one for one in reversed(history) if not one.is_marker), None)
+        before, newest = len(self._left_out), newest_file(history)
         for version in versions:
-            if version == history[-1] or (error := self._read_error(version)) is None:
-                continue
+            try:
+                if version == history[-1] or (error := self._read_error(version)) is None:
+                    continue
+            except RequestFailed as failure:
+                self.check_broken(version, failure, history)
+                raise
             if error.code in _UNREADABLE:
                 self._note(version, f"not carried: old versions that are {_UNREADABLE[error.code]}")
             elif newest and self._read_error(newest) is None:
@@ -53,21 +64,44 @@ class Omissions:
             self._left_out[version.version_id] = version
         return len(self._left_out) > before
 
-    def add_failed(self, missing: list[Entry], error: RequestFailed, history: list[Entry]) -> bool:
-        """Return whether the first of the missing versions, which has failed, is left out."""
+    def check_failed(self, missing: list[Entry], error: RequestFailed, history: list[Entry]) -> None:
+        """Raise StartOver if the first of the missing versions, which has failed, is left out."""
         version = missing[0]
+        self.check_broken(version, error, history)
         if error.is_transient or error.is_stale or version.is_marker or version == history[-1]:
-            return False
+            return
         if self._read_error(version):
             self.add_unreadable(missing, history)
         elif error.code in _REFUSED:
             self._error(version, f"is left out: {error}")
             self._left_out[version.version_id] = version
-        return version.version_id in self._left_out
+        if version.version_id in self._left_out:
+            raise StartOver
+
+    def check_broken(self, version: Entry, error: RequestFailed, history: list[Entry]) -> None:
+        """Raise StartOver if an old version is left out because the source keeps failing to send it.
+
+        It is no outage if the source sends the newest version both before and after those attempts.
+        """
+        newest = newest_file(history)
+        if not self.may_last(error) or version.is_marker or version in self._intact or version == newest:
+            return
+        if newest and self._is_sent(newest):
+            try:
+                self._context.source.endpoint.retrying(lambda: self._read(version))
+            except RequestFailed as lasting:
+                if self.may_last(lasting) and self._is_sent(newest):
+                    self._error(version, f"is left out: {lasting}")
+                    self._left_out[version.version_id] = version
+                    raise StartOver from None
+
+    def may_last(self, error: RequestFailed) -> bool:
+        """Return whether an error that looks transient may belong to one version, such as one with lost data."""
+        return self.is_retry and error.is_transient and not error.is_throttled
 
     def report_unchecked(self, version: Entry, error: RequestFailed) -> None:
         """Report an old version whose copy could not be updated or verified."""
-        if cause := self._cause(version):
+        if not error.is_transient and (cause := self._cause(version)):
             self._note(version, f"not checked: copies of old versions that are {cause}")
         else:
             self._error(version, f"could not be checked: {error}")
@@ -93,6 +127,20 @@ class Omissions:
                     raise
                 self._read_errors[version] = error
         return self._read_errors.get(version)
+
+    def _is_sent(self, version: Entry) -> bool:
+        try:
+            self._read(version)
+        except RequestFailed:
+            return False
+        return True
+
+    def _read(self, version: Entry) -> None:
+        """Read a version to its end; if that has worked before, only start to."""
+        with closing(Download(self._context.source, version)) as download:
+            while version not in self._intact and download.read():
+                pass
+        self._intact.add(version)
 
     def _note(self, version: Entry, text: str) -> None:
         self._context.note(f"{version.key} (version {version.version_id})", text)

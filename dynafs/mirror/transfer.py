@@ -50,8 +50,11 @@ class Transfer:
         #: Those features of the latest write that a target may lack.
         self._used = {_CONDITIONS}
 
-    def run(self) -> tuple[Entry, Attributes]:
-        """Return the copy, and the attributes of the original. After RequestFailed the copy may exist or not."""
+    def run(self) -> tuple[Entry, Attributes, tuple[str, ...]]:
+        """Return the copy, the attributes of the original, and notes on what was left behind.
+
+        After RequestFailed the copy may exist or not.
+        """
         entry, same = self._entry, self._in_same_parts()
         response, attributes = same or self._by_ranges()
         # Some stores without versioning return an id too, which they never list.
@@ -61,9 +64,7 @@ class Transfer:
             self._lost.append("parts that cannot be reproduced, so the copy has a new ETag")
         elif copy.etag != entry.etag:
             self._lost.append("an ETag that the target computes differently")
-        for what in self._lost:
-            self._context.note(entry.key, f"not carried: {what}")
-        return copy, attributes
+        return copy, attributes, tuple(f"not carried: {what}" for what in self._lost)
 
     def _in_same_parts(self) -> _Written | None:
         """Copy a multipart file part by part. Return None if it is none, or if either side refuses its parts."""

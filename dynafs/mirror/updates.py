@@ -9,6 +9,7 @@ from dynafs.mirror.context import Context
 from dynafs.mirror.s3.attributes import Attributes, Retention
 
 TAGS = "tags"
+OUTRANKED = "not carried: a retention that would shorten or weaken the target's own; it follows when that has ended"
 
 
 class Update(NamedTuple):
@@ -36,14 +37,21 @@ def updates(context: Context, wanted: Attributes, found: Attributes) -> Iterator
     if wanted.hold == "ON" != found.hold:
         yield Update("legal hold", "put_object_legal_hold", {"LegalHold": {"Status": "ON"}})
     now_s = context.now_s()
-    ours, theirs = wanted.retention_at(now_s), found.retention
-    if ours and not _covers(theirs, ours):
-        theirs = theirs if theirs and theirs.until_s >= now_s else None
-        mode, until = _strictest(ours, theirs)
-        arguments: dict[str, Any] = {"Retention": {"Mode": mode, "RetainUntilDate": until}}
-        if theirs and theirs.mode != mode:  # even the step up to compliance takes the bypass
+    ours, theirs = wanted.retention_at(now_s), _in_force(found, now_s)
+    if ours and not _covers(theirs, ours) and not is_outranked(wanted, found, now_s):
+        arguments: dict[str, Any] = {"Retention": {"Mode": ours.mode, "RetainUntilDate": ours.until}}
+        if theirs and theirs.mode != ours.mode:  # even the step up to compliance takes the bypass
             arguments["BypassGovernanceRetention"] = True
         yield Update("retention", "put_object_retention", arguments)
+
+
+def is_outranked(wanted: Attributes, found: Attributes, now_s: float) -> bool:
+    """Return whether one retention is longer and the other stricter, so that the copy has to keep its own.
+
+    Combining them would make a compliance lock that is longer than anybody has asked for, and cannot be undone.
+    """
+    ours, theirs = wanted.retention_at(now_s), _in_force(found, now_s)
+    return ours is not None and theirs is not None and not (_covers(ours, theirs) or _covers(theirs, ours))
 
 
 def stricter_locks(wanted: Attributes, found: Attributes, now_s: float) -> Iterator[str]:
@@ -62,15 +70,13 @@ def with_default_retention(context: Context, attributes: Attributes) -> Attribut
         return attributes
     days = default.get("Days") or ceil(default["Years"] * 365.25)
     until = datetime.fromtimestamp(ceil(now_s) + days * 86_400, UTC)
-    return attributes._replace(retention=_strictest(Retention(default["Mode"], f"{until:%Y-%m-%dT%H:%M:%SZ}"), ours))
+    theirs = Retention(default["Mode"], f"{until:%Y-%m-%dT%H:%M:%SZ}")
+    return attributes if _covers(ours, theirs) else attributes._replace(retention=theirs)
 
 
 def _covers(one: Retention | None, other: Retention) -> bool:
     return one is not None and one.until_s >= other.until_s and one.mode in ("COMPLIANCE", other.mode)
 
 
-def _strictest(one: Retention, other: Retention | None) -> Retention:
-    if other is None:
-        return one
-    mode = "COMPLIANCE" if "COMPLIANCE" in (one.mode, other.mode) else "GOVERNANCE"
-    return Retention(mode, (one if one.until_s > other.until_s else other).until)
+def _in_force(attributes: Attributes, now_s: float) -> Retention | None:
+    return attributes.retention if attributes.retention and attributes.retention.until_s >= now_s else None

@@ -12,7 +12,7 @@ from dynafs.mirror.s3.attributes import META, Attributes, read_attributes, read_
 from dynafs.mirror.s3.download import hash_contents
 from dynafs.mirror.s3.endpoint import RequestFailed
 from dynafs.mirror.s3.folder import NULL_ID, Entry, digest_of
-from dynafs.mirror.updates import TAGS, Update, stricter_locks, updates
+from dynafs.mirror.updates import OUTRANKED, TAGS, Update, is_outranked, stricter_locks, updates
 
 #: How many sets of attributes a pass remembers as kept by the target.
 PROVEN_MAX = 10_000
@@ -32,9 +32,16 @@ class Version:
         self._context, self._original, self._copy = context, original, copy
         self._source, self._target, self._options = context.source, context.target, context.options
         self._name = context.target.name(copy.key)
+        self._left_behind: tuple[str, ...] = ()
 
-    def check_new(self, wanted: Attributes) -> None:
+    def record_marker(self) -> None:
+        """Remember the copy of a delete marker, which has no attributes."""
+        self._record("", ())
+
+    def check_new(self, wanted: Attributes, left_behind: tuple[str, ...]) -> None:
         """Read a new copy back, unless the target has kept the same attributes earlier in this pass."""
+        self._left_behind = left_behind
+        self._note(*left_behind)
         seen, proven, kind = self._seen(wanted), self._target.proven, digest_of((wanted, "-" in self._copy.etag))
         if kind in proven and not self._options.verify:
             self._record(seen, ())
@@ -42,8 +49,7 @@ class Version:
         self._record(seen, None)
         if (found := self._read_unless_denied(wanted, seen)) is None:
             return
-        self._settle(wanted, found, seen)
-        is_exact = not differences(wanted.metadata, found.metadata) and not any(updates(self._context, wanted, found))
+        is_exact = not self._settle(wanted, found, seen) and not any(updates(self._context, wanted, found))
         if is_exact and len(proven) < PROVEN_MAX:
             proven.add(kind)
 
@@ -52,8 +58,11 @@ class Version:
         original = self._original
         if original.is_marker:
             if not self._is_unchanged(known, ""):
-                self._record("", ())
+                self.record_marker()
             return True
+        if known and known.identity == identity_of(original):
+            self._left_behind = known.left_behind
+            self._note(*known.left_behind)
         if self._is_settled(known, self._seen(None)):
             return True
         wanted = read_attributes(self._source, original)
@@ -63,7 +72,7 @@ class Version:
         if (found := self._read_unless_denied(wanted, seen) if is_unchanged else self._read(wanted)) is None:
             return True
         if found.tags and not wanted.tags:  # headers omit the tags if the access key may not read them
-            wanted = wanted._replace(tags=read_tags(self._source, original))
+            wanted = wanted._replace(tags=self._source_tags(found))
         lost = known.lost if known and known.lost != (_UNCHECKED,) else None
         if names := differences(wanted.metadata, found.metadata):
             # A rewrite with other metadata can leave a null version's id, ETag and time as they were.
@@ -78,6 +87,15 @@ class Version:
         self._settle(wanted, found, seen, lost or ())
         return True
 
+    def _source_tags(self, found: Attributes) -> list[tuple[str, str]]:
+        """A source that cannot store tags has no say about those of the copy."""
+        try:
+            return read_tags(self._source, self._original)
+        except RequestFailed as error:
+            if not error.is_unsupported:
+                raise
+        return found.tags
+
     def _seen(self, attributes: Attributes | None) -> str:
         """Return a value that changes with the attributes. It comes from the listing if that shows all of them."""
         if self._original.described and not self._source.has_lock:
@@ -90,6 +108,8 @@ class Version:
     def _is_settled(self, known: Origin | None, seen: str) -> bool:
         """Return whether the ledger knows all about the copy; if so, repeat what it lacks."""
         if self._options.verify or not known or known.lost is None or not self._is_unchanged(known, seen):
+            return False
+        if OUTRANKED in known.lost:  # the target's retention may have ended
             return False
         self._note(*known.lost)
         return True
@@ -116,10 +136,12 @@ class Version:
         self._record(seen, (_UNCHECKED,))
         return None
 
-    def _settle(self, wanted: Attributes, found: Attributes, seen: str, lost_before: tuple[str, ...] = ()) -> None:
-        """Update and verify the copy, and record what it still lacks."""
+    def _settle(self, wanted: Attributes, found: Attributes, seen: str, lost_before: tuple[str, ...] = ()) -> set[str]:
+        """Update and verify the copy; record and return what it still lacks."""
         context, lacking = self._context, set(map(_loss_of, differences(wanted.metadata, found.metadata)))
         self._note(*stricter_locks(wanted, found, context.now_s()))
+        if is_outranked(wanted, found, context.now_s()):
+            lacking.add(OUTRANKED)
         needed = list(updates(context, wanted, found))
         possible = [update for update in needed if update.what not in self._target.unsupported]
         if self._options.dry_run:
@@ -136,6 +158,7 @@ class Version:
         self._record(seen, tuple(sorted(lacking)))
         if self._options.verify:
             self._verify_contents()
+        return lacking
 
     def _send(self, update: Update) -> None:
         try:
@@ -151,7 +174,8 @@ class Version:
             self._error("contents")
 
     def _record(self, seen: str, lost: tuple[str, ...] | None) -> None:
-        self._context.ledger.record(self._target.bucket, self._original, self._copy, seen, lost)
+        origin = Origin(identity_of(self._original), self._original.etag, seen, lost, self._left_behind)
+        self._context.ledger.record(self._target.bucket, self._copy, origin)
         self._note(*lost or ())
 
     def _note(self, *texts: str) -> None:

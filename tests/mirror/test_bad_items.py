@@ -85,6 +85,77 @@ async def test_denied_version_is_left_out_only_if_a_later_one_can_be_read(here, 
     assert await there.history(bucket) == expected
 
 
+def cut_short(ids):
+    """Return a link's function for a source that ends the contents of these versions early."""
+
+    async def intercept(request, forward):
+        response = await forward()
+        if request.method != "GET" or request.query.get("versionId") not in ids or "tagging" in request.query:
+            return response
+        cut = web.StreamResponse(headers={**response.headers, "Content-Length": "1"})
+        await cut.prepare(request)
+        request.transport.close()
+        return cut
+
+    return intercept
+
+
+BROKEN = {
+    "get": lambda ids: unreadable(ids, 200, 503, "ServiceUnavailable"),
+    "head": lambda ids: unreadable(ids, 500, 500, "InternalError"),
+    "body": cut_short,
+}
+
+
+@pytest.mark.parametrize("fault", BROKEN)
+async def test_old_version_with_a_lasting_server_error_is_left_out(here, there, bucket, lose_state, fault):
+    await here.create(bucket, versioned=True)
+    ids = await here.write(bucket, "aXXXXXb")
+    async with link(here, BROKEN[fault](ids[1:-1])) as url:
+        command = (f"{url}/{bucket}", "there:")
+        first = await mirror(*command, code=1)
+        assert all(one in str(first["errors"]) for one in ids[1:-1])
+        await later_passes(lose_state, *command, code=1)
+        await here.write(bucket, "c")
+        assert changes(await mirror(*command, "--delete", code=1)) == {"copied": 1}
+    assert await there.history(bucket) == "abc"
+
+
+@pytest.mark.parametrize("fault", BROKEN)
+async def test_copy_of_a_version_that_broke_later_stays(here, there, bucket, lose_state, fault):
+    await here.create(bucket, versioned=True)
+    ids = await here.write(bucket, "ab")
+    async with link(here, BROKEN[fault](broken := [])) as url:
+        await mirror(f"{url}/{bucket}", "there:")
+        broken.append(ids[0])
+        for step in "cd":
+            await here.write(bucket, step)
+            assert ids[0] in str(errors(await mirror(f"{url}/{bucket}", "there:", "--verify", "--delete", code=1)))
+            lose_state()
+    assert await there.history(bucket) == "abcd"
+
+
+async def test_copy_that_the_target_cannot_read_holds_back_no_new_version(here, there, bucket):
+    await here.create(bucket, versioned=True)
+    await here.write(bucket, "ab")
+    await mirror(f"here:{bucket}", "there:")
+    await here.write(bucket, "c")
+    oldest = (await there.s3.list_object_versions(Bucket=bucket))["Versions"][-1]["VersionId"]
+    async with link(there, BROKEN["get"]([oldest])) as url:
+        assert "could not be checked" in errors(await mirror(f"here:{bucket}", url, "--verify", code=1))["k"]
+    assert await there.history(bucket) == "abc"
+
+
+@pytest.mark.parametrize(("failing", "code"), [(2, "InternalError"), (1, "SlowDown")])
+async def test_outage_leaves_out_no_version(here, there, bucket, failing, code):
+    await here.create(bucket, versioned=True)
+    ids = await here.write(bucket, "ab")
+    async with link(here, unreadable(ids[:failing], 200, 503, code)) as url:
+        await mirror(f"{url}/{bucket}", "there:", code=1)
+    await mirror(f"here:{bucket}", "there:")
+    assert await there.history(bucket) == "ab"
+
+
 @pytest.mark.parametrize("flags", [[], ["--delete"]])
 async def test_old_version_that_the_target_refuses_is_an_error_and_left_out(here, there, bucket, flags):
     await here.create(bucket, versioned=True)
@@ -166,3 +237,15 @@ async def test_source_whose_part_numbers_are_of_no_use(here, there, bucket, lose
     async with link(here, spoil) as url:
         md5 = hashlib.md5(b"".join(bodies)).hexdigest()
         await check_arrival(there, lose_state, (f"{url}/{bucket}", "there:"), bucket, md5)
+
+
+@pytest.mark.parametrize("lost", [1, 3])
+async def test_old_version_whose_chunks_are_lost_holds_back_no_later_one(here, there, bucket, lost):
+    await here.create(bucket, versioned=True)
+    rows = here.server.cluster.rows("n1")
+    before = rows.read("chunks").keys()
+    [broken] = await here.write(bucket, [Random(lost).randbytes(3 * MIB)])
+    rows.delete("chunks", *sorted(rows.read("chunks").keys() - before)[:lost])
+    await here.write(bucket, "b")
+    assert f"{broken} is left out" in errors(await mirror(f"here:{bucket}", "there:", code=1))["k"]
+    assert await there.history(bucket) == "b"

@@ -66,3 +66,13 @@ async def test_checks_cost_no_request_per_file(here, there, bucket):
             await mirror(f"here:{bucket}", f"{url}/{bucket}-copy", "--workers", "1")
             assert (asked.count("HEAD"), asked.count("LIST")) == expected
             asked.clear()
+
+
+@pytest.mark.parametrize("key", ["a/b", "a/b/c"])
+async def test_hidden_history_that_ends_in_a_delete_marker_is_written_once(here, minio, bucket, lose_state, key):
+    await here.create(bucket, versioned=True)
+    await here.write(bucket, "x", "a")
+    await here.write(bucket, "x-", key)
+    command = (f"here:{bucket}", f"minio:{minio.bucket_name()}")
+    for report in (await mirror(*command, code=1), *await later_passes(lose_state, *command, code=1)):
+        assert "does not list" in errors(report)[key]

@@ -7,6 +7,7 @@ import pytest
 from tests.mirror.reports import later_passes, named
 from tests.mirror.sites import MIB, changes, mirror
 from tests.mirror.test_command import DEFAULT_LOCK, TOMORROW
+from tests.mirror.test_settings import retention
 from tests.support.local_cluster import shares_cluster
 from tests.support.other_stores import KMS_KEY
 
@@ -61,3 +62,37 @@ async def test_copies_get_the_targets_default_encryption(here, minio, bucket, lo
         await mirror(location, f"minio:{copy}", "--verify")
         assert minio.s3.head_object(Bucket=copy, Key=key)["ServerSideEncryption"] == "aws:kms"
         await later_passes(lose_state, location, f"minio:{copy}")
+
+
+@pytest.mark.parametrize(
+    ("mode", "days", "default"), [("GOVERNANCE", 30, "COMPLIANCE"), ("COMPLIANCE", 0, "GOVERNANCE")]
+)
+async def test_compliance_lock_gets_no_date_from_a_governance_lock(
+    here, there, bucket, lose_state, mode, days, default
+):
+    for store in (here, there):
+        await store.create(bucket, locked=True)
+    await there.s3.put_object_lock_configuration(Bucket=bucket, ObjectLockConfiguration=retention(default, Days=3))
+    for key in "jk":
+        await here.write(bucket, "a", key, ObjectLockMode=mode, ObjectLockRetainUntilDate=TOMORROW + timedelta(days))
+    command = (f"here:{bucket}", "there:", "--workers", "1")
+    for report in (await mirror(*command), *await later_passes(lose_state, *command)):
+        assert named(report, "not carried: a retention") == ["j", "k"]
+    found = await there.s3.head_object(Bucket=bucket, Key="k")
+    assert found["ObjectLockMode"] == default
+    assert TOMORROW + timedelta(2) <= found["ObjectLockRetainUntilDate"] < TOMORROW + timedelta(3)
+
+
+async def test_retention_follows_once_the_targets_own_is_out_of_its_way(here, there, bucket):
+    await here.create(bucket, locked=True)
+    await here.write(bucket, "a")
+    await mirror(f"here:{bucket}", "there:")
+    at, ours = {"Bucket": bucket, "Key": "k"}, {"Mode": "COMPLIANCE", "RetainUntilDate": TOMORROW}
+    theirs = {"Mode": "GOVERNANCE", "RetainUntilDate": TOMORROW + timedelta(30)}
+    await here.s3.put_object_retention(**at, Retention=ours)
+    await there.s3.put_object_retention(**at, Retention=theirs)
+    assert named(await mirror(f"here:{bucket}", "there:"), "not carried: a retention") == ["k"]
+    assert (await there.s3.get_object_retention(**at))["Retention"] == theirs
+    await there.s3.put_object_retention(**at, Retention={}, BypassGovernanceRetention=True)
+    assert named(await mirror(f"here:{bucket}", "there:"), "retention") == []
+    assert (await there.s3.get_object_retention(**at))["Retention"] == ours

@@ -218,3 +218,56 @@ async def test_tags_arrive_if_only_their_own_request_sets_them(here, there, buck
     async with link(there, refuse_header) as url:
         assert "not carried: tags" not in json.dumps(await mirror(f"here:{bucket}", url, "--workers", "1"))
     assert (await there.s3.get_object_tagging(Bucket=bucket, Key="k"))["TagSet"] == TAGS["TagSet"]
+
+
+def without_versions(minio):
+    """Return a versioned bucket in which the keys below logs/ get no versions."""
+    name = minio.new_bucket(versioned=True)
+    minio.mc("version", "enable", f"minio/{name}", "--excluded-prefixes", "l*s/")
+    return name
+
+
+@pytest.mark.parametrize(
+    ("key", "batches", "kept"),
+    [("logs/k", ["a", "-"], "a"), ("logs/k", ["a-"], "a"), ("logs/k", ["ab-"], "b"), ("full/", ["a", "-"], "a")],
+)
+async def test_delete_marker_never_replaces_the_only_copy(here, minio, bucket, lose_state, key, batches, kept):
+    await here.create(bucket, versioned=True)
+    copy, code = without_versions(minio), int(kept != "a")
+    command = (f"here:{bucket}", f"minio:{copy}")
+    for steps in batches:
+        await here.write(bucket, steps, key)
+        first = await mirror(*command, code=code)
+    for report in (first, *await later_passes(lose_state, *command, code=code)):
+        assert named(report, "not carried: delete markers") == [key]
+    assert minio.s3.get_object(Bucket=copy, Key=key)["Body"].read().decode() == kept
+
+
+async def test_file_from_before_versioning_gets_its_delete_marker_only_where_it_survives(here, minio, bucket):
+    await here.create(bucket)
+    copy = without_versions(minio)
+    for steps in "a-":
+        for key in ("k", "logs/k"):
+            await here.write(bucket, steps, key)
+        await here.versioning(bucket, "Enabled")
+        await mirror(f"here:{bucket}", f"minio:{copy}")
+    listed = minio.s3.list_object_versions(Bucket=copy)
+    assert [[one["Key"] for one in listed[kind]] for kind in ("Versions", "DeleteMarkers")] == [["k", "logs/k"], ["k"]]
+
+
+async def test_restore_from_a_store_without_tags_leaves_the_tags_of_a_file(here, garage, bucket):
+    await here.create(bucket)
+    await here.write(bucket, "a", Tagging="team=a")
+    copy = garage.bucket_name()
+    await mirror(f"here:{bucket}", f"garage:{copy}")
+    for flags in ([], ["--verify", "--overwrite"]):
+        assert changes(await mirror(f"garage:{copy}", f"here:{bucket}", *flags)) == {}
+    assert (await here.s3.get_object_tagging(Bucket=bucket, Key="k"))["TagSet"] == TAGS["TagSet"]
+
+
+async def test_what_a_copy_left_behind_is_named_in_every_pass(here, there, bucket):
+    await here.create(bucket)
+    await here.write(bucket, "a")
+    async with link(here, altering(lambda headers: headers.update({"x-amz-missing-meta": "1"}))) as url:
+        for flags in ([], [], ["--verify"]):
+            assert named(await mirror(f"{url}/{bucket}", "there:", *flags), "cannot send as headers") == ["k"]

@@ -357,3 +357,24 @@ async def test_rules_beyond_the_targets_limit_are_named(here, there, bucket):
     async with showing(here, "lifecycle", lambda body: body.replace(end, more + end)) as url:
         assert "rule 'last'" in notes(await mirror(f"{url}/{bucket}", "there:"))
     assert await rules_of(there, bucket) == rules
+
+
+async def test_trial_that_an_outage_left_behind_is_undone(here, there, bucket):
+    for store, name in ((here, "a"), (there, "own")):
+        await store.create(bucket)
+        await set_rules(store, bucket, rule(name))
+    is_down = False
+
+    async def fail_after_the_trial(request, forward):
+        nonlocal is_down
+        if is_down:
+            return web.Response(status=503)
+        is_down = b"<ID>trial" in await request.read()
+        return await forward()
+
+    async with link(there, fail_after_the_trial) as url:
+        await mirror(f"here:{bucket}", url, code=1)
+        is_down = False
+        await here.s3.delete_bucket_lifecycle(Bucket=bucket)
+        await mirror(f"here:{bucket}", url)
+    assert await rules_of(there, bucket) == [rule("own")]

@@ -57,14 +57,19 @@ class EndpointFailed(Exception):
 class RequestFailed(MirrorFailed):
     """An error response, or no usable response (status 0)."""
 
-    def __init__(self, message: str, status: int = 0, code: str = "") -> None:
+    def __init__(self, message: str, status: int = 0, code: str = "", headers: Response | None = None) -> None:
         super().__init__(message)
-        self.status, self.code = status, code
+        self.status, self.code, self.headers = status, code, headers or {}
 
     @property
     def is_transient(self) -> bool:
         """Whether another attempt may succeed. If so, a write may have taken effect."""
         return self.status in (0, 200, 408, 429, 500, 502, 503, 504) or self.code == "RequestTimeout"
+
+    @property
+    def is_throttled(self) -> bool:
+        """Whether the store asks for fewer requests."""
+        return self.status == 429 or self.code == "SlowDown"
 
     @property
     def is_stale(self) -> bool:
@@ -159,7 +164,8 @@ class Endpoint:
             text = f"{self.role}: {error.operation_name}: {message} ({code})"
             if operation in _FIRST and (cure := cure_for_response(self.url, status, code, message)):
                 raise EndpointFailed(self.url, f"{text}; {cure}") from None
-            raise RequestFailed(text + HINTS.get(code, ""), status, code) from None
+            headers = error.response["ResponseMetadata"].get("HTTPHeaders")
+            raise RequestFailed(text + HINTS.get(code, ""), status, code, headers) from None
         except _NoXml:
             raise EndpointFailed(self.url, f"{self.role}: {cure_for_other_service(self.url)}") from None
         except (BotoCoreError, HTTPError, ResponseParserError, ParseError) as error:

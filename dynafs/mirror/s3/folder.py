@@ -3,12 +3,14 @@
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from datetime import datetime
+from fnmatch import fnmatchcase
 from hashlib import blake2b
 from typing import Any, NamedTuple
 from urllib.parse import unquote_plus
 from xml.etree.ElementTree import Element, fromstring
 
 from dynafs.mirror.report import MirrorFailed
+from dynafs.mirror.s3.documents import at, each, parse
 from dynafs.mirror.s3.endpoint import Endpoint, RequestFailed, Response
 
 NULL_ID = "null"
@@ -39,6 +41,8 @@ class Folder:
     prefix: str
     #: Enabled, Suspended or empty
     versioning: str = ""
+    #: patterns of the prefixes that its versioning leaves out
+    unversioned: tuple[str, ...] = ()
     has_lock: bool = False
     #: as the store sent it: Mode, and Days or Years
     default_retention: dict[str, Any] = field(default_factory=dict)
@@ -77,11 +81,27 @@ class Folder:
 
     def inspect(self) -> None:
         """Find out whether the bucket has versioning and Object Lock."""
-        self.versioning = self.setting("get_bucket_versioning").get("Status", "")
+        versioning = self.setting("get_bucket_versioning")
+        self.versioning = versioning.get("Status", "")
+        with self.endpoint.translating("get_bucket_versioning"):
+            excluded = at(parse(versioning["Xml"])[1], "ExcludedPrefixes") if self.versioning else None
+        self.unversioned = tuple(str(at(one, "Prefix")) for one in each(excluded))
         lock = self.setting("get_object_lock_configuration") if self.versioning else {}
         configuration = lock.get("ObjectLockConfiguration", {})
         self.has_lock = configuration.get("ObjectLockEnabled") == "Enabled"
         self.default_retention = configuration.get("Rule", {}).get("DefaultRetention", {})
+
+    def excludes(self, key: str) -> bool:
+        """Return whether the store says that it makes no versions of a key, although the bucket is versioned."""
+        return any(fnmatchcase(self.prefix + key, f"{one.replace('[', '[[]')}*") for one in self.unversioned)
+
+    def has_marker(self, key: str) -> bool:
+        """Return whether the store is known to have a delete marker on top of a key, listed or not."""
+        try:
+            self.endpoint.call_once("head_object", **self.at(key))
+        except RequestFailed as error:
+            return error.headers.get("x-amz-delete-marker") == "true"
+        return False
 
     def has(self, key: str) -> bool:
         """Return whether a key has a current file, listed or not."""
@@ -156,6 +176,11 @@ def oldest_first(listed: list[Entry]) -> list[Entry]:
     """Order the entries of one key by their place in the listing; times are too coarse. Pages may overlap."""
     unique = {entry.version_id: entry for entry in listed}
     return sorted(unique.values(), key=lambda entry: not entry.is_latest)[::-1]
+
+
+def newest_file(history: list[Entry]) -> Entry | None:
+    """Return the last version that is no delete marker."""
+    return next((one for one in reversed(history) if not one.is_marker), None)
 
 
 def digest_of(value: object) -> str:

@@ -16,6 +16,7 @@ _ACTIONS = (
 )  # fmt: skip
 #: Actions inside an Expiration.
 _FURTHER = ("ExpiredObjectDeleteMarker", "ExpiredObjectAllVersions")
+_TRIAL = "trial-"
 
 
 def rules_in(document: Document | None) -> list[Document]:
@@ -42,6 +43,18 @@ def respelled(rule: Document) -> Document:
     if isinstance(date := at(rule, "Expiration", "Date"), str):
         rule["Expiration"] = rule["Expiration"] | {"Date": re.sub(r"(\.0+)?(Z|\+00:00)$", "Z", date)}
     return rule
+
+
+def on_trial(document: Document, number: int) -> Document:
+    """Return the rules in a form that deletes nothing. The number tells them from those of an earlier trial."""
+    rules = enumerate(rules_in(document))
+    return document | {"Rule": [one | {"ID": f"{_TRIAL}{number}-{i}", "Status": "Disabled"} for i, one in rules]}
+
+
+def is_on_trial(document: Document | None) -> bool:
+    """Return whether these are the rules of a trial."""
+    rules = rules_in(document)
+    return bool(rules) and all(str(one["ID"]).startswith(_TRIAL) and one.get("Status") == "Disabled" for one in rules)
 
 
 def split(rule: Document) -> Iterator[tuple[str, Document]]:

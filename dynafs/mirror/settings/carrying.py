@@ -6,7 +6,7 @@ from typing import Any
 from dynafs.mirror.context import Context
 from dynafs.mirror.options import SettingName
 from dynafs.mirror.report import MirrorFailed
-from dynafs.mirror.s3 import policies
+from dynafs.mirror.s3 import lifecycle, policies
 from dynafs.mirror.s3.configuration import SETTINGS, UNPORTABLE, Unsupported, read_document
 from dynafs.mirror.s3.documents import normalized
 from dynafs.mirror.s3.endpoint import RequestFailed
@@ -16,6 +16,8 @@ from dynafs.mirror.settings.writing import Outcome, Writer
 _ACL, _POLICY, _BLOCK = SettingName.ACL, SettingName.POLICY, SettingName.PUBLIC_ACCESS_BLOCK
 #: {setting that grants access: (the switch that refuses a public one, the switch that makes it ineffective)}
 _SWITCHES = {_ACL: ("BlockPublicAcls", "IgnorePublicAcls"), _POLICY: ("BlockPublicPolicy", "RestrictPublicBuckets")}
+#: In the ledger, while a trial may have replaced the target's lifecycle rules: a list of those.
+_BEFORE_TRIAL = "lifecycle before trial"
 
 
 def report_change(context: Context, action: str) -> None:
@@ -33,6 +35,15 @@ class Carrier:
         self._options, self._ledger, self._has_target = context.options, context.ledger, has_target
         self._settled: dict[SettingName, bool] = {}
         self._expects_files = self._has_surplus = False
+
+    def undo_trial(self) -> None:
+        """Bring back the lifecycle rules that an interrupted pass has left replaced."""
+        if self._options.dry_run or not (before := self._ledger.setting(self._target.bucket, _BEFORE_TRIAL)):
+            return
+        with suppress(MirrorFailed):  # the files need not wait for this
+            if lifecycle.is_on_trial(self._theirs(SettingName.LIFECYCLE)):
+                SETTINGS[SettingName.LIFECYCLE].write(self._target, *before)
+            self._ledger.record_setting(self._target.bucket, _BEFORE_TRIAL, None)
 
     def carry_all(self, *, expects_files: bool, has_surplus: bool) -> None:
         """expects_files: some have failed that a later pass may copy. has_surplus: some are only on the target."""
@@ -178,6 +189,8 @@ class Carrier:
             return True
         bucket, setting = self._target.bucket, SETTINGS[name]
         fallback = None if self._is_harmful_copy(name, theirs) else theirs
+        if name is SettingName.LIFECYCLE and not lifecycle.is_on_trial(theirs):
+            self._ledger.record_setting(bucket, _BEFORE_TRIAL, [fallback])
         try:
             outcome = Writer(name, self._target, theirs, fallback).write(wanted)
         except RequestFailed as error:

@@ -72,6 +72,7 @@ class BucketSettings:
         if source.has_lock and not target.has_lock:
             self._context.note("", "not carried: retention and legal holds; the target has no Object Lock")
         if self._is_whole:
+            self._carrier.undo_trial()
             self._carrier.carry(SettingName.ENCRYPTION)
 
     def before_write(self) -> None:

@@ -15,7 +15,7 @@ from dynafs.mirror.s3.configuration import SETTINGS, Part, Unsupported
 from dynafs.mirror.s3.documents import clauses
 from dynafs.mirror.s3.endpoint import RequestFailed
 from dynafs.mirror.s3.folder import Folder
-from dynafs.mirror.s3.lifecycle import rules_in
+from dynafs.mirror.s3.lifecycle import on_trial
 from dynafs.mirror.s3.policies import parsed
 
 #: Codes with which stores refuse a clause, beside those for a missing feature.
@@ -50,7 +50,7 @@ class Writer:
             return self._write(wanted)
         except MirrorFailed:
             if self._has_written and self._name is SettingName.LIFECYCLE:
-                with suppress(MirrorFailed):  # the rules of a trial do nothing, and the next pass replaces them
+                with suppress(MirrorFailed):  # the rules of a trial do nothing, and the next pass undoes them
                     self._setting.write(self._target, self._fallback)
             raise
 
@@ -81,9 +81,7 @@ class Writer:
     def _try(self, value: Any) -> MirrorFailed | None:
         """Write a value, and return the reason if the target refuses it. Rules stay disabled."""
         if is_trial := self._name is SettingName.LIFECYCLE:
-            trial = next(self._trials)  # tells what we read from what an earlier trial left
-            rules = enumerate(rules_in(value))
-            value = value | {"Rule": [one | {"ID": f"trial-{trial}-{i}", "Status": "Disabled"} for i, one in rules]}
+            value = on_trial(value, next(self._trials))
         try:
             self._setting.write(self._target, value)
         except Unsupported as error:
