@@ -61,7 +61,7 @@ class Transfer:
         version_id = (self._target.versioning and response.get("VersionId")) or NULL_ID
         copy = entry._replace(version_id=version_id, etag=response["ETag"].strip('"'))
         if "-" in entry.etag and not same:
-            self._lost.append("parts that cannot be reproduced, so the copy has a new ETag")
+            self._lost.append("a native ETag, or parts that cannot be reproduced, so the copy has a new ETag")
         elif copy.etag != entry.etag:
             self._lost.append("an ETag that the target computes differently")
         return copy, attributes, tuple(f"not carried: {what}" for what in self._lost)

@@ -252,6 +252,12 @@ async def test_wrong_usage(bucket, arguments, message):
     assert (code, message in err, SECRET in err) == (2, True, False), err
 
 
+async def test_a_missing_profile_names_the_file_that_was_read(bucket, monkeypatch):
+    monkeypatch.setenv("AWS_CONFIG_FILE", "deleted.conf")
+    code, _, err = await dynafs("mirror", "here:", "there:")
+    assert (code, "(here) could not be found in deleted.conf" in err) == (2, True), err
+
+
 async def test_missing_extra_is_named(bucket, monkeypatch):
     monkeypatch.setitem(sys.modules, "botocore", None)
     code, _, err = await dynafs("mirror", "here:", "there:")

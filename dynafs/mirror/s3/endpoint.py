@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 from xml.etree.ElementTree import ParseError
 
 from botocore.config import Config
-from botocore.exceptions import BotoCoreError, ClientError
+from botocore.exceptions import BotoCoreError, ClientError, ProfileNotFound
 from botocore.loaders import create_loader
 from botocore.parsers import ResponseParserError
 from botocore.session import Session
@@ -101,6 +101,8 @@ class Endpoint:
             self._client, self._fast_path = _connect(location, connections)
         except (ClientError, ResponseParserError) as error:  # the only requests so far were for credentials
             raise RequestInvalid(location.role, f"{error}; {STS_CURE}") from None
+        except ProfileNotFound as error:
+            raise RequestInvalid(location.role, f"{error} in {os.getenv('AWS_CONFIG_FILE', '~/.aws/config')}") from None
         except (BotoCoreError, ValueError) as error:
             raise RequestInvalid(location.role, str(error)) from None
         self.url: str = self._client.meta.endpoint_url
