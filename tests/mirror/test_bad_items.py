@@ -244,7 +244,7 @@ async def test_old_version_whose_chunks_are_lost_holds_back_no_later_one(here, t
     await here.create(bucket, versioned=True)
     rows = here.server.cluster.rows("n1")
     before = rows.read("chunks").keys()
-    [broken] = await here.write(bucket, [Random(lost).randbytes(3 * MIB)])
+    [broken] = await here.write(bucket, [Random(bucket).randbytes(3 * MIB)])  # chunks that no other file shares
     rows.delete("chunks", *sorted(rows.read("chunks").keys() - before)[:lost])
     await here.write(bucket, "b")
     assert f"{broken} is left out" in errors(await mirror(f"here:{bucket}", "there:", code=1))["k"]
