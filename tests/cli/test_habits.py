@@ -8,11 +8,11 @@ import pytest
 import typer
 
 from dynafs.api.times import iso_time, local_time
-from dynafs.cli import ending
 from dynafs.cli.main import app
 from dynafs.client import DynafsClient
 from tests.cli.in_process import dynafs
 from tests.cli.test_terminal import on_terminal
+from tests.support.stored_files import command as own_process
 
 
 @pytest.fixture
@@ -186,9 +186,10 @@ async def test_no_bar_is_shown_for_no_files(run, cluster) -> None:
     ("ls --summarize a", "dynafs du"), ("share a/b --expires-in 60", "--expires 1h"), ("cp -R a/b c/", "use -r"),
     ("sync . s3://a --exclude x", "no filters"),
 ])  # fmt: skip
-def test_words_of_other_tools_get_ours(line, advice, capsys) -> None:
-    assert ending._exit_code(lambda: app(line.split(), standalone_mode=False)) == 2
-    assert advice in capsys.readouterr().err.splitlines()[-1]
+async def test_words_of_other_tools_get_ours(line, advice) -> None:
+    code, output = await own_process(*line.split())
+    assert code == 2
+    assert advice in output.splitlines()[-1]
 
 
 async def test_h_is_help_except_for_sizes(run) -> None:

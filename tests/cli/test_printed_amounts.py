@@ -11,11 +11,12 @@ import pytest
 import structlog
 
 from dynafs.api.durations import parse_duration
+from dynafs.api.operating.jobs import JobStatus
 from dynafs.api.sizes import parse_bytes_per_s, parse_size_bytes
 from dynafs.api.times import iso_time, local_time, past_ms
-from dynafs.cli.operating import keys, progress, ring
+from dynafs.cli.operating.progress import progress_in_words
 from dynafs.cli.output import human_size
-from dynafs.cli.spec import writing
+from dynafs.cli.spec.writing import change_lines
 from dynafs.cli.terminal import transfer_bar
 from dynafs.http.responses import http_date
 from dynafs.http.s3 import call
@@ -37,7 +38,8 @@ def test_sizes_and_rates() -> None:
         text = human_size(size_bytes)
         assert parse_size_bytes(text) == pytest.approx(size_bytes, rel=0.05), text
         assert parse_bytes_per_s(f"{text}/s") == parse_size_bytes(text)
-        assert parse_size_bytes(str(writing._readable("size_bytes_max", size_bytes))) == size_bytes
+        (line,) = change_lines(SimpleNamespace(at=("size_bytes_max",), action="create", before=None, after=size_bytes))
+        assert parse_size_bytes(line.partition(" = ")[2].strip('"')) == size_bytes
 
 
 def test_progress_bar() -> None:
@@ -50,7 +52,8 @@ def test_progress_bar() -> None:
 
 def test_durations() -> None:
     for duration_s in numbers(29):
-        assert parse_duration(progress._duration(duration_s)).seconds == pytest.approx(duration_s, abs=30)
+        text = progress_in_words(JobStatus("refill", left_s=duration_s)).partition("about ")[2].removesuffix(" left")
+        assert parse_duration(text).seconds == pytest.approx(duration_s, abs=30)
 
 
 @pytest.fixture(params=["UTC0", "CET-1CEST,M3.5.0,M10.5.0/3", "IST-5:30", "CST6CDT,M3.2.0,M11.1.0", "<-03>3"])
@@ -72,7 +75,7 @@ def test_times() -> None:
         assert past_ms(iso_time(unix_ms), NOW_MS) == unix_ms
         for text in (
             local_time(unix_ms), http_date(unix_s), call.iso_time(unix_ms), Checkpoint(unix_ms, "", Path()).time,
-            keys._end_of(SimpleNamespace(expires_unix_ms=unix_ms)).removesuffix(" (over)"), ring._when(unix_ms),
+            datetime.fromtimestamp(unix_s, UTC).isoformat(" "),  # the end of a key
             time.strftime("%a %b %e %H:%M:%S %Z %Y", time.localtime(unix_s)),
         ):  # fmt: skip
             assert past_ms(text, NOW_MS) == unix_s * 1000, text
