@@ -2,6 +2,7 @@
 
 import asyncio
 import errno
+import gc
 import os
 from pathlib import Path
 
@@ -60,7 +61,7 @@ def table_of(cluster: LocalCluster, name: str, key: bytes) -> Path:
     return cluster.path / name / "index" / max(tables, key=lambda one: one["size"])["name"].strip("/")
 
 
-async def test_flipped_bit_in_the_index_costs_no_chunk(make_cluster, session: ClientSession) -> None:
+async def test_flipped_bit_in_the_index_costs_no_chunk(make_cluster, session: ClientSession, request) -> None:
     """A scan that ends at the damage must not look complete: compaction would remove all chunks behind it."""
     cluster = make_cluster(cluster={"chunk_size_bytes": 64 * KIB}, storage={"segment_size_bytes_max": 2 * MIB})
     await cluster.start()
@@ -76,6 +77,11 @@ async def test_flipped_bit_in_the_index_costs_no_chunk(make_cluster, session: Cl
     table.write_bytes(data)
     await cluster.start("n3")
     before = cluster.nodes["n3"].store.segment_sizes()
+    gc.disable()
+    request.addfinalizer(gc.enable)
     status = await run(cluster.nodes["n3"], "compaction")
     assert (status.failures, status.mended) == (1, 0)
     assert cluster.nodes["n3"].store.segment_sizes() == before
+    # The error is not collected yet, and must not keep the index locked.
+    await cluster.stop("n3")
+    await cluster.start("n3")

@@ -174,6 +174,8 @@ class RocksIndex(Index):
         try:
             cursor.status()
         except Exception as error:
+            # A cursor keeps the database open and locked, and the traceback would keep the cursor.
+            del cursor
             raise self._failure(error, "read the index") from error
 
     def scan_briefly(self, family: str, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
@@ -183,6 +185,7 @@ class RocksIndex(Index):
         try:
             cursor.status()
         except Exception:  # noqa: BLE001  another error is met again by `scan`
+            del cursor
             raise ScanTooLong from None
 
     def _cursor(self, family: str, *options: Any) -> Any:
