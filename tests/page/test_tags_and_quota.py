@@ -53,10 +53,10 @@ async def test_file_tags_are_shown_and_edited_without_a_new_version(open_page, e
 
 async def test_bucket_gets_tags_and_a_quota_and_is_found(open_page, expect):
     page = await open_page("/healthz", expected=("400", "412"), viewport={"width": 390, "height": 780})
-    for name in ("limited-Photos", "limited-films"):
+    for name in ("capped-Photos", "capped-films"):
         await api(page, "PUT", f"buckets/{name}", {})
-    bucket, dialog = "buckets/limited-Photos", page.get_by_role("dialog")
-    await page.goto("/ui/files/limited-Photos/")
+    bucket, dialog = "buckets/capped-Photos", page.get_by_role("dialog")
+    await page.goto("/ui/files/capped-Photos/")
     await press(page, "Tags")
     await add_tag(page, "team", "web")
     await api(page, "PUT", f"{bucket}/tags", {"tags": {"theirs": ""}})
@@ -89,12 +89,12 @@ async def test_bucket_gets_tags_and_a_quota_and_is_found(open_page, expect):
     assert await page.evaluate("document.querySelector('.folder-list > footer').scrollWidth") <= 390
 
     await page.get_by_role("link", name="Files").first.click()
-    await expect(page.get_by_role("link", name="limited-films")).to_be_visible()
+    await expect(page.get_by_role("link", name="capped-films")).to_be_visible()
     await page.keyboard.press("/")
-    await page.keyboard.type("TED-pho")
-    await expect(page.locator(".bucket:visible strong")).to_have_text(["limited-Photos"])
+    await page.keyboard.type("PED-pho")
+    await expect(page.locator(".bucket:visible strong")).to_have_text(["capped-Photos"])
     await page.keyboard.type("!")
-    await expect(page.get_by_text("No bucket has “TED-pho!” in its name")).to_be_visible()
+    await expect(page.get_by_text("No bucket has “PED-pho!” in its name")).to_be_visible()
 
 
 async def test_folder_is_uploaded_through_the_picker(open_page, expect, tree):
