@@ -188,7 +188,9 @@ class Folder {
     this.grid.show(isComplete || !this.isAsListed ? sorted(entries, this.order.by, this.order.isDescending) : entries);
     const isEmpty = isComplete && !entries.length;
     this.empty.hidden = !isEmpty;
-    if (isEmpty) fill(this.empty, this.nothing());
+    // A drop is lost if the element under the pointer has just been replaced.
+    const nothing = isEmpty && this.nothing();
+    if (nothing && !nothing.isEqualNode(this.empty.firstChild)) fill(this.empty, nothing);
   }
 
   /** What stands where there are no entries. */
