@@ -1,5 +1,6 @@
 """Fixtures for all tests: clusters of real nodes in this process, stores, an HTTP session, log events, randomness."""
 
+import os
 import random
 import signal
 from collections.abc import AsyncIterator, Callable, Iterator
@@ -14,6 +15,7 @@ from aiohttp import ClientSession
 from hypothesis import settings as hypothesis_settings
 
 from dynafs.system import tame_garbage_collector
+from tests.support import stalls
 from tests.support.commands import FORK_SERVER
 from tests.support.disks import box, posix_box
 from tests.support.local_cluster import SECRET, LocalCluster
@@ -41,6 +43,13 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--thorough", action="store_true", help="Run the simulator and the model with more seeds.")
     parser.addoption("--everyday", action="store_true", help="Leave out slow tests, unless a path is given.")
+    parser.addoption("--stalls", action="store_true", help="Delay disks, peers and jobs at random, to expose races.")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    if config.getoption("stalls"):
+        os.environ[stalls.VARIABLE] = "1"
+        stalls.install()
 
 
 @pytest.fixture

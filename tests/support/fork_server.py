@@ -13,6 +13,8 @@ import socket
 import sys
 from contextlib import suppress
 
+from tests.support import stalls
+
 REQUEST_BYTES_MAX = 1 << 20
 
 
@@ -74,6 +76,8 @@ def main():
     os.chdir(directory)
     os.environ.clear()
     os.environ.update(environment)
+    if stalls.VARIABLE in environment:
+        stalls.install()
     sys.argv[:] = ["dynafs", *arguments]
     # The old objects remember what kind of file they were opened on.
     for number, name in enumerate(("stdin", "stdout", "stderr")):
