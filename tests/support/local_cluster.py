@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -19,14 +20,20 @@ from dynafs.config import (
     TimeoutSettings,
     check_settings,
 )
+from dynafs.jobs.job import Job
+from dynafs.membership.peer_watch import CHECK_INTERVAL_S
 from dynafs.node import Node
 from tests.support.ports import free_port
 from tests.support.store_rows import StoreRows
+from tests.support.waiting import until
 
 SECRET = "a secret for tests only"
 #: Gives a test the event loop of its module, and with it one `cluster` for all such tests there. For tests that
 #: neither stop nodes nor count what they hold; they keep apart by the fixture `own_bucket`.
 shares_cluster = pytest.mark.asyncio(loop_scope="module")
+#: `timeouts.request_s`. It must outlast a busy machine, but a node that returns with a lost or outdated disk waits for
+#: three times as long before it refills.
+REQUEST_S, RETURNING_REQUEST_S = 10.0, 2.0
 
 
 class LocalCluster:
@@ -39,6 +46,7 @@ class LocalCluster:
         self.http_ports = {name: free_port() for name in self.names}
         self.addresses: dict[tuple[str, str], str] = {}
         self.nodes: dict[str, Node] = {}
+        self._have_run: set[str] = set()
 
     def settings(self, name: str, **changes: object) -> Settings:
         members = tuple(
@@ -48,6 +56,8 @@ class LocalCluster:
         cluster = ClusterSettings(
             id="test", secret=SECRET, n=self.n, r=self.r, w=self.w, partitions=64, members=members
         )
+        is_returning = name in self._have_run or (self.path / name).exists()
+        request_s = RETURNING_REQUEST_S if is_returning else REQUEST_S
         settings = Settings(
             node=NodeSettings(name=name, data_dir=str(self.path / name), listen=f"127.0.0.1:{self.peer_ports[name]}"),
             cluster=cluster,
@@ -58,7 +68,7 @@ class LocalCluster:
             storage=StorageSettings(soft_mark=1.0, hard_mark=1.0, reserve_mark=1.0),
             # The nodes share the test's event loop: when the test holds it up, all of them are silent.
             timeouts=TimeoutSettings(
-                request_s=2.0, shutdown_s=0.5, reconnect_max_s=0.2, hedge_min_ms=200, ping_timeout_s=20.0
+                request_s=request_s, shutdown_s=0.5, reconnect_max_s=0.2, hedge_min_ms=200, ping_timeout_s=20.0
             ),
         )
         for section, values in {**self.changes, **changes}.items():
@@ -68,6 +78,7 @@ class LocalCluster:
         return settings
 
     async def start(self, *names: str, **changes: object) -> None:
+        """Start nodes and wait until they are connected. Up to a second later they run jobs: see `wait_settled`."""
         await self.launch(*(names or self.names), **changes)
         await self.wait_connected()
 
@@ -76,6 +87,7 @@ class LocalCluster:
         for name in names:
             self.nodes[name] = Node(self.settings(name, **changes))
             await self.nodes[name].start()
+            self._have_run.add(name)
 
     async def wait_connected(self) -> None:
         """Wait until all running nodes are connected, and the new ones have exchanged generations with a majority."""
@@ -89,8 +101,17 @@ class LocalCluster:
                         break
                     await asyncio.sleep(0.005)
 
+    async def wait_settled(self) -> None:
+        """Wait for `ring` and `handoff`, which connected nodes run when they notice that a peer has come up. It takes
+        a second, so it is left to tests that look at jobs or count what nodes send."""
+        # The nodes' timers are in this event loop and began earlier, so they end first however busy the machine is.
+        await asyncio.sleep(CHECK_INTERVAL_S)
+        for job in [node.services.jobs[name] for node in self.nodes.values() for name in ("ring", "handoff")]:
+            await until(partial(_is_resting, job))
+
     async def stop(self, *names: str) -> None:
         for name in names or tuple(self.nodes):
+            self._have_run.add(name)
             await self.nodes.pop(name).stop()
 
     def rows(self, name: str) -> StoreRows:
@@ -102,6 +123,11 @@ class LocalCluster:
 
     def file_url(self, path: str, name: str = "n1") -> str:
         return f"{self.url(name)}/v1/files/{path}"
+
+
+def _is_resting(job: Job) -> bool:
+    """Return whether a job is paused, or neither runs nor is about to."""
+    return job.status.is_paused or (job.status.state != "busy" and job._next_s > job._clock.monotonic_s())
 
 
 def accept_by(node: Node) -> Callable[[], asyncio.BaseProtocol]:
