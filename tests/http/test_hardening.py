@@ -177,6 +177,7 @@ async def test_metadata_and_chunk_routes(cluster, session: ClientSession) -> Non
 
 async def test_jobs_are_shown_paused_and_hurried(cluster, session: ClientSession) -> None:
     """Background work is visible and stoppable; what does not exist or is not offered says so."""
+    await cluster.wait_settled()
     url = f"{cluster.url()}/v1/jobs"
     async with session.get(url) as response:
         states = {job["name"]: job["state"] for job in (await response.json())["jobs"]}
