@@ -9,12 +9,27 @@ from dynafs.access.policy import Decision, RequestContext
 from dynafs.access.policy.condition_keys import CREATES_FILE
 from dynafs.access.policy.reach import public_rights
 from dynafs.errors import DynafsError, Forbidden, NameInvalid, NotFound, Unauthorized
-from dynafs.files import FileName, Version
+from dynafs.files import FileName, Version, VersionKind
 from dynafs.files.history.ids import NULL_ID
-from dynafs.files.history.locks import Lock
-from dynafs.files.version import TAGS_FIELD
-from dynafs.http.access.conditions import SETTLED, VERSION_ID, Facts, present, tag_facts
+from dynafs.files.history.locks import NO_LOCK, Lock
+from dynafs.files.version import TAGS_FIELD, UNSTAMPED
+from dynafs.http.access.conditions import (
+    COPY_SOURCE,
+    LOCK,
+    METADATA,
+    PRECONDITIONS,
+    REQUEST_TAG,
+    SETTLED,
+    VERSION_ID,
+    Facts,
+    Values,
+    lock_facts,
+    metadata_facts,
+    present,
+    tag_facts,
+)
 from dynafs.http.access.permit import Permit
+from dynafs.multipart.upload_sessions import UploadSession
 from dynafs.services import Services
 
 _BY_POLICY = ("key_policy", "bucket_policy")
@@ -112,6 +127,20 @@ class Access(NamedTuple):
         completion defers those conditions, and can come from another client or through the other API."""
         if await self.tests(name.bucket, *SETTLED):
             await self.given({CREATES_FILE: ("true",)}).require(Action.PUT_FILE, name.bucket, name.path)
+
+    async def check_preconditions(self, session: UploadSession) -> None:
+        """Authorize the completion of a multipart upload with what its beginning has stored, if policies test
+        preconditions. A statement on both is not decided by either request alone."""
+        if await self.tests(session.bucket, *PRECONDITIONS):
+            draft = Version(UNSTAMPED, VersionKind.FILE, metadata=session.metadata)
+            tags, lock = session.metadata.get(TAGS_FIELD, ""), session.lock or NO_LOCK
+            facts = {**metadata_facts(draft.user_metadata), **tag_facts(tags), **lock_facts(lock)}
+            others = self.deferring(COPY_SOURCE, *SETTLED).context
+
+            def context(name: str) -> Values:
+                return facts.get(name, ()) if name.startswith((METADATA, REQUEST_TAG, LOCK)) else others(name)
+
+            await self._replace(context=context).require(Action.PUT_FILE, session.bucket, session.path)
 
     async def confirm(self, action: Action, name: FileName, *versions: Version) -> None:
         """Authorize a read again, for the versions that it has found. They need not be the one whose tags were checked:

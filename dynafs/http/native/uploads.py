@@ -106,6 +106,7 @@ class UploadRoutes:
         """Make the file out of its parts. Asked again, return the same result."""
         token = sent_token(call.request.headers)
         session = await self._find(call, call.target, Action.PUT_FILE)
+        await call.access.check_preconditions(session)
         write = await write_of(call.access, session.name, call.request.headers, request_key(call.request))
         done, is_available = await self._uploads.complete(call.target, session, write)
         fields = session_field(token, session.name, Stamp.parse(done.result), is_available=is_available)

@@ -129,6 +129,7 @@ class MultipartOperations:
         """Make the file out of the parts that the client names. Asked again, return the same result."""
         services, name = self._services, call.name
         upload_id, session = await self._find(call)
+        await call.access.check_preconditions(session)
         listed = (await call.document(services, "CompleteMultipartUpload", has_checksum=False)).all("Part")
         wanted = _listed_parts(listed)
         _check_same_type(call.headers, session)
