@@ -9,6 +9,7 @@ from pathlib import Path
 import msgspec
 
 from dynafs.cli.nodes.dev_certificate import certificate_files, prepare_certificate
+from dynafs.cli.nodes.own_ports import bind_error
 from dynafs.config.user_files import read_text
 from dynafs.errors import ConfigError
 from dynafs.ring.names import PORT_MAX, excerpt
@@ -101,21 +102,11 @@ def _check_ports(plan: DevPlan) -> None:
 
 def _check_free(ports: Iterable[int]) -> None:
     """Raise ConfigError for ports that another process listens on: it would respond in place of a node."""
-    taken = [str(port) for port in ports if not _is_free(port)]
+    taken = [str(port) for port in ports if bind_error(f"127.0.0.1:{port}")]
     if taken:
         raise ConfigError(
             [f"--port: another process uses 127.0.0.1 port {', '.join(taken)}; stop it or use other ports"]
         )
-
-
-def _is_free(port: int) -> bool:
-    with socket.socket() as probe:
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        try:
-            probe.bind(("127.0.0.1", port))
-        except OSError:
-            return False
-    return True
 
 
 def _check_unused(numbers: Iterable[int], data: Path) -> None:
