@@ -91,7 +91,7 @@ class RingConsensus:
         Raises RingChanged when another state was decided instead. Raises RingUndecided when no majority replies; a
         later proposal by any node may still get this state decided.
         """
-        before, seen = self.state, NO_BALLOT
+        before, seen, is_offered = self.state, NO_BALLOT, False
         proposer = f"{self._me} {self._clock.random_bytes(PROPOSER_SIZE_BYTES).hex()}"
         if not can_follow(state, before.version):
             raise RingChanged(before.version)
@@ -106,6 +106,10 @@ class RingConsensus:
                 await self._call_all([node for node in state.nodes if node != self._me], LearnRing(), proposal.value)
                 if proposal.is_own:
                     return
+            is_offered |= proposal.is_promised and proposal.is_own
+            if is_offered and self.state == state:
+                # A voter that had accepted it, or a later attempt of this node, has completed the vote.
+                return
             if self.state.version > before.version:
                 raise RingChanged(self.state.version)
             is_unanimous = is_recovery or (proposal.has_abstention and not is_unanimous)

@@ -4,12 +4,14 @@ import asyncio
 
 import pytest
 
-from dynafs.errors import PeerRefused, RingChanged, RingUndecided
+from dynafs.errors import PeerRefused, PeerTimeout, RingChanged, RingUndecided
+from dynafs.membership import RingConsensus
 from dynafs.ring.change import Change
 from dynafs.ring.plan import make_plan
 from dynafs.ring.transition import RingState, Step
 from dynafs.wire.messages import AcceptRing, LearnRing, PrepareRing, ReadRing
 from dynafs.wire.ring import decode_ring_state, encode_ring_state
+from tests.support.waiting import until
 
 
 def consensus(cluster, name: str):
@@ -21,22 +23,18 @@ def heavier(state: RingState) -> RingState:
     return state.moving_to(plan.after)
 
 
-async def until(condition) -> None:
-    async with asyncio.timeout(10):
-        while not condition():
-            await asyncio.sleep(0.02)
-
-
-def pause_ring_jobs(cluster) -> None:
-    """Pause the jobs that drive a ring change."""
-    for node in cluster.nodes.values():
-        node.services.jobs["ring"].pause()
+async def pause_ring_jobs(cluster) -> None:
+    """Pause the jobs that drive a ring change. A run that has begun could still propose a state."""
+    jobs = [node.services.jobs["ring"] for node in cluster.nodes.values()]
+    for job in jobs:
+        job.pause()
+    await until(lambda: all(job.status.state != "busy" for job in jobs))
 
 
 async def test_decision_reaches_all_and_survives_a_restart(cluster) -> None:
     """All live members adopt a decided state at once, a stopped one when it returns. A ring change continues after a
     restart."""
-    pause_ring_jobs(cluster)
+    await pause_ring_jobs(cluster)
     first = consensus(cluster, "n1").state
     await cluster.stop("n3")
     moving = heavier(first)
@@ -64,7 +62,7 @@ async def test_minority_cannot_decide(cluster) -> None:
 
 async def test_one_of_two_concurrent_proposals_wins(cluster) -> None:
     """The other proposer gets RingChanged."""
-    pause_ring_jobs(cluster)
+    await pause_ring_jobs(cluster)
     first = consensus(cluster, "n1").state
     other = first.moving_to(make_plan(first.ring, [Change("zone", "n2", zone="attic")], first.epoch_max + 1).after)
     outcomes = await asyncio.gather(
@@ -76,6 +74,27 @@ async def test_one_of_two_concurrent_proposals_wins(cluster) -> None:
     states = [consensus(cluster, name).state for name in cluster.names]
     await until(lambda: len({encode_ring_state(consensus(cluster, name).state) for name in cluster.names}) == 1)
     assert states[0].version == 2
+
+
+@pytest.mark.parametrize("completed_by", ["another node", "a later attempt"])
+async def test_own_state_is_no_conflict_whoever_completes_the_vote(cluster, completed_by: str) -> None:
+    """Else an operator would be told to plan again after a commit that has taken effect."""
+    await pause_ring_jobs(cluster)
+    services, other = cluster.nodes["n1"].services, cluster.nodes["n2"].services
+    staged = services.consensus.state.staging(Change("weight", "n1", weight=2.0))
+
+    async def call(node: str, request, body: bytes = b""):
+        """Only n2 gets the first request to accept the state."""
+        if isinstance(request, AcceptRing) and request.round == 1 and node != "n2":
+            if completed_by == "another node":
+                await until(lambda: other.register.pending or other.consensus.state == staged)
+                other.jobs["ring"].run_now()
+                await until(lambda: services.consensus.state == staged)
+            raise PeerTimeout(node, 1.0)
+        return await services.cluster.call(node, request, body)
+
+    await RingConsensus("n1", services.register, call, services.clock).propose(staged)
+    assert services.consensus.state == staged
 
 
 async def test_invalid_ring_messages_are_rejected(cluster) -> None:
