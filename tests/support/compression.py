@@ -1,13 +1,12 @@
 """Contents that compress well, and compaction of a single store."""
 
-import asyncio
 import random
 
 from dynafs.healing.compaction import Compactor
 from dynafs.jobs.job import JobRegistry
 from dynafs.jobs.throttle import Throttle
 from dynafs.system import SystemClock
-from tests.support.stored_files import WAIT_S_MAX
+from tests.support.waiting import until
 
 
 def text(size_bytes: int, rng=random) -> bytes:
@@ -26,15 +25,11 @@ def compactor_of(store) -> Compactor:
 async def run_compaction(store):
     """Run the job once, and return its status."""
     job = compactor_of(store).job
+    # The store asks for another run a few seconds after a write.
+    store.watch_segments(lambda: None, 0)
     job.run_now()
     try:
         await until(lambda: job.status.runs or job.status.failures)
     finally:
         await job.close()
     return job.status
-
-
-async def until(condition) -> None:
-    async with asyncio.timeout(WAIT_S_MAX):
-        while not condition():
-            await asyncio.sleep(0.02)
