@@ -175,7 +175,9 @@ class CallerConnection(FramedConnection):
     def on_frame(self, frame: Frame) -> None:
         """Resolve the call a reply or an error belongs to; late ones are dropped. A reply that makes no sense fails its
         own call only: the frames around it are whole."""
-        self._is_pinged = False
+        if self._is_pinged:
+            # The sweep was due when the ping would time out; the next ping is due earlier.
+            self._is_pinged, self.due_s = False, min(self.due_s, self.heard_at + self._timeouts.ping_interval_s)
         if frame.kind not in (FrameKind.REPLY, FrameKind.ERROR) or frame.request_id not in self._waiting:
             if frame.kind is FrameKind.CANCEL:
                 self._on_dismissed()

@@ -10,6 +10,7 @@ from dynafs.ports import Answer
 from dynafs.wire.frames import FrameKind
 from dynafs.wire.messages import ReadChunk, ReadRecord, RecordReply, StoreChunk, Stored, encode_message
 from tests.support.pairs import BIG, SealedPair, TcpPair
+from tests.support.waiting import WAIT_S_MAX, until
 
 REQUESTS = 60
 #: A few replies: what the transport may hold, and the last one written.
@@ -29,7 +30,7 @@ async def test_replies_that_are_not_taken_stop_further_requests(pair: TcpPair) -
     """60 requests of a few bytes for 3 MiB each make a node hold some of the replies; all come once they are read."""
     calling, listening = await pair.open_bulk()
     pair.set_receiving(calling, on=False)
-    calls = [calling.call(ReadChunk(bytes(32)), b"", 30) for _ in range(REQUESTS)]
+    calls = [calling.call(ReadChunk(bytes(32)), b"", WAIT_S_MAX) for _ in range(REQUESTS)]
     await asyncio.sleep(0.3)
     assert pair.service.chunks_served * len(BIG) <= HELD_BYTES_MAX + (8 << 20)
     assert listening.unsent_bytes <= HELD_BYTES_MAX
@@ -45,20 +46,17 @@ async def test_caller_that_takes_nothing_is_cut_off(pair: TcpPair) -> None:
     pair.set_receiving(calling, on=False)
     for number in range(20):
         calling.send(FrameKind.REQUEST, 1000 + number, encode_message(ReadChunk(bytes(32))))
-    async with asyncio.timeout(10):
-        while listening in pair.listener.connections:
-            await asyncio.sleep(0.05)
+    with pair.impatient_b():
+        await until(lambda: listening not in pair.listener.connections)
 
 
 async def test_requests_in_service_are_bounded(pair: TcpPair) -> None:
     """Further ones wait their turn; cancelled ones lose theirs; small calls have a connection of their own."""
     calling, _ = await pair.open_bulk()
     count = SERVED_MAX["bulk"] + 10
-    calls = [calling.call(StoreChunk(bytes(32), bytes(16), b""), b"", 30) for _ in range(count)]
-    async with asyncio.timeout(5):
-        while pair.service.running < SERVED_MAX["bulk"]:
-            await asyncio.sleep(0.01)
-    assert (await pair.pool.call("b", ReadRecord(b"k"), timeout_s=2)).message == RecordReply(b"k")
+    calls = [calling.call(StoreChunk(bytes(32), bytes(16), b""), b"", WAIT_S_MAX) for _ in range(count)]
+    await until(lambda: pair.service.running >= SERVED_MAX["bulk"])
+    assert (await pair.pool.call("b", ReadRecord(b"k"), timeout_s=WAIT_S_MAX)).message == RecordReply(b"k")
     assert pair.service.running == SERVED_MAX["bulk"]
     calls.pop().cancel()
     calls.pop(0).cancel()
@@ -71,7 +69,5 @@ async def test_number_of_a_request_in_service_cannot_be_used_again(pair: TcpPair
     calling, listening = await pair.open_bulk()
     for _ in range(2):
         calling.send(FrameKind.REQUEST, 77, encode_message(StoreChunk(bytes(32), bytes(16), b"")))
-    async with asyncio.timeout(5):
-        while listening in pair.listener.connections:
-            await asyncio.sleep(0.01)
+    await until(lambda: listening not in pair.listener.connections)
     assert any("in service already" in event.get("reason", "") for event in events)

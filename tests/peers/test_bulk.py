@@ -11,28 +11,23 @@ from dynafs.ports import Answer
 from dynafs.wire.messages import ReadChunk, ReadRecord, RecordReply, StoreChunk, Stored
 from tests.support.pairs import BIG
 from tests.support.pairs import SealedPair as Pair
+from tests.support.waiting import WAIT_S_MAX, until, until_equal
 
 IDLE_S = 0.3
 
 
 @pytest.fixture
-async def pair() -> AsyncIterator[Pair]:
-    """Return a connected pair whose bulk connections close soon."""
+async def pair(request: pytest.FixtureRequest) -> AsyncIterator[Pair]:
+    """Return a connected pair whose unused bulk connections close soon, or after the seconds of its parameter."""
     made = Pair()
-    await made.open(bulk_idle_s=IDLE_S)
+    await made.open(bulk_idle_s=getattr(request, "param", IDLE_S))
     await made.wait_up()
     yield made
     await made.close()
 
 
-async def wait_connections(pair: Pair, count: int) -> None:
-    async with asyncio.timeout(5):
-        while len(pair.listener.connections) != count:
-            await asyncio.sleep(0.01)
-
-
 def read(pair: Pair) -> "asyncio.Future[Answer]":
-    return pair.pool.call("b", ReadChunk(bytes(32)), timeout_s=5, is_bulk=True)
+    return pair.pool.call("b", ReadChunk(bytes(32)), timeout_s=WAIT_S_MAX, is_bulk=True)
 
 
 async def test_bulk_connection_is_there_while_it_is_used(pair: Pair, events: list[dict]) -> None:
@@ -41,11 +36,12 @@ async def test_bulk_connection_is_there_while_it_is_used(pair: Pair, events: lis
     for _ in range(2):
         assert (await read(pair)).body == BIG
         assert len(pair.listener.connections) == 2
-        await wait_connections(pair, 1)
+        await until_equal(1, lambda: len(pair.listener.connections))
         assert pair.pool.is_up("b")
     assert not any(event["event"].startswith("peer.") for event in events if event["event"] != "peer.connected")
 
 
+@pytest.mark.parametrize("pair", [WAIT_S_MAX], indirect=True)
 async def test_calls_at_once_take_two_connections(pair: Pair) -> None:
     """A call that finds every connection busy has a further one opened, up to two."""
     assert [answer.body == BIG for answer in await asyncio.gather(*(read(pair) for _ in range(6)))] == [True] * 6
@@ -54,7 +50,7 @@ async def test_calls_at_once_take_two_connections(pair: Pair) -> None:
 
 async def test_long_call_keeps_its_connection_open(pair: Pair) -> None:
     """A connection is unused only when no call is under way, however long that call takes."""
-    call = pair.pool.call("b", StoreChunk(bytes(32), bytes(16), b""), b"x", timeout_s=10, is_bulk=True)
+    call = pair.pool.call("b", StoreChunk(bytes(32), bytes(16), b""), b"x", timeout_s=WAIT_S_MAX, is_bulk=True)
     await asyncio.sleep(5 * IDLE_S)
     assert not call.done()
     pair.service.gate.set()
@@ -75,7 +71,7 @@ async def test_no_call_is_lost_while_connections_close(pair: Pair) -> None:
 async def test_call_that_is_cancelled_before_its_connection_stands_is_not_sent(pair: Pair) -> None:
     """It frees its place, and the calls beside it go on."""
     for _ in range(8):
-        pair.pool.call("b", StoreChunk(bytes(32), bytes(16), b""), b"x", timeout_s=5, is_bulk=True).cancel()
+        pair.pool.call("b", StoreChunk(bytes(32), bytes(16), b""), b"x", timeout_s=WAIT_S_MAX, is_bulk=True).cancel()
     await asyncio.sleep(0)
     assert (await read(pair)).body == BIG
     assert pair.service.running == 0
@@ -92,7 +88,7 @@ async def test_peer_that_takes_no_bulk_connection_is_down_until_it_does(pair: Pa
     assert pair.pool.problem("b") == caught.value.reason
     with pytest.raises(PeerUnreachable):
         await read(pair)
-    assert (await pair.pool.call("b", ReadRecord(b"k"), timeout_s=2)).message == RecordReply(b"k")
+    assert (await pair.pool.call("b", ReadRecord(b"k"), timeout_s=WAIT_S_MAX)).message == RecordReply(b"k")
     await pair.listener.start(f"127.0.0.1:{pair.port}")
     await pair.wait_up()
     assert (await read(pair)).body == BIG
@@ -102,6 +98,7 @@ async def test_bulk_calls_fail_at_once_when_the_peer_goes_and_work_again_when_it
     """An open bulk connection does not outlive its peer, and none is waited for while the peer is away."""
     waiting = pair.pool.call("b", StoreChunk(bytes(32), bytes(16), b""), b"x", timeout_s=60, is_bulk=True)
     await read(pair)
+    await until(lambda: pair.service.running)
     await pair.stop_b()
     with pytest.raises(PeerUnreachable) as caught:
         await waiting

@@ -5,6 +5,7 @@ import asyncio
 import pytest
 
 from tests.support.pairs import TcpPair
+from tests.support.waiting import WAIT_S_MAX
 
 
 @pytest.mark.parametrize("turns", range(8))
@@ -22,7 +23,7 @@ async def test_pool_closes_just_after_a_connection_has_ended(turns: int) -> None
     for _ in range(turns):
         await asyncio.sleep(0)
     try:
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(WAIT_S_MAX):
             await pair.pool.close()
     finally:
         await pair.close()

@@ -10,6 +10,7 @@ from dynafs.peers.caller import CallerConnection
 from dynafs.ports import Answer
 from dynafs.wire.messages import ReadRecord, RecordReply, StoreChunk, Stored
 from tests.support.pairs import SealedPair as Pair
+from tests.support.waiting import until
 
 SLOW = StoreChunk(bytes(32), bytes(16), b"")
 
@@ -26,11 +27,14 @@ async def pair() -> AsyncIterator[Pair]:
 @pytest.mark.parametrize("is_bulk", [False, True])
 async def test_calls_in_flight_are_answered_and_later_ones_are_not_sent(pair: Pair, is_bulk: bool) -> None:
     await pair.open_bulk()
+    control = pair.control_connection
     # Both are still on their way when the listener begins to stop.
     slow = pair.pool.call("b", SLOW, timeout_s=30, is_bulk=is_bulk)
     quick = pair.pool.call("b", ReadRecord(b"k"), timeout_s=30, is_bulk=is_bulk)
     stopping = asyncio.create_task(pair.listener.dismiss_callers(60))
     await pair.wait_up(up=False)
+    # Each connection gets the announcement by itself.
+    await until(lambda: not control.is_usable)
     with pytest.raises(PeerUnreachable) as refused:
         await pair.pool.call("b", ReadRecord(b"k"), timeout_s=30)
     assert not refused.value.is_sent
@@ -38,7 +42,7 @@ async def test_calls_in_flight_are_answered_and_later_ones_are_not_sent(pair: Pa
     assert not stopping.done()
     pair.service.gate.set()
     assert await slow == Answer(Stored())
-    await asyncio.wait_for(stopping, 10)
+    await asyncio.wait_for(stopping, 30)
     await pair.stop_b()
     await pair.start_b()
     await pair.wait_up()
@@ -47,5 +51,5 @@ async def test_calls_in_flight_are_answered_and_later_ones_are_not_sent(pair: Pa
 async def test_caller_that_ignores_it_is_served_until_the_timeout(pair: Pair, monkeypatch) -> None:
     """As older releases do."""
     monkeypatch.setattr(CallerConnection, "_on_dismissed", lambda _: None)
-    await asyncio.wait_for(pair.listener.dismiss_callers(0.05), 10)
+    await asyncio.wait_for(pair.listener.dismiss_callers(0.05), 30)
     assert (await pair.pool.call("b", ReadRecord(b"k"), timeout_s=30)).message == RecordReply(b"k")

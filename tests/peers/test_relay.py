@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
+from contextlib import suppress
 
 import pytest
 
@@ -10,6 +11,7 @@ from dynafs.ports import Answer
 from dynafs.wire.messages import Stored, StoreRecord
 from tests.support.pairs import TcpPair, credentials
 from tests.support.proxy import Proxy
+from tests.support.waiting import WAIT_S_MAX, until
 
 CONTENTS = b"contents of a file " * 20
 
@@ -48,7 +50,7 @@ class Between:
         return Answer(Stored())
 
     async def store(self, key: bytes) -> Answer:
-        return await self.pair.pool.call("b", StoreRecord(key), CONTENTS, timeout_s=3)
+        return await self.pair.pool.call("b", StoreRecord(key), CONTENTS, timeout_s=WAIT_S_MAX)
 
     async def close(self) -> None:
         await self.pair.close()
@@ -119,17 +121,18 @@ ATTACKS = {
 async def test_change_on_the_way_ends_the_connection_and_stores_nothing_else(between: Between, name: str) -> None:
     """b serves what a sent, never twice and never something else; the peers connect again and go on."""
     await between.store(b"before")
-    (connection,) = between.pair.listener.connections
+    (connection,), calling = between.pair.listener.connections, between.pair.control_connection
     between.relay.attack = ATTACKS[name]
     calls = []
     for key in (b"1", b"2"):
         calls.append(asyncio.ensure_future(between.store(key)))
         await asyncio.sleep(0.01)
-    async with asyncio.timeout(5):
-        while connection in between.pair.listener.connections:
-            await asyncio.sleep(0.01)
+    # After a raised length, b waits for bytes that never come.
+    with between.pair.impatient_b():
+        await asyncio.wait_for(connection.lost, WAIT_S_MAX)
     results = await asyncio.gather(*calls, return_exceptions=True)
     assert all(isinstance(one, Answer | PeerError) for one in results)
+    await until(lambda: between.pair.control_connection not in (None, calling))
     await between.pair.wait_up()
     await between.store(b"after")
     keys = [key for key, contents in between.stored if contents == CONTENTS]
@@ -147,6 +150,7 @@ async def test_relay_cannot_speak_once_the_peers_have_proved_themselves(between:
         for piece in (*between.relay.seen[:2], sent):
             writer.write(piece)
             await asyncio.sleep(0.02)
-        await asyncio.wait_for(reader.read(), 2)
+        with suppress(ConnectionError):  # refused before all was read
+            await asyncio.wait_for(reader.read(), WAIT_S_MAX)
         writer.close()
     assert between.stored == [(b"recorded", CONTENTS)]

@@ -7,6 +7,7 @@ import pytest
 from dynafs.peers.strangers import CONNECTIONS_MAX, NETWORKS_MAX, PAUSE_S_MIN, REMEMBERED_S, Refusals, Strangers
 from dynafs.wire.messages import ReadRecord, RecordReply
 from tests.support.pairs import SealedPair
+from tests.support.waiting import WAIT_S_MAX
 
 
 def test_address_with_most_connections_gives_way() -> None:
@@ -60,7 +61,7 @@ async def test_node_serves_its_peers_while_strangers_hold_connections() -> None:
         writers += [writer for _, writer in opened]
         assert len(pair.listener.strangers) <= CONNECTIONS_MAX
     await pair.wait_up()
-    assert (await pair.pool.call("b", ReadRecord(b"k"), timeout_s=2)).message == RecordReply(b"k")
+    assert (await pair.pool.call("b", ReadRecord(b"k"), timeout_s=WAIT_S_MAX)).message == RecordReply(b"k")
     late = SealedPair()
     await late.open(through=lambda _: asyncio.sleep(0, f"127.0.0.1:{pair.port}"))
     await late.wait_up()

@@ -2,7 +2,10 @@
 
 import asyncio
 import os
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
+
+import msgspec
 
 from dynafs.config import PeerSettings, TimeoutSettings
 from dynafs.errors import NotFound
@@ -10,6 +13,7 @@ from dynafs.peers import PeerListener, PeerPool
 from dynafs.peers.caller import CallerConnection
 from dynafs.peers.credentials import Credentials, Judge
 from dynafs.peers.listener import ListenerConnection
+from dynafs.peers.strangers import PAUSE_S_MIN, Strangers
 from dynafs.ports import Answer
 from dynafs.sim.environment.loop import Life
 from dynafs.sim.environment.network import Network, NetworkConditions
@@ -29,10 +33,14 @@ from dynafs.wire.messages import (
     StoreChunk,
     Stored,
 )
+from tests.support.ports import free_port
+from tests.support.waiting import WAIT_S_MAX, until_equal
 
+#: Both nodes are in one event loop, so a busy machine makes them silent. Only tests of silence have short timeouts.
 TIMEOUTS = TimeoutSettings(
-    connect_s=0.5, ping_interval_s=0.2, ping_timeout_s=0.3, reconnect_min_s=0.01, reconnect_max_s=0.05
+    connect_s=120.0, ping_interval_s=0.2, ping_timeout_s=120.0, reconnect_min_s=0.01, reconnect_max_s=0.05
 )
+IMPATIENT = msgspec.structs.replace(TIMEOUTS, connect_s=0.5, ping_timeout_s=0.3)
 BIG = os.urandom(3 << 20)
 
 
@@ -53,7 +61,10 @@ class Service:
             self.chunks_served += 1
             return Answer(ChunkReply(), BIG)
         if isinstance(request, StoreChunk):
-            return self._wait()
+            # A request can be cancelled before its task has begun.
+            task = asyncio.create_task(self._wait())
+            task.add_done_callback(lambda done: done.cancelled() and self.cancelled.set())
+            return task
         if isinstance(request, CompareRecords):
             return self.strange
         if isinstance(request, ScanRecords):
@@ -68,9 +79,6 @@ class Service:
         self.running += 1
         try:
             await self.gate.wait()
-        except asyncio.CancelledError:
-            self.cancelled.set()
-            raise
         finally:
             self.running -= 1
         return Answer(Stored())
@@ -99,27 +107,20 @@ class TcpPair:
         *,
         caller: Credentials | None = None,
         calls_max: int = 8,
-        bulk_idle_s: float = 60,
+        bulk_idle_s: float = 120,
+        timeouts: TimeoutSettings = TIMEOUTS,
         through: Callable[[int], Awaitable[str]] | None = None,
     ) -> None:
-        """caller: the credentials of a. through: starts a relay to b's port and returns its address."""
+        """caller, timeouts: of a. through: starts a relay to b's port and returns its address."""
         self.service, self.seen = Service(), []
-        self.port = await self._listen("127.0.0.1:0")
+        self.port = free_port()
+        await self.start_b()
         addresses = {"b": await through(self.port) if through else f"127.0.0.1:{self.port}"}
         caller = caller or credentials("a", seal=self.seal)
-        self.pool = PeerPool(caller, addresses, TIMEOUTS, SystemClock(), calls_max, bulk_idle_s)
-
-    async def _listen(self, address: str) -> int:
-        seen = self.seen
-        self.listener = PeerListener(
-            self._credentials, TIMEOUTS, self.service, lambda node, _: seen.append(node), 1 << 20
-        )
-        return await self.listener.start(address)
+        self.pool = PeerPool(caller, addresses, timeouts, SystemClock(), calls_max, bulk_idle_s)
 
     async def wait_up(self, *, up: bool = True) -> None:
-        async with asyncio.timeout(5):
-            while self.pool.is_up("b") is not up:
-                await asyncio.sleep(0.01)
+        await until_equal(up, lambda: self.pool.is_up("b"))
 
     async def close(self) -> None:
         await self.pool.close()
@@ -128,7 +129,7 @@ class TcpPair:
     async def open_bulk(self) -> tuple[CallerConnection, ListenerConnection]:
         """Return both ends of a new bulk connection."""
         before = set(self.listener.connections)
-        await self.pool.call("b", ReadChunk(bytes(32)), timeout_s=5, is_bulk=True)
+        await self.pool.call("b", ReadChunk(bytes(32)), timeout_s=WAIT_S_MAX, is_bulk=True)
         (listening,) = self.listener.connections - before
         return self.pool._lanes["b"][1]._connections[0], listening
 
@@ -142,8 +143,26 @@ class TcpPair:
         await self.listener.close()
 
     async def start_b(self) -> None:
-        """Start b again on the same port."""
-        await self._listen(f"127.0.0.1:{self.port}")
+        """Start b, always on the same port."""
+        seen = self.seen
+        self.listener = PeerListener(
+            self._credentials, TIMEOUTS, self.service, lambda node, _: seen.append(node), 1 << 20
+        )
+        # The pause after refusals would otherwise grow with the timeout for a handshake.
+        self.listener.strangers = Strangers(PAUSE_S_MIN)
+        await self.listener.start(f"127.0.0.1:{self.port}")
+
+    @contextmanager
+    def impatient_b(self) -> Iterator[None]:
+        """Make b soon cut off callers that are silent or do not prove themselves."""
+        self.listener.timeouts = IMPATIENT
+        for connection in self.listener.connections:
+            if connection.is_proved:
+                connection.due_s = 0
+        try:
+            yield
+        finally:
+            self.listener.timeouts = TIMEOUTS
 
     @property
     def control_connection(self) -> CallerConnection | None:
@@ -170,18 +189,17 @@ class SealedPair(TcpPair):
 class SimPair:
     """A pair over the simulated network, in real time."""
 
-    async def open(self) -> None:
+    async def open(self, *, timeouts: TimeoutSettings = TIMEOUTS) -> None:
+        """timeouts: of a."""
         self.service, self.lives = Service(), 0
         trace = Trace(asyncio.get_running_loop().time)
         self.network = Network(1, NetworkConditions(delay_s=0.0005, jitter_s=0.0005), trace)
-        self.pool = SimPeers(Life("a", 1), self.network, ["b"], TIMEOUTS, 8)
+        self.pool = SimPeers(Life("a", 1), self.network, ["b"], timeouts, 8)
         self.pool.start(self.service)
         await self.start_b()
 
     async def wait_up(self, *, up: bool = True) -> None:
-        async with asyncio.timeout(5):
-            while self.pool.is_up("b") is not up:
-                await asyncio.sleep(0.01)
+        await until_equal(up, lambda: self.pool.is_up("b"))
 
     async def stop_b(self) -> None:
         """End b's process."""
