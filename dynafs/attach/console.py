@@ -4,6 +4,7 @@ import ast
 import codeop
 import socket
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
@@ -81,7 +82,9 @@ class Console:
             return "the input is not valid UTF-8\n"
         try:
             connection = self._connected()
-            connection.sendall(request + b"\n")
+            # A node that refuses the session may have sent its reason and hung up already.
+            with suppress(BrokenPipeError):
+                connection.sendall(request + b"\n")
             data = bytearray()
             while not data.endswith(b"\n"):
                 piece = connection.recv(RECEIVE_SIZE_BYTES)

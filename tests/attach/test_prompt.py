@@ -1,6 +1,8 @@
 """The prompt inside a running node."""
 
 import asyncio
+import select
+import socket
 import stat
 from collections.abc import Sequence
 from pathlib import Path
@@ -12,6 +14,7 @@ from dynafs.attach.address import SOCKET_NAME, short_path
 from dynafs.attach.prompt import SESSIONS_MAX
 from dynafs.errors import NotFound, ServerUnreachable
 from tests.cli.test_commands import dynafs
+from tests.support.waiting import until, until_equal
 
 
 async def typed(path: Path, lines: Sequence[str]) -> list[str]:
@@ -85,7 +88,7 @@ async def test_what_runs_ends_with_its_terminal(tmp_path: Path) -> None:
     await started.wait()
     assert await typed(tmp_path / SOCKET_NAME, ["1"]) == ["1\n"]
     writer.close()
-    await asyncio.wait_for(ended.wait(), 5)
+    await until(ended.is_set)
     await prompt.close()
 
 
@@ -101,18 +104,36 @@ async def test_only_the_nodes_user_may_attach(tmp_path: Path) -> None:
     path = socket_path(str(deep), tmp_path)
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
     assert await typed(path, ["40 + 2"]) == ["42\n"]
+    await until(lambda: not prompt.terminals)
     with short_path(path) as address:
         writers = [(await asyncio.open_unix_connection(address))[1] for _ in range(SESSIONS_MAX)]
+    await until_equal(SESSIONS_MAX, lambda: len(prompt.terminals))
     assert await typed(path, ["1"]) == [f"{SESSIONS_MAX} prompts are open already; close one\n"]
     for writer in writers:
         writer.close()
-    while prompt.terminals:
-        await asyncio.sleep(0)
+    await until(lambda: not prompt.terminals)
     with pytest.raises(ServerUnreachable):
         await typed(path, ["1" * (65 << 10)])
     await prompt.close()
     with pytest.raises(NotFound):
         socket_path(str(deep), tmp_path)
+
+
+async def test_refusal_is_shown_although_the_node_hangs_up_before_the_request(tmp_path: Path, monkeypatch) -> None:
+    sendall = socket.socket.sendall
+
+    def send_after_hangup(connection: socket.socket, data: bytes) -> None:
+        hangup = select.poll()
+        hangup.register(connection, select.POLLHUP)
+        hangup.poll()
+        sendall(connection, data)
+
+    monkeypatch.setattr(socket.socket, "sendall", send_after_hangup)
+    monkeypatch.setattr("dynafs.attach.prompt.SESSIONS_MAX", 0)
+    prompt = Prompt(tmp_path, dict)
+    await prompt.start()
+    assert await typed(tmp_path / SOCKET_NAME, ["1"]) == ["0 prompts are open already; close one\n"]
+    await prompt.close()
 
 
 async def test_command_takes_what_is_piped_into_it(cluster) -> None:
