@@ -10,6 +10,7 @@ import dynafs
 PAGE = Path(dynafs.__file__).parent / "docs/fsspec.md"
 
 
+@pytest.mark.usefixtures("events")  # else the node may log in the middle of a printed line
 def test_example(url: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("DYNAFS_URL", url)

@@ -11,6 +11,7 @@ from dynafs.client.requests import retries
 from dynafs.errors import ServerUnreachable
 from dynafs.filesystem import DynafsFileSystem, session
 from dynafs.filesystem.part_writer import PartWriter
+from tests.support.ports import free_port
 
 MIB = 1 << 20
 
@@ -190,8 +191,9 @@ def test_errors_name_the_file(fs, url: str) -> None:
 def test_wrong_url_is_an_error_soon(monkeypatch: pytest.MonkeyPatch) -> None:
     """Later, the client waits longer for a node that cannot be reached, since it may restart."""
     monkeypatch.setattr(session, "FIRST_PAUSES_S", (0.01,))
-    with pytest.raises(ConnectionError, match=r"127\.0\.0\.1:1"):
-        DynafsFileSystem("http://127.0.0.1:1", skip_instance_cache=True).ls("demo")
+    port = free_port()
+    with pytest.raises(ConnectionError, match=rf"127\.0\.0\.1:{port}"):
+        DynafsFileSystem(f"http://127.0.0.1:{port}", skip_instance_cache=True).ls("demo")
 
 
 def test_urls_work_without_imports(url: str, folder: str, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -20,6 +20,8 @@ from tests.support.ports import free_port
 SECRET = "a-secret-that-only-tests-use"
 TOKEN = "a-token-that-only-tests-use"
 DOMAIN = "s3.example.test"
+#: One node, which waits for a busy disk: after a restart too, and with a thousand deletes in one request.
+SINGLE = {"count": 1, "n": 1, "r": 1, "w": 1, "timeouts": {"request_s": 30.0}}
 
 
 async def refusal(request: Awaitable[Any]) -> tuple[str, int]:
@@ -87,7 +89,7 @@ class S3Cluster:
 async def shared_server(path: Path) -> AsyncIterator[S3Cluster]:
     """Run a node for the tests of a whole module."""
     address = f"127.0.0.1:{free_port()}"
-    cluster = LocalCluster(path, count=1, n=1, r=1, w=1, http={"token": TOKEN}, s3={"listen": address})
+    cluster = LocalCluster(path, **SINGLE, http={"token": TOKEN}, s3={"listen": address})
     with pytest.MonkeyPatch.context() as patch:
         patch.delenv("AWS_PROFILE", raising=False)
         await cluster.launch("n1")
@@ -115,7 +117,7 @@ async def start_s3(
             http |= {"tls_certificate": str(files.certificate), "tls_key": str(files.key)}
             authority = files.authority
         port = free_port()
-        cluster = make_cluster(count=1, n=1, r=1, w=1, http=http, s3={"listen": f"127.0.0.1:{port}", **settings})
+        cluster = make_cluster(**SINGLE, http=http, s3={"listen": f"127.0.0.1:{port}", **settings})
         await cluster.launch("n1")
         made.append(S3Cluster(cluster, f"http{'s' if has_tls else ''}://localhost:{port}", authority))
         return made[-1]

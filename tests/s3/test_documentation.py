@@ -13,6 +13,7 @@ from tests.s3.conftest import SECRET
 PAGE = Path(dynafs.__file__).parent / "docs/s3.md"
 
 
+@pytest.mark.usefixtures("events")  # else the node may log between the printed lines
 async def test_programs_in_the_documentation(start_s3, monkeypatch: pytest.MonkeyPatch, capsys) -> None:
     server = await start_s3()
     await server.client("dev", rights={"*": ("admin",)})

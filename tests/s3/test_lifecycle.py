@@ -1,6 +1,5 @@
 """Rules that delete files: boto3 sets and reads them, and a real node applies them."""
 
-import asyncio
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -13,6 +12,7 @@ from dynafs.errors import ServerRefused
 from dynafs.files.lifecycle import Lifecycle, LifecycleRule
 from tests.cli.in_process import dynafs
 from tests.support.local_cluster import LocalCluster
+from tests.support.waiting import until
 
 BEFORE = datetime(2020, 1, 1, tzinfo=UTC)
 RULES: list[dict[str, Any]] = [
@@ -33,6 +33,19 @@ async def put_rules(client, *rules: dict[str, Any]) -> None:
     await client.put_bucket_lifecycle_configuration(Bucket="own", LifecycleConfiguration={"Rules": [*rules]})
 
 
+async def keys_after_deletion(client, *keys: str) -> list[str]:
+    """Wait until these files are deleted; return the others."""
+
+    async def listed() -> list[str]:
+        return [one["Key"] for one in (await client.list_objects_v2(Bucket="own")).get("Contents", ())]
+
+    async def are_deleted() -> bool:
+        return set(keys).isdisjoint(await listed())
+
+    await until(are_deleted)
+    return await listed()
+
+
 async def test_rules_come_back_and_delete_files(own) -> None:
     """Files of other prefixes stay. Clients see when a file will be deleted."""
     server, client = own
@@ -48,9 +61,7 @@ async def test_rules_come_back_and_delete_files(own) -> None:
     assert copied["Expiration"] == shown
     assert "Expiration" not in await client.head_object(Bucket="own", Key="kept")
     server.cluster.nodes["n1"].services.lifecycle.job.run_now()
-    async with asyncio.timeout(30):
-        while len((await client.list_objects_v2(Bucket="own"))["Contents"]) > 1:
-            await asyncio.sleep(0.02)
+    assert await keys_after_deletion(client, "logs/a", "logs/b") == ["kept"]
     assert (await client.get_object(Bucket="own", Key="kept"))["Body"] == b"x"
     await client.delete_bucket_lifecycle(Bucket="own")
     with pytest.raises(ClientError, match="NoSuchLifecycleConfiguration"):
@@ -73,22 +84,18 @@ async def test_file_written_again_with_the_same_contents_outlives_the_run(own, m
     monkeypatch.setattr(services.files, "delete_if", write_first)
     await put_rules(client, RULES[0])
     services.lifecycle.job.run_now()
-    async with asyncio.timeout(30):
-        while "logs/b" in (
-            keys := [one["Key"] for one in (await client.list_objects_v2(Bucket="own")).get("Contents", ())]
-        ):
-            await asyncio.sleep(0.02)
-    assert keys == ["logs/a"]
+    assert await keys_after_deletion(client, "logs/b") == ["logs/a"]
 
 
 async def test_uploads_show_when_they_end(own) -> None:
     """In whole days from their beginning."""
     _, client = own
     await put_rules(client, {**RULES[1], "Status": "Enabled"})
-    begun = datetime.now(UTC)
+    before = datetime.now(UTC)
     found = await client.create_multipart_upload(Bucket="own", Key="large")
     assert found["AbortRuleId"] == "old%20form"
-    assert (found["AbortDate"] - begun).days == 2
+    # Midnight may pass during the request.
+    assert 2 in {(found["AbortDate"] - begun).days for begun in (before, datetime.now(UTC))}
     listed = await client.list_parts(Bucket="own", Key="large", UploadId=found["UploadId"])
     assert listed["AbortDate"] == found["AbortDate"]
 

@@ -1,7 +1,5 @@
 """MinIO's extensions are honoured or refused with 501, and health probes work on the S3 port."""
 
-import asyncio
-
 import aiohttp
 
 from dynafs.access import AccessKey
@@ -10,6 +8,7 @@ from tests.s3.conftest import refusal
 from tests.s3.raw_requests import Raw, signed
 from tests.support.policy_documents import key_document, statement
 from tests.support.ports import free_port
+from tests.support.waiting import until_equal
 
 LIVE = ("/healthz", "/minio/health/live", "/minio/health/ready")
 READY = ("/readyz", "/minio/health/cluster", "/minio/health/cluster/read")
@@ -39,9 +38,10 @@ async def unsigned(url, path, method="GET"):
 
 
 async def readiness_becomes(url, status):
-    async with asyncio.timeout(30):
-        while (await unsigned(url, "/readyz")).status != status:
-            await asyncio.sleep(0.02)
+    async def read():
+        return (await unsigned(url, "/readyz")).status
+
+    await until_equal(status, read)
 
 
 async def test_extensions_are_refused_and_change_nothing(two_buckets):
@@ -110,7 +110,9 @@ async def test_probes_follow_the_quorum(make_cluster):
     assert [(await unsigned(url, path)).status for path in LIVE + READY] == [200] * 3 + [503] * 3
 
 
-async def test_buckets_may_have_the_names_of_probes(two_buckets):
+async def test_buckets_may_have_the_names_of_probes(two_buckets, monkeypatch):
+    # A lookup that is late makes the request a probe.
+    monkeypatch.setattr("dynafs.http.s3.probes.LOOKUP_TIMEOUT_S", 30.0)
     server, s3 = two_buckets
     for bucket in ("minio", "readyz"):
         await s3.create_bucket(Bucket=bucket)

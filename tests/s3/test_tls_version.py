@@ -14,6 +14,12 @@ PROXIED, VERSION = {"X-Forwarded-Proto": "https"}, "X-Forwarded-TLS-Version"
 POLICY = document(statement(), statement("Deny", Condition={"NumericLessThan": {"s3:TlsVersion": 1.3}}))
 
 
+async def is_ok(request) -> bool:
+    """Release the response: one whose body is late would warn of its connection in some later test."""
+    async with request as response:
+        return response.ok
+
+
 async def test_tls_version(make_cluster, tmp_path) -> None:
     files, s3_address = prepare_certificate(tmp_path), f"127.0.0.1:{free_port()}"
     http = {"tls_certificate": str(files.certificate), "tls_key": str(files.key), "trusted_proxies": ("127.0.0.2",)}
@@ -27,8 +33,8 @@ async def test_tls_version(make_cluster, tmp_path) -> None:
         return ClientSession(connector=TCPConnector(ssl=context, local_addr=(address, 0)), headers=headers)
 
     async with session(NEW, headers={"Authorization": f"Bearer {TOKEN}"}) as admin:
-        assert (await admin.put(f"{native}/files/demo/a", data=b"a")).ok
-        assert (await admin.put(f"{native}/buckets/demo/policy", json={"policy": POLICY})).ok
+        assert await is_ok(admin.put(f"{native}/files/demo/a", data=b"a"))
+        assert await is_ok(admin.put(f"{native}/buckets/demo/policy", json={"policy": POLICY}))
     for version, address, headers, is_allowed in (
         (NEW, "127.0.0.1", {}, True),
         (OLD, "127.0.0.1", {}, False),
@@ -42,4 +48,4 @@ async def test_tls_version(make_cluster, tmp_path) -> None:
     ):
         async with session(version, address, headers) as client:
             for url in (f"{native}/files/demo/a", f"{s3}/demo/a"):
-                assert (await client.get(url)).ok is is_allowed, (url, version, address, headers)
+                assert await is_ok(client.get(url)) is is_allowed, (url, version, address, headers)

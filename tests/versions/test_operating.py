@@ -21,9 +21,10 @@ from dynafs.ports import Reference
 from dynafs.sim.client import pieces_of
 from dynafs.wire.segments import chunk_id_of
 from tests.cli.in_process import dynafs
-from tests.healing.test_missing_references import QUICK, SINGLE, until
+from tests.healing.test_missing_references import QUICK, SINGLE
 from tests.operations.test_census import census
 from tests.recovery.test_export import export, files_in
+from tests.support.waiting import until
 
 LARGE = os.urandom(100_000)
 
@@ -66,7 +67,7 @@ class Bucket:
 @pytest.fixture
 async def bucket(make_cluster):
     """Its file f has the null version LARGE."""
-    cluster = make_cluster(healing=QUICK, **SINGLE)
+    cluster = make_cluster(healing=QUICK, timeouts={"request_s": 30.0}, **SINGLE)
     await cluster.start()
     made = Bucket(cluster)
     await made.services.buckets.find_or_make("demo")
