@@ -166,7 +166,9 @@ class ListenerConnection(FramedConnection):
             self.note_life()
             self._transport.resume_reading()
         else:
-            self.due_s = min(self.due_s, self._loop.time() + self._listener.timeouts.ping_interval_s)
+            # Before the proof, a sweep would refuse the caller.
+            if self._requests is not None:
+                self.due_s = min(self.due_s, self._loop.time() + self._listener.timeouts.ping_interval_s)
             self._transport.pause_reading()
 
     def check(self) -> None:

@@ -6,8 +6,8 @@ import pytest
 
 from dynafs.peers.strangers import CONNECTIONS_MAX, NETWORKS_MAX, PAUSE_S_MIN, REMEMBERED_S, Refusals, Strangers
 from dynafs.wire.messages import ReadRecord, RecordReply
-from tests.support.pairs import SealedPair
-from tests.support.waiting import WAIT_S_MAX
+from tests.support.pairs import TIMEOUTS, SealedPair
+from tests.support.waiting import WAIT_S_MAX, until
 
 
 def test_address_with_most_connections_gives_way() -> None:
@@ -70,3 +70,15 @@ async def test_node_serves_its_peers_while_strangers_hold_connections() -> None:
         writer.transport.abort()
     await late.close()
     await pair.close()
+
+
+async def test_pause_leaves_a_caller_its_time_for_the_proof(monkeypatch, events: list[dict]) -> None:
+    """Else each attempt after a long pause would be refused, and would renew the pause."""
+    monkeypatch.setattr(Strangers, "pause_s", lambda *_: 3 * TIMEOUTS.ping_interval_s)
+    pair = SealedPair()
+    await pair.open()
+    try:
+        await until(lambda: pair.pool.is_up("b") or any(one["event"] == "peer.refused" for one in events))
+        assert pair.pool.is_up("b")
+    finally:
+        await pair.close()
