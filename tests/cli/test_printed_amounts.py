@@ -20,8 +20,8 @@ from dynafs.cli.spec.writing import change_lines
 from dynafs.cli.terminal import transfer_bar
 from dynafs.http.responses import http_date
 from dynafs.http.s3 import call
-from dynafs.observe.events import configure_logs
 from dynafs.storage.checkpoints import Checkpoint
+from tests.cli.test_terminal import logging_like_a_node
 
 NOW_MS = 4_000_000_000_000
 
@@ -82,11 +82,7 @@ def test_times() -> None:
 
 
 def test_time_in_a_log(capsys) -> None:
-    before = structlog.get_config()
-    try:
-        configure_logs("info", "json")
+    with logging_like_a_node("json"):
         structlog.get_logger().info("node.ready")
-    finally:
-        structlog.configure(**before)
     text = json.loads(capsys.readouterr().err)["timestamp"]
     assert 0 <= datetime.fromisoformat(text).timestamp() - past_ms(text, NOW_MS) / 1000 < 0.002

@@ -2,10 +2,13 @@
 
 import asyncio
 import json
+import logging
 import os
 import pty
 import re
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -154,15 +157,24 @@ async def test_scripts_get_exact_names(cluster) -> None:
     assert "a\\nb" in (await dynafs("ls", "demo", url=cluster.url()))[1]
 
 
-def test_console_log_of_a_node_escapes_names(capsys: pytest.CaptureFixture[str]) -> None:
-    """A name in an event cannot send control characters to the terminal that shows the log."""
-    before = structlog.get_config()
+@contextmanager
+def logging_like_a_node(style: str) -> Iterator[None]:
+    """Undo all of it afterwards: otherwise, warnings of libraries would be among the log events of later tests."""
+    before, handlers = structlog.get_config(), logging.getLogger().handlers
     try:
-        configure_logs("info", "console")
-        structlog.get_logger().info("download.aborted", path=EVIL, code="x\ny")
+        configure_logs("info", style)
+        yield
     finally:
         structlog.configure(**before)
         structlog.contextvars.clear_contextvars()
+        logging.getLogger().handlers = handlers
+        logging.captureWarnings(capture=False)
+
+
+def test_console_log_of_a_node_escapes_names(capsys: pytest.CaptureFixture[str]) -> None:
+    """A name in an event cannot send control characters to the terminal that shows the log."""
+    with logging_like_a_node("console"):
+        structlog.get_logger().info("download.aborted", path=EVIL, code="x\ny")
     line = re.sub(r"\x1b\[[0-9;]*m", "", capsys.readouterr().err)
     assert line.count("\n") == 1
     assert shown(line, keep="\n") == line
