@@ -15,10 +15,14 @@ from tests.cli.in_process import dynafs
 from tests.support.local_cluster import SECRET, LocalCluster
 from tests.support.managed_node import port_variables, serving
 from tests.support.ports import free_port
+from tests.support.waiting import until, until_equal
 
 
 @pytest.fixture
-async def one(tmp_path):
+async def one(tmp_path, monkeypatch):
+    # `serve` binds its ports before it looks at the token, and other processes may hold the default ones.
+    for name, value in port_variables().items():
+        monkeypatch.setenv(name, value)
     cluster = LocalCluster(tmp_path / "cluster", count=1, n=1, r=1, w=1)
     await cluster.start()
     yield cluster
@@ -48,6 +52,13 @@ async def running(settings):
         yield node
     finally:
         await node.stop()
+
+
+async def wait_healthy(client):
+    async def problems():
+        return (await client.ring_status()).problems
+
+    await until_equal([], problems)
 
 
 async def refusal(data, *options):
@@ -132,11 +143,11 @@ async def test_a_member_with_a_pinned_key_is_replaced_at_another_address(tmp_pat
             await client.trust_node("n3", (await client.ring_status())["keys"]["n3"])
             await cluster.stop("n3")
             settings = await prepare(tmp_path / "new", await issue(cluster, "--replace", "n3"))
-            async with running(settings) as node, asyncio.timeout(20):
-                while node.services.readiness() != "ready" or (await client.ring_status()).problems:
-                    await asyncio.sleep(0.05)
-                while cluster.nodes["n2"].services.cluster.view.addresses.get("n3") != settings.node.listen:
-                    await asyncio.sleep(0.05)
+            async with running(settings) as node:
+                await until_equal("ready", node.services.readiness)
+                await wait_healthy(client)
+                n2 = cluster.nodes["n2"].services.cluster
+                await until(lambda: n2.view.addresses.get("n3") == settings.node.listen)
     finally:
         await cluster.stop()
 
@@ -145,7 +156,7 @@ async def test_a_survivor_without_a_majority_replaces_both_other_members(tmp_pat
     cluster, lost = LocalCluster(tmp_path), ("n2", "n3")
     await cluster.start()
     try:
-        async with DynafsClient(cluster.url()) as client, asyncio.timeout(30):
+        async with DynafsClient(cluster.url()) as client:
             for name in lost:
                 await client.trust_node(name, (await client.ring_status())["keys"][name])
             await cluster.stop(*lost)
@@ -154,8 +165,7 @@ async def test_a_survivor_without_a_majority_replaces_both_other_members(tmp_pat
                 settings = await prepare(tmp_path / f"new-{name}", token, f"node.listen={listen}", "node.gossip_port=0")
                 cluster.nodes[name] = Node(settings)
                 await cluster.nodes[name].start()
-            while (await client.ring_status()).problems:
-                await asyncio.sleep(0.05)
+            await wait_healthy(client)
     finally:
         await cluster.stop()
 

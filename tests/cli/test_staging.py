@@ -1,6 +1,5 @@
 """`dynafs ring stage`, `plan` and `clear`: what operators see before data moves."""
 
-import asyncio
 import json
 import re
 
@@ -8,15 +7,18 @@ import pytest
 
 from tests.cli.in_process import dynafs
 from tests.support.ports import free_port
+from tests.support.waiting import until_equal
 
+#: Nodes keep dialling a staged newcomer. A host name would tie up the event loop's threads with slow lookups.
+ABSENT = f"127.0.0.1:{free_port()}"
 #: (arguments of `ring stage`, its exit code, a part of its error)
 IMPOSSIBLE = [
     (["join", "n1"], 1, "join n1: n1 is already a member"),
     (["leave", "n9"], 1, "leave n9: n9 is not a member; members are n1, n2, n3"),
     (["leave", "n1"], 1, "3 copies need 3 nodes"),
-    (["replace", "n1", "n2", "--address", "n4:1"], 1, "n2 is already a member"),
-    (["join", "n 4", "--address", "n4:1"], 2, "is not a node name"),
-    (["join", "../x", "--address", "n4:1"], 2, "is not a node name"),
+    (["replace", "n1", "n2", "--address", ABSENT], 1, "n2 is already a member"),
+    (["join", "n 4", "--address", ABSENT], 2, "is not a node name"),
+    (["join", "../x", "--address", ABSENT], 2, "is not a node name"),
     (["replace", "n1", "n/4"], 2, "is not a node name"),
     (["leave", "n/9"], 1, "is not a node name"),
     (["weight", "n1", "inf"], 2, "use a number from 0.001 to 1000000, not inf"),
@@ -43,7 +45,7 @@ async def test_changes_are_staged_shown_everywhere_and_cleared(cluster) -> None:
     code, out, _ = await dynafs("ring", "plan", url=cluster.url())
     assert (code, out.strip()) == (0, "nothing is staged; the ring stays at epoch 1")
     code, out, _ = await dynafs(
-        "ring", "stage", "join", "n4", "--zone", "attic", "--address", "n4:1", url=cluster.url("n2")
+        "ring", "stage", "join", "n4", "--zone", "attic", "--address", ABSENT, url=cluster.url("n2")
     )
     assert code == 0
     assert "join n4" in out
@@ -55,9 +57,11 @@ async def test_changes_are_staged_shown_everywhere_and_cleared(cluster) -> None:
     assert plan["moves"] >= plan["moves_min"] > 0
     assert {node["node"]: node["before"] for node in plan["nodes"]}["n4"] == 0
     assert sum(node["after"] for node in plan["nodes"]) == plan["partitions"] * plan["n"]
-    async with asyncio.timeout(10):
-        while json.loads((await dynafs("ring", "plan", "--json", url=cluster.url("n1")))[1])["hash"] != plan["hash"]:
-            await asyncio.sleep(0.05)
+
+    async def hash_at_n1() -> str:
+        return json.loads((await dynafs("ring", "plan", "--json", url=cluster.url("n1")))[1])["hash"]
+
+    await until_equal(plan["hash"], hash_at_n1)
     code, out, _ = await dynafs("ring", "clear", url=cluster.url("n1"))
     assert (code, "nothing is staged" in out) == (0, True)
 
@@ -94,7 +98,7 @@ async def test_impossible_changes_are_rejected_with_the_fix(cluster) -> None:
 async def test_minority_cannot_stage(cluster) -> None:
     """The error names the nodes that it needs; `ring plan` still works."""
     await cluster.stop("n2", "n3")
-    code, _, err = await dynafs("ring", "stage", "join", "n4", "--address", "n4:1", url=cluster.url())
+    code, _, err = await dynafs("ring", "stage", "join", "n4", "--address", ABSENT, url=cluster.url())
     assert (code, "a majority of n1, n2, n3 must reply" in " ".join(err.split())) == (1, True)
     assert (await dynafs("ring", "plan", url=cluster.url()))[0] == 0
 

@@ -26,6 +26,8 @@ async def test_any_taken_port_names_the_port_offset(tmp_path, variable, offset, 
     variables, data, log = port_variables(), tmp_path / "second", tmp_path / "log"
     port = int(variables[variable].rpartition(":")[2]) + offset
     with socket.socket(type=kind) as holder, log.open("w") as file:
+        # An earlier user of the port may have left connections in TIME_WAIT.
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, kind == socket.SOCK_STREAM)
         holder.bind(("127.0.0.1", port))
         if kind == socket.SOCK_STREAM:
             holder.listen()
