@@ -11,10 +11,11 @@ from dynafs.client import DynafsClient, Prefix
 from dynafs.errors import ServerRefused, ServerUnreachable
 from tests.support.commands import PIPE, start_command
 from tests.support.local_cluster import shares_cluster
+from tests.support.waiting import WAIT_S_MAX, until_equal
 
 
 async def dynafs(
-    *arguments: object, url: str = "", data: bytes | None = None, timeout_s: float = 30
+    *arguments: object, url: str = "", data: bytes | None = None, timeout_s: float = WAIT_S_MAX
 ) -> tuple[int, str, str]:
     """Run the command; return exit code, standard output, standard error."""
     variables = {"DYNAFS_URL": url, "COLUMNS": "200"}
@@ -25,6 +26,16 @@ async def dynafs(
         process.kill()
         raise
     return process.returncode, out.decode(errors="replace"), err.decode(errors="replace")
+
+
+async def wait_for_all_chunks(url: str, bucket: str, path: str) -> None:
+    """A write is acknowledged before its last owner has the chunks."""
+    async with DynafsClient(url) as client:
+
+        async def states() -> set[str]:
+            return {state for chunk in (await client.stat(bucket, path)).chunks for state in chunk.copies.values()}
+
+        await until_equal({"present"}, states)
 
 
 async def test_files_go_in_and_out(cluster, tmp_path: Path) -> None:
@@ -41,6 +52,7 @@ async def test_files_go_in_and_out(cluster, tmp_path: Path) -> None:
     _, out, _ = await dynafs("stat", f"demo/dir/{source.name}", "--json", url=url)
     found = json.loads(out)
     assert (found["size_bytes"], len(found["chunks"])) == (3_000_000, 3)
+    await wait_for_all_chunks(url, "demo", f"dir/{source.name}")
     _, out, _ = await dynafs("stat", f"demo/dir/{source.name}", url=url)
     assert "2.9 MiB (3000000 bytes)" in out
     assert "n1 present" in out
@@ -142,8 +154,7 @@ async def test_rebuild_index_command_restores_a_lost_index(cluster, tmp_path: Pa
     contents = os.urandom(3_000_000)
     async with DynafsClient(cluster.url()) as client:
         await client.put("demo", "f", contents)
-        while any("missing" in chunk.copies.values() for chunk in (await client.stat("demo", "f")).chunks):
-            pass
+    await wait_for_all_chunks(cluster.url(), "demo", "f")
     await cluster.stop("n1")
     config = tmp_path / "n1.toml"
     members = "".join(

@@ -3,9 +3,11 @@
 import asyncio
 import os
 import signal
+import socket
 import stat
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import aiohttp
@@ -114,14 +116,15 @@ async def test_response_of_another_process_does_not_count_as_ready(tmp_path: Pat
     process = await asyncio.create_subprocess_exec(sys.executable, "-c", "import sys; sys.stdin.read(); sys.exit(3)",
         stdin=asyncio.subprocess.PIPE)  # fmt: skip
     waiting = asyncio.create_task(_wait_ready(port, tmp_path, {1: process}))
-    prompt = await asyncio.start_unix_server(lambda _, writer: writer.close(), tmp_path / "n1/attach.sock")
-    while _opened_by(tmp_path / "n1/attach.sock") != os.getpid():
-        await asyncio.sleep(0.01)
-    done, _ = await asyncio.wait([waiting], timeout=0.5)
-    assert not done, "the prompt belongs to another process, too"
-    process.stdin.close()
-    assert await asyncio.wait_for(waiting, START_S) == 3
-    prompt.close()
+    # It accepts nothing: a server would be closed while it still sets up the last probe's connection, and leak that.
+    with socket.socket(socket.AF_UNIX) as prompt:
+        prompt.bind(str(tmp_path / "n1/attach.sock"))
+        prompt.listen()
+        assert _opened_by(tmp_path / "n1/attach.sock") == os.getpid()
+        done, _ = await asyncio.wait([waiting], timeout=0.5)
+        assert not done, "the prompt belongs to another process, too"
+        process.stdin.close()
+        assert await asyncio.wait_for(waiting, START_S) == 3
 
 
 def test_checkout_that_is_not_installed_starts_itself_again(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -196,12 +199,7 @@ async def test_restart_runs_no_code_of_the_working_directory_and_all_files_are_p
             while await _started(session, port) in (0, before):
                 await asyncio.sleep(0.05)
         assert not (tmp_path / "trapped").exists()
-        wide = [
-            f"{stat.S_IMODE(path.lstat().st_mode):o} {path}"
-            for path in [tmp_path / "d", *(tmp_path / "d").rglob("*")]
-            if path.lstat().st_mode & 0o077
-        ]
-        assert wide == []
+        assert [f"{mode:o} {path}" for path, mode in _modes(tmp_path / "d") if mode & 0o077] == []
         assert (tmp_path / "d/n1/index/CURRENT").exists()
     finally:
         process.send_signal(signal.SIGTERM)
@@ -209,6 +207,7 @@ async def test_restart_runs_no_code_of_the_working_directory_and_all_files_are_p
     assert process.returncode == 0
 
 
+@pytest.mark.timeout(360)  # it starts 15 interpreters
 async def test_cluster_with_tls(tmp_path: Path) -> None:
     """Commands, the prompt and a rolling restart work as without TLS; SIGHUP loads the certificate and ends no node."""
     port, ca = dev_port(3), tmp_path / "d/ca.pem"
@@ -225,7 +224,7 @@ async def test_cluster_with_tls(tmp_path: Path) -> None:
         return out.decode()
 
     try:
-        async with asyncio.timeout(2 * START_S):
+        async with asyncio.timeout(4 * START_S):
             while (await process.stdout.readline()).strip() != b"cluster ready":
                 assert process.returncode is None
             await run("put", "-", "b/x", data=bytes(200_000))
@@ -239,6 +238,14 @@ async def test_cluster_with_tls(tmp_path: Path) -> None:
         process.send_signal(signal.SIGTERM)
         await asyncio.wait_for(process.communicate(), START_S)
     assert process.returncode == 0
+
+
+def _modes(root: Path) -> Iterator[tuple[Path, int]]:
+    """Yield the mode of a directory and of everything in it, except what a running node removes meanwhile."""
+    below = [Path(folder, name) for folder, folders, files in os.walk(root) for name in (*folders, *files)]
+    for path in (root, *below):
+        with suppress(FileNotFoundError):
+            yield path, stat.S_IMODE(path.lstat().st_mode)
 
 
 async def _started(session: aiohttp.ClientSession, port: int) -> int:

@@ -51,8 +51,9 @@ async def url(cluster) -> str:
         ("dynafs get demo/none x 2>/dev/full", 2, ""),
         ("dynafs ls demo >&- 2>&- <&-", 2, ""),
         ("dynafs get demo/none x >&- 2>&-", 1, ""),
-        ("dynafs ls demo -r | true; exit ${PIPESTATUS[0]}", 141, ""),
-        ("dynafs ls demo --json | true; exit ${PIPESTATUS[0]}", 141, ""),
+        # These listings fit into a pipe, so its reader must have ended before they are written.
+        ("exec > >(true); wait $!; dynafs ls demo -r", 141, ""),
+        ("exec > >(true); wait $!; dynafs ls demo --json", 141, ""),
         ("dynafs get demo/big - | head -c 1 > /dev/null; exit ${PIPESTATUS[0]}", 141, ""),
         ("dynafs get demo/big /dev/stdout | head -c 1 > /dev/null; exit ${PIPESTATUS[0]}", 141, ""),
     ],

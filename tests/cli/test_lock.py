@@ -11,6 +11,7 @@ from dynafs.client.lock import Entry, Lock
 from dynafs.errors import ServerRefused
 from tests.cli.in_process import dynafs as in_process
 from tests.cli.test_commands import dynafs
+from tests.support.waiting import until
 
 
 def entry(number: int = 0, lease_s: float = 60.0) -> bytes:
@@ -47,13 +48,14 @@ async def test_command_runs_under_the_lock(cluster) -> None:
         assert (await waiting)[:2] == (0, "mine\n")
 
 
-async def test_command_ends_with_the_lock(cluster) -> None:
+async def test_command_ends_with_the_lock(cluster, tmp_path) -> None:
     """SIGTERM when another client has replaced the entry; what that client holds stays."""
     async with DynafsClient(cluster.url()) as client:
         await client.make_bucket("demo")
-        running = asyncio.create_task(dynafs("lock", "demo/lock", "--", "sleep", "1000", url=cluster.url()))
-        while [file async for file in client.list("demo")] == []:
-            await asyncio.sleep(0.05)
+        command = ("sh", "-c", 'touch "$0"; exec sleep 1000', started := tmp_path / "started")
+        running = asyncio.create_task(dynafs("lock", "demo/lock", "--", *command, url=cluster.url()))
+        # Listings show the entry before its write is acknowledged; replaced then, it would never count as taken.
+        await until(started.exists)
         await client.put("demo", "lock", entry())
         code, _, err = await running
         assert (code, "demo/lock is no longer locked" in err) == (128 + signal.SIGTERM, True)

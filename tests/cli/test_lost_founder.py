@@ -15,9 +15,10 @@ from dynafs.node import Node
 from tests.cli.in_process import dynafs
 from tests.support.local_cluster import SECRET
 from tests.support.ports import free_port
+from tests.support.waiting import until_equal
 
 QUICK = (
-    "cluster.partitions=16", "timeouts.reconnect_max_s=0.1", "timeouts.request_s=1", "s3.listen=",
+    "cluster.partitions=16", "timeouts.reconnect_max_s=0.1", "timeouts.request_s=10", "s3.listen=",
     *(f"storage.{mark}_mark=1" for mark in ("soft", "hard", "reserve")),
 )  # fmt: skip
 FIRST_KEY = {"DYNAFS_ACCESS_KEY_ID": "first", "DYNAFS_SECRET_ACCESS_KEY": "x" * 20}
@@ -54,12 +55,14 @@ class Machine:
             return response.status, await response.read()
 
     async def wait_ready(self):
-        while self.node.services.readiness() != "ready":
-            await asyncio.sleep(0.01)
+        await until_equal("ready", self.node.services.readiness)
 
 
 @pytest.fixture
-async def machines(tmp_path):
+async def machines(tmp_path, monkeypatch):
+    # A node that lost its disk waits for this many request timeouts. No request of these tests outlives the loss.
+    for module in ("healing.refill", "replica.disk_gate"):
+        monkeypatch.setattr(f"dynafs.{module}.DECIDED_DEADLINES", 0.1)
     both = Machine(tmp_path / "a"), Machine(tmp_path / "b")
     yield both
     for machine in both:
@@ -75,6 +78,8 @@ async def grow_and_lose_founder(a, b):
     await a.run(f"ring stage join b --address 127.0.0.1:{b.peer_port}")
     for line in ("ring stage copies 2", "ring commit --yes", "ring transfers --wait"):
         await a.run(line)
+    # The node that ends a change of the ring tells the others afterwards.
+    await until_equal(a.node.services.register.state.version, lambda: b.node.services.register.state.version)
     await a.stop()
     shutil.rmtree(a.data)
 

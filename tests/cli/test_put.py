@@ -9,9 +9,11 @@ from pathlib import Path
 import pytest
 
 from dynafs.client import DynafsClient
-from dynafs.errors import SourceChanged
+from dynafs.errors import Overloaded, SourceChanged
 from dynafs.files.content_type import guess_content_type
+from dynafs.gateway.multipart import MultipartGateway
 from tests.cli.test_commands import dynafs
+from tests.support.waiting import until
 
 
 async def stored(cluster, name: str) -> bytes:
@@ -170,17 +172,25 @@ async def test_a_large_file_goes_on_where_it_was_cut_off(cluster, tmp_path: Path
     source, contents = tmp_path / "film.mp4", os.urandom((50 << 20) + 5)
     source.write_bytes(contents)
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+    complete, has_ended = MultipartGateway.complete, asyncio.Event()
+
+    async def never_complete(*_: object) -> None:
+        await has_ended.wait()
+        raise Overloaded("the client has gone", retry_after_s=1)
+
+    # Otherwise the first command could finish before its signal arrives.
+    monkeypatch.setattr(MultipartGateway, "complete", never_complete)
     process = await asyncio.create_subprocess_exec(
         sys.executable, "-m", "dynafs", "put", source, "demo/", env={**os.environ, "DYNAFS_URL": cluster.url()}
     )
     async with DynafsClient(cluster.url()) as client:
-        while not (kept := [*tmp_path.glob("state/dynafs/uploads/*")]) or not kept[0].read_text():
-            await asyncio.sleep(0.01)
-        upload_id = kept[0].read_text()
+        upload_id = await until(lambda: "".join(kept.read_text() for kept in tmp_path.glob("state/dynafs/uploads/*")))
         while not (stored := (await client.show_upload(upload_id)).parts):
             await asyncio.sleep(0.01)
         process.terminate()
         assert await process.wait() == 143
+        has_ended.set()
+        monkeypatch.setattr(MultipartGateway, "complete", complete)
         assert (await dynafs("put", source, "demo/", url=cluster.url()))[0] == 0
         assert (await client.show_upload(upload_id)).file is not None, f"{stored} were sent for nothing"
         assert await client.get("demo", "film.mp4") == contents

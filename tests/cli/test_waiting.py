@@ -9,7 +9,7 @@ from dynafs.client import DynafsClient
 
 
 async def test_wait_for_copies_ends_at_the_deadline_and_names_what_is_missing(
-    cluster, session: ClientSession, capsys
+    cluster, session: ClientSession, capsys, monkeypatch
 ) -> None:
     """However long the census takes; the error names the missing copies."""
     async with session.put(cluster.file_url("demo/first"), data=b"x") as response:
@@ -21,6 +21,8 @@ async def test_wait_for_copies_ends_at_the_deadline_and_names_what_is_missing(
         async with session.put(cluster.file_url("demo/missed"), data=b"x") as response:
             assert response.status == 201
         await cluster.start("n3")
+        # A census has to end before the deadline; its pauses for late copies would take half of the time.
+        monkeypatch.setattr("dynafs.operations.copy_count.PAUSES_S", (0.0,))
         messages = []
         # The shorter one last: its census continues after the timeout, and the next census would wait for it.
         for timeout_s in (8.0, 0.0):
