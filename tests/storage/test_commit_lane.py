@@ -9,6 +9,7 @@ import structlog
 from dynafs.errors import DynafsError, StoreError, StoreFailed, StoreFull
 from dynafs.storage.commit_lane import CommitLane
 from dynafs.storage.posix_disk import ThreadWorker
+from tests.support.waiting import WAIT_S_MAX
 
 
 @dataclass
@@ -34,7 +35,7 @@ class Lane:
     async def write(self, size_bytes: int | None = 1) -> None:
         write = Write(asyncio.get_running_loop().create_future(), size_bytes)
         self.lane.submit(write)
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(WAIT_S_MAX):
             await write.future
 
 
@@ -82,7 +83,7 @@ async def test_bug_in_the_commit_thread_fails_all_writes_from_then_on(events: li
     for _ in range(2):
         with pytest.raises(StoreFailed, match="restart the node"):
             await lane.write()
-    async with asyncio.timeout(5):
+    async with asyncio.timeout(WAIT_S_MAX):
         await lane.lane.close()
     assert [(one["event"], one["lane"]) for one in events if one["log_level"] == "error"] == [
         ("commit.stopped", "test")

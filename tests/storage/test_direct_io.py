@@ -14,6 +14,7 @@ from dynafs.storage.direct_io import ALIGNMENT_BYTES, BODY_SIZE_BYTES_MIN, BUFFE
 from dynafs.storage.disk import ChunkPlace
 from dynafs.storage.posix_disk import PosixSegments
 from dynafs.storage.segments import SegmentFiles
+from tests.storage.test_segments import is_cached
 
 MIB = 1 << 20
 #: Sizes of the bodies of each append: from an aligned offset, with small neighbours, and larger than the buffer.
@@ -81,7 +82,7 @@ def test_large_body_bypasses_the_page_cache(mounted: Path) -> None:
     segments = segments_in(mounted)
     (small,), (large,) = (segments.new.append([(b"head", bytes(size))]) for size in (BODY_SIZE_BYTES_MIN - 1, 4 * MIB))
     assert segments.read(small, cached_only=True) is not None
-    assert segments.read(ChunkPlace(large.segment, large.offset + 3 * MIB, 100), cached_only=True) is None
+    assert not is_cached(mounted, ChunkPlace(large.segment, large.offset + 3 * MIB, 100))
     segments.close()
 
 

@@ -1,6 +1,7 @@
 """Errors that only special file systems or broken devices report, injected at the system call."""
 
 import errno
+import math
 import os
 import shutil
 
@@ -48,6 +49,8 @@ async def test_recovery_retries_a_failed_read(posix_box, monkeypatch, number) ->
 async def test_refused_append_means_full_and_leaves_no_segment(posix_box, monkeypatch, number) -> None:
     store = posix_box.open()
     monkeypatch.setattr(os, "pwritev", failing(number))
+    # After this time the ballast grows back, and the disk no longer counts as full.
+    monkeypatch.setattr("dynafs.storage.ballast.HOLD_S", math.inf)
     with pytest.raises(StoreFull):
         await put(store, b"body")
     assert store.segment_sizes() == {}

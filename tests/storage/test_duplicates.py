@@ -12,6 +12,7 @@ from dynafs.errors import StoreError
 from dynafs.wire.segments import ENTRY_HEADER_SIZE_BYTES, KEY_SIZE_BYTES_MAX, MAGIC, chunk_id_of
 from tests.storage.test_disk_errors import failing
 from tests.support.compression import text
+from tests.support.waiting import WAIT_S_MAX
 
 BODY = text(50_000)
 CHUNK_ID, KEY = chunk_id_of(BODY), b"b\0monday"
@@ -106,12 +107,12 @@ async def test_slow_read_of_the_stored_copy_delays_only_its_own_put(posix_box, m
 
     def slow(*arguments):
         is_reading.set()
-        assert may_return.wait(30)
+        assert may_return.wait(WAIT_S_MAX)
         return preadv(*arguments)
 
     monkeypatch.setattr(os, "preadv", slow)
     again = store.put_chunk(CHUNK_ID, SECOND, KEY, BODY)
-    assert await asyncio.to_thread(is_reading.wait, 10)
+    assert await asyncio.to_thread(is_reading.wait, WAIT_S_MAX)
     await store.put_chunk(chunk_id_of(b"other"), SECOND, KEY, b"other")
     assert not again.done()
     may_return.set()

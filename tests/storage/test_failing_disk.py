@@ -16,6 +16,7 @@ from dynafs.ring import LEAF_COUNT
 from dynafs.storage import LocalStore
 from dynafs.storage.disk import Batch
 from dynafs.wire.segments import chunk_id_of
+from tests.support.waiting import WAIT_S_MAX, until, until_equal
 
 UPLOAD = b"u" * 16
 
@@ -41,7 +42,7 @@ async def put(store: LocalStore, body: bytes) -> bytes:
 
 async def until_written(store: LocalStore, key: bytes) -> None:
     """Retry a write until the store accepts it."""
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(WAIT_S_MAX):
         while True:
             try:
                 await store.put_record(key, b"after")
@@ -87,7 +88,7 @@ async def test_record_that_is_put_twice_outlives_its_first_write(posix_box, monk
     def batch() -> Batch:
         if threading.current_thread().name == "records":
             begun.release()
-            if fails.get(timeout=10):
+            if fails.get(timeout=WAIT_S_MAX):
                 raise StoreFailed("the disk is full")
         return make_batch()
 
@@ -122,9 +123,7 @@ async def test_reopening_of_the_index_is_retried(posix_box, events: list[dict]) 
             await store.put_record(b"b\0lost", b"lost")
         with pytest.raises(StoreError):
             store.read_record(b"b\0before")
-    async with asyncio.timeout(10):
-        while "store.mended" not in {event["event"] for event in events}:
-            await asyncio.sleep(0.05)
+    await until(lambda: "store.mended" in {event["event"] for event in events})
     assert store.read_record(b"b\0before") == b"before"
     await store.put_record(b"b\0after", b"after")
 
@@ -141,7 +140,7 @@ async def test_index_rejects_writes_after_a_failed_recovery(
         await store.put_record(b"b\0lost", b"lost")
     with monkeypatch.context() as patch:
         patch.setattr(index, "on_reopened", lambda: {}["a bug"])
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(WAIT_S_MAX):
             while "task.failed" not in {event["event"] for event in events}:
                 with pytest.raises(StoreError):
                     await put(store, b"second")
@@ -180,4 +179,5 @@ async def test_reads_during_reopening_succeed_or_raise_a_store_error(posix_box, 
         await until_written(store, b"b\0after%d" % number)
     is_over = True
     assert all(answered > 0 for answered in await asyncio.gather(*readers))
-    assert sum(event["event"] == "store.mended" for event in events) == 3
+    # The thread that has reopened the index may log that after the next write.
+    await until_equal(3, lambda: sum(event["event"] == "store.mended" for event in events))

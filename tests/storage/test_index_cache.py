@@ -7,6 +7,7 @@ import random
 import resource
 import threading
 from contextlib import closing, suppress
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -16,6 +17,7 @@ from dynafs.errors import StoreFailed
 from dynafs.storage.disk import FAMILIES, NotCached
 from dynafs.storage.index.rocks_index import RocksIndex
 from tests.support.store_rows import rocks_family, table_files
+from tests.support.waiting import WAIT_S_MAX, until
 
 KIB = 1 << 10
 WATCH = "dynafs.storage.index.page_cache_watch"
@@ -26,6 +28,11 @@ def write(index: RocksIndex, rows: dict[bytes, bytes | None]) -> None:
     for key, value in rows.items():
         batch.delete("chunks", key) if value is None else batch.put("chunks", key, value)
     index.apply(batch)
+
+
+def is_compacted(index: RocksIndex) -> bool:
+    names = ("num-immutable-mem-table", "compaction-pending", "num-running-compactions")
+    return not any(rocks_family(index, "chunks").property_int_value(f"rocksdb.{name}") for name in names)
 
 
 def write_as_earlier_releases(path: Path, rows: dict[bytes, bytes | None]) -> None:
@@ -43,7 +50,7 @@ def write_as_earlier_releases(path: Path, rows: dict[bytes, bytes | None]) -> No
 
 
 @pytest.mark.parametrize("cache_size_bytes", [64 * KIB, 512 * KIB])
-def test_cache_never_answers_with_an_old_row(
+async def test_cache_never_answers_with_an_old_row(
     tmp_path: Path, rng: random.Random, monkeypatch: pytest.MonkeyPatch, cache_size_bytes: int
 ) -> None:
     """Whichever blocks of whichever tables it has: a row is the latest one, or is reported as not cached."""
@@ -68,6 +75,9 @@ def test_cache_never_answers_with_an_old_row(
                 write(index, rows)
                 latest |= rows
                 levels |= {table["level"] for table in table_files(index)}
+            # On a busy machine, the index would be closed before its compactions have filled further levels.
+            await until(partial(is_compacted, index))
+            levels |= {table["level"] for table in table_files(index)}
     assert misses > 1000
     assert len(levels) > 2
 
@@ -139,7 +149,7 @@ async def test_rows_that_wait_for_the_disk_are_limited(posix_box, monkeypatch: p
     index, is_released = posix_box.rows.index, threading.Event()
     rocks_family(index, "records").flush()
     load = index.load
-    monkeypatch.setattr(index, "load", lambda *arguments: is_released.wait(10) and load(*arguments))
+    monkeypatch.setattr(index, "load", lambda *arguments: is_released.wait(WAIT_S_MAX) and load(*arguments))
     monkeypatch.setattr("dynafs.storage.row_loader.WAITING_ROWS_MAX", 2)
     first, second, third = (store.load_record(key) for key in keys[:3])
     with pytest.raises(StoreFailed, match="the index is too slow"):

@@ -12,6 +12,7 @@ from dynafs.storage import open_store_in
 from dynafs.storage.directory import DataDirectory
 from dynafs.wire.segments import chunk_id_of
 from tests.support.live_files import copy_live, current_manifest
+from tests.support.waiting import until_equal
 
 SETTINGS = StorageSettings(soft_mark=1.0, hard_mark=1.0, reserve_mark=1.0)
 CHUNK = (chunk_id_of(b"body"), bytes(16), b"demo\0f", b"body")
@@ -62,6 +63,8 @@ async def test_truncated_manifest_is_noticed_although_the_newest_log_survives(tm
         await store.progress.set_aside()  # flushes the index
         await store.put_fact("logged", b"2")
         await store.progress.sync()
+        # RocksDB removes the flushed log in the background. Until then, it could restore the first fact.
+        await until_equal(1, lambda: len(list(data.glob("index/*.log"))))
         copy_live(data / "index", tmp_path / "killed")
         position = (data / "position").read_bytes()
     (data / "position").write_bytes(position)

@@ -1,5 +1,7 @@
 """Segment files on a real file system."""
 
+import ctypes
+import mmap
 import os
 from pathlib import Path
 
@@ -51,9 +53,18 @@ def test_next_append_after_a_seal_has_room_of_its_own(tmp_path: Path) -> None:
     assert all(size == 2004 and allocated < 1 << 20 for size, allocated in sizes.values()), sizes
 
 
-def is_cached(segments: SegmentFiles, place: ChunkPlace) -> bool:
-    """Return whether a place is completely in the page cache."""
-    return segments.read(place, cached_only=True) is not None
+def is_cached(directory: Path, place: ChunkPlace) -> bool:
+    """Return whether a place is completely in the page cache. A read with RWF_NOWAIT would not tell: it starts a
+    read-ahead, and succeeds if the device is quicker than this thread."""
+    with (
+        (directory / f"{place.segment:08}.segment").open("rb") as file,
+        mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_COPY) as mapped,
+    ):
+        pages = ctypes.create_string_buffer(-(-len(mapped) // mmap.PAGESIZE))
+        address = ctypes.c_void_p(ctypes.addressof(ctypes.c_char.from_buffer(mapped)))
+        assert ctypes.CDLL(None).mincore(address, ctypes.c_size_t(len(mapped)), pages) == 0
+    first, last = place.offset // mmap.PAGESIZE, (place.offset + place.size_bytes - 1) // mmap.PAGESIZE
+    return all(page & 1 for page in pages.raw[first : last + 1])
 
 
 @pytest.mark.skipif(not hasattr(os, "RWF_NOWAIT"), reason="this Python cannot probe the page cache")
@@ -71,9 +82,9 @@ def test_large_bodies_are_evicted_and_cached_again_by_reads(tmp_path: Path) -> N
     for body in bodies:
         places += segments.new.append([(b"head", body)])
         segments.new.sync()
-    kept = [is_cached(segments, place) for place in places]
+    kept = [is_cached(tmp_path, place) for place in places]
     if all(kept):
         pytest.skip("the kernel dropped none of the pages that it was asked to drop")
     assert sum(kept[0::4]) > sum(kept[2::4]), kept
     assert [segments.read(place) for place in places] == bodies
-    assert sum(is_cached(segments, place) for place in places[2::4]) > sum(kept[2::4]), kept
+    assert sum(segments.read(place, cached_only=True) is not None for place in places[2::4]) > sum(kept[2::4]), kept
