@@ -5,7 +5,6 @@ import contextlib
 import os
 import resource
 import signal
-import socket
 import subprocess
 import sys
 from collections.abc import AsyncIterator
@@ -17,6 +16,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dynafs.http.connections.connection_limits import ConnectionLimits, counted_address
+from tests.support.ports import free_port
+from tests.support.waiting import WAIT_S_MAX, until
 
 HEAD = b"GET /healthz HTTP/1.1\r\nHost: 127.0.0.1\r\n"
 GET = HEAD + b"\r\n"
@@ -56,19 +57,12 @@ class Stranger:
     async def answer(self) -> bytes:
         """Return the next response, b"" when the connection was closed instead."""
         try:
-            async with asyncio.timeout(5):
+            async with asyncio.timeout(WAIT_S_MAX):
                 head = await self.reader.readuntil(b"\r\n\r\n")
                 size = int(head.lower().partition(b"content-length: ")[2].partition(b"\r\n")[0])
                 return head + await self.reader.readexactly(size)
         except (asyncio.IncompleteReadError, ConnectionError):
             return b""
-
-
-async def wait_for(condition, within_s: float = 5.0) -> None:
-    """Wait until a condition holds."""
-    async with asyncio.timeout(within_s):
-        while not condition():
-            await asyncio.sleep(0.01)
 
 
 async def test_idle_strangers_give_way(make_cluster, events: list) -> None:
@@ -79,7 +73,7 @@ async def test_idle_strangers_give_way(make_cluster, events: list) -> None:
     served = await Stranger.connect(port, GET)
     assert (await served.answer()).startswith(b"HTTP/1.1 200")
     strangers = [await Stranger.connect(port, data) for data in (b"", HEAD, b"", HEAD)]
-    await wait_for(lambda: limits.count == 5)
+    await until(lambda: limits.count == 5)
     await asyncio.sleep(1.1)  # the time that new connections have for their first request
     for _ in range(3):
         one = await Stranger.connect(port, GET)
@@ -98,7 +92,7 @@ async def test_connections_with_requests_stay_and_a_further_one_gets_503(make_cl
     await cluster.launch("n1")
     port, limits = cluster.http_ports["n1"], cluster.nodes["n1"].http.limits
     uploads = [await Stranger.connect(port, PUT_BEGUN) for _ in range(4)]
-    await wait_for(lambda: limits.count == 4 and not limits.total.fresh)
+    await until(lambda: limits.count == 4 and not limits.total.fresh)
     for _ in range(20):
         one = await Stranger.connect(port, GET)
         answer = await one.answer()
@@ -121,7 +115,7 @@ async def test_connections_with_requests_stay_and_a_further_one_gets_503(make_cl
     await session.close()
     for upload in uploads:
         upload.writer.close()
-    await wait_for(lambda: limits.count == 0)
+    await until(lambda: limits.count == 0)
 
 
 async def test_header_takes_too_long(make_cluster, session: ClientSession) -> None:
@@ -138,7 +132,7 @@ async def test_header_takes_too_long(make_cluster, session: ClientSession) -> No
             await asyncio.sleep(0.05)
 
     dripping = asyncio.create_task(drip())
-    async with asyncio.timeout(5):
+    async with asyncio.timeout(WAIT_S_MAX):
         with contextlib.suppress(ConnectionError):
             assert await slow.reader.read() == b""
     dripping.cancel()
@@ -153,7 +147,7 @@ async def test_unfinished_headers_share_a_budget(make_cluster) -> None:
     port, limits = cluster.http_ports["n1"], cluster.nodes["n1"].http.limits
     large = HEAD + b"".join(b"X-%d: %s\r\n" % (i, b"y" * 4000) for i in range(7))
     strangers = [await Stranger.connect(port, large) for _ in range(20)]
-    await wait_for(lambda: limits.count <= 7)
+    await until(lambda: limits.count <= 7)
     assert await strangers[0].answer() == b""
     strangers[-1].writer.write(b"\r\n")
     assert (await strangers[-1].answer()).startswith(b"HTTP/1.1 200")
@@ -161,21 +155,23 @@ async def test_unfinished_headers_share_a_budget(make_cluster) -> None:
 
 async def test_client_that_does_not_read_is_cut_off(make_cluster) -> None:
     """Responses that no client reads do not stay for ever, small ones included."""
-    cluster = make_cluster(http={"body_stall_timeout_s": 0.4}, count=1, n=1, r=1, w=1)
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
     await cluster.start()
     async with ClientSession() as session:
         for path, size in (("d/small", 60_000), ("d/big", 8 << 20)):
             async with session.put(cluster.file_url(path), data=bytes(size)) as response:
                 assert response.status == 201
+    # On a busy machine, the uploads would have run into this timeout.
+    await cluster.stop()
+    await cluster.start(http={"body_stall_timeout_s": 0.4})
     limits = cluster.nodes["n1"].http.limits
-    strangers = []
-    for path in (b"small", b"big"):
-        one = await Stranger.connect(cluster.http_ports["n1"])
+    await until(lambda: limits.count == 0)
+    strangers = [await Stranger.connect(cluster.http_ports["n1"]) for _ in range(2)]
+    await until(lambda: limits.count == 2)
+    for one, path in zip(strangers, (b"small", b"big"), strict=True):
         one.writer.transport.pause_reading()
         one.writer.write((b"GET /v1/files/d/%s HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n" % path) * 300)
-        strangers.append(one)
-    await wait_for(lambda: limits.count == 2)
-    await wait_for(lambda: limits.count == 0, within_s=10)
+    await until(lambda: limits.count == 0)
 
 
 class Fake:
@@ -249,13 +245,6 @@ def test_addresses_count_as_clients_have_them() -> None:
     assert {counted_address(one) for one in ("127.0.0.1", "127.9.9.9", "::1", "::ffff:127.0.0.1", "")} == {""}
 
 
-def unused_port() -> int:
-    """Return a port that was free a moment ago."""
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
-
-
 def write_settings(path: Path, port: int, more: str = "") -> Path:
     """Write settings of a cluster of one node."""
     file = path / "node.toml"
@@ -263,7 +252,7 @@ def write_settings(path: Path, port: int, more: str = "") -> Path:
     file.write_text(
         f'[node]\nname = "n1"\ndata_dir = "{path / "data"}"\n[http]\nlisten = "127.0.0.1:{port}"\n{more}\n'
         f'[cluster]\nsecret = "a secret for tests only"\nn = 1\nr = 1\nw = 1\n[log]\nformat = "json"\n'
-        f'[[cluster.members]]\nnode = "n1"\naddress = "127.0.0.1:{unused_port()}"\n'
+        f'[[cluster.members]]\nnode = "n1"\naddress = "127.0.0.1:{free_port()}"\n'
     )
     return file
 
@@ -279,20 +268,24 @@ def serve(settings: Path, descriptors: tuple[int, int]) -> subprocess.Popen:
 
 def test_node_refuses_to_start_without_enough_descriptors(tmp_path: Path) -> None:
     """The settings are named, with what would fit; exit code 2, as for all settings that cannot work."""
-    with serve(write_settings(tmp_path, unused_port()), (1024, 2048)) as node:
-        text = node.communicate(timeout=20)[0]
+    with serve(write_settings(tmp_path, free_port()), (1024, 2048)) as node:
+        text = node.communicate(timeout=100)[0]
     assert node.returncode == 2, text
     assert "http.connections_max" in text
     assert "the hard limit is 2048" in text
     assert "Traceback" not in text
 
 
+@pytest.mark.timeout(240)
 async def test_strangers_never_take_the_descriptors_of_the_store(tmp_path: Path) -> None:
     """With a soft limit of 1024, 1,500 strangers hold connections, and others go on writing and reading."""
-    port = unused_port()
-    node = serve(write_settings(tmp_path, port, "connections_max = 600"), (1024, 2048))
+    port = free_port()
+    # No stranger times out, which would free a descriptor and could add lines to the log.
+    patient = "header_timeout_s = 600\nbody_rate_window_s = 600\nbody_stall_timeout_s = 600"
+    timeouts = "[timeouts]\nrequest_s = 60\nshutdown_s = 0.5"
+    node = serve(write_settings(tmp_path, port, f"connections_max = 600\n{patient}\n{timeouts}"), (1024, 2048))
     try:
-        async with asyncio.timeout(60), ClientSession(connector=TCPConnector(force_close=True)) as session:
+        async with asyncio.timeout(150), ClientSession(connector=TCPConnector(force_close=True)) as session:
             while True:
                 try:
                     async with session.get(f"http://127.0.0.1:{port}/readyz") as response:
@@ -302,6 +295,9 @@ async def test_strangers_never_take_the_descriptors_of_the_store(tmp_path: Path)
                     await asyncio.sleep(0.05)
             for i in range(1500):
                 await Stranger.connect(port, (b"", HEAD, PUT_BEGUN)[i % 3] if i < 900 else b"")
+            # Connections are accepted in order, so the node has dealt with all of them when it answers this one.
+            async with session.get(f"http://127.0.0.1:{port}/healthz") as response:
+                assert response.status == 200
             count = len(os.listdir(f"/proc/{node.pid}/fd"))
             assert 500 < count < 600 + 128
             for i in range(20):
@@ -311,7 +307,7 @@ async def test_strangers_never_take_the_descriptors_of_the_store(tmp_path: Path)
                     assert len(await response.read()) == 100_000
     finally:
         node.send_signal(signal.SIGTERM)
-        text = await asyncio.to_thread(lambda: node.communicate(timeout=30)[0])
+        text = await asyncio.to_thread(lambda: node.communicate(timeout=WAIT_S_MAX)[0])
     assert "Too many open files" not in text
     assert "connections.limited" in text
     assert text.count("\n") < 50

@@ -6,12 +6,16 @@ import json
 import pytest
 from aiohttp import ClientSession, TCPConnector
 
+from dynafs.admission import reservation
 from dynafs.config import HttpSettings
 from dynafs.errors import BodyIncomplete, BodyTooSlow
 from dynafs.http.connections.pace import Pace
 from dynafs.sim.environment.loop import run_virtually
+from tests.support.waiting import WAIT_S_MAX, until
 
 MIB = 1 << 20
+#: Slow clients are cut off only to make room for others.
+PATIENT = {"body_rate_window_s": 600.0, "body_stall_timeout_s": 600.0}
 FORM_HEAD = (
     b"POST /v1/files/d HTTP/1.1\r\nHost: localhost\r\nContent-Type: multipart/form-data; boundary=b\r\n"
     b"Content-Length: 100000000\r\n\r\n--b\r\nContent-Disposition: form-data; name=f; filename=f\r\n\r\n"
@@ -32,12 +36,6 @@ async def trickle(writer: asyncio.StreamWriter) -> None:
         await asyncio.sleep(0.02)
 
 
-async def wait_until(holds) -> None:
-    async with asyncio.timeout(10):
-        while not holds():
-            await asyncio.sleep(0.01)
-
-
 @pytest.mark.parametrize(
     "head",
     [b"PUT /v1/files/d/x HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100000000\r\n\r\n",
@@ -51,27 +49,29 @@ async def test_body_below_the_least_rate_is_refused(make_cluster, head: bytes) -
     await cluster.start()
     reader, writer = await open_from("127.0.0.1", cluster.http_ports["n1"], head)
     sending = asyncio.create_task(trickle(writer))
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(WAIT_S_MAX):
         answer = await reader.readuntil(b"}}\n")
     assert answer.startswith(b"HTTP/1.1 408")
     assert b"\r\nConnection: close\r\n" in answer
     assert b"body_too_slow" in answer
     sending.cancel()
     writer.close()
-    await wait_until(lambda: not cluster.nodes["n1"].services.seats.held_bytes)
+    await until(lambda: not cluster.nodes["n1"].services.seats.held_bytes)
 
 
 @pytest.mark.parametrize("what", ["whole", "one chunk", "range", "ranges", "chunk"])
 async def test_unread_download_is_cut_with_one_event(make_cluster, session: ClientSession, what: str, events) -> None:
     """A client that takes nothing is cut; its room comes back, and the log has it once."""
-    cluster = make_cluster(http={"body_rate_window_s": 0.6}, cluster={"chunk_size_bytes": 16 * MIB})
-    await cluster.start()
+    cluster = make_cluster(cluster={"chunk_size_bytes": 16 * MIB}, timeouts={"request_s": WAIT_S_MAX})
+    await cluster.launch("n1", http={"body_rate_window_s": 0.6})
+    await cluster.start("n2", "n3")
     size_bytes = 16 * MIB if what == "one chunk" else 40 * MIB
-    async with session.put(cluster.file_url("d/large"), data=bytes(size_bytes)) as response:
+    # On a busy machine, the upload would be too slow for n1.
+    async with session.put(cluster.file_url("d/large", "n2"), data=bytes(size_bytes)) as response:
         assert response.status == 201
     path, header = "/v1/files/d/large", b""
     if what == "chunk":
-        async with session.get(f"{cluster.url()}/v1/metadata/d/large") as response:
+        async with session.get(f"{cluster.url('n2')}/v1/metadata/d/large") as response:
             path = "/v1/chunks/" + (await response.json())["chunks"][0]["id"]
     if what.startswith("range"):
         header = b"Range: bytes=0-30000000" + b",30000010-41943039" * (what == "ranges") + b"\r\n"
@@ -83,8 +83,8 @@ async def test_unread_download_is_cut_with_one_event(make_cluster, session: Clie
         1,
     )
     downloads = cluster.nodes["n1"].services.downloads
-    await wait_until(lambda: downloads.held_bytes)
-    await wait_until(lambda: not downloads.held_bytes)
+    await until(lambda: downloads.held_bytes)
+    await until(lambda: not downloads.held_bytes)
     reply = [(e["event"], e.get("code")) for e in events if e["event"].startswith(("download", "http.refused"))]
     assert reply == [("download.aborted", "client_stalled")]
     with pytest.raises((ConnectionError, asyncio.IncompleteReadError)):
@@ -102,44 +102,47 @@ async def test_one_byte_uploads_do_not_stop_others(make_cluster) -> None:
         head = b"PUT /v1/files/huge/%d HTTP/1.1\r\nHost: localhost\r\nContent-Length: 99999999\r\n\r\nx"
         strangers = [await open_from("127.0.0.2", cluster.http_ports["n1"], head % i) for i in range(5)]
         seats = cluster.nodes["n1"].services.seats
-        await wait_until(lambda: seats.held_bytes == 5)
+        await until(lambda: seats.held_bytes == 5)
         async with session.put(cluster.file_url("d/x"), data=bytes(3 * MIB)) as response:
             assert response.status == 201
         for _, writer in strangers:
             writer.close()
-        await wait_until(lambda: not seats.held_bytes)
+        await until(lambda: not seats.held_bytes)
 
 
-async def test_uploads_beyond_the_budget_wait_and_then_get_503(make_cluster) -> None:
+async def test_uploads_beyond_the_budget_wait_and_then_get_503(make_cluster, monkeypatch) -> None:
     """Bytes in flight have one limit; what does not fit gets the time to try again, and all is given back."""
+    # The first upload must not be cut off to make room.
+    for name in ("LAG_S_MAX", "LAG_ABOVE_SHARE_S_MAX", "HOLD_S_MAX"):
+        monkeypatch.setattr(reservation, name, WAIT_S_MAX)
     cluster = make_cluster(limits={"upload_seat_bytes": MIB, "admission_timeout_s": 0.3})
     await cluster.start()
     head = b"PUT /v1/files/d/big HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 4000000\r\n\r\n"
     _, writer = await open_from("127.0.0.1", cluster.http_ports["n1"], head + bytes(MIB - 10))
     seats = cluster.nodes["n1"].services.seats
-    await wait_until(lambda: seats.held_bytes == MIB - 10)
+    await until(lambda: seats.held_bytes == MIB - 10)
     async with ClientSession(connector=TCPConnector()) as session:
         async with session.put(cluster.file_url("d/third"), data=bytes(100)) as response:
             assert (response.status, (await response.json())["error"]["code"]) == (503, "overloaded")
             assert int(response.headers["Retry-After"]) >= 1
         writer.close()
-        await wait_until(lambda: not seats.held_bytes)
+        await until(lambda: not seats.held_bytes)
         async with session.put(cluster.file_url("d/third"), data=bytes(100)) as response:
             assert response.status == 201
 
 
 async def test_stalled_upload_gives_way_to_another_address(make_cluster) -> None:
     """A full budget of chunks that do not come to an end is cleared when another client needs it."""
-    cluster = make_cluster(limits={"upload_seat_bytes": 2 * MIB})
+    cluster = make_cluster(limits={"upload_seat_bytes": 2 * MIB, "admission_timeout_s": WAIT_S_MAX}, http=PATIENT)
     await cluster.start()
     head = b"PUT /v1/files/d/%d HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 4000000\r\n\r\n"
     strangers = [await open_from("127.0.0.2", cluster.http_ports["n1"], head % i + bytes(MIB - 10)) for i in range(2)]
     seats = cluster.nodes["n1"].services.seats
-    await wait_until(lambda: seats.held_bytes == 2 * MIB - 20)
+    await until(lambda: seats.held_bytes == 2 * MIB - 20)
     async with ClientSession() as session, session.put(cluster.file_url("d/x"), data=bytes(3 * MIB)) as response:
         assert response.status == 201
     reading = [asyncio.create_task(reader.readuntil(b"}}\n")) for reader, _ in strangers]
-    done, left = await asyncio.wait(reading, timeout=5, return_when=asyncio.FIRST_COMPLETED)
+    done, left = await asyncio.wait(reading, timeout=WAIT_S_MAX, return_when=asyncio.FIRST_COMPLETED)
     assert b"body_too_slow" in done.pop().result()
     for task in left:
         task.cancel()
@@ -149,7 +152,8 @@ async def test_stalled_upload_gives_way_to_another_address(make_cluster) -> None
 
 async def test_stalled_downloads_give_way_to_another_address(make_cluster, session: ClientSession) -> None:
     """Downloads that are not read hold all there is until another client asks."""
-    cluster = make_cluster(limits={"download_bytes": 2 * 16 * MIB, "admission_timeout_s": 5.0})
+    limits = {"download_bytes": 2 * 16 * MIB, "admission_timeout_s": WAIT_S_MAX}
+    cluster = make_cluster(limits=limits, http=PATIENT, timeouts={"request_s": WAIT_S_MAX})
     await cluster.start()
     async with session.put(f"{cluster.url()}/v1/buckets/huge", json={"chunk_size_bytes": 16 * MIB}):
         pass
@@ -158,12 +162,12 @@ async def test_stalled_downloads_give_way_to_another_address(make_cluster, sessi
     ask = b"GET /v1/files/huge/f HTTP/1.1\r\nHost: localhost\r\n\r\n"
     strangers = [await open_from("127.0.0.2", cluster.http_ports["n1"], ask, 1) for _ in range(4)]
     downloads = cluster.nodes["n1"].services.downloads
-    await wait_until(lambda: downloads.held_bytes == 32 * MIB)
+    await until(lambda: downloads.held_bytes == 32 * MIB)
     async with session.get(cluster.file_url("huge/f")) as response:
         assert (response.status, len(await response.read())) == (200, 33 * MIB)
     for _, writer in strangers:
         writer.close()
-    await wait_until(lambda: not downloads.held_bytes)
+    await until(lambda: not downloads.held_bytes)
 
 
 def test_only_time_that_the_client_is_waited_for_counts() -> None:
