@@ -6,6 +6,8 @@ import random
 
 from aiohttp import ClientError, ClientSession
 
+from tests.support.waiting import until_equal
+
 MIB = 1 << 20
 REQUESTS = 60
 
@@ -13,9 +15,7 @@ REQUESTS = 60
 async def none_held(cluster) -> None:
     """Wait until no node has bytes reserved."""
     nodes = [node.services for node in cluster.nodes.values()]
-    async with asyncio.timeout(20):
-        while any(one.held_bytes for node in nodes for one in (node.seats, node.sending, node.downloads)):
-            await asyncio.sleep(0.02)
+    await until_equal({0}, lambda: {one.held_bytes for n in nodes for one in (n.seats, n.sending, n.downloads)})
 
 
 async def test_rejected_body_releases_its_bytes(cluster, session: ClientSession) -> None:

@@ -10,6 +10,7 @@ from aiohttp import ClientSession
 from dynafs.errors import PeerRefused
 from dynafs.files import FileName
 from dynafs.wire.messages import StoreRecord
+from tests.support.local_cluster import REQUEST_S
 
 ALPHABET = ["a", "b", "/", "é", "\U0010ffff"]
 
@@ -61,7 +62,7 @@ async def test_listing_equals_the_model(cluster, session: ClientSession, rng: ra
     await change(cluster.names, 40)
     await cluster.stop("n2")
     await change(["n1", "n3"], 40)
-    await cluster.start("n2")
+    await cluster.start("n2", timeouts={"request_s": REQUEST_S})
     for _ in range(30):
         prefix = "".join(rng.choices(ALPHABET, k=rng.randint(0, 2)))
         delimiter, limit = rng.choice(["", "/", "a"]), rng.choice([1, 2, 7, 1000])
@@ -129,11 +130,11 @@ async def test_buckets_can_have_their_own_policy(cluster, session: ClientSession
 @pytest.mark.parametrize("key", [b"demo\0\xfe\xfe", b"\0\xfe", b"demo", b"demo\0a\0b", b"a/b\0c"])
 async def test_record_with_an_invalid_key_is_rejected(cluster, session: ClientSession, key: bytes) -> None:
     """The peer that sent it gets name_invalid, and listings still work."""
-    async with session.put(cluster.file_url("demo/f"), data=b"x") as response:
+    async with session.put(cluster.file_url("demo/f?w=3"), data=b"x") as response:
         assert response.status == 201
     data = cluster.nodes["n1"].store.read_record(FileName("demo", "f").key)
     with pytest.raises(PeerRefused) as caught:
-        await cluster.nodes["n1"].pool.call("n2", StoreRecord(key), data, timeout_s=2)
+        await cluster.nodes["n1"].pool.call("n2", StoreRecord(key), data, timeout_s=60)
     assert caught.value.remote_code == "name_invalid"
     for url in (f"{cluster.url('n2')}/v1/files", f"{cluster.url('n2')}/v1/files/demo"):
         async with session.get(url) as response:

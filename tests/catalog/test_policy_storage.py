@@ -15,6 +15,7 @@ from tests.catalog.test_versioning_switch import formats, services_of
 from tests.membership.test_introduction import newcomer
 from tests.support.lost_nodes import request
 from tests.support.policy_documents import document, key_document, statement
+from tests.support.waiting import until, until_equal
 
 ALLOW, DENY = document(statement(resource="*")), document(statement("Deny", resource="*"))
 APP, AVAILABLE = AccessKey(id="app"), BucketPolicy(r=1, w=1, consistency="available")
@@ -32,9 +33,7 @@ async def status(cluster, at, bucket):
 
 async def stop(cluster, *names):
     await cluster.stop(*names)
-    async with asyncio.timeout(20):
-        while any(one.cluster.is_up(name) for one in services_of(cluster) for name in names):
-            await asyncio.sleep(0.01)
+    await until(lambda: not any(one.cluster.is_up(name) for one in services_of(cluster) for name in names))
 
 
 async def test_node_without_a_quorum_serves_only_what_no_policy_could_forbid(cluster):
@@ -88,9 +87,7 @@ async def test_deny_holds_at_a_node_outside_the_ring(cluster):
     n1 = services_of(cluster)[0]
     await newcomer(cluster, "n4", seed="n2").start()
     await request(cluster, "n1", "/v1/files/demo/f", "PUT", data=b"x")
-    async with asyncio.timeout(20):
-        while await status(cluster, "n4", "demo") != 200:
-            await asyncio.sleep(0.01)
+    await until_equal(200, lambda: status(cluster, "n4", "demo"))
     await n1.bucket_policies.replace("demo", DENY)
     assert await status(cluster, "n4", "demo") == 403
 

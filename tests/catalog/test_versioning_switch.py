@@ -15,7 +15,9 @@ from dynafs.node import Node
 from dynafs.quorum import QuorumPolicy
 from dynafs.storage.directory import read_identity
 from tests.rebalance.test_more_copies import add, commit, stage_joins
+from tests.support.local_cluster import REQUEST_S
 from tests.support.lost_nodes import change_ring, request, run, wait_for
+from tests.support.waiting import until
 
 OFF, ENABLED, SUSPENDED = VersioningMode
 NAME, STRONG = FileName("demo", "f"), BucketPolicy(r=2, w=2)
@@ -36,12 +38,6 @@ async def put(cluster, at="n1", data=b"x"):
     return await cluster.nodes[at].services.gateway.newest(NAME)
 
 
-async def until(condition):
-    async with asyncio.timeout(20):
-        while not condition():
-            await asyncio.sleep(0.005)
-
-
 async def stalled_commit(services):
     """Start an unversioned commit that stays in flight until the returned future gets its context."""
     await services.buckets.find(NAME.bucket)
@@ -53,7 +49,10 @@ async def stalled_commit(services):
     return task, context
 
 
-async def test_switch_waits_for_earlier_writes_and_later_ones_wait_for_it(cluster):
+async def test_switch_waits_for_earlier_writes_and_later_ones_wait_for_it(make_cluster):
+    # After half of this time, waiting writes roll the switch back.
+    cluster = make_cluster(timeouts={"request_s": 60.0})
+    await cluster.start()
     n1, n2, n3 = services_of(cluster)
     for name in cluster.names:
         assert not (await put(cluster, name)).version_id
@@ -106,7 +105,7 @@ async def test_only_real_changes_need_all_members(cluster):
     with pytest.raises(BucketStateInvalid, match="suspend it instead"):
         await n1.versioning.set_mode("demo", OFF)
     assert await n1.versioning.read("demo") == enabled
-    await cluster.start("n3")
+    await cluster.start("n3", timeouts={"request_s": REQUEST_S})
     assert (await put(cluster, "n3")).history.older == 1
 
 
@@ -144,7 +143,7 @@ async def test_node_restored_from_before_the_switch_keeps_history(cluster, tmp_p
     await n1.buckets.make("other", STRONG)
     await cluster.stop("n3")
     shutil.copytree(directory, tmp_path / "backup")
-    await cluster.start("n3")
+    await cluster.start("n3", timeouts={"request_s": REQUEST_S})
     await n1.versioning.set_mode("demo", ENABLED)
     await put(cluster, "n3")
     await cluster.stop("n3")

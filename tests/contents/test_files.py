@@ -1,38 +1,39 @@
 """Deletes: their requests to owners, and clocks that are too far ahead."""
 
-import asyncio
 from collections import Counter
 
 from aiohttp import ClientSession
 
 from dynafs.files import FileName
 from dynafs.wire.messages import Request
+from tests.support.waiting import until
 
 HOUR_MS = 3_600_000
 
 
-def count_requests(cluster) -> Counter[str]:
-    """Return a counter of the requests between nodes, by message name."""
+def count_requests(cluster, key: bytes) -> Counter[str]:
+    """Return a counter of the requests between nodes about one record, by message name."""
     seen: Counter[str] = Counter()
     for node in cluster.nodes.values():
 
         def counted(peer: str, request: Request, body: bytes, handle=node.listener.handler):
-            seen[type(request).__name__] += 1
+            seen[type(request).__name__] += getattr(request, "key", None) == key
             return handle(peer, request, body)
 
         node.listener.handler = counted
     return seen
 
 
-async def test_delete_reads_the_record_once(cluster, session: ClientSession) -> None:
+async def test_delete_reads_the_record_once(make_cluster, session: ClientSession) -> None:
     """One read at R owners, this node included, provides both the record and the context for the tombstone."""
+    # A hedge would be a further read.
+    cluster, key = make_cluster(timeouts={"hedge_min_ms": 60_000}), FileName("demo", "a").key
+    await cluster.start()
     async with session.put(cluster.file_url("demo/a"), data=b"x") as response:
         assert response.status == 201
     # Wait for the third owner, so that any two have the same record.
-    async with asyncio.timeout(10):
-        while not all(node.store.read_record(FileName("demo", "a").key) for node in cluster.nodes.values()):
-            await asyncio.sleep(0.01)
-    seen = count_requests(cluster)
+    await until(lambda: all(node.store.read_record(key) for node in cluster.nodes.values()))
+    seen = count_requests(cluster, key)
     async with session.delete(cluster.file_url("demo/a")) as response:
         assert response.status == 204
     assert seen["ReadRecord"] == 1

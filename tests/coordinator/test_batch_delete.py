@@ -5,6 +5,7 @@ import asyncio
 from dynafs.client import DynafsClient
 from dynafs.files import FileName
 from dynafs.ring import file_hash
+from tests.support.waiting import until, until_equal
 
 PATHS = [f"{number}" for number in range(30)]
 
@@ -16,8 +17,7 @@ async def test_fallback_keeps_the_tombstones_for_an_owner_that_is_down(make_clus
     async with DynafsClient(cluster.url(), is_ring_aware=False) as client:
         await asyncio.gather(*(client.put("demo", path, b"x") for path in PATHS))
         await cluster.stop("n4")
-        while cluster.nodes["n1"].services.cluster.is_up("n4"):
-            await asyncio.sleep(0.01)
+        await until(lambda: not cluster.nodes["n1"].services.cluster.is_up("n4"))
         assert {one.status for one in await client.delete_many("demo", PATHS)} == {204}
         assert not await client.has_files("demo")
     owners = cluster.nodes["n1"].services.cluster.owners
@@ -26,9 +26,7 @@ async def test_fallback_keeps_the_tombstones_for_an_owner_that_is_down(make_clus
     async def hinted() -> set[bytes]:
         return {hint.key for node in cluster.nodes.values() for hint in await node.store.scan_hints("n4", None, 100)}
 
-    async with asyncio.timeout(20):
-        while await hinted() != missed:
-            await asyncio.sleep(0.01)
+    await until_equal(missed, hinted)
 
 
 async def test_each_file_reports_a_lost_quorum(cluster) -> None:

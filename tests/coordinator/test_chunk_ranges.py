@@ -11,6 +11,7 @@ from dynafs.replica.chunks import ChunkService
 from dynafs.wire.compression import compress
 from dynafs.wire.segments import chunk_id_of
 from tests.support.file_requests import put
+from tests.support.waiting import until
 
 MIB = 1 << 20
 START, STOP = 300_000, 316_384
@@ -48,16 +49,15 @@ class OneChunk:
             file.seek(file.read().index(self.contents) + position)
             file.write(bytes([self.contents[position] ^ 1]))
 
-    async def read_until_repaired(self, owner: str, through: str, position: int) -> None:
-        """A hedged read may end before the owner with the damaged copy has replied."""
-        async with asyncio.timeout(10):
-            while self.contents not in self._segment(owner).read_bytes():
-                await self.check_range(through, position, position + 1)
+    async def read_and_await_repair(self, owner: str, through: str, position: int) -> None:
+        await self.check_range(through, position, position + 1)
+        await until(lambda: self.contents in self._segment(owner).read_bytes())
 
 
 @pytest.fixture
 def file(make_cluster, session, tmp_path: Path) -> OneChunk:
-    return OneChunk(make_cluster(count=4), session, tmp_path / "cluster0")
+    """Without hedges: they would add replies, and could overtake the owner with a damaged copy."""
+    return OneChunk(make_cluster(count=4, timeouts={"hedge_min_ms": 60_000}), session, tmp_path / "cluster0")
 
 
 def watch_replies(monkeypatch, change_request=lambda request: request, change_body=lambda body: body) -> list[int]:
@@ -81,14 +81,14 @@ async def test_flipped_bit_is_never_served_and_a_range_with_it_repairs_the_copy(
     owner = file.owners[0]
     file.flip(owner, position)
     await file.check_range(owner)
-    await file.read_until_repaired(owner, owner, position)
+    await file.read_and_await_repair(owner, owner, position)
 
 
 async def test_range_through_another_node_repairs_the_owner_that_was_asked(file: OneChunk) -> None:
     await file.store()
     file.cluster.nodes[file.stranger].services.cluster.by_read_preference = sorted
     file.flip(min(file.owners), START)
-    await file.read_until_repaired(min(file.owners), file.stranger, START)
+    await file.read_and_await_repair(min(file.owners), file.stranger, START)
 
 
 async def test_chunk_that_was_compressed_after_its_blocks_were_verified(file: OneChunk) -> None:

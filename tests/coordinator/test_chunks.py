@@ -1,6 +1,5 @@
 """Chunks with corrupt or missing copies: reads find a good one and repair the others."""
 
-import asyncio
 import os
 from pathlib import Path
 
@@ -8,9 +7,25 @@ import pytest
 from aiohttp import ClientPayloadError, ClientSession
 
 from tests.support.file_requests import get, put
+from tests.support.local_cluster import REQUEST_S
 from tests.support.proxy import Proxy
+from tests.support.waiting import until_equal
 
 MIB = 1 << 20
+
+
+@pytest.fixture
+async def cluster(make_cluster):
+    """Return a cluster without hedges: a read that one of them wins learns nothing about the first owner's copy."""
+    made = make_cluster(timeouts={"hedge_min_ms": 60_000, "request_s": REQUEST_S})
+    await made.start()
+    return made
+
+
+async def copies_at(cluster, session: ClientSession, node: str) -> list[str]:
+    """Return the states of a node's copies of the chunks of demo/a."""
+    async with session.get(f"{cluster.url()}/v1/metadata/demo/a") as response:
+        return [chunk["copies"][node] for chunk in (await response.json())["chunks"]]
 
 
 async def test_byte_flipped_on_the_way_to_a_replica_is_refused_and_not_counted(make_cluster, session) -> None:
@@ -31,7 +46,8 @@ async def test_byte_flipped_on_the_way_to_a_replica_is_refused_and_not_counted(m
         return data.replace(marker, b"XARK" * 8)
 
     proxies[0].damage = flip
-    contents = os.urandom(200_000) + marker + os.urandom(200_000)
+    # Twice, because the proxy misses a marker that is split between two pieces.
+    contents = os.urandom(200_000) + 2 * marker + os.urandom(200_000)
     async with session.put(cluster.file_url("demo/a"), data=contents) as response:
         assert response.status == 201
     async with session.get(f"{cluster.url('n3')}/v1/metadata/demo/a") as response:
@@ -60,12 +76,7 @@ async def test_byte_flipped_on_disk_is_never_served_and_heals(cluster, session: 
     segment.write_bytes(damaged)
     assert await get(session, cluster.file_url("demo/a", "n2")) == (200, contents)
     assert await get(session, cluster.file_url("demo/a", "n1")) == (200, contents)
-    async with asyncio.timeout(5):
-        while True:
-            async with session.get(f"{cluster.url()}/v1/metadata/demo/a") as response:
-                states = [chunk["copies"]["n1"] for chunk in (await response.json())["chunks"]]
-            if states == ["present"] * 3:
-                break
+    await until_equal(["present"] * 3, lambda: copies_at(cluster, session, "n1"))
 
 
 async def test_owner_that_lost_a_chunk_gets_it_back_from_a_read(cluster, session: ClientSession) -> None:
@@ -75,12 +86,7 @@ async def test_owner_that_lost_a_chunk_gets_it_back_from_a_read(cluster, session
     assert await put(session, cluster.file_url("demo/a"), contents) == 201
     await cluster.start("n3")
     assert await get(session, cluster.file_url("demo/a", "n3")) == (200, contents)
-    async with asyncio.timeout(5):
-        while True:
-            async with session.get(f"{cluster.url()}/v1/metadata/demo/a") as response:
-                found = await response.json()
-            if all(chunk["copies"]["n3"] == "present" for chunk in found["chunks"]):
-                break
+    await until_equal(["present"] * 2, lambda: copies_at(cluster, session, "n3"))
 
 
 async def test_chunk_that_cannot_be_had_mid_stream_cuts_the_connection(cluster, session: ClientSession) -> None:
@@ -90,9 +96,7 @@ async def test_chunk_that_cannot_be_had_mid_stream_cuts_the_connection(cluster, 
     async with session.get(f"{cluster.url()}/v1/metadata/demo/a") as response:
         ids = [bytes.fromhex(chunk["id"]) for chunk in (await response.json())["chunks"]]
     # The PUT was acknowledged by two owners; a copy that arrives at the third one later would be read.
-    async with asyncio.timeout(10):
-        while any(node.store.chunk_state(one) != "present" for node in cluster.nodes.values() for one in ids):
-            await asyncio.sleep(0.01)
+    await until_equal({"present"}, lambda: {n.store.chunk_state(one) for n in cluster.nodes.values() for one in ids})
     for name in cluster.names:
         cluster.rows(name).delete("chunks", ids[2])
     with pytest.raises(ClientPayloadError):

@@ -9,9 +9,11 @@ from aiohttp import ClientSession
 from dynafs.errors import StoreFailed
 from dynafs.wire.messages import StoreRecord
 from tests.support.file_requests import get, put
+from tests.support.local_cluster import REQUEST_S
 
 MIB = 1 << 20
-WITHIN_S = 5.0
+#: Far longer than any request that does not wait for its deadline.
+DEADLINE_S = 60.0
 
 
 @pytest.mark.parametrize("size", [100, 3 * MIB])
@@ -28,14 +30,16 @@ async def test_with_one_of_three_nodes_away_everything_works(cluster, session: C
         assert response.status == 204
     async with session.get(cluster.file_url("demo")) as response:
         assert [row["path"] for row in (await response.json())["files"]] == ["n1", "n2"]
-    await cluster.start("n3")
+    await cluster.start("n3", timeouts={"request_s": REQUEST_S})
     assert (await get(session, cluster.file_url("demo/a", "n3")))[0] == 404
     assert await get(session, cluster.file_url("demo/n2", "n3")) == (200, after)
 
 
-async def test_with_two_of_three_nodes_away_reads_and_writes_are_rejected(cluster, session: ClientSession) -> None:
+async def test_with_two_of_three_nodes_away_reads_and_writes_are_rejected(make_cluster, session: ClientSession) -> None:
     """Every request gets 503 with the right code in time, whether or not the file exists, and succeeds when the nodes
     return."""
+    cluster = make_cluster(timeouts={"request_s": DEADLINE_S})
+    await cluster.start()
     contents = os.urandom(2 * MIB)
     assert await put(session, cluster.file_url("demo/a"), contents) == 201
     await cluster.stop("n2", "n3")
@@ -56,7 +60,7 @@ async def test_with_two_of_three_nodes_away_reads_and_writes_are_rejected(cluste
             assert set(error["failures"]) == {"n2", "n3"}
             assert "needs 2 nodes, and these failed: n2 (" in error["message"]
             assert error["message"].endswith("; nothing was written") == (method == "PUT")
-    assert time.monotonic() - started < WITHIN_S
+    assert time.monotonic() - started < DEADLINE_S / 2
     async with session.get(f"{cluster.url()}/readyz") as response:
         assert response.status == 503
     async with session.get(f"{cluster.url()}/healthz") as response:
@@ -91,7 +95,7 @@ async def test_small_write_without_quorum_has_an_unknown_outcome(cluster, sessio
 
 async def test_full_disk_rejects_new_contents_only(make_cluster, session: ClientSession) -> None:
     """A PUT succeeds through any node while enough owners have room, else it gets 507. GET and DELETE still succeed."""
-    cluster = make_cluster()
+    cluster = make_cluster(timeouts={"request_s": REQUEST_S})
     await cluster.start()
     assert await put(session, cluster.file_url("demo/a"), b"contents") == 201
     full = {"soft_mark": 1e-9, "hard_mark": 1e-9}

@@ -5,8 +5,18 @@ import time
 
 from aiohttp import ClientSession
 
+from dynafs.files import FileName
+from dynafs.gateway import BodyInfo, Write
+from dynafs.http.download import whole
 from dynafs.sim.environment.loop import run_virtually
+from dynafs.sim.environment.network import NetworkConditions
+from dynafs.sim.environment.options import WorldOptions
+from dynafs.sim.environment.trace import Trace
+from dynafs.sim.environment.world import World
 from dynafs.timing.hedging import BURST, LAG_MAX_S, SHARE, Hedges
+
+#: Between two reads. A node keeps its order of owners for a moment.
+PAUSE_S = 0.1
 
 
 class _Read:
@@ -82,21 +92,51 @@ def test_each_late_read_is_reported_once_and_on_time() -> None:
     run_virtually(main())
 
 
-async def test_reads_stay_fast_with_a_frozen_owner_and_soon_avoid_it(cluster, session: ClientSession) -> None:
-    """The first reads cost a hedge each; then reads try the frozen owner last and need no hedge."""
+async def never(*_: object) -> None:
+    await asyncio.Event().wait()
+
+
+def test_reads_stay_fast_with_a_frozen_owner_and_soon_avoid_it() -> None:
+    """The first reads cost a hedge each; then reads try the frozen owner last and need no hedge. In virtual time,
+    because on a busy machine the other owner is slow, too."""
+
+    async def main() -> None:
+        loop = asyncio.get_running_loop()
+        world = World(
+            WorldOptions(seed=1, network=NetworkConditions(delay_s=0.0005, jitter_s=0.0005)), Trace(loop.time)
+        )
+        world.start()
+        await world.wait_connected()
+        services, name = world.nodes["n1"].services, FileName("demo", "a")
+        await services.gateway.put(Write(name, creates_bucket=True), BodyInfo(1), whole(b"x"))
+        world.nodes["n2"].peers.handler = never
+        began_s, sent = loop.time(), services.cluster.hedges.sent
+        for _ in range(20):
+            assert (await services.gateway.newest(name)).inline == b"x"
+            await asyncio.sleep(PAUSE_S)
+        assert loop.time() - began_s - 20 * PAUSE_S < 10 * services.settings.timeouts.hedge_min_ms / 1000
+        assert 1 <= services.cluster.hedges.sent - sent <= 5
+        world.cut_power(*world.running)
+
+    run_virtually(main())
+
+
+async def test_real_node_hedges_reads_at_a_frozen_owner(make_cluster, session: ClientSession) -> None:
+    """No read waits for its deadline."""
+    deadline_s = 60.0
+    cluster = make_cluster(timeouts={"request_s": deadline_s})
+    await cluster.start()
     async with session.put(cluster.file_url("demo/a"), data=b"x") as response:
         assert response.status == 201
-
-    async def never(*_: object) -> None:
-        await asyncio.Event().wait()
-
+    coordinator = cluster.nodes["n1"].services.cluster
+    # A node that was slow during the write would be tried last from the start.
+    coordinator.by_read_preference = sorted
     cluster.nodes["n2"].listener.handler = never
-    hedges = cluster.nodes["n1"].services.cluster.hedges
-    began_s = time.monotonic()
-    for _ in range(20):
+    began_s, sent = time.monotonic(), coordinator.hedges.sent
+    for _ in range(2):
         async with session.get(cluster.file_url("demo/a")) as response:
             assert (response.status, await response.read()) == (200, b"x")
-    assert time.monotonic() - began_s < 2.0
-    assert 1 <= hedges.sent <= 5
+    assert time.monotonic() - began_s < deadline_s / 2
+    assert coordinator.hedges.sent >= sent + 2
     async with session.get(f"{cluster.url()}/metrics") as response:
         assert 'dynafs_hedges_total{outcome="sent"}' in await response.text()
