@@ -34,6 +34,7 @@ from tests.contract.write_requests import (
     s3_post,
     s3_put,
 )
+from tests.support.waiting import WAIT_S_MAX
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -48,7 +49,8 @@ async def one(deployment):
     """Return a write of an existing file, by a key of its own."""
     bucket = await deployment.bucket()
     user = await deployment.user({bucket: ["read", "write", "purge"]})
-    await deployment.admin.client.put(bucket, "file", b"old")
+    # To all owners: an event stream watches the usage at one of them, where a late copy would be a change.
+    await deployment.admin.client.put(bucket, "file", b"old", w=3)
     return Attempt(deployment, user, bucket, bucket, "file", NEW, {})
 
 
@@ -262,7 +264,7 @@ async def test_upload_is_refused_before_its_body_ends(one) -> None:
             yield piece
         await asyncio.Event().wait()
 
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(WAIT_S_MAX):
         await refused(native(one.user.http.put(one.url, data=endless(), expect100=True)), 401)
 
 
@@ -307,7 +309,7 @@ async def test_event_stream_ends(one) -> None:
         await take_grant(one)
         let_time_pass(one)
         await one.deployment.admin.client.put(one.bucket, "more", b"1")
-        async with asyncio.timeout(20):
+        async with asyncio.timeout(WAIT_S_MAX):
             assert b"change" not in await response.read()
 
 
