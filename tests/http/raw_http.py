@@ -3,6 +3,8 @@
 import asyncio
 from typing import NamedTuple
 
+from tests.support.waiting import WAIT_S_MAX
+
 Field = tuple[str, str | bytes]
 
 
@@ -33,7 +35,7 @@ async def ask(
         lines.append(b"Content-Length: %d" % len(body))
     reader, writer = await asyncio.open_connection("127.0.0.1", port)
     writer.write(b"\r\n".join(lines) + b"\r\n\r\n" + (body or b""))
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(WAIT_S_MAX):
         whole = await reader.read()
     writer.close()
     head, _, rest = whole.partition(b"\r\n\r\n")

@@ -11,6 +11,8 @@ from aiohttp import ClientSession, FormData
 from dynafs.http.access import audit
 from dynafs.http.access.refusals import ADDRESSES_MAX, RefusalCount
 from dynafs.observe import metrics
+from tests.http.clocks import stop_clock
+from tests.support.waiting import WAIT_S_MAX, until, until_equal
 
 TOKEN = "a-token-of-good-length"
 RIGHT = {"Authorization": f"Bearer {TOKEN}"}
@@ -117,11 +119,10 @@ async def test_write_of_a_client_that_goes_away_has_a_line(guarded) -> None:
     head = f"PUT /v1/files/b/x HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer {TOKEN}\r\nContent-Length: 99\r\n\r\n"
     writer.write(head.encode() + b"begun")
     await writer.drain()
-    while not guarded.nodes["n1"].http.limits.count:
-        await asyncio.sleep(0.01)
+    services, limits = guarded.nodes["n1"].services, guarded.nodes["n1"].http.limits
+    await until(lambda: services.seats.held_bytes)
     writer.close()
-    while guarded.nodes["n1"].http.limits.count:
-        await asyncio.sleep(0.01)
+    await until_equal(0, lambda: limits.count)
     (line,) = await lines_of(guarded)
     assert (line["method"], line["path"], line["status"] in (0, 400)) == ("PUT", "/v1/files/b/x", True)
 
@@ -130,31 +131,34 @@ async def test_wrong_keys_are_slowed_down_and_right_ones_are_not(
     guarded, session: ClientSession, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """From the eleventh within a minute; requests without any key do not count."""
-    monkeypatch.setattr(audit, "WRONG_KEY_DELAY_S", 0.3)
+    stop_clock(monkeypatch, audit)
     url = f"{guarded.url()}/v1/ring"
     before = metrics.REGISTRY.get_sample_value("dynafs_http_credentials_refused_total")
 
     async def seconds(headers: dict[str, str], status: int) -> float:
         began_s = time.monotonic()
-        async with session.get(url, headers=headers) as response:
+        async with asyncio.timeout(WAIT_S_MAX), session.get(url, headers=headers) as response:
             assert response.status == status
         return time.monotonic() - began_s
 
     wrong = [{"Authorization": "Bearer wrong"}, {"Authorization": "Bearer some-key.wrong"}]
+    # With this delay, a request that is slowed down runs into the timeout.
+    monkeypatch.setattr(audit, "WRONG_KEY_DELAY_S", 3600)
     for _ in range(20):
         await seconds({}, 401)
-    began_s = time.monotonic()
     for number in range(10):
         await seconds(wrong[number % 2], 401)
-    assert time.monotonic() - began_s < 10 * 0.3
+    monkeypatch.setattr(audit, "WRONG_KEY_DELAY_S", 0.3)
     assert min([await seconds(one, 401) for one in wrong]) >= 0.3
-    assert min([await seconds(RIGHT, 200) for _ in range(3)]) < 0.3
+    monkeypatch.setattr(audit, "WRONG_KEY_DELAY_S", 3600)
+    await seconds(RIGHT, 200)
     assert metrics.REGISTRY.get_sample_value("dynafs_http_credentials_refused_total") - before == 12
 
 
 async def test_many_refusals_do_not_flood_the_log(guarded, session: ClientSession, monkeypatch) -> None:
     """Their count is in the lines that are there."""
     monkeypatch.setattr(audit, "REFUSAL_LINES_MAX", 5)
+    stop_clock(monkeypatch, audit)
     for _ in range(50):
         async with session.get(f"{guarded.url()}/v1/ring") as response:
             assert response.status == 401

@@ -5,8 +5,9 @@ import os
 
 from aiohttp import ClientSession
 
+from tests.support.waiting import WAIT_S_MAX
+
 MIB = 1 << 20
-WITHIN_S = 20.0
 
 
 async def make_bucket(session: ClientSession, url: str, name: str, **policy: object) -> None:
@@ -86,7 +87,7 @@ async def test_writes_go_on_when_most_owners_are_away(make_cluster, session: Cli
     assert 503 in strong
     await cluster.start("n3", "n4", "n5")
 
-    async with asyncio.timeout(WITHIN_S):
+    async with asyncio.timeout(WAIT_S_MAX):
         while not await is_whole(session, cluster.url()):
             await asyncio.sleep(0.2)
     await cluster.stop("n1", "n2")
@@ -103,7 +104,7 @@ async def test_what_cannot_be_promised_is_refused(cluster, session: ClientSessio
     assert (await get(session, cluster.file_url("loose/f?consistency=strong")))[0] == 409
     assert await put(session, cluster.file_url("demo/f?consistency=available"), b"x") == 409
     # Two of three owners hold it by now; a single one that is asked may be the third for a moment.
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(WAIT_S_MAX):
         while (await get(session, cluster.file_url("demo/f?consistency=available&r=1")))[:2] != (200, b"x"):
             await asyncio.sleep(0.01)
     assert (await get(session, cluster.file_url("demo/f?consistency=available")))[:2] == (200, b"x")

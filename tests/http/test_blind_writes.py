@@ -1,11 +1,10 @@
 """Writes in one round of requests, with real nodes."""
 
-import asyncio
-
 import pytest
 from aiohttp import ClientSession
 
 from dynafs.observe import metrics
+from tests.support.waiting import until
 
 
 def writes(rounds: str) -> float:
@@ -34,9 +33,7 @@ async def test_writes_take_one_round_while_all_owners_are_up(make_cluster, sessi
     one, two = writes("one"), writes("two")
     await put(session, cluster.file_url("demo/g", "n3"), b"two rounds")
     await cluster.stop("n3")
-    async with asyncio.timeout(10):
-        while cluster.nodes["n1"].services.cluster.is_up("n3"):
-            await asyncio.sleep(0.02)
+    await until(lambda: not cluster.nodes["n1"].services.cluster.is_up("n3"))
     await put(session, cluster.file_url("demo/h", "n1"), b"last")
     assert (writes("one"), writes("two")) == (one, two + 2)
 

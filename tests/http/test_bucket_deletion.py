@@ -11,6 +11,7 @@ from dynafs.api.buckets import NewBucket
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
 from tests.membership.test_introduction import newcomer
+from tests.support.waiting import until
 
 
 async def refusal(session: ClientSession, method: str, url: str, data: bytes | None = None) -> tuple[int, str]:
@@ -50,16 +51,20 @@ async def test_deleted_bucket_is_gone_at_every_node(cluster, session: ClientSess
 async def test_bucket_stays_while_it_is_written_or_a_node_is_away(cluster, session: ClientSession) -> None:
     """A file is there when its upload ends. A node that is away could have one, too. The bucket takes files all the
     time, and keeps its quota."""
-    is_begun, is_refused = asyncio.Event(), asyncio.Event()
+    is_refused = asyncio.Event()
 
     async def body() -> AsyncIterator[bytes]:
         yield b"a" * 100_000
-        is_begun.set()
         await is_refused.wait()
         yield b"b"
 
+    async def has_bucket() -> bool:
+        async with session.get(f"{cluster.url('n2')}/v1/buckets/demo") as response:
+            return response.ok
+
     upload = asyncio.create_task(session.put(cluster.file_url("demo/f"), data=body()))
-    await is_begun.wait()
+    # The upload creates it once its node counts it as under way.
+    await until(has_bucket)
     async with session.put(cluster.file_url("demo/g", "n2"), data=b"") as response:
         assert response.status == 201
     async with session.delete(cluster.file_url("demo/g", "n2")) as response:

@@ -1,38 +1,31 @@
 """Buckets: their sizes in the API and on the command line."""
 
-import asyncio
 import json
-from collections.abc import Awaitable, Callable
 
 from aiohttp import ClientSession
 
 from dynafs.client import DynafsClient
 from tests.cli.in_process import dynafs
 from tests.support.local_cluster import LocalCluster
+from tests.support.waiting import until_equal
 
 SIZES = {"empty": (0, 0), "films": (1, 200_000), "photos": (3, 600)}
 
 
-async def until_equal(right: object, read: Callable[[], Awaitable[object]]) -> None:
-    """Wait until a request returns this: an owner may store the last write after it was confirmed."""
-    async with asyncio.timeout(30):
-        while await read() != right:
-            await asyncio.sleep(0.01)
-
-
-async def make_buckets(url: str) -> None:
-    async with DynafsClient(url) as client:
+async def make_buckets(cluster: LocalCluster) -> None:
+    """Any owner may be the one that counts a file, so each write waits for all."""
+    async with DynafsClient(cluster.url()) as client:
         await client.make_bucket("empty")
         for name in ("a", "b", "c/d", "gone"):
-            await client.put("photos", name, bytes(200))
+            await client.put("photos", name, bytes(200), w=cluster.n)
         await client.delete("photos", "gone")
-        await client.put("films", "long", bytes(10))
-        await client.put("films", "long", bytes(200_000))
+        await client.put("films", "long", bytes(10), w=cluster.n)
+        await client.put("films", "long", bytes(200_000), w=cluster.n)
 
 
 async def test_buckets_are_shown_with_their_sizes(cluster: LocalCluster, session: ClientSession) -> None:
     """On one page and on several, alone, and through every node."""
-    await make_buckets(cluster.url())
+    await make_buckets(cluster)
 
     async def pages(name: str, limit: int) -> dict[str, tuple[int, int]]:
         found, query = {}, {"limit": str(limit)}
@@ -68,7 +61,7 @@ async def _public_rights(cluster: LocalCluster, session: ClientSession) -> dict[
 async def test_command_shows_sizes_without_listing_files(cluster: LocalCluster) -> None:
     """`ls`, `du` and `du -s` of buckets, `du -s` of a folder."""
     url = cluster.url()
-    await make_buckets(url)
+    await make_buckets(cluster)
 
     async def usage(*arguments: str) -> dict[str, tuple[int, int]]:
         code, out, err = await dynafs("du", *arguments, "--json", url=url)
@@ -88,7 +81,7 @@ async def test_sizes_are_unknown_while_no_owner_of_some_files_is_up(make_cluster
     """Policies are still shown."""
     cluster = make_cluster(count=3, n=1, r=1, w=1)
     await cluster.start()
-    await make_buckets(cluster.url())
+    await make_buckets(cluster)
     async with DynafsClient(cluster.url()) as client:
         known = await client.bucket("photos")
         assert known.files is not None

@@ -2,6 +2,7 @@
 
 import time
 from base64 import b64decode, b64encode
+from functools import partial
 
 import pytest
 from aiohttp import ClientSession
@@ -14,6 +15,7 @@ from dynafs.catalog.access_keys import LIFETIME_S
 from dynafs.http.access import audit
 from dynafs.http.access.callers import CALLER, TOKEN_ID, UNKNOWN, Caller, share_of
 from dynafs.http.native.route_table import ROUTES
+from tests.support.waiting import until, until_equal
 
 TOKEN = "a-token-of-good-length"
 #: {a path parameter: what stands for it}
@@ -286,7 +288,8 @@ async def test_session_of_the_console(guarded, session: ClientSession) -> None:
 
 async def test_forged_session_takes_no_quorum(make_cluster, session: ClientSession) -> None:
     """Each one would cost the cluster a read otherwise, and on a node without its peers it would be an error."""
-    cluster = make_cluster(http={"token": TOKEN})
+    # A node without its peers waits this long for them before it finds that it has no quorum.
+    cluster = make_cluster(http={"token": TOKEN}, timeouts={"request_s": 0.5})
     await cluster.launch("n1")
     url = cluster.url("n1")
     async with session.post(f"{url}/v1/session", json={"id": "token", "secret": TOKEN}) as response:
@@ -302,11 +305,13 @@ async def test_revoked_key_ends_everywhere_within_ten_seconds(make_cluster, sess
     """On nodes that used it a moment ago, too."""
     cluster = make_cluster(http={"token": TOKEN})
     await cluster.launch(*cluster.names)
+
+    async def status(name: str, path: str, headers: dict[str, str]) -> int:
+        async with session.get(cluster.url(name) + path, headers=headers) as response:
+            return response.status
+
     for name in cluster.names:
-        ready = 503
-        while ready != 200:
-            async with session.get(f"{cluster.url(name)}/readyz") as response:
-                ready = response.status
+        await until_equal(200, partial(status, name, "/readyz", {}))
     key = await make_key(session, cluster.url("n1"), rights=["inspect"])
     for name in cluster.names:
         async with session.get(f"{cluster.url(name)}/v1/ring", headers=bearer(key)) as response:
@@ -316,13 +321,15 @@ async def test_revoked_key_ends_everywhere_within_ten_seconds(make_cluster, sess
     ) as response:
         assert response.status == 204
     revoked_s = time.monotonic()
+
+    async def refusal(name: str) -> int | None:
+        # A busy machine can delay the refusal, but must not let a request pass that began too late.
+        is_due = time.monotonic() - revoked_s >= 2 * LIFETIME_S
+        found = await status(name, "/v1/ring", bearer(key))
+        return found if is_due or found != 200 else None
+
     for name in cluster.names:
-        status = 200
-        while status == 200:
-            async with session.get(f"{cluster.url(name)}/v1/ring", headers=bearer(key)) as response:
-                status = response.status
-        assert status == 401
-    assert time.monotonic() - revoked_s < 2 * LIFETIME_S
+        assert await until(partial(refusal, name)) == 401
 
 
 def test_memory_is_shared_by_key_whatever_its_addresses() -> None:

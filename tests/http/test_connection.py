@@ -8,13 +8,26 @@ import pytest
 import uvloop
 from aiohttp import ClientSession
 
+from dynafs.http.connections import connection, connection_events, listener
 from dynafs.node import Node
+from tests.http.clocks import stop_clock
+from tests.support.waiting import WAIT_S_MAX, until
 
 MIB = 1 << 20
 HOST = b"Host: 127.0.0.1\r\n"
 
 
-async def exchange(port: int, *pieces: bytes, half_close: bool = False, within_s: float = 10.0) -> bytes:
+@pytest.fixture
+async def cluster(make_cluster, monkeypatch: pytest.MonkeyPatch):
+    """Return nodes whose timers end no connection: not under a client that is late, nor in place of a prompt close."""
+    for module in (connection, listener):
+        monkeypatch.setattr(module, "LINGER_S", 600.0)
+    made = make_cluster(http={"header_timeout_s": 600.0, "idle_timeout_s": 600.0, "body_stall_timeout_s": 600.0})
+    await made.start()
+    return made
+
+
+async def exchange(port: int, *pieces: bytes, half_close: bool = False) -> bytes:
     """Send the pieces one after the other, return everything until the server closes, or falls silent for a while."""
     reader, writer = await asyncio.open_connection("127.0.0.1", port)
     answer = bytearray()
@@ -24,7 +37,7 @@ async def exchange(port: int, *pieces: bytes, half_close: bool = False, within_s
             await writer.drain()
         if half_close:
             writer.write_eof()
-        async with asyncio.timeout(within_s):
+        async with asyncio.timeout(WAIT_S_MAX):
             while piece := await reader.read(1 << 16):
                 answer += piece
     except (TimeoutError, ConnectionError):
@@ -113,7 +126,8 @@ async def test_final_answer_without_100_ends_the_connection(cluster) -> None:
 
 async def test_refused_token_with_expectation_ends_the_connection(make_cluster) -> None:
     """The same holds before the token is accepted."""
-    cluster = make_cluster()
+    # A node without its peers waits this long for them before it finds that it has no quorum.
+    cluster = make_cluster(timeouts={"request_s": 0.5})
     node = cluster.nodes["n1"] = Node(cluster.settings("n1", http={"token": "s3cret"}))
     await node.start()
     head = b"PUT /v1/files/d/x HTTP/1.1\r\n" + HOST + b"Expect: 100-continue\r\nContent-Length: 50\r\n\r\n"
@@ -139,7 +153,7 @@ async def test_client_that_sends_on_after_an_upgrade_gets_its_response(cluster) 
     writer.write(
         b"GET /v1/files/d/none HTTP/1.1\r\n" + HOST + b"Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n" + bytes(99)
     )
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(WAIT_S_MAX):
         assert await reader.readline() == b"HTTP/1.1 404 Not Found\r\n"
         for _ in range(3):
             writer.write(bytes(99))
@@ -241,7 +255,7 @@ async def test_malformed_body_is_answered_at_once(cluster, session: ClientSessio
     ):
         reader, writer = await asyncio.open_connection("127.0.0.1", cluster.http_ports["n1"])
         writer.write(start + head)
-        async with asyncio.timeout(4):
+        async with asyncio.timeout(WAIT_S_MAX):
             assert (await reader.readuntil(b"\r\n\r\n")).startswith(first)
             writer.write(b"3\r\nabc\r\nzz\r\n")
             assert last in await reader.read()
@@ -255,12 +269,10 @@ async def test_client_that_is_gone_in_mid_body_is_no_fault_of_the_node(cluster, 
         reader, writer = await asyncio.open_connection("127.0.0.1", cluster.http_ports["n1"])
         writer.write(request + b" HTTP/1.1\r\n" + HOST + b"Content-Length: 500\r\nExpect: 100-continue\r\n\r\n")
         # Only now has the node read the request: what it has not read goes with the connection.
-        assert (await asyncio.wait_for(reader.readline(), 5)).startswith(b"HTTP/1.1 100")
+        assert (await asyncio.wait_for(reader.readline(), WAIT_S_MAX)).startswith(b"HTTP/1.1 100")
         writer.write(b"abc")
         writer.transport.abort()
-    async with asyncio.timeout(5):
-        while sum(e["event"] == "http.answered" for e in events) < 3:
-            await asyncio.sleep(0.01)
+    await until(lambda: sum(e["event"] == "http.answered" for e in events) >= 3)
     assert [e for e in events if e["log_level"] in ("warning", "error")] == []
     assert not await exists(session, cluster, "d/gone")
 
@@ -274,8 +286,11 @@ async def test_client_that_is_gone_in_mid_body_is_no_fault_of_the_node(cluster, 
      b"GET / HTTP/1.1\r\nAuthorization: Bearer a-long-token\r\n\r\n"],
     ids=["bare LF", "NUL", "no name", "TLS", "no host"],
 )  # fmt: skip
-async def test_malformed_request_is_answered_in_our_form_and_logged_by_kind(cluster, events: list, data: bytes) -> None:
+async def test_malformed_request_is_answered_in_our_form_and_logged_by_kind(
+    cluster, events: list, monkeypatch, data: bytes
+) -> None:
     """The error is JSON with the headers of every response; neither it nor the log repeats what was sent."""
+    stop_clock(monkeypatch, connection_events)
     events.clear()
     for _ in range(5):
         answer = await exchange(cluster.http_ports["n1"], data)
@@ -286,7 +301,7 @@ async def test_malformed_request_is_answered_in_our_form_and_logged_by_kind(clus
         assert fields(answer)["connection"] == "close"
         assert b"a-long-token" not in answer
     refused = [e for e in events if e["event"] == "http.refused"]
-    assert 1 <= len(refused) <= 2
+    assert len(refused) == 1
     assert refused[0]["address"] == "127.0.0.1"
     assert "a-long-token" not in str([e for e in events if e["log_level"] != "debug"])
 
@@ -343,7 +358,7 @@ async def test_headers_have_a_limit_together(cluster) -> None:
     small, large = (b"".join(line % i for i in range(count)) for count in (7, 12))
     assert statuses(await exchange(port, start + small + CLOSE)) == [200]
     for pieces in ((start + large + CLOSE,), (start + large[:20000], large[20000:] + CLOSE), (start + large,)):
-        answer = await exchange(port, *pieces, within_s=5)
+        answer = await exchange(port, *pieces)
         assert statuses(answer) == [431], answer[:300]
         assert b"headers_too_large" in answer
         assert fields(answer)["x-request-id"].startswith("n1-")
@@ -357,7 +372,7 @@ async def test_headers_have_a_limit_together(cluster) -> None:
     for i in range(400):
         writer.write(line % i)
         await asyncio.sleep(0)
-    async with asyncio.timeout(5):
+    async with asyncio.timeout(WAIT_S_MAX):
         answer = await reader.read()
     assert statuses(answer) == [400], answer
     writer.close()

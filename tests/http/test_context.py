@@ -17,6 +17,7 @@ from dynafs.ring import file_hash
 from dynafs.wire.messages import ReadRecord
 from dynafs.wire.records import decode_context, decode_record, encode_record
 from dynafs.wire.segments import chunk_id_of
+from tests.support.waiting import until
 
 HEADER = "X-Dynafs-Context"
 HEADER_BYTES_MAX = 4096
@@ -197,9 +198,7 @@ async def test_stand_in_without_a_name_lets_an_owner_write(
     place, reach = file_hash(FileName("both", "f").key), cluster.nodes["n1"].services.cluster
     away, fallback = reach.owners(place)[0], reach.fallbacks(place)[0]
     await cluster.stop(away)
-    async with asyncio.timeout(10):
-        while cluster.nodes[fallback].services.cluster.is_up(away):
-            await asyncio.sleep(0.01)
+    await until(lambda: not cluster.nodes[fallback].services.cluster.is_up(away))
     monkeypatch.setattr(actors, "ACTORS_MAX", 0)
     assert (await put(session, cluster.file_url("both/f", fallback), b"x"))[0] == 201
     written = {stamp.actor for record in records(cluster, "f") for stamp in record.stamps}
@@ -218,9 +217,7 @@ async def test_last_writer_wins_buckets_need_no_names_of_stand_ins(make_cluster,
     place, reach = file_hash(FileName("both", "f").key), cluster.nodes["n1"].services.cluster
     away, fallback = reach.owners(place)[0], reach.fallbacks(place)[0]
     await cluster.stop(away)
-    async with asyncio.timeout(10):
-        while cluster.nodes[fallback].services.cluster.is_up(away):
-            await asyncio.sleep(0.01)
+    await until(lambda: not cluster.nodes[fallback].services.cluster.is_up(away))
     assert (await put(session, cluster.file_url("both/f", fallback), b"x"))[0] == 201
     written = {actor for record in records(cluster, "f") for actor in record.context}
     assert len(written) == 1

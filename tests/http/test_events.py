@@ -7,13 +7,14 @@ from aiohttp import ClientResponse, ClientSession
 
 from dynafs.client import DynafsClient
 from dynafs.operations import changes
+from tests.support.waiting import WAIT_S_MAX
 
 TOKEN = "a-token-of-good-length"
 
 
 async def next_event(response: ClientResponse) -> list[bytes]:
     """Return the lines of the next event, without comments."""
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(WAIT_S_MAX):
         while True:
             lines = (await response.content.readuntil(b"\n\n")).splitlines()
             if lines[0].startswith(b"event"):
@@ -47,7 +48,7 @@ async def test_events_follow_changes(make_cluster, session: ClientSession, monke
             assert await next_event(nodes) == [b"event: change", b'data: {"watch":"cluster","name":""}']
             await client.start_census()
     files.close()
-    async with asyncio.timeout(5):
+    async with asyncio.timeout(WAIT_S_MAX):
         await cluster.stop("n1")
         while await nodes.content.readline():
             continue

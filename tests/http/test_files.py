@@ -15,6 +15,7 @@ from yarl import URL
 from dynafs.contents.download import Download
 from tests.http.raw_http import ask
 from tests.support.local_cluster import LocalCluster, shares_cluster
+from tests.support.waiting import until_equal
 
 MIB = 1 << 20
 SIZES = [0, 1, 64 << 10, (64 << 10) + 1, MIB - 1, MIB, MIB + 1, 5 * MIB]
@@ -237,9 +238,7 @@ async def test_client_that_goes_away_mid_upload_leaves_nothing_visible(cluster, 
         await writer.drain()
         writer.close()
         await writer.wait_closed()
-        async with asyncio.timeout(5):
-            while cluster.nodes["n1"].services.seats.held_bytes:
-                await asyncio.sleep(0.01)
+        await until_equal(0, lambda: cluster.nodes["n1"].services.seats.held_bytes)
         async with session.get(cluster.file_url("demo/half", "n2")) as response:
             assert response.status == 404
 

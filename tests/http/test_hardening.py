@@ -8,21 +8,22 @@ from aiohttp import ClientSession
 
 from dynafs.node import Node
 from tests.support.local_cluster import shares_cluster
+from tests.support.waiting import WAIT_S_MAX
 
 MIB = 1 << 20
 
 
-async def exchange(port: int, data: bytes, within_s: float = 10.0) -> bytes:
-    """Send raw bytes, return everything until the server closes or falls silent."""
+async def exchange(port: int, data: bytes) -> bytes:
+    """Send raw bytes, return everything until the server closes."""
     reader, writer = await asyncio.open_connection("127.0.0.1", port)
     answer = bytearray()
     try:
         writer.write(data)
-        async with asyncio.timeout(within_s):
+        async with asyncio.timeout(WAIT_S_MAX):
             await writer.drain()
             while piece := await reader.read(1 << 16):
                 answer += piece
-    except (TimeoutError, ConnectionError):
+    except ConnectionError:
         pass
     writer.close()
     return bytes(answer)
@@ -34,8 +35,11 @@ async def exchange(port: int, data: bytes, within_s: float = 10.0) -> bytes:
      b"GET /" + b"x" * 100_000 + b" HTTP/1.1\r\n\r\n"],
     ids=["10 MB header", "not http", "long line"],
 )  # fmt: skip
-async def test_malformed_requests_are_refused_with_one_event(cluster, session, data: bytes, events: list[dict]) -> None:
+async def test_malformed_requests_are_refused_with_one_event(make_cluster, session, data: bytes, events: list) -> None:
     """A clear answer, one event at most, and the next client is served."""
+    # Without peers, which would add events of their own.
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await cluster.start()
     events.clear()
     answer = await exchange(cluster.http_ports["n1"], data)
     assert answer.startswith((b"HTTP/1.1 400", b"HTTP/1.1 414", b"HTTP/1.1 431")) or answer == b""
@@ -79,11 +83,11 @@ async def test_upgrade_is_passed_over_and_ends_the_connection(cluster, session: 
 
 async def test_slow_client_is_cut_off(make_cluster, session: ClientSession) -> None:
     """A request that never completes and a body that stalls do not stay."""
-    cluster = make_cluster(http={"idle_timeout_s": 0.5, "body_stall_timeout_s": 0.5})
-    await cluster.start()
+    cluster = make_cluster(count=1, n=1, r=1, w=1, http={"header_timeout_s": 0.5, "body_stall_timeout_s": 0.5})
+    await cluster.launch("n1")
     port = cluster.http_ports["n1"]
-    assert await exchange(port, b"GET / HTTP/1.1\r\nHost: 127", 5) == b""
-    answer = await exchange(port, b"PUT /v1/files/d/x HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 9\r\n\r\nabc", 8)
+    assert await exchange(port, b"GET / HTTP/1.1\r\nHost: 127") == b""
+    answer = await exchange(port, b"PUT /v1/files/d/x HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 9\r\n\r\nabc")
     assert answer.startswith(b"HTTP/1.1 400")
     assert b"body_incomplete" in answer
 
@@ -102,7 +106,8 @@ async def test_foreign_pages_are_refused(cluster, session: ClientSession, header
 
 async def test_token_guards_everything_but_health(make_cluster, session: ClientSession) -> None:
     """With a token set, only its bearer reads or writes."""
-    cluster = make_cluster()
+    # A node without its peers waits this long for them before it finds that it has no quorum.
+    cluster = make_cluster(timeouts={"request_s": 0.5})
     settings = cluster.settings("n1", http={"token": "s3cret"})
     cluster.nodes["n1"] = Node(settings)
     await cluster.nodes["n1"].start()

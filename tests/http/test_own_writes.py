@@ -7,6 +7,7 @@ from aiohttp import ClientSession
 from dynafs.client import DynafsClient
 from dynafs.files import FileName
 from dynafs.wire.session_token import SessionToken
+from tests.support.waiting import until
 
 HEADER = "X-Dynafs-Session"
 POLICY = {"consistency": "available", "r": 1, "w": 1}
@@ -28,9 +29,7 @@ async def test_client_reads_its_write_from_the_node_that_has_it(cluster, session
     async with session.put(url, data=b"old") as response:
         token = response.headers[HEADER]
     assert {await read(session, other, token) for other in others} == {(200, b"old")}
-    async with asyncio.timeout(10):
-        while not all(node.store.read_record(FileName("loose", "f").key) for node in cluster.nodes.values()):
-            await asyncio.sleep(0.01)
+    await until(lambda: all(node.store.read_record(FileName("loose", "f").key) for node in cluster.nodes.values()))
     await cluster.stop("n2", "n3")
     async with session.put(url, data=b"new", headers={HEADER: token}) as response:
         assert response.status == 201

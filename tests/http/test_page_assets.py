@@ -12,7 +12,8 @@ WEIGHT_BYTES_MAX = 200_000
 
 async def test_console_is_served_without_a_token(make_cluster, session: ClientSession) -> None:
     """The page asks for a key; its files hold nothing to protect. Everything else still needs the token."""
-    cluster = make_cluster(http={"token": "a-token-of-good-length"})
+    # A node without its peers waits this long for them before it finds that it has no quorum.
+    cluster = make_cluster(http={"token": "a-token-of-good-length"}, timeouts={"request_s": 0.5})
     await cluster.launch("n1")
     async with session.get(f"{cluster.url()}/", headers={"Accept-Encoding": "gzip;q=0"}) as response:
         assert (response.status, response.url.path) == (200, "/ui/files/")

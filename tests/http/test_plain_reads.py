@@ -13,6 +13,8 @@ from hypothesis import strategies as st
 
 from dynafs.http.access import audit
 from dynafs.http.plain.plain_reads import SIZE_BYTES_MAX, plain_read, plain_s3_read
+from tests.http.clocks import skip_ahead
+from tests.support.waiting import WAIT_S_MAX
 
 KIB, MIB = 1 << 10, 1 << 20
 HOST = b"Host: 127.0.0.1\r\n"
@@ -115,7 +117,7 @@ async def responses(port: int, *pieces: bytes) -> list[bytes]:
             # The node runs in this loop, and reads the piece now.
             await asyncio.sleep(0)
     writer.write_eof()
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(WAIT_S_MAX):
         whole = await reader.read()
     writer.close()
     return sorted(line for line in whole.split(b"\r\n") if not line.startswith((b"Date: ", b"X-Request-Id: ")))
@@ -208,7 +210,7 @@ def framed(method: str, name: str, body: bytes, rng: random.Random) -> bytes:
 
 async def next_response(reader: asyncio.StreamReader, method: str) -> tuple[int, bytes]:
     """Return the status and the body of the next response."""
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(WAIT_S_MAX):
         head = await reader.readuntil(b"\r\n\r\n")
         size = re.search(rb"\r\nContent-Length: (\d+)\r\n", head)
         return int(head.split()[1]), await reader.readexactly(int(size[1]) if size and method != "HEAD" else 0)
@@ -241,24 +243,27 @@ async def test_responses_keep_the_order_of_requests(cluster, rng: random.Random)
 
 async def test_connection_with_plain_reads_ends_when_it_is_idle(make_cluster) -> None:
     """Not while it is used, whatever the requests are."""
-    cluster = make_cluster(count=1, n=1, r=1, w=1, http={"idle_timeout_s": 0.6})
+    cluster = make_cluster(count=1, n=1, r=1, w=1, http={"idle_timeout_s": 600.0})
     await cluster.start()
     reader, writer = await asyncio.open_connection("127.0.0.1", cluster.http_ports["n1"])
     writer.write(b"PUT /v1/files/d/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 3\r\n\r\nabc")
     assert (await next_response(reader, "PUT"))[0] == 201
     for path in (b"a", b"a", b"a", b"a?r=1", b"a?r=1", b"a?r=1", b"a", b"a", b"a"):
-        await asyncio.sleep(0.25)
+        await skip_ahead(250)
         writer.write(b"GET /v1/files/d/%s HTTP/1.1\r\nHost: localhost\r\n\r\n" % path)
         assert await next_response(reader, "GET") == (200, b"abc")
-    began_s = asyncio.get_running_loop().time()
-    async with asyncio.timeout(10):
+    await skip_ahead(400)
+    assert not reader.at_eof()
+    await skip_ahead(201)
+    async with asyncio.timeout(WAIT_S_MAX):
         assert await reader.read() == b""
-    assert asyncio.get_running_loop().time() - began_s > 0.4
     writer.close()
 
 
-async def test_read_under_way_is_finished_when_the_node_stops(cluster) -> None:
+async def test_read_under_way_is_finished_when_the_node_stops(make_cluster) -> None:
     """The response comes whole, of small files and of others, and then the connection ends."""
+    cluster = make_cluster(timeouts={"shutdown_s": WAIT_S_MAX})
+    await cluster.start()
     port, http = cluster.http_ports["n1"], cluster.nodes["n1"].http
     for name, body in (("small", b"abc"), ("large", bytes(MIB))):
         await put(port, name, body)

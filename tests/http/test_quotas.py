@@ -12,18 +12,19 @@ from dynafs.errors import ServerRefused
 from dynafs.files.quota import Quota
 from tests.cli.in_process import dynafs
 from tests.support.local_cluster import LocalCluster
+from tests.support.waiting import until_equal
 
 KIB = 1 << 10
 
 
 async def until_held(client: DynafsClient, bucket: str, files: int, size_bytes: int) -> None:
     """Wait until the nodes that count have stored the last write."""
-    async with asyncio.timeout(30):
-        while True:
-            found = await client.bucket(bucket)
-            if (found.files, found.size_bytes) == (files, size_bytes):
-                return
-            await asyncio.sleep(0.01)
+
+    async def held() -> tuple[int | None, int | None]:
+        found = await client.bucket(bucket)
+        return found.files, found.size_bytes
+
+    await until_equal((files, size_bytes), held)
 
 
 async def refused(session: ClientSession, method: str, url: str, **options: object) -> dict[str, object]:

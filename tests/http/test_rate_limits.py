@@ -7,7 +7,15 @@ from hypothesis import strategies as st
 
 from dynafs.http.access import rate_limits
 from dynafs.http.access.rate_limits import BURST_S, Rate
+from tests.http.clocks import stop_clock
 from tests.http.test_callers import TOKEN, bearer, make_key
+
+
+@pytest.fixture
+def make_cluster(make_cluster, monkeypatch):
+    """Return the function that creates clusters. No time passes for their limits, so no debt is paid off."""
+    stop_clock(monkeypatch, rate_limits)
+    return make_cluster
 
 
 @given(st.lists(st.tuples(st.floats(0, 5), st.integers(1, 50)), max_size=60), st.integers(1, 20))

@@ -11,6 +11,7 @@ from aiohttp import ClientSession
 from dynafs.files import FileName
 from dynafs.gateway import BodyInfo, Write
 from tests.support.local_cluster import shares_cluster
+from tests.support.waiting import WAIT_S_MAX
 
 MIB = 1 << 20
 OPEN, CLOSE = b"", b"Connection: close\r\n"
@@ -30,7 +31,7 @@ def request(method: str, path: str, *fields: bytes, body: bytes = b"", version: 
 
 async def answer_of(reader: asyncio.StreamReader, has_body: bool) -> tuple[bytes, list[tuple[str, str]], bytes]:
     """Return the status line, the fields and the body of the next response."""
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(WAIT_S_MAX):
         line, *lines = (await reader.readuntil(b"\r\n\r\n"))[:-4].split(b"\r\n")
         fields = [(name.decode().lower(), value.decode()) for name, _, value in (one.partition(b": ") for one in lines)]
         size_bytes = int(dict(fields).get("content-length", "0")) if has_body else 0
@@ -121,7 +122,7 @@ async def test_stored_control_characters_reach_no_client(
     await services.gateway.put(write, BodyInfo(8, metadata={"a": value}), b"contents")
     reader, writer = await connect(cluster.http_ports["n1"])
     writer.write(request(method, f"{own_bucket}/x", connection))
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(WAIT_S_MAX):
         whole = await reader.read()
     assert whole == b""
     writer.close()
@@ -146,7 +147,7 @@ async def test_client_that_does_not_read_small_responses_is_held_back(make_clust
         for _ in range(count):
             writer.write(request("GET", "d/x"))
             await asyncio.sleep(0)
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(WAIT_S_MAX):
         while await dropped_clients(cluster) == dropped:
             await asyncio.sleep(0.05)
     size_bytes = 0

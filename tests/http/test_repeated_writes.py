@@ -13,6 +13,7 @@ from dynafs.coordinator.commit import Committer
 from dynafs.errors import WriteQuorumLost
 from dynafs.jobs.job import Job
 from tests.cli.in_process import dynafs
+from tests.support.waiting import until
 
 NAME = "8e03978e-40d5-43e8-bc93-6894a57f9324"
 KEY = {"Idempotency-Key": f'"{NAME}"'}
@@ -37,9 +38,7 @@ async def run(job: Job) -> None:
     """Run a job once."""
     before = job.status.runs
     job.run_now()
-    async with asyncio.timeout(20):
-        while job.status.runs == before or job.is_requested:
-            await asyncio.sleep(0.01)
+    await until(lambda: job.status.runs > before and not job.is_requested)
 
 
 async def test_repeated_upload_gets_the_first_result(cluster, session: ClientSession) -> None:

@@ -30,6 +30,6 @@ def test_other_cookies_are_no_session(header: str) -> None:
 @pytest.mark.parametrize("piece", ["\\", "\\1", "; dynafs-session", "dynafs-session=", " ", "; "])
 def test_no_cookie_takes_long_to_read(piece: str) -> None:
     """Strangers can send it, and the node does nothing else meanwhile."""
-    began_s = time.perf_counter()
+    began_s = time.thread_time()
     assert session_of(f'dynafs-session="{piece * (16_000 // len(piece))}"', KEY) is None
-    assert time.perf_counter() - began_s < 0.2
+    assert time.thread_time() - began_s < 0.2

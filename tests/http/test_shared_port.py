@@ -7,8 +7,10 @@ import pytest
 from aiohttp import ClientConnectionError, ClientSession, TCPConnector
 
 from dynafs.client import DynafsClient
+from dynafs.http.connections.listener import SHARE_CHECK_S
 from tests.support.local_cluster import LocalCluster
 from tests.support.ports import free_port
+from tests.support.waiting import WAIT_S_MAX, until
 
 
 async def test_nodes_share_a_port_and_keep_their_own(make_cluster) -> None:
@@ -22,6 +24,10 @@ async def test_nodes_share_a_port_and_keep_their_own(make_cluster) -> None:
         }
         await cluster.launch(name)
     await cluster.wait_connected()
+    # Nodes become ready one by one, and the others leave the port in between.
+    await until(lambda: all(node.services.readiness() == "ready" for node in cluster.nodes.values()))
+    await asyncio.sleep(SHARE_CHECK_S)
+    await until_served_by(port, set(cluster.names))
     shared = f"http://127.0.0.1:{port}/v1/files/demo/f"
     async with ClientSession(connector=TCPConnector(force_close=True)) as session:
         async with session.put(shared, data=b"contents") as response:
@@ -45,7 +51,7 @@ async def test_nodes_share_a_port_and_keep_their_own(make_cluster) -> None:
 async def until_served_by(port, names) -> None:
     """Wait until 40 new connections in a row reach exactly these nodes."""
     met = []
-    async with ClientSession(connector=TCPConnector(force_close=True)) as session, asyncio.timeout(15):
+    async with ClientSession(connector=TCPConnector(force_close=True)) as session, asyncio.timeout(WAIT_S_MAX):
         while len(met) < 40 or set(met[-40:]) != names:
             try:
                 async with session.get(f"http://127.0.0.1:{port}/v1/cluster") as response:

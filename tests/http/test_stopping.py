@@ -9,13 +9,14 @@ from aiohttp import ClientSession
 
 from tests.support.local_cluster import accept_by
 from tests.support.ports import free_port
+from tests.support.waiting import WAIT_S_MAX
 
 
 async def is_listening(port: int) -> bool:
     """Whether a port takes connections."""
     try:
         _, writer = await asyncio.open_connection("127.0.0.1", port)
-    except ConnectionRefusedError:
+    except (ConnectionRefusedError, ConnectionResetError):  # reset: still queued when the port was closed
         return False
     writer.close()
     return True
@@ -25,14 +26,14 @@ async def test_both_apis_stop_together(make_cluster, session: ClientSession) -> 
     """Neither takes connections while the other one finishes its requests, so a stop lasts `shutdown_s` once."""
     ports = {"s3": free_port()}
     cluster = make_cluster(
-        count=1, n=1, r=1, w=1, timeouts={"shutdown_s": 2.0}, s3={"listen": f"127.0.0.1:{ports['s3']}"}
+        count=1, n=1, r=1, w=1, timeouts={"shutdown_s": 600.0}, s3={"listen": f"127.0.0.1:{ports['s3']}"}
     )
     await cluster.start()
     ports["native"] = cluster.http_ports["n1"]
     assert all([await is_listening(port) for port in ports.values()])
     _, upload = await asyncio.open_connection("127.0.0.1", ports["native"])
     upload.write(b"PUT /v1/files/demo/slow HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\nx")
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(WAIT_S_MAX):
         while not cluster.nodes["n1"].services.seats.held_bytes:
             await asyncio.sleep(0.01)
         stopping = asyncio.create_task(cluster.stop("n1"))
@@ -47,7 +48,7 @@ async def test_both_apis_stop_together(make_cluster, session: ClientSession) -> 
 @pytest.mark.parametrize("sent_bytes", [20, -4], ids=["in the headers", "in the body"])
 async def test_request_that_is_still_arriving_is_finished(make_cluster, session: ClientSession, sent_bytes) -> None:
     """Its response ends the connection, and an idle connection does not delay the stop."""
-    cluster = make_cluster(timeouts={"shutdown_s": 60.0})
+    cluster = make_cluster(timeouts={"shutdown_s": 600.0}, http={"header_timeout_s": 600.0, "idle_timeout_s": 600.0})
     await cluster.start()
     port = cluster.http_ports["n1"]
     request = b"PUT /v1/files/demo/slow HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\nall of it"
@@ -55,9 +56,13 @@ async def test_request_that_is_still_arriving_is_finished(make_cluster, session:
     upload.write(request[:sent_bytes])
     async with session.put(cluster.file_url("demo/other"), data=b"x") as other:
         await other.read()
+    # The session would close its idle connection by itself after a while.
+    pong, idle = await asyncio.open_connection("127.0.0.1", port)
+    idle.write(b"HEAD /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")
+    await pong.readuntil(b"\r\n\r\n")
     stopping = asyncio.create_task(cluster.stop("n1"))
-    with contextlib.closing(upload):
-        async with asyncio.timeout(10):
+    with contextlib.closing(upload), contextlib.closing(idle):
+        async with asyncio.timeout(WAIT_S_MAX):
             while await is_listening(port):
                 await asyncio.sleep(0.01)
             upload.write(request[sent_bytes:])
@@ -70,12 +75,12 @@ async def test_request_that_is_still_arriving_is_finished(make_cluster, session:
 
 
 async def test_upload_that_never_ends_is_cut_off(make_cluster) -> None:
-    cluster = make_cluster(count=1, n=1, r=1, w=1, timeouts={"shutdown_s": 0.1})
+    cluster = make_cluster(count=1, n=1, r=1, w=1, timeouts={"shutdown_s": 0.1}, http={"body_stall_timeout_s": 600.0})
     await cluster.start()
     response, upload = await asyncio.open_connection("127.0.0.1", cluster.http_ports["n1"])
     upload.write(b"PUT /v1/files/demo/slow HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\nx")
     with contextlib.closing(upload):
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(WAIT_S_MAX):
             while not cluster.nodes["n1"].services.seats.held_bytes:
                 await asyncio.sleep(0.01)
             await cluster.stop("n1")

@@ -12,7 +12,9 @@ from cryptography import x509
 from dynafs.cli.nodes.dev_certificate import CertificateFiles, prepare_certificate
 from dynafs.errors import ConfigError
 from dynafs.http.connections.certificate import LOOK_INTERVAL_S, ServerCertificate
+from tests.http.clocks import skip_ahead
 from tests.support.ports import free_port
+from tests.support.waiting import WAIT_S_MAX
 
 TOKEN = "a-token-of-good-length"
 
@@ -83,7 +85,7 @@ async def test_response_to_refused_headers_arrives(start, files: CertificateFile
     context = ssl.create_default_context(cafile=files.authority)
     reader, writer = await asyncio.open_connection("localhost", port, ssl=context)
     writer.write(b"GET /healthz HTTP/1.1\r\n" + b"X-Filler: aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa\r\n" * 40)
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(WAIT_S_MAX):
         head = await reader.readuntil(b"\r\n\r\n")
         assert b" 431 " in head
         assert (await reader.readline()).endswith(b"}}\n")
@@ -106,6 +108,8 @@ async def test_changed_certificate_is_used_without_restart(
         second = serial_of(prepare_certificate(files.key.parent))
         new_key = files.key.read_bytes()
         files.key.write_bytes(old_key)
+        # The keys have the same size, and two writes within one tick of the kernel's clock have the same time.
+        os.utime(files.key, (0, 0))
         assert await served_certificate(port) == first
         assert "is not the key" in next(one["reason"] for one in events if one["event"] == "certificate.refused")
         files.key.write_bytes(new_key)
@@ -115,13 +119,14 @@ async def test_changed_certificate_is_used_without_restart(
 
 async def test_connections_without_handshake_do_not_keep_clients_out(start, files: CertificateFiles) -> None:
     """They count as idle connections, which are closed for new ones, and end after the time for headers."""
-    port = await start(connections_max=4, header_timeout_s=1.0)
+    port = await start(connections_max=4, header_timeout_s=600.0)
     silent = [await asyncio.open_connection("127.0.0.1", port) for _ in range(12)]
     async with client(files) as session:
         for _ in range(3):
             async with session.get(f"https://localhost:{port}/healthz") as response:
                 assert response.status == 200
-    async with asyncio.timeout(10):
+    await skip_ahead(600)
+    async with asyncio.timeout(WAIT_S_MAX):
         for reader, writer in silent:
             assert await reader.read() == b""
             writer.close()
@@ -134,8 +139,10 @@ async def test_shared_port_has_tls(start, files: CertificateFiles) -> None:
         assert response.status == 200
 
 
-async def test_http_without_tls_is_told_to_use_https(make_cluster, session: ClientSession) -> None:
+async def test_http_without_tls_is_told_to_use_https(make_cluster, session: ClientSession, monkeypatch) -> None:
     """On every port, in the format of its API; the request is not carried out."""
+    # The client may still be sending its body when it is refused.
+    monkeypatch.setattr("dynafs.http.connections.connection.LINGER_S", WAIT_S_MAX)
     shared_port, s3_port = free_port(), free_port()
     http = {"tls_auto": True, "shared_listen": f"127.0.0.1:{shared_port}"}
     cluster = make_cluster(count=1, n=1, r=1, w=1, http=http, s3={"listen": f"127.0.0.1:{s3_port}"})
