@@ -15,6 +15,8 @@ from dynafs.healing.tree_comparison import TreeReader
 from dynafs.ring import LEAF_COUNT
 from dynafs.wire.messages import CompareTrees, ReadLeaves
 from tests.support.file_requests import put, stored_time
+from tests.support.returning_nodes import PATIENT, launch_prepared, shorten_wait_after_loss, until_records_agree
+from tests.support.waiting import until
 
 MIB = 1 << 20
 
@@ -25,25 +27,24 @@ async def all_sums(store) -> list[bytes]:
     )
 
 
+@pytest.mark.timeout(300)
 async def test_lost_trees_are_rebuilt(make_cluster, session: ClientSession) -> None:
     """Missing sums and digests are recomputed from the stored data."""
-    cluster = make_cluster(healing={"tree_rebuild_interval_s": 2.0, "anti_entropy_interval_s": 1.0})
-    await cluster.start()
+    cluster = make_cluster()
+    # A rebuild takes thousands of commits, so only one node does it, and only after the loss.
+    healing = {"tree_rebuild_interval_s": 0.01, "anti_entropy_interval_s": 1.0}
+    await launch_prepared(cluster, "n2", lambda services: services.jobs["anti-entropy"].pause(), healing=healing)
+    store, job = cluster.nodes["n2"].store, cluster.nodes["n2"].services.jobs["anti-entropy"]
+    await cluster.start("n1", "n3")
     for number in range(20):
-        async with session.put(cluster.file_url(f"demo/f{number}"), data=os.urandom(200_000)) as response:
-            assert response.status == 201
-    stores = [cluster.nodes[name].store for name in cluster.names]
-    async with asyncio.timeout(20):
-        # A write is acknowledged before its last copy is stored.
-        while len(sums := {tuple(await all_sums(store)) for store in stores}) > 1:
-            await asyncio.sleep(0.05)
-    (right,), store = sums, stores[1]
+        assert await put(session, cluster.file_url(f"demo/f{number}?w=3"), os.urandom(200_000)) == 201
+    await until_records_agree(cluster)
+    (right,) = {tuple(await all_sums(node.store)) for node in cluster.nodes.values()}
     cluster.rows("n2").drop_trees()
     assert tuple(await all_sums(store)) != right
-    async with asyncio.timeout(60):
-        while tuple(await all_sums(store)) != right:
-            # Reading all sums is expensive, and competes with the rebuild for this process.
-            await asyncio.sleep(1)
+    job.resume()
+    await until(lambda: job.status.runs, within_s=240)
+    assert tuple(await all_sums(store)) == right
     assert store.listed_digest(FileName("demo", "f0").key)
 
 
@@ -74,11 +75,13 @@ async def test_invalid_tree_requests_are_rejected(cluster, request_, rows, probl
     assert (await peers.call("n2", ReadLeaves("records", (1,)))).message.is_end
 
 
-async def test_missed_and_lost_copies_are_restored_without_reads(make_cluster, session: ClientSession) -> None:
+async def test_missed_and_lost_copies_are_restored_without_reads(
+    make_cluster, session: ClientSession, monkeypatch
+) -> None:
     """Records and chunks written while a node was down, and everything on its lost disk, are restored soon."""
+    shorten_wait_after_loss(monkeypatch)
     cluster = make_cluster(
-        timeouts={"request_s": 0.5, "reconnect_max_s": 0.1},
-        healing={"anti_entropy_interval_s": 1.0, "anti_entropy_after_return_s": 0.2},
+        timeouts=PATIENT, healing={"anti_entropy_interval_s": 1.0, "anti_entropy_after_return_s": 0.2}
     )
     await cluster.start()
     contents = os.urandom(3 * MIB)
@@ -88,13 +91,18 @@ async def test_missed_and_lost_copies_are_restored_without_reads(make_cluster, s
     assert await put(session, cluster.file_url("demo/while"), contents[::-1]) == 201
     async with session.delete(cluster.file_url("demo/before")) as response:
         assert response.status == 204
-    await cluster.start("n3")
+    # Anti-entropy leaves a node alone only from the start of its refill.
+    for node in cluster.nodes.values():
+        node.services.jobs["anti-entropy"].pause()
+    await launch_prepared(cluster, "n3", lambda services: services.jobs["anti-entropy"].pause())
+    await until(lambda: cluster.nodes["n3"].services.jobs["refill"].status.begun)
+    for node in cluster.nodes.values():
+        node.services.jobs["anti-entropy"].resume()
+    await cluster.wait_connected()
     async with session.get(f"{cluster.url('n3')}/v1/metadata/demo/while") as response:
         chunks = [bytes.fromhex(chunk["id"]) for chunk in (await response.json())["chunks"]]
     store = cluster.nodes["n3"].store
-    async with asyncio.timeout(15):
-        while not all(store.chunk_state(one) == "present" for one in chunks):
-            await asyncio.sleep(0.05)
+    await until(lambda: all(store.chunk_state(one) == "present" for one in chunks))
     for path in ("before", "while"):
         assert stored_time(cluster, "n3", path) == stored_time(cluster, "n1", path) == stored_time(cluster, "n2", path)
     assert cluster.nodes["n3"].services.jobs["refill"].status.mended > 0

@@ -16,7 +16,8 @@ from dynafs.storage.posix_disk import PosixFile
 from dynafs.storage.segments import PREALLOCATED_SIZE_BYTES
 from dynafs.wire.segments import chunk_id_of, encode_entry_header
 from tests.support import disks
-from tests.support.compression import compactor_of, run_compaction, text, until
+from tests.support.compression import compactor_of, run_compaction, text
+from tests.support.waiting import until
 
 KIB, MIB = 1 << 10, 1 << 20
 UPLOAD = b"u" * 16
@@ -143,15 +144,22 @@ async def test_quiet_node_compresses_without_leaving_small_or_preallocated_files
     monkeypatch.setattr(segment_table, "QUIET_S", 0.05)
     configure(segment_size_bytes_max=256 * MIB)
     store, bodies = posix_box.open(), []
-    job = compactor_of(store).job
+    job, tables, note_put = compactor_of(store).job, [], segment_table.SegmentTable.note_put
+    monkeypatch.setattr(segment_table.SegmentTable, "note_put", lambda table: tables.append(table))  # noqa: PLW0108
+
+    async def put_and_pause(body) -> None:
+        """The pause begins when the chunk is stored, which can take longer than this QUIET_S."""
+        bodies.extend(await put(store, [body]))
+        note_put(tables.pop())
+
     try:
         for count in range(1, 4):
-            bodies += await put(store, [text(MIB)])
+            await put_and_pause(text(MIB))
             await until(lambda: job.status.mended == count)  # noqa: B023
         assert len(store.segment_sizes()) == 1
         for _ in range(2):
             runs = job.status.runs
-            bodies += await put(store, [os.urandom(MIB)])
+            await put_and_pause(os.urandom(MIB))
             await until(lambda: job.status.runs > runs)  # noqa: B023
         files = list((posix_box.path / "segments").iterdir())
         await until(lambda: sum(file.stat().st_blocks for file in files) * 512 < PREALLOCATED_SIZE_BYTES // 4)
@@ -200,6 +208,8 @@ async def test_damaged_frame_is_quarantined_and_served_again_if_the_error_passes
     with pytest.raises(ChunkCorrupt):
         await store.read_chunk(chunk_id_of(body))
     await until(store.pinned_segments)
+    # The counts follow the index within the same commit.
+    await store.segment_usage()
     assert store.saved_bytes() == 0
     box.flip_last_byte()
     await check(store, [body])

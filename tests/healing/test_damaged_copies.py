@@ -8,9 +8,10 @@ import pytest
 from dynafs.files import FileName
 from dynafs.ports import Hint
 from dynafs.wire.segments import chunk_id_of
-from tests.healing.test_missing_references import SINGLE, until
+from tests.healing.test_missing_references import SINGLE
 from tests.storage.test_disk_errors import failing
 from tests.support.file_requests import get, put
+from tests.support.waiting import until
 
 BODY = os.urandom(100_000)
 CHUNK_ID = chunk_id_of(BODY)
@@ -44,7 +45,8 @@ async def test_upload_of_the_same_bytes_repairs_every_copy_that_counts(make_clus
 @pytest.fixture
 async def pair(make_cluster, session):
     """Return a cluster with one copy, the owner of demo/f's chunk, and another node that holds a stray copy of it."""
-    cluster = make_cluster(count=2, n=1, r=1, w=1)
+    # A hedged read could win before the owner is found to lack its copy.
+    cluster = make_cluster(count=2, n=1, r=1, w=1, timeouts={"hedge_min_ms": 10_000})
     await cluster.start()
     assert await put(session, cluster.file_url("demo/f"), BODY) == 201
     (owner,) = cluster.nodes["n1"].services.cluster.owners(CHUNK_ID)

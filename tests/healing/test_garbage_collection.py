@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+from contextlib import suppress
 
 from aiohttp import ClientSession
 
@@ -13,12 +14,17 @@ from dynafs.wire.segments import chunk_id_of
 from tests.support.file_requests import get, put
 from tests.support.processes import ProcessCluster
 from tests.support.releases import release
+from tests.support.waiting import until
 
 MIB = 1 << 20
 
 
 def segment_bytes(cluster, name: str) -> int:
-    return sum(file.stat().st_size for file in (cluster.path / name / "segments").iterdir())
+    total = 0
+    for file in (cluster.path / name / "segments").iterdir():
+        with suppress(FileNotFoundError):  # compaction has just removed it
+            total += file.stat().st_size
+    return total
 
 
 async def test_overwrites_and_deletes_free_their_space(make_cluster, session: ClientSession) -> None:
@@ -30,13 +36,12 @@ async def test_overwrites_and_deletes_free_their_space(make_cluster, session: Cl
     url = cluster.file_url("demo/kept")
     for _ in range(6):
         kept = os.urandom(4 * MIB)
-        assert await put(session, url, kept) == 201
-        assert await put(session, cluster.file_url("demo/gone"), os.urandom(4 * MIB)) == 201
+        # A release that overtakes the last copy of a chunk leaves that copy for a day.
+        assert await put(session, f"{url}?w=3", kept) == 201
+        assert await put(session, cluster.file_url("demo/gone?w=3"), os.urandom(4 * MIB)) == 201
     async with session.delete(cluster.file_url("demo/gone")) as response:
         assert response.status == 204
-    async with asyncio.timeout(20):
-        while any(segment_bytes(cluster, name) >= 9 * MIB for name in cluster.names):
-            await asyncio.sleep(0.05)
+    await until(lambda: all(segment_bytes(cluster, name) < 9 * MIB for name in cluster.names))
     assert await get(session, url) == (200, kept)
 
 
@@ -76,10 +81,8 @@ async def test_releases_reach_peers_of_both_wire_versions(make_cluster, session:
     for url, body in bodies.items():
         assert await put(session, f"{url}?w=3", body) == 201
     await asyncio.gather(*(delete(session, url) for url in bodies))
-    async with asyncio.timeout(20):
-        for node in cluster.nodes.values():
-            while not all(node.store.reference_of(chunk_id_of(body)).is_released for body in bodies.values()):
-                await asyncio.sleep(0.05)
+    ids = [chunk_id_of(body) for body in bodies.values()]
+    await until(lambda: all(node.store.reference_of(one).is_released for node in cluster.nodes.values() for one in ids))
 
 
 async def test_deletes_before_and_during_a_downgrade_are_collected(tmp_path, session: ClientSession) -> None:
@@ -87,14 +90,10 @@ async def test_deletes_before_and_during_a_downgrade_are_collected(tmp_path, ses
     cluster = ProcessCluster(tmp_path / "cluster", 1, healing={"collection_interval_s": 0.1, "collection_grace_s": 999})
     url, config = f"{cluster.url('n1')}/v1/files/demo", cluster.configs["n1"]
 
-    async def wait_for_collection(field: str, count: int) -> None:
-        async with asyncio.timeout(20):
-            while True:
-                async with session.get(f"{cluster.url('n1')}/v1/jobs") as response:
-                    jobs = {job["name"]: job for job in (await response.json())["jobs"]}
-                if jobs["collection"][field] >= count:
-                    return
-                await asyncio.sleep(0.05)
+    async def has_counted(field: str, count: int) -> bool:
+        async with session.get(f"{cluster.url('n1')}/v1/jobs") as response:
+            jobs = {job["name"]: job for job in (await response.json())["jobs"]}
+        return jobs["collection"][field] >= count
 
     try:
         await cluster.start(source=old)
@@ -103,7 +102,7 @@ async def test_deletes_before_and_during_a_downgrade_are_collected(tmp_path, ses
         await cluster.stop()
         await cluster.start()
         await delete(session, f"{url}/before")
-        await wait_for_collection("items", 5)
+        await until(lambda: has_counted("items", 5))
         await cluster.stop()
         await cluster.start(source=old)
         await delete(session, f"{url}/during")
@@ -111,7 +110,7 @@ async def test_deletes_before_and_during_a_downgrade_are_collected(tmp_path, ses
         await cluster.stop()
         config.write_text(config.read_text().replace("grace_s = 999", "grace_s = 0.5"))
         await cluster.start()
-        await wait_for_collection("mended", 2)
+        await until(lambda: has_counted("mended", 2))
         assert await get(session, f"{url}/kept") == (200, b"kept" + body)
     finally:
         await cluster.stop()

@@ -1,11 +1,12 @@
 """Hinted handoff between real nodes."""
 
-import asyncio
 import os
 
 from aiohttp import ClientSession
 
+from dynafs.files import FileName
 from tests.support.file_requests import put
+from tests.support.waiting import until, until_equal
 
 MIB = 1 << 20
 
@@ -17,6 +18,15 @@ async def hints(session: ClientSession, url: str) -> list[dict[str, object]]:
         return reply["hints"]
 
 
+async def until_three_copies(cluster, session: ClientSession, path: str) -> None:
+    """A write is acknowledged before its fallback has stored it."""
+    async with session.get(f"{cluster.url()}/v1/metadata/{path}") as response:
+        ids = [bytes.fromhex(chunk["id"]) for chunk in (await response.json())["chunks"]]
+    stores, key = [node.store for node in cluster.nodes.values()], FileName(*path.split("/")).key
+    await until(lambda: sum(bool(store.read_record(key)) for store in stores) >= 3)
+    await until(lambda: all(sum(store.chunk_state(one) == "present" for store in stores) >= 3 for one in ids))
+
+
 async def test_fallbacks_deliver_what_an_owner_missed(make_cluster, session: ClientSession) -> None:
     """Hints are listed while an owner is down, and removed when it is up again and has everything."""
     cluster = make_cluster(count=5, healing={"handoff_interval_s": 0.5, "anti_entropy_after_return_s": 3600.0})
@@ -25,13 +35,12 @@ async def test_fallbacks_deliver_what_an_owner_missed(make_cluster, session: Cli
     files = {f"demo/f{number}": os.urandom((1000, 3 * MIB)[number % 2]) for number in range(8)}
     for path, contents in files.items():
         assert await put(session, cluster.file_url(path), contents) == 201
+        await until_three_copies(cluster, session, path)
     rows = await hints(session, cluster.url())
     assert {row["target"] for row in rows} == {"n3"}
     assert "n3" not in {row["keeper"] for row in rows}
     await cluster.start("n3")
-    async with asyncio.timeout(20):
-        while await hints(session, cluster.url()):
-            await asyncio.sleep(0.05)
+    await until_equal([], lambda: hints(session, cluster.url()))
     for path in files:
         async with session.get(f"{cluster.url('n3')}/v1/metadata/{path}") as response:
             reply = await response.json()

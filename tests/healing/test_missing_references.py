@@ -19,17 +19,12 @@ from dynafs.wire.records import decode_record
 from dynafs.wire.segments import chunk_id_of
 from tests.operations.test_census import census
 from tests.support.file_requests import get, put
+from tests.support.waiting import until
 
 QUICK = {"collection_interval_s": 0.1, "collection_grace_s": 0.5}
 SINGLE = {"count": 1, "n": 1, "r": 1, "w": 1}
 BODY = bytes(range(250)) * 400
 CHUNK_ID = chunk_id_of(BODY)
-
-
-async def until(condition) -> None:
-    async with asyncio.timeout(100):
-        while not condition():
-            await asyncio.sleep(0.05)
 
 
 async def started(make_cluster, session, **shape):

@@ -1,9 +1,10 @@
 """The refill of a node that lost its disk."""
 
-import asyncio
+import json
 import os
 import re
 import shutil
+from functools import partial
 
 import pytest
 from aiohttp import ClientSession
@@ -14,21 +15,24 @@ from tests.support.file_requests import get, put
 from tests.support.lost_nodes import FILES, QUICK, replace_disks, request, run, wait_for
 from tests.support.processes import ProcessCluster
 from tests.support.releases import release
+from tests.support.returning_nodes import PATIENT, launch_prepared, shorten_wait_after_loss
+from tests.support.waiting import until, until_equal
 
-WITHIN_S = 5.0
 
-
-async def failed(session: ClientSession, url: str) -> dict[str, object]:
+async def failures(session: ClientSession, url: str) -> dict[str, str]:
     async with session.get(url) as response:
         assert response.status == 503
-        return (await response.json())["error"]
+        error = (await response.json())["error"]
+    assert error["code"] == "read_quorum_lost"
+    return error["failures"]
 
 
 async def test_node_that_lost_its_disk_refuses_reads_until_it_is_refilled(
-    make_cluster, session: ClientSession, events: list[dict]
+    make_cluster, session: ClientSession, events: list[dict], monkeypatch
 ) -> None:
     """An owner that lost a write and one that missed it must not together answer 404."""
-    cluster = make_cluster(timeouts={"request_s": 0.5, "reconnect_max_s": 0.1})
+    shorten_wait_after_loss(monkeypatch)
+    cluster = make_cluster(timeouts=PATIENT)
     await cluster.start()
     assert await put(session, cluster.file_url("demo/f"), b"old") == 201
     await cluster.stop("n3")
@@ -38,9 +42,7 @@ async def test_node_that_lost_its_disk_refuses_reads_until_it_is_refilled(
     await cluster.launch("n2", "n3")
     refused = {"n1": "peer_unreachable", "n2": "replica_incomplete"}
     for name in ("n2", "n3"):
-        async with asyncio.timeout(WITHIN_S):
-            while (reply := await failed(session, cluster.file_url("demo/f", name)))["failures"] != refused:
-                assert reply["code"] == "read_quorum_lost"
+        await until_equal(refused, partial(failures, session, cluster.file_url("demo/f", name)))
     async with session.get(f"{cluster.url('n2')}/readyz") as response:
         assert response.status == 503
     await cluster.start("n1")
@@ -50,16 +52,16 @@ async def test_node_that_lost_its_disk_refuses_reads_until_it_is_refilled(
     assert {"node.disk_lost", "node.refilled"} <= {event["event"] for event in events}
 
 
-async def test_commands_show_how_far_a_limited_refill_is(make_cluster, session: ClientSession) -> None:
+async def test_commands_show_how_far_a_limited_refill_is(make_cluster, session: ClientSession, monkeypatch) -> None:
     """The ring is not in order until the chunks are back, though the node answers reads."""
-    cluster = make_cluster(timeouts={"request_s": 0.5, "reconnect_max_s": 0.1})
+    shorten_wait_after_loss(monkeypatch)
+    cluster = make_cluster(timeouts=PATIENT)
     await cluster.start()
     for number in range(40):
-        assert await put(session, cluster.file_url(f"demo/f{number}"), os.urandom(100_000)) == 201
+        assert await put(session, cluster.file_url(f"demo/f{number}?w=3"), os.urandom(100_000)) == 201
     await cluster.stop("n3")
     shutil.rmtree(cluster.path / "n3")
-    await cluster.launch("n3")
-    cluster.nodes["n3"].services.jobs["refill"].limit(100_000)
+    await launch_prepared(cluster, "n3", lambda services: services.jobs["refill"].limit(100_000))
     progress = r"refill: [1-9]\d?% of the chunks, [\d.]+ KiB/s, about \d+ s left"
     await wait_for(cluster, "ring status", f"n3, {progress}")
     await wait_for(cluster, "jobs", progress, at="n3")
@@ -75,14 +77,21 @@ async def test_pull_with_a_malformed_bit_map_is_rejected(cluster) -> None:
         await cluster.nodes["n1"].services.cluster.call("n2", PullRecords(b"", 1, "g", b"\xff"))
 
 
+async def are_connected(cluster) -> bool:
+    seen = [json.loads((await request(cluster, name, "/v1/cluster"))[1]) for name in cluster.names]
+    return all(all(one["is_up"].values()) for one in seen)
+
+
 async def test_node_is_refilled_by_peers_of_the_last_release(tmp_path) -> None:
     """They ignore the leaves of a pull, and tell neither sizes nor their load. Their anti-entropy does not run."""
     slow = {"anti_entropy_interval_s": 3600.0, "anti_entropy_after_return_s": 3600.0}
     cluster = ProcessCluster(tmp_path, timeouts=QUICK["timeouts"], healing=slow)
     try:
         await cluster.start(source=release("0b0fedb", tmp_path))
+        # A node is ready with one of its two peers.
+        await until(partial(are_connected, cluster))
         for path, body in FILES.items():
-            assert (await request(cluster, "n1", f"/v1/files/demo/{path}", "PUT", data=body))[0] == 201
+            assert (await request(cluster, "n1", f"/v1/files/demo/{path}?w=3", "PUT", data=body))[0] == 201
         await replace_disks(cluster, "n3")
         await cluster.wait_ready("n3")
         await wait_for(cluster, "jobs", "refill idle 1 ", at="n3")

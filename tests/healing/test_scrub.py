@@ -1,12 +1,12 @@
 """The scrub on real disks."""
 
-import asyncio
 import os
 
 from aiohttp import ClientSession
 
 from dynafs.wire.segments import chunk_id_of
 from tests.support.file_requests import put
+from tests.support.waiting import until
 
 MIB = 1 << 20
 
@@ -20,9 +20,7 @@ async def damage_and_scrub(cluster, session: ClientSession) -> None:
     job = cluster.nodes["n3"].services.jobs["scrub"]
     async with session.post(f"{cluster.url('n3')}/v1/jobs/scrub/start") as response:
         assert response.status == 202
-    async with asyncio.timeout(10):
-        while not job.status.runs:
-            await asyncio.sleep(0.02)
+    await until(lambda: job.status.runs)
     assert (job.status.items, job.status.mended) == (1, 1)
 
 
@@ -42,8 +40,6 @@ async def test_replaced_chunk_of_a_deleted_file_is_still_due_for_collection(clus
     assert await put(session, cluster.file_url("demo/a?w=3"), contents) == 201
     async with session.delete(cluster.file_url("demo/a")) as response:
         assert response.status == 204
-    async with asyncio.timeout(20):
-        while not store.reference_of(chunk_id_of(contents)).is_released:
-            await asyncio.sleep(0.02)
+    await until(lambda: store.reference_of(chunk_id_of(contents)).is_released)
     await damage_and_scrub(cluster, session)
     assert store.reference_of(chunk_id_of(contents)).is_released

@@ -7,8 +7,9 @@ import pytest
 
 from dynafs.wire.segments import chunk_id_of
 from tests.cli.in_process import dynafs
-from tests.healing.test_missing_references import QUICK, SINGLE, lose_references, put_paged, until, version_of
+from tests.healing.test_missing_references import QUICK, SINGLE, lose_references, put_paged, version_of
 from tests.support.file_requests import get
+from tests.support.waiting import until
 
 SHARED = os.urandom(100)
 LARGE = SHARED * 1050

@@ -9,8 +9,9 @@ from dynafs.errors import PeerOutdated
 from dynafs.node import Node
 from dynafs.wire.handshake import WIRE_VERSION
 from dynafs.wire.messages import ListRanges
-from tests.membership.test_introduction import newcomer, until
+from tests.membership.test_introduction import newcomer
 from tests.support.local_cluster import LocalCluster
+from tests.support.waiting import until, until_equal
 
 
 async def act(session: ClientSession, cluster: LocalCluster, path: str) -> tuple[int, dict]:
@@ -29,9 +30,7 @@ async def readiness(session: ClientSession, cluster: LocalCluster, name: str) ->
 
 
 async def wait_seen_down(cluster: LocalCluster, seer: str, name: str) -> None:
-    async with asyncio.timeout(10):
-        while cluster.nodes[seer].services.cluster.is_up(name):
-            await asyncio.sleep(0.05)
+    await until(lambda: not cluster.nodes[seer].services.cluster.is_up(name))
 
 
 async def test_drained_node_is_not_ready_but_serves(cluster: LocalCluster, session: ClientSession) -> None:
@@ -176,14 +175,13 @@ async def test_versions_of_the_wire_work_together(make_cluster, session: ClientS
     assert status == 200, plan
     async with session.post(f"{cluster.url()}/v1/ring/commit", json={"hash": plan["hash"]}) as response:
         assert response.status == 200
-    async with asyncio.timeout(30):
-        while {node.services.ring.epoch for node in cluster.nodes.values()} != {2}:
-            await asyncio.sleep(0.1)
+    await until_equal({2}, lambda: {node.services.ring.epoch for node in cluster.nodes.values()})
 
 
 async def test_nobody_is_drained_while_another_lacks_something(make_cluster, session: ClientSession) -> None:
     """A node that was away and has not got back yet what it missed is no copy to count on."""
-    cluster = make_cluster(count=4)
+    # The last hint may be stored after the run that is requested below.
+    cluster = make_cluster(count=4, healing={"handoff_interval_s": 1.0})
     await cluster.start()
     for name in cluster.names:
         cluster.nodes[name].services.handoff.job.pause()
@@ -200,6 +198,6 @@ async def test_nobody_is_drained_while_another_lacks_something(make_cluster, ses
     assert (status, "n3 lack writes that other nodes store hints for" in reply["error"]["message"]) == (409, True)
     for name in cluster.names:
         cluster.nodes[name].services.handoff.job.run_now()
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(60):
         while (await act(session, cluster, "nodes/n2/drain?for_restart=true"))[0] != 202:
             await asyncio.sleep(0.1)

@@ -1,15 +1,22 @@
 """Empty nodes that are a majority: when they found a cluster, and what happens when there was one already."""
 
-import asyncio
 import shutil
 
 import pytest
 
 from dynafs.membership.ring_register import SILENCE_FACT
 from tests.support.lost_nodes import assert_not_serving, change_ring, request, trust_as_advised, wait_for
+from tests.support.returning_nodes import PATIENT, shorten_wait_after_loss, until_records_agree
+from tests.support.waiting import until
 
-QUICK = {"request_s": 1.0, "connect_s": 0.5}
+#: Empty nodes wait about `connect_s` for the others before they found a cluster.
+QUICK = {**PATIENT, "connect_s": 0.5}
 FILE = "/v1/files/demo/f10"
+
+
+@pytest.fixture(autouse=True)
+def _quick_refills(monkeypatch):
+    shorten_wait_after_loss(monkeypatch)
 
 
 async def replace_disks(cluster, *names):
@@ -19,18 +26,17 @@ async def replace_disks(cluster, *names):
     await cluster.launch(*names)
 
 
-async def started_with_a_file(make_cluster, **changes):
-    cluster = make_cluster(timeouts=QUICK, **changes)
+async def started_with_a_file(make_cluster, timeouts=QUICK, **changes):
+    cluster = make_cluster(timeouts=timeouts, **changes)
     await cluster.start()
     assert (await request(cluster, "n1", f"{FILE}?w={cluster.n}", "PUT", data=b"old"))[0] == 201
+    await until_records_agree(cluster)
     return cluster
 
 
 async def assert_refilled(cluster, *names):
     """These nodes have noticed their loss, and serve the file without the others."""
-    async with asyncio.timeout(30):
-        while not all(cluster.nodes[name].services.disk.is_lost for name in names):
-            await asyncio.sleep(0.1)
+    await until(lambda: all(cluster.nodes[name].services.disk.is_lost for name in names))
     await wait_for(cluster, "ring check", "up and agree")
     await cluster.stop(*(set(cluster.names) - set(names)))
     assert await request(cluster, names[0], FILE) == (200, b"old")
@@ -67,7 +73,7 @@ async def test_cluster_founded_while_the_survivor_was_down_gives_way(make_cluste
 
 
 async def test_three_lost_disks_of_five_with_pinned_keys(make_cluster):
-    cluster = await started_with_a_file(make_cluster, count=5, n=5, r=3, w=3)
+    cluster = await started_with_a_file(make_cluster, PATIENT, count=5, n=5, r=3, w=3)
     await change_ring(cluster)
     await replace_disks(cluster, "n3", "n4", "n5")
     await wait_for(cluster, "ring status", "n3 up .* n4 up .* n5 up", at="n3")

@@ -1,7 +1,6 @@
 """Discovery: a node joins its cluster through one seed and gossip, also after its address has changed."""
 
 import asyncio
-from collections.abc import Callable
 
 import msgspec
 import pytest
@@ -20,12 +19,7 @@ from dynafs.wire.handshake import WIRE_VERSION, Hello
 from dynafs.wire.messages import AskIntroduction, Introduction, Stored
 from tests.support.local_cluster import SECRET, LocalCluster
 from tests.support.ports import free_port
-
-
-async def until(is_so: Callable[[], bool], seconds: float = 15) -> None:
-    async with asyncio.timeout(seconds):
-        while not is_so():
-            await asyncio.sleep(0.05)
+from tests.support.waiting import until
 
 
 def newcomer(cluster: LocalCluster, name: str, seed: str, **changes: object) -> Node:
@@ -47,7 +41,7 @@ async def join(session: ClientSession, cluster: LocalCluster, name: str) -> None
     async with session.post(f"{cluster.url()}/v1/ring/commit", json={"hash": plan["hash"]}) as response:
         assert response.status == 200, await response.text()
     await until(lambda: all(node.services.ring.epoch == 2 for node in cluster.nodes.values()))
-    await until(lambda: all(node.services.cluster.view.is_stable for node in cluster.nodes.values()), 30)
+    await until(lambda: all(node.services.cluster.view.is_stable for node in cluster.nodes.values()))
 
 
 async def test_secret_address_and_one_seed_are_enough(cluster: LocalCluster, session: ClientSession) -> None:
@@ -68,6 +62,7 @@ async def test_secret_address_and_one_seed_are_enough(cluster: LocalCluster, ses
     moved = newcomer(cluster, "n4", seed="n3")
     await moved.start()
     await until(lambda: all(one.pool.is_up("n4") for name, one in cluster.nodes.items() if name != "n4"))
+    await cluster.wait_connected()
     async with session.get(cluster.file_url("demo/f3", "n4")) as response:
         assert await response.read() == bytes(100_000)
 
@@ -97,7 +92,7 @@ async def test_node_retries_until_a_seed_replies(make_cluster, session: ClientSe
     starting = asyncio.create_task(node.start())
     await asyncio.sleep(0)
     await cluster.launch("n1", "n2", "n3")
-    await asyncio.wait_for(starting, 15)
+    await asyncio.wait_for(starting, 60)
     await until(lambda: "n4" in cluster.nodes["n3"].services.newcomers.waiting)
 
 

@@ -1,21 +1,26 @@
 """The audit log's file: rotation, private files, and what happens while it cannot be written."""
 
-import asyncio
 import resource
 import stat
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
 from dynafs.observe import audit_file
 from dynafs.observe.audit_file import AuditFile
+from tests.support.waiting import until
 
 
 async def written(path: Path, text: bytes) -> None:
     """Wait until a file contains a text."""
-    async with asyncio.timeout(10):
-        while not path.exists() or text not in path.read_bytes():
-            await asyncio.sleep(0.01)
+
+    def has_text() -> bool:
+        with suppress(FileNotFoundError):  # also during a rotation
+            return text in path.read_bytes()
+        return False
+
+    await until(has_text)
 
 
 async def test_full_files_are_renamed_and_the_oldest_is_deleted(tmp_path: Path) -> None:
@@ -47,9 +52,7 @@ async def test_lines_wait_while_the_file_cannot_be_written(
     file = AuditFile(path, 1000, 3)
     for line in (b"first\n", b"other\n", b"lost\n"):
         file.add(line)
-    async with asyncio.timeout(10):
-        while not events:
-            await asyncio.sleep(0.01)
+    await until(lambda: events)
     assert (events[0]["event"], events[0]["pending"]) == ("audit.failed", 2)
     path.parent.mkdir()
     await written(path, b"other\n")
@@ -68,9 +71,7 @@ async def test_full_disk_leaves_no_part_of_a_line(tmp_path: Path, events: list, 
     resource.setrlimit(resource.RLIMIT_FSIZE, (9, hard))
     try:
         file.add(b"second\n")
-        async with asyncio.timeout(10):
-            while not events:
-                await asyncio.sleep(0.01)
+        await until(lambda: events)
         assert path.read_bytes() == b"first\n"
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))

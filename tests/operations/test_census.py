@@ -15,6 +15,8 @@ from dynafs.files.version import Record
 from dynafs.operations.census_report import CensusReport
 from dynafs.operations.copy_count import CopyCount
 from dynafs.wire.records import decode_record
+from tests.support.returning_nodes import until_records_agree
+from tests.support.waiting import until
 
 WRITERS = 4
 CENSUSES = 5
@@ -73,6 +75,8 @@ async def test_census_beside_writes_is_whole(cluster, session: ClientSession, rn
             assert response.status == 201
     async with busy(session, cluster, rng) as done:
         for _ in range(CENSUSES):
+            # The writers may need longer for an operation than the nodes for a census.
+            await until(lambda before=done[0]: done[0] > before + 1)
             report = await census(session, cluster.url("n2"))
             assert report["is_whole"], report
             assert report["lacking"] == []
@@ -87,6 +91,7 @@ async def test_census_beside_writes_reports_what_is_really_missing(
     lost = {"still/small": b"contents", "still/large": os.urandom(LARGE_SIZE_BYTES)}
     async with session.put(cluster.file_url("still/first"), data=b"x") as response:
         assert response.status == 201
+    await until_records_agree(cluster)
     await cluster.stop("n3")
     for path, contents in lost.items():
         async with session.put(cluster.file_url(path), data=contents) as response:
@@ -125,13 +130,14 @@ async def test_census_counts_alike_whatever_the_pages_of_the_nodes(
     monkeypatch.setattr("dynafs.operations.copy_count.PAUSES_S", [0.0])
     monkeypatch.setattr("dynafs.operations.copy_count.READS_MAX", 2)
 
-    async def put(numbers: range) -> None:
+    async def put(numbers: range, w: int = 2) -> None:
         for number in numbers:
             contents = os.urandom(LARGE_SIZE_BYTES if number % 2 else 10)
-            async with session.put(cluster.file_url(f"still/{number:02}"), data=contents) as response:
+            async with session.put(cluster.file_url(f"still/{number:02}?w={w}"), data=contents) as response:
                 assert response.status == 201
 
-    await put(range(0, 24, 3))
+    await put(range(0, 24, 3), w=3)
+    await until_records_agree(cluster)
     await cluster.stop("n3")
     await put(range(1, 24, 3))
     await put(range(1))

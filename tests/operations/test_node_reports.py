@@ -1,11 +1,12 @@
 """What an operator sees and orders at any node, through any other."""
 
-import asyncio
 import re
+from functools import partial
 
 from aiohttp import ClientSession
 
 from tests.support.local_cluster import LocalCluster
+from tests.support.waiting import until
 
 
 async def test_jobs_of_another_node_are_shown_and_controlled(cluster: LocalCluster, session: ClientSession) -> None:
@@ -45,6 +46,8 @@ async def test_unknown_nodes_and_jobs_are_named(cluster: LocalCluster, session: 
 
 async def test_activity_of_all_nodes_is_collected(cluster: LocalCluster, session: ClientSession) -> None:
     """A node that does not answer is named beside the others."""
+    # A sample of its own would end the interval early.
+    await cluster.nodes["n2"].services.activity.log.close()
     async with session.put(cluster.file_url("b/a", "n2"), data=b"12345") as response:
         assert response.status == 201
     for node in cluster.nodes.values():
@@ -64,9 +67,7 @@ async def test_status_names_nodes_whose_disks_are_full(make_cluster, session: Cl
     await cluster.start("n1", "n3")
     await cluster.start("n2", storage={"soft_mark": 1e-9, "hard_mark": 1e-9})
     for seer in cluster.names:
-        async with asyncio.timeout(20):
-            while not (problems := await problems_at(session, cluster, seer)):
-                await asyncio.sleep(0.05)
+        problems = await until(partial(problems_at, session, cluster, seer))
         assert [one.partition(":")[0] for one in problems] == ["the disk of n2 is full"]
 
 

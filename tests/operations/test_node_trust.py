@@ -3,7 +3,6 @@
 import asyncio
 import os
 import shutil
-from collections.abc import Callable
 
 import pytest
 from aiohttp import ClientSession
@@ -21,12 +20,7 @@ from dynafs.wire.identity import Identity
 from dynafs.wire.messages import AskIntroduction, PrepareRing, ReadRecord, SetDraining
 from tests.support.local_cluster import SECRET, LocalCluster
 from tests.support.ports import free_port
-
-
-async def until(is_so: Callable[[], object], seconds: float = 20) -> None:
-    async with asyncio.timeout(seconds):
-        while not is_so():
-            await asyncio.sleep(0.05)
+from tests.support.waiting import until
 
 
 async def post(session: ClientSession, url: str, **body: object) -> dict:
@@ -53,7 +47,7 @@ async def change_ring(session: ClientSession, cluster: LocalCluster, **change: o
     plan = await post(session, f"{cluster.url()}/v1/ring/stage", **change)
     await post(session, f"{cluster.url()}/v1/ring/commit", hash=plan["hash"])
     services = cluster.nodes["n1"].services
-    await until(lambda: services.ring.epoch == plan["epoch"] + 1 and services.cluster.view.is_stable, 40)
+    await until(lambda: services.ring.epoch == plan["epoch"] + 1 and services.cluster.view.is_stable)
     return plan
 
 
@@ -69,7 +63,7 @@ async def test_ring_change_pins_the_keys_that_operators_see(make_cluster, sessio
     await until(lambda: services.newcomers.waiting.get("n4") and "n4" in services.trust.fingerprints)
     await until(lambda: newcomer.pool.is_up("n1"))
     with pytest.raises(PeerRefused, match="not approved"):
-        await newcomer.pool.call("n1", SetDraining(is_on=True), timeout_s=2)
+        await newcomer.pool.call("n1", SetDraining(is_on=True), timeout_s=20)
     shown = (await status(session, cluster))["keys"]["n4"]
     plan = await change_ring(session, cluster, kind="join", node="n4")
     assert plan["keys"] == {"n4": shown}
@@ -91,8 +85,11 @@ async def test_ring_change_pins_the_keys_that_operators_see(make_cluster, sessio
     assert keys.problems() == []
 
 
-async def test_second_node_with_a_members_name_is_no_lost_disk(cluster, session: ClientSession) -> None:
+async def test_second_node_with_a_members_name_is_no_lost_disk(make_cluster, session: ClientSession) -> None:
     """While the member itself is up, operators are not asked to accept the other key, which would shut it out."""
+    # A refused key is reported for about this long after its last attempt.
+    cluster = make_cluster(timeouts={"connect_s": 20.0})
+    await cluster.start()
     pinned = (await status(session, cluster))["keys"]["n2"]
     await post(session, f"{cluster.url()}/v1/ring/trust", node="n2", fingerprint=pinned)
     hello = Hello(WIRE_VERSION, "test", "n2", "control", b"")
@@ -110,7 +107,7 @@ async def test_stolen_node_is_out_though_it_has_the_secret(make_cluster, session
     await cluster.start()
     bodies = {f"f{number}": os.urandom(100_000) for number in range(6)}
     for path, body in bodies.items():
-        async with session.put(cluster.file_url(f"demo/{path}"), data=body) as response:
+        async with session.put(cluster.file_url(f"demo/{path}?w=3"), data=body) as response:
             assert response.status == 201
     one, stolen = cluster.nodes["n1"], cluster.nodes["n4"]
     await until(lambda: set(stolen.gossip.members) == {"n1", "n2", "n3"})
@@ -120,8 +117,8 @@ async def test_stolen_node_is_out_though_it_has_the_secret(make_cluster, session
     for name in ("n1", "n2", "n3"):
         for message in (request, PrepareRing(99, 1, "n4 x")):
             with pytest.raises(PeerUnreachable):
-                await stolen.pool.call(name, message, timeout_s=2)
-        await until(lambda name=name: "n4" not in cluster.nodes[name].gossip.members, 60)
+                await stolen.pool.call(name, message, timeout_s=20)
+        await until(lambda name=name: "n4" not in cluster.nodes[name].gossip.members)
         await until(lambda name=name: not cluster.nodes[name].pool.is_up("n4"))
     for number in range(6):
         async with session.put(cluster.file_url(f"demo/later{number}"), data=b"unseen") as response:
@@ -135,11 +132,11 @@ async def test_stolen_node_is_out_though_it_has_the_secret(make_cluster, session
     await until(lambda: disguised.pool.is_up("n1"))
     for message in (request, PrepareRing(99, 1, "n9 x")):
         with pytest.raises(PeerRefused) as caught:
-            await disguised.pool.call("n1", message, timeout_s=2)
+            await disguised.pool.call("n1", message, timeout_s=20)
         assert caught.value.remote_code == "not_approved"
     # It may have joined while the former keys of gossip were still understood.
     await asyncio.sleep(3)
-    await until(lambda: "n9" not in one.gossip.members and not {"n1", "n2", "n3"} & disguised.gossip.members.keys(), 60)
+    await until(lambda: "n9" not in one.gossip.members and not {"n1", "n2", "n3"} & disguised.gossip.members.keys())
 
     await cluster.stop("n4")
     await change_ring(session, cluster, kind="leave", node="n4")

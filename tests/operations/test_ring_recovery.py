@@ -8,6 +8,7 @@ from dynafs.files import FileName
 from dynafs.ring import file_hash
 from tests.support.lost_nodes import request, run, trust_as_advised, wait_for
 from tests.support.ports import free_port
+from tests.support.returning_nodes import PATIENT, shorten_wait_after_loss, until_records_agree
 from tests.support.stored_files import flip, read_back, store
 
 
@@ -40,6 +41,7 @@ async def test_three_of_five_are_gone_with_the_settings_of_a_bucket(make_cluster
 
 async def test_damaged_last_copy_does_not_hold_up_the_rest(cluster):
     files = await store(cluster, {path: random.Random(path).randbytes(100_000) for path in ("good", "damaged")})
+    await until_records_agree(cluster)
     await cluster.stop()
     flip(cluster.path / "n1", "segments/*", files.pop("damaged"))
     await cluster.launch("n1")
@@ -50,10 +52,12 @@ async def test_damaged_last_copy_does_not_hold_up_the_rest(cluster):
     await wait_for(cluster, "census", "demo/damaged")
 
 
-async def test_survivor_can_get_a_new_disk_though_its_settings_name_only_lost_members(make_cluster):
-    cluster = make_cluster(timeouts={"request_s": 1.0})
+async def test_survivor_can_get_a_new_disk_though_its_settings_name_only_lost_members(make_cluster, monkeypatch):
+    shorten_wait_after_loss(monkeypatch)
+    cluster = make_cluster(timeouts=PATIENT)
     await cluster.start()
     files = await store(cluster, {"f": b"contents"})
+    await until_records_agree(cluster)
     await cluster.stop("n2", "n3")
     await run(cluster, f"ring recover {await add_node(cluster, 'n4')} {await add_node(cluster, 'n5')} --yes")
     await wait_for(cluster, "ring check", "up and agree")
@@ -67,6 +71,7 @@ async def test_survivor_can_get_a_new_disk_though_its_settings_name_only_lost_me
 
 async def test_backup_of_one_node_is_enough(cluster):
     files = await store(cluster, {"f": bytes(100_000)})
+    await until_records_agree(cluster)
     await cluster.stop()
     shutil.copytree((cluster.path / "n1").rename(cluster.path / "backup"), cluster.path / "n1")
     await cluster.launch("n1")
@@ -79,6 +84,7 @@ async def test_recount_after_a_recovery_survives_a_restart(cluster):
     await store(cluster, {"f": b"old"})
     await run(cluster, "versioning demo on")
     await request(cluster, "n1", "/v1/files/demo/f?w=3", "PUT", data=b"lost")
+    await until_records_agree(cluster)
     await cluster.stop("n2", "n3")
     await cluster.nodes["n1"].store.put_record(FileName("demo", "f").key, b"")
     cluster.nodes["n1"].services.jobs["recount"].pause()

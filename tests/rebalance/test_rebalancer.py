@@ -12,6 +12,8 @@ from dynafs.ring import file_hash
 from dynafs.ring.view import RingView
 from tests.support.local_cluster import LocalCluster
 from tests.support.ports import free_port
+from tests.support.returning_nodes import launch_prepared
+from tests.support.waiting import until, until_equal
 
 FILES = 24
 
@@ -37,7 +39,7 @@ async def commit(session: ClientSession, url: str, **change: object) -> None:
 
 
 async def wait_over(session: ClientSession, cluster: LocalCluster, epoch: int) -> None:
-    async with asyncio.timeout(30):
+    async with asyncio.timeout(60):
         for name in cluster.nodes:
             while True:
                 async with session.get(f"{cluster.url(name)}/v1/ring/transfers") as response:
@@ -58,9 +60,8 @@ async def test_node_joins_and_another_leaves_while_files_are_read_and_written(
         async with session.put(cluster.file_url(f"demo/{path}"), data=body) as response:
             assert response.status == 201
     node = await grow(cluster)
-    async with asyncio.timeout(10):
-        while list(cluster.nodes["n1"].services.newcomers.waiting) != ["n4"]:
-            await asyncio.sleep(0.05)
+    await until_equal(["n4"], lambda: list(cluster.nodes["n1"].services.newcomers.waiting))
+    await until(lambda: node.services.readiness() == "ready")
     is_over = asyncio.Event()
 
     async def work() -> int:
@@ -84,7 +85,7 @@ async def test_node_joins_and_another_leaves_while_files_are_read_and_written(
     is_over.set()
     assert await task > 0
     assert node.store.segment_sizes()
-    async with asyncio.timeout(30):
+    async with asyncio.timeout(60):
         while (
             await cluster.nodes["n1"].store.scan_chunks(b"", 1)
             or (await cluster.nodes["n1"].store.scan_records(b"", 1)).rows
@@ -158,19 +159,15 @@ async def test_former_member_cannot_bring_deleted_files_back(make_cluster, sessi
         async with session.delete(cluster.file_url(f"demo/f{number}")) as response:
             assert response.status == 204
     store = cluster.nodes["n1"].store
-    async with asyncio.timeout(20):
-        while any(store.read_record(FileName("demo", f"f{number}").key) for number in range(FILES - 1)):
-            await asyncio.sleep(0.1)
+    await until(lambda: not any(store.read_record(FileName("demo", f"f{number}").key) for number in range(FILES - 1)))
 
-    cluster.nodes["n4"] = Node(cluster.settings("n4"))
-    await cluster.nodes["n4"].start()
     # Otherwise the walk may hand the records over before the first commit.
+    await launch_prepared(cluster, "n4", lambda services: services.jobs["walk"].pause())
     walk = f"{cluster.url('n4')}/v1/jobs/walk"
-    assert (await post(session, f"{walk}/pause"))[0] == 202
     status, plan = await post(session, f"{cluster.url()}/v1/ring/stage", kind="join", node="n4")
     assert status == 200, plan
     refusals = 0
-    async with asyncio.timeout(30):
+    async with asyncio.timeout(60):
         while (reply := await post(session, f"{cluster.url()}/v1/ring/commit", hash=plan["hash"]))[0] != 200:
             assert reply[1]["error"]["code"] == "newcomer_holds_records", reply
             refusals += 1

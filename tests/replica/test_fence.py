@@ -8,6 +8,7 @@ import pytest
 from dynafs.errors import PeerRefused, RingBehind
 from dynafs.replica.fence import Fence
 from dynafs.wire.messages import CompareTrees, ReadRecord
+from tests.support.waiting import until_equal
 
 
 async def test_requests_with_another_ring_are_rejected(cluster) -> None:
@@ -16,9 +17,7 @@ async def test_requests_with_another_ring_are_rejected(cluster) -> None:
     peers = cluster.nodes["n1"].services.cluster
     consensus = cluster.nodes["n1"].services.consensus
     await consensus.amend(lambda state: state.cleared())
-    async with asyncio.timeout(10):
-        while cluster.nodes["n2"].services.consensus.state.version != 2:
-            await asyncio.sleep(0.05)
+    await until_equal(2, lambda: cluster.nodes["n2"].services.consensus.state.version)
     for request, code in (
         (ReadRecord(b"b\0p", ring_version=1), "ring_outdated"),
         (CompareTrees("records", 64, ring_version=3), "ring_behind"),

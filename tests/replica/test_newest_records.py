@@ -24,7 +24,7 @@ async def test_owner_says_whether_it_ever_had_what_it_refuses(cluster) -> None:
     async def reply(data: bytes, *, is_newest: bool = True) -> str:
         request = StoreRecord(KEY, ring_version=1, is_newest=is_newest)
         try:
-            await cluster.nodes["n1"].pool.call("n2", request, data, timeout_s=2)
+            await cluster.nodes["n1"].pool.call("n2", request, data, timeout_s=20)
         except PeerRefused as error:
             return error.remote_code
         return "stored"

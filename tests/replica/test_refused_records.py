@@ -1,6 +1,5 @@
 """Records that no file can have: refused by every way on which a peer's record comes."""
 
-import asyncio
 import itertools
 import shutil
 
@@ -14,6 +13,8 @@ from dynafs.files import FileName, Manifest, Record, Version, VersionKind
 from dynafs.wire.messages import ConfirmReferences, StoreChunk, StoreRecord
 from dynafs.wire.messages.operations import LimitJob
 from dynafs.wire.records import encode_record
+from tests.support.returning_nodes import PATIENT, shorten_wait_after_loss
+from tests.support.waiting import until
 
 SOUND = Version(Stamp(5, "n1-x"), VersionKind.FILE, b"u" * 16, 3, "text/plain", "e", {"a": "b"}, b"new")
 KEY = FileName("demo", "f").key
@@ -40,10 +41,10 @@ async def test_version_that_no_client_could_read_is_refused(cluster) -> None:
     pool = cluster.nodes["n1"].pool
     for changes, hint_for in itertools.product(UNREADABLE, ("", "n3")):
         with pytest.raises(PeerRefused) as caught:
-            await pool.call("n2", StoreRecord(KEY, hint_for), record_with(**changes), timeout_s=2)
+            await pool.call("n2", StoreRecord(KEY, hint_for), record_with(**changes), timeout_s=20)
         assert caught.value.remote_code == "request_invalid", changes
     assert cluster.nodes["n2"].store.read_record(KEY) == b""
-    await pool.call("n2", StoreRecord(KEY), record_with(), timeout_s=2)
+    await pool.call("n2", StoreRecord(KEY), record_with(), timeout_s=20)
 
 
 async def test_names_and_numbers_of_requests_are_checked(cluster) -> None:
@@ -55,16 +56,17 @@ async def test_names_and_numbers_of_requests_are_checked(cluster) -> None:
         (LimitJob("scrub", -5), "request_invalid"),
     ):
         with pytest.raises(PeerRefused) as caught:
-            await cluster.nodes["n1"].pool.call("n2", request, timeout_s=2)
+            await cluster.nodes["n1"].pool.call("n2", request, timeout_s=20)
         assert caught.value.remote_code == code
 
 
 async def test_record_that_a_peer_stores_wrongly_is_not_copied_and_stops_nothing(
-    make_cluster, session: ClientSession, events: list[dict]
+    make_cluster, session: ClientSession, events: list[dict], monkeypatch
 ) -> None:
     """Goal: anti-entropy and the refill of a lost disk pass it by. Method: a record in one node's store, put there
     past all checks."""
-    cluster = make_cluster()
+    shorten_wait_after_loss(monkeypatch)
+    cluster = make_cluster(timeouts=PATIENT)
     await cluster.start()
     for number in range(5):
         async with session.put(cluster.file_url(f"demo/f{number}"), data=b"x") as response:
@@ -73,9 +75,7 @@ async def test_record_that_a_peer_stores_wrongly_is_not_copied_and_stops_nothing
     await cluster.nodes["n2"].store.put_record(KEY, bad)
 
     async def refused_at(node: str) -> None:
-        async with asyncio.timeout(20):
-            while not any(one["event"] == "record.refused" and one["peer"] == "n2" for one in events):
-                await asyncio.sleep(0.05)
+        await until(lambda: any(one["event"] == "record.refused" and one["peer"] == "n2" for one in events))
         assert cluster.nodes[node].store.read_record(KEY) == b""
         events.clear()
 

@@ -16,10 +16,10 @@ def shorten_wait_after_loss(monkeypatch) -> None:
         monkeypatch.setattr(f"dynafs.{module}.DECIDED_DEADLINES", 0.1)
 
 
-async def launch_prepared(cluster, name, prepare) -> None:
+async def launch_prepared(cluster, name, prepare, **changes) -> None:
     """Launch a node, and call a function with its services before a peer can have answered it."""
     async with asyncio.TaskGroup() as tasks:
-        tasks.create_task(cluster.launch(name))
+        tasks.create_task(cluster.launch(name, **changes))
         while not hasattr(cluster.nodes.get(name), "services"):
             await asyncio.sleep(0)
         prepare(cluster.nodes[name].services)
