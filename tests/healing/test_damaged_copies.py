@@ -11,6 +11,7 @@ from dynafs.wire.segments import chunk_id_of
 from tests.healing.test_missing_references import SINGLE
 from tests.storage.test_disk_errors import failing
 from tests.support.file_requests import get, put
+from tests.support.returning_nodes import PATIENT
 from tests.support.waiting import until
 
 BODY = os.urandom(100_000)
@@ -27,7 +28,7 @@ def damage(cluster, name) -> None:
 
 @pytest.mark.parametrize("shape", [SINGLE, {}], ids=["one copy", "three copies"])
 async def test_upload_of_the_same_bytes_repairs_every_copy_that_counts(make_cluster, session, shape) -> None:
-    cluster, body = make_cluster(**shape), os.urandom(3_000_000)
+    cluster, body = make_cluster(timeouts=PATIENT, **shape), os.urandom(3_000_000)
     await cluster.start()
     assert await put(session, cluster.file_url(f"demo/monday?w={cluster.n}"), body) == 201
     await cluster.stop()

@@ -82,16 +82,20 @@ async def are_connected(cluster) -> bool:
     return all(all(one["is_up"].values()) for one in seen)
 
 
+@pytest.mark.timeout(300)
 async def test_node_is_refilled_by_peers_of_the_last_release(tmp_path) -> None:
     """They ignore the leaves of a pull, and tell neither sizes nor their load. Their anti-entropy does not run."""
     slow = {"anti_entropy_interval_s": 3600.0, "anti_entropy_after_return_s": 3600.0}
-    cluster = ProcessCluster(tmp_path, timeouts=QUICK["timeouts"], healing=slow)
+    # Nothing here repairs a copy that a timeout or an unanswered ping has cost.
+    cluster = ProcessCluster(tmp_path, timeouts={**QUICK["timeouts"], **PATIENT, "ping_interval_s": 20.0}, healing=slow)
     try:
         await cluster.start(source=release("0b0fedb", tmp_path))
         # A node is ready with one of its two peers.
         await until(partial(are_connected, cluster))
         for path, body in FILES.items():
             assert (await request(cluster, "n1", f"/v1/files/demo/{path}?w=3", "PUT", data=body))[0] == 201
+        # It waits for three times as long before it answers reads.
+        cluster.environment["n3"] = {"DYNAFS_TIMEOUTS_REQUEST_S": "3"}
         await replace_disks(cluster, "n3")
         await cluster.wait_ready("n3")
         await wait_for(cluster, "jobs", "refill idle 1 ", at="n3")

@@ -1,12 +1,13 @@
 """A scrape shows the current state of a node, also of an idle one."""
 
-import asyncio
 import shutil
 import subprocess
 import sys
 from pathlib import Path
 
 from prometheus_client.parser import text_string_to_metric_families
+
+from tests.support.waiting import until, until_equal
 
 
 async def scrape(session, url):
@@ -16,12 +17,11 @@ async def scrape(session, url):
 
 
 async def wait_for(session, url, expected):
-    async with asyncio.timeout(30):
-        while True:
-            found = await scrape(session, url)
-            if {name: found[name] for name in expected} == expected:
-                return
-            await asyncio.sleep(0.05)
+    async def read():
+        found = await scrape(session, url)
+        return {name: found[name] for name in expected}
+
+    await until_equal(expected, read)
 
 
 async def test_lost_members_and_quorum(cluster, session):
@@ -43,7 +43,9 @@ async def test_filling_and_removed_disk(make_cluster, session):
     await cluster.start()
     await wait_for(session, cluster.url(), {"dynafs_disk_watermark": 1, "dynafs_disk_problem": 0})
     data = Path(cluster.settings("n1").node.data_dir)
-    shutil.rmtree(data.rename(data.with_name("removed")))
+    removed = data.rename(data.with_name("removed"))
+    # The node has the directory open, and may create or rename a file in it meanwhile.
+    await until(lambda: shutil.rmtree(removed, ignore_errors=True) or not removed.exists())
     await wait_for(session, cluster.url(), {"dynafs_disk_problem": 1, "dynafs_ready": 0})
 
 

@@ -20,6 +20,7 @@ from dynafs.wire.identity import Identity
 from dynafs.wire.messages import AskIntroduction, PrepareRing, ReadRecord, SetDraining
 from tests.support.local_cluster import SECRET, LocalCluster
 from tests.support.ports import free_port
+from tests.support.returning_nodes import PATIENT
 from tests.support.waiting import until
 
 
@@ -150,7 +151,7 @@ async def test_stolen_node_is_out_though_it_has_the_secret(make_cluster, session
 
 async def test_secret_is_replaced_while_the_cluster_serves(make_cluster, session: ClientSession) -> None:
     """Goal: no downtime. Method: each node is restarted with both secrets, then with the new one alone."""
-    cluster = make_cluster()
+    cluster = make_cluster(timeouts=PATIENT)
     await cluster.start()
     new = {"secret": "another secret for tests only", "secret_previous": cluster.settings("n1").cluster.secret}
 

@@ -16,12 +16,13 @@ from tests.support.local_cluster import SECRET
 from tests.support.lost_nodes import FILES, request, run, trust_as_advised, wait_for
 from tests.support.ports import free_port
 from tests.support.releases import release
+from tests.support.returning_nodes import PATIENT
 
 
 @pytest.fixture
 def home(make_cluster):
     """A cluster of one node with one copy, not started yet."""
-    return make_cluster(count=1, n=1, r=1, w=1)
+    return make_cluster(count=1, n=1, r=1, w=1, timeouts=PATIENT)
 
 
 async def add(cluster, name, **options):
