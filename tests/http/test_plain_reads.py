@@ -124,9 +124,12 @@ async def responses(port: int, *pieces: bytes) -> list[bytes]:
 
 
 def cut_in(data: bytes, rng: random.Random) -> int:
-    """Return where to cut a request in two. Not behind an empty line: what follows a whole request may come too late to
-    spoil its response."""
-    return rng.choice([cut for cut in range(1, len(data)) if not data.endswith(b"\r\n\r\n", 0, cut)])
+    """Return where to cut a request in two. Behind its head only if its body is all that follows, and not behind an
+    empty line: what follows a whole request may come too late to spoil its response."""
+    head, end, rest = data.partition(b"\r\n\r\n")
+    is_body = b"Content-Length: %d" % len(rest) in head.split(b"\r\n")
+    cuts = range(1, len(data) if is_body else len(head + end))
+    return rng.choice([cut for cut in cuts if not data.endswith(b"\r\n\r\n", 0, cut)])
 
 
 async def put(port: int, name: str, body: bytes) -> None:
