@@ -5,7 +5,7 @@
  * Ctrl+click toggle; Ctrl+A selects all; Enter opens.
  */
 
-import { fill, h } from "./element.js";
+import { h, redraw } from "./element.js";
 
 const ROW_HEIGHT_PX = 36;
 /** Rows made beyond each edge of what is in sight. */
@@ -75,12 +75,12 @@ export class Grid {
     return this.chosen.size ? this.items.filter((item) => this.chosen.has(this.options.id(item))) : [];
   }
 
-  /** Make the rows that are in sight. */
+  /** Make the rows that are in sight. Those that stay keep their elements, or a click or drag on them would be lost. */
   draw() {
     const { scrollTop, clientHeight } = this.element;
     const first = Math.max(0, Math.floor(scrollTop / ROW_HEIGHT_PX) - MARGIN);
     const stop = Math.min(this.items.length, Math.ceil((scrollTop + clientHeight) / ROW_HEIGHT_PX) + MARGIN);
-    fill(this.spacer, this.items.slice(first, stop).map((item, i) => this.row(item, first + i)));
+    redraw(this.spacer, this.items.slice(first, stop).map((item, i) => this.row(item, first + i)));
     this.element.setAttribute("aria-activedescendant", this.items.length ? `row-${this.at}` : "");
     if (stop >= this.items.length) this.options.onend?.();
   }
@@ -92,7 +92,7 @@ export class Grid {
       "div",
       {
         class: index === this.at ? "grid-row current" : "grid-row", role: "row", id: `row-${index}`,
-        "aria-rowindex": index + 1, "aria-selected": String(isChosen), "data-index": index,
+        "aria-rowindex": index + 1, "aria-selected": String(isChosen), "data-index": index, "data-key": `${index} ${this.options.id(item)}`,
         draggable: "true", "data-folder": this.options.folder?.(item), ondragstart: () => this.beginDrag(index),
       },
       this.options.cells(item),
