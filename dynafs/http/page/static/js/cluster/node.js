@@ -19,10 +19,14 @@ export function showNode({ view, route, signal }) {
   const body = h("div", { class: "view-body cluster" });
   const crumbs = h("nav", { class: "breadcrumb grow", "aria-label": "Views above" }, h("a", { href: "/ui/cluster" }, "Cluster"), icon("right"), h("a", { "aria-current": "page", href: `/ui/nodes/${encodeURIComponent(name)}` }, name));
   fill(view, h("header", { class: "view-head" }, crumbs), body);
+  let draws = 0;
   const draw = async () => {
+    const number = (draws += 1);
     const status = await call("GET", "/v1/ring/status", { signal });
     const one = status.nodes.find((/** @type {NodeStatus} */ node) => node.node === name);
     const jobs = one && !one.problem ? (await call("GET", "/v1/jobs", { query: { node: name }, signal })).jobs : [];
+    // An order may have been given since, and what was read before it must not replace its result.
+    if (number !== draws) return;
     redraw(body, one ? sections(one, status, jobs, draw) : h("div", { class: "empty" }, h("h2", {}, `The ring has no node ${name}`)));
   };
   follow(draw, { watch: "jobs", node: name }, signal);
