@@ -16,6 +16,7 @@ from dynafs.errors import (
     ServerUnreachable,
 )
 from tests.client.serving import answering, json_answer
+from tests.support.ports import free_port
 
 WRONG_JSON = [
     b"", b"[]", b"null", b"{}", b"\xff\xfe", b'{"jobs": 1}', b'{"jobs": [1]}', b'{"jobs": [{}], "seen_by": "n1"}',
@@ -198,6 +199,7 @@ async def test_connection_errors_have_plain_messages(cluster) -> None:
     async with answering(b"") as url, DynafsClient(url) as client:
         with pytest.raises(ServerUnreachable, match="the connection closed before a response"):
             await client.jobs()
+    url = f"http://127.0.0.1:{free_port()}"
     async with DynafsClient(url) as client:
         with pytest.raises(ServerUnreachable) as caught:
             await client.jobs()

@@ -8,7 +8,7 @@ import pytest
 from dynafs.api.keys import KeyGrant
 from dynafs.api.operating.ring import OwnerNode
 from dynafs.client import DynafsClient
-from dynafs.client.requests import routing
+from dynafs.client.requests import routed, routing
 from dynafs.client.requests.placement import Placement
 from dynafs.client.requests.routing import Routing
 from dynafs.errors import RingError, ServerUnreachable
@@ -22,7 +22,8 @@ PATHS = [f"f{i}" for i in range(24)]
 
 @pytest.fixture(autouse=True)
 def _soon(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Shorten the pauses between fetches of the owners, and after failures."""
+    """Shorten the pauses between fetches of the owners, and after failures. A slow write changes no route."""
+    monkeypatch.setattr(routed, "SUSPECT_S", 60.0)
     monkeypatch.setattr(routing, "LEARN_PAUSE_S", 0.05)
     monkeypatch.setattr(routing, "BACKOFF_MIN_S", 0.05)
 
