@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
+from tests.support.console import loaded
 from tests.support.missing import skip_unless_ci
 from tests.support.processes import QUICK_HEALING, ProcessCluster
 
@@ -33,7 +34,10 @@ async def browser() -> AsyncIterator[Any]:
 @pytest_asyncio.fixture(scope="session", loop_scope="session")
 async def nodes(browser: Any, tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[ProcessCluster]:
     """Return three running nodes. A test that ends one starts it again."""
-    cluster = ProcessCluster(tmp_path_factory.mktemp("console") / "data", healing=QUICK_HEALING)
+    # A walk would make the repair that a test wants to watch. Killed nodes are noticed without any timeout.
+    healing = QUICK_HEALING | {"walk_interval_s": 86_400.0, "collection_grace_s": 3600.0}
+    timeouts = {"request_s": 20.0, "ping_timeout_s": 20.0, "connect_s": 10.0}
+    cluster = ProcessCluster(tmp_path_factory.mktemp("console") / "data", healing=healing, timeouts=timeouts)
     cluster.environment = {name: {"DYNAFS_HTTP_TOKEN": TOKEN} for name in cluster.names}
     with cluster.configs["n2"].open("a") as config:
         config.write(f'\n[storage]\nindex_dir = "{tmp_path_factory.mktemp("index")}"\n')
@@ -66,27 +70,42 @@ class Watch:
 
 @pytest_asyncio.fixture(loop_scope="session")
 async def open_page(browser: Any, nodes: ProcessCluster) -> AsyncIterator[Callable[..., Awaitable[Any]]]:
-    """Return a function that opens an address of the console in a browser profile of its own."""
-    from tests.support.browser import WAIT_MS_MAX, log_in  # noqa: PLC0415
+    """Return a function that opens an address of the console in a browser profile of its own.
+
+    is_orderly: False for tests that hold back a read or the mouse button; see `ORDERLY_REQUESTS`.
+    """
+    from tests.support.browser import ORDERLY_REQUESTS, WAIT_MS_MAX, log_in  # noqa: PLC0415
 
     watches, contexts = [], []
 
     async def open_(
-        path: str = "/", *, is_logged_in: bool = True, expected: tuple[str, ...] = (), **options: Any
+        path: str = "/",
+        *,
+        is_logged_in: bool = True,
+        is_orderly: bool = True,
+        expected: tuple[str, ...] = (),
+        **options: Any,
     ) -> Any:
         context = await browser.new_context(base_url=nodes.url("n1"), **options)
         contexts.append(context)
         context.set_default_timeout(WAIT_MS_MAX)
+        if is_orderly:
+            await context.add_init_script(ORDERLY_REQUESTS)
         if is_logged_in:
             await log_in(context, TOKEN)
         page = await context.new_page()
         watches.append(Watch(page, nodes.url("n1")))
         watches[-1].expected = expected
         await page.goto(path)
+        if is_orderly:
+            await loaded(page)
         return page
 
     yield open_
     for context in contexts:
+        # The error of a handler that outlives its page would be raised in the next test.
+        for page in context.pages:
+            await page.unroute_all(behavior="ignoreErrors")
         await context.close()
     assert [problem for watch in watches for problem in watch.unexpected()] == []
 

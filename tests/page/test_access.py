@@ -135,6 +135,7 @@ async def test_key_policy_is_edited_kept_and_explained(open_page, expect, store)
     await expect(page.get_by_text("The policy is valid")).to_be_visible()
     await area.fill(text.replace("GetObject", "<b>Get"))
     await press(page, "Save policy")
+    await expect(page.get_by_role("alert")).to_contain_text("see line 7")
     await expect(area).to_have_accessible_description(re.compile("Line 7, .*s3:<b>Get"))
     await expect(page.locator("mark")).to_have_text("7")
     assert (await area.evaluate("one => one.value.slice(one.selectionStart)")).startswith('"s3:<b>')
@@ -158,7 +159,8 @@ async def test_key_policy_is_edited_kept_and_explained(open_page, expect, store)
 
 
 async def test_operator_removes_a_policy_that_locks_everyone_out(open_page, expect, store):
-    page = await open_page("/healthz", expected=("status of 412",))
+    # The folder that is open when the policy arrives may still be reloading.
+    page = await open_page("/healthz", expected=("status of 412", "status of 403"))
     await store(page, "lockout/a.txt", "a")
     await page.goto("/ui/files/lockout/")
     await press(page, "Policy", "Public folder")
@@ -166,7 +168,8 @@ async def test_operator_removes_a_policy_that_locks_everyone_out(open_page, expe
     await api(page, "PUT", "buckets/lockout/policy", {"policy": lockout})
     await press(page, "Save policy")
     await expect(page.get_by_role("alert")).to_contain_text("someone else has changed")
-    await page.goto("/")
+    await page.close()
+    page = await open_page("/")
     await page.locator(".bucket", has_text="lockout").click()
     await press(page, "Policy", "Clear", "Save policy")
     await expect(page.get_by_role("row", name="a.txt")).to_be_visible()

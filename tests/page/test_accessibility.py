@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.console import api, press
+from tests.support.console import api, loaded, press
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
@@ -25,6 +25,7 @@ async def _findings(page: Any) -> list[str]:
     """Return what is serious in the present view, in both colour schemes. They differ in contrast alone."""
     from axe_playwright_python.async_playwright import Axe  # noqa: PLC0415
 
+    await loaded(page)
     found = []
     for scheme, options in (("light", None), ("dark", {"runOnly": ["color-contrast"]})):
         await page.emulate_media(color_scheme=scheme, reduced_motion="reduce")
@@ -34,6 +35,7 @@ async def _findings(page: Any) -> list[str]:
     return found
 
 
+@pytest.mark.timeout(400)
 async def test_views_have_no_serious_findings(open_page: OpenPage, expect: Any, store: Store) -> None:
     """Also with a file selected, and with a dialog open."""
     page = await open_page("/", is_logged_in=False)

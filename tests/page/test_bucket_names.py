@@ -16,4 +16,5 @@ async def test_name_that_s3_refuses_gets_a_warning_and_is_allowed(open_page, exp
         await expect(warning).to_have_count(count)
     await press(page, "Make bucket")
     await page.wait_for_url("**/Work_Files/")
+    await page.goto("/healthz")  # the folder would go on asking for its bucket
     await api(page, "DELETE", "buckets/Work_Files")

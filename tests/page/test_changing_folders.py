@@ -39,6 +39,19 @@ async def test_selection_outlives_a_new_file(open_page: OpenPage, expect: Any, s
     await expect(page.get_by_role("row", selected=True)).to_contain_text("c.txt")
 
 
+async def test_click_outlives_a_reload(open_page: OpenPage, expect: Any, store: Store) -> None:
+    """A browser drops a click if the element under the pointer is replaced before the button is released."""
+    page = await open_page("/healthz", is_orderly=False)
+    await store(page, "clicked/a.txt", "a")
+    await page.goto("/ui/files/clicked/")
+    await page.get_by_text("a.txt").hover()
+    await page.mouse.down()
+    await store(page, "clicked/b.txt", "b")
+    await expect(page.get_by_role("row")).to_have_count(2)
+    await page.mouse.up()
+    await expect(page.get_by_role("row", selected=True)).to_contain_text("a.txt")
+
+
 async def test_large_folder_stays_as_it_was_read(open_page: OpenPage, expect: Any, store: Store) -> None:
     """After a change, names that were loaded on the way down are there at once, and what was selected of them is."""
     page = await open_page("/")
@@ -67,7 +80,8 @@ async def test_all_are_selected_and_not_only_those_in_sight(open_page: OpenPage,
 
 async def test_deletions_come_before_what_follows_them(open_page: OpenPage, expect: Any, store: Store) -> None:
     """A new folder may take the name of one that was just deleted, and a bucket may go with its last file."""
-    page = await open_page("/")
+    # The reload after the file's deletion can come after the bucket's.
+    page = await open_page("/", expected=("status of 404",))
     await store(page, "emptied/plans/a.txt", "a")
     await store(page, "emptied/plans/", "")
     await page.goto("/ui/files/emptied/")
@@ -157,7 +171,7 @@ async def test_one_reason_makes_one_note(open_page: OpenPage, expect: Any, store
     for letter in "ab":
         async with page.expect_response("**/v1/files/failing?*"):
             await page.get_by_label("Show names that begin with").fill(letter)
-    await page.unroute("**/v1/files/failing?*")
+    await page.unroute_all(behavior="wait")
     async with page.expect_response("**/v1/files/failing?*"):
         await page.get_by_label("Show names that begin with").fill("")
     await expect(page.get_by_text("The read needs 2 nodes.")).to_have_count(1)

@@ -1,5 +1,6 @@
 """The cluster in the console, while a node is away and while the ring is to change."""
 
+import asyncio
 import os
 import re
 from collections.abc import Awaitable, Callable
@@ -62,7 +63,7 @@ async def test_page_without_events_says_so_and_asks(open_page: OpenPage, expect:
     await store(page, "silent/b.txt", "b")
     await page.clock.run_for(5000)
     await expect(page.get_by_role("row", name="b.txt")).to_be_visible()
-    await page.unroute("**/v1/events*")
+    await page.unroute_all(behavior="wait")
     await page.clock.run_for(5000)
     await expect(page.get_by_text("No live updates")).to_have_count(0)
 
@@ -70,7 +71,8 @@ async def test_page_without_events_says_so_and_asks(open_page: OpenPage, expect:
 async def test_change_is_staged_planned_and_dropped(open_page: OpenPage, expect: Any) -> None:
     """A new weight shows what moves; nothing begins without a typed confirmation."""
     page = await open_page("/ui/cluster/change")
-    await page.get_by_role("listitem").filter(has_text="n2").get_by_role("button", name="Weight").click()
+    member = page.get_by_role("listitem").filter(has=page.get_by_text("n2", exact=True))
+    await member.get_by_role("button", name="Weight").click()
     await page.get_by_role("spinbutton").fill("0.5")
     await page.get_by_role("button", name="Set").click()
     await expect(page.get_by_role("heading", name="Review the plan")).to_be_visible()
@@ -113,6 +115,29 @@ async def test_background_work_of_a_node_is_paused(open_page: OpenPage, expect: 
     assert not {one["name"]: one["is_paused"] for one in jobs["jobs"]}["scrub"]
     await page.get_by_role("button", name="Resume scrub").click()
     await expect(page.get_by_role("button", name="Pause scrub")).to_be_visible()
+
+
+async def test_late_response_does_not_hide_an_order(open_page: OpenPage, expect: Any) -> None:
+    """The node's page was reloading when the order was given."""
+    page = await open_page("/healthz", is_orderly=False)
+    await page.route("**/v1/events*", lambda _: None)
+    await page.goto("/ui/nodes/n2")
+    pause, resume = (page.get_by_role("button", name=f"{action} scrub") for action in ("Pause", "Resume"))
+    await expect(pause).to_be_visible()
+    held: asyncio.Queue[Any] = asyncio.Queue()
+    await page.route("**/v1/jobs?*", held.put, times=1)
+    await page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
+    route = await held.get()
+    old = await route.fetch()
+    await pause.click()
+    await expect(resume).to_be_visible()
+    # Reloads follow one another, so the old one has ended when the next one begins.
+    await page.route("**/v1/ring/status", held.put, times=1)
+    await page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
+    await route.fulfill(response=old)
+    await held.get()
+    await resume.click()
+    await expect(pause).to_be_visible()
 
 
 async def test_activity_shows_what_clients_asked(open_page: OpenPage, expect: Any) -> None:

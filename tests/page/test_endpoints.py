@@ -3,6 +3,7 @@
 import asyncio
 import os
 from contextlib import closing
+from datetime import UTC, datetime, timedelta
 
 import boto3
 import pytest
@@ -28,8 +29,11 @@ async def endpoint(tmp_path_factory):
 @pytest_asyncio.fixture(loop_scope="session")
 async def page(browser, endpoint):
     """Return a logged-in page of that node, as wide as a phone."""
+    from tests.support.browser import ORDERLY_REQUESTS  # noqa: PLC0415
+
     options = {"viewport": {"width": 390, "height": 844}, "permissions": ["clipboard-read", "clipboard-write"]}
     async with await browser.new_context(base_url=endpoint.url, ignore_https_errors=True, **options) as context:
+        await context.add_init_script(ORDERLY_REQUESTS)
         assert (await context.request.post("/v1/session", data={"id": "token", "secret": endpoint.token({})})).ok
         yield await context.new_page()
 
@@ -89,6 +93,7 @@ async def test_a_link_has_the_advertised_address(page, expect, store):
 async def test_copying_works_where_a_browser_withholds_the_clipboard(page, expect, endpoint):
     """As it does on plain HTTP beyond loopback."""
     await page.add_init_script("delete Navigator.prototype.clipboard")
+    await page.clock.pause_at(datetime.now(UTC) + timedelta(hours=1))  # the note lasts only a moment
     await page.goto("/ui/files/")
     await page.get_by_role("button", name="Copy S3 endpoint").click()
     await expect(page.get_by_text("Copied")).to_be_visible()

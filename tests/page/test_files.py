@@ -42,6 +42,7 @@ async def test_new_bucket_takes_a_dropped_folder(open_page: OpenPage, expect: An
     await expect(page.get_by_role("row", name="plan.txt")).to_contain_text("9 B")
     await page.go_back()
     await expect(page.get_by_role("row")).to_have_count(2)
+    await expect(page.get_by_text("Uploading")).to_have_count(0)  # else the page asks before it is left
     await page.reload()
     await expect(page.get_by_role("row", name="notes.md")).to_be_visible()
 
@@ -52,7 +53,7 @@ async def test_upload_by_button_shows_how_far_it_is(open_page: OpenPage, expect:
     large.write_bytes(bytes(1_000_000))
     page = await open_page("/ui/files/uploads/", expected=("status of 404",))
     network = await page.context.new_cdp_session(page)
-    slow = {"offline": False, "latency": 0, "downloadThroughput": -1, "uploadThroughput": 200_000}
+    slow = {"offline": False, "latency": 0, "downloadThroughput": -1, "uploadThroughput": 20_000}
     await network.send("Network.emulateNetworkConditions", slow)
     async with page.expect_file_chooser() as chooser:
         await page.get_by_role("button", name="Upload", exact=True).click()
@@ -72,7 +73,7 @@ async def test_upload_by_button_shows_how_far_it_is(open_page: OpenPage, expect:
 async def test_previews_show_text_markdown_and_pictures(open_page: OpenPage, expect: Any, store: Store) -> None:
     """The panel of a file shows its contents, its facts and its copies."""
     page = await open_page("/")
-    await store(page, "shown/hello.py", "print('hello')\n", "text/x-python")
+    await store(page, "shown/hello.py?w=3", "print('hello')\n", "text/x-python")
     await store(
         page,
         "shown/notes.md",

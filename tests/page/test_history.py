@@ -6,7 +6,7 @@ import zipfile
 
 import pytest
 
-from tests.support.console import api, download, make_versioned, press
+from tests.support.console import api, download, loaded, make_versioned, press
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
@@ -108,6 +108,7 @@ async def test_folder_is_restored_to_a_point_in_time_and_back(open_page, expect,
     await page.get_by_role("row").click()
     await page.locator("summary").first.click()
     await page.get_by_role("link", name="Show the folder just before").click()
+    await loaded(page)  # until then the former view is there, with links of the same names
     await page.get_by_role("link", name="in", exact=True).click()
     await expect(page.get_by_role("row")).to_contain_text(["deep", "a.txt"])
     await page.get_by_role("row", name="a.txt").click()
@@ -134,6 +135,7 @@ async def test_folder_is_restored_to_a_point_in_time_and_back(open_page, expect,
     await expect(page.get_by_role("dialog", name="Partly restored")).to_contain_text("1 file restored")
     await press(page, "Done", "Restore folder…", "Restore")
     await page.get_by_role("link", name="as it was before").click()
+    await loaded(page)
     assert await contents(page, "past") == {"in/a.txt": "good", "in/deep/b.txt": "good", "out.txt": "bad"}
     await press(page, "Restore folder…", "Restore", "Done")
     assert await contents(page, "past") == damaged

@@ -89,6 +89,7 @@ async def test_invisible_characters_are_escaped_wherever_they_appear(open_page, 
     await page.get_by_label("Path in").press("End")
     await page.keyboard.type(".old\n")
     await expect(page.get_by_role("row", name=f"{escaped}.old")).to_be_visible()
+    await expect(page.get_by_role("row")).to_have_count(1)
     [moved] = (await api(page, "GET", "files/disguised"))["files"]
     assert moved["path"] == f"{folder}/{name}.old"
     await page.get_by_role("link", name="Activity").click()

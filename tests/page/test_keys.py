@@ -102,10 +102,10 @@ async def test_a_letterbox_takes_files_unseen(open_page: OpenPage, expect: Any, 
     made = await (await page.request.post("/v1/keys", data=grants, headers={"X-Dynafs-Console": "1"})).json()
     writer = await open_page("/", is_logged_in=False, expected=("status of 412",))
     await writer.request.post("/v1/session", data={"id": made["key"]["id"], "secret": made["secret"]})
-    await writer.goto("/ui/files/post/")
-    await expect(writer.get_by_text("may store files here, but not see them")).to_be_visible()
     files = [{"name": name, "mimeType": "text/plain", "buffer": b"sent"} for name in ("old.txt", "new.txt")]
-    for answer, found in (("Cancel", "old"), ("Replace", "sent")):
+    for answer, state, found in (("Cancel", "Cancelled", "old"), ("Replace", "Stored", "sent")):
+        await writer.goto("/ui/files/post/")
+        await expect(writer.get_by_text("may store files here, but not see them")).to_be_visible()
         async with writer.expect_file_chooser() as chooser:
             await writer.get_by_role("button", name="Upload", exact=True).click()
         await (await chooser.value).set_files(files)
@@ -114,6 +114,8 @@ async def test_a_letterbox_takes_files_unseen(open_page: OpenPage, expect: Any, 
         assert await (await page.request.get("/v1/files/post/new.txt")).text() == "sent"
         await dialog.get_by_role("button", name=answer).click()
         await expect(dialog).to_have_count(0)
+        await writer.get_by_role("link", name="Transfers").first.click()
+        await expect(writer.locator(".transfer", has_text="old.txt")).to_contain_text(state)
         await expect(writer.get_by_text("Uploading")).to_have_count(0)
         assert await (await page.request.get("/v1/files/post/old.txt")).text() == found
 

@@ -50,7 +50,7 @@ async def test_cancelled_upload_can_begin_again_at_once(open_page: OpenPage, exp
         await _upload(page, tmp_path / "a.txt")
     await page.get_by_role("link", name="Transfers").first.click()
     await page.get_by_role("button", name="Cancel a.txt").click()
-    await page.unroute("**/v1/files/resumed/a.txt")
+    await page.unroute_all(behavior="wait")
     await page.get_by_role("button", name="Try a.txt again").click()
     await expect(page.get_by_role("listitem").filter(has_text="a.txt")).to_contain_text("Stored")
     # By then the first attempt would have sent the file again.

@@ -9,9 +9,47 @@ from playwright.async_api import Browser, BrowserContext, Page, async_playwright
 
 #: Where Debian, Ubuntu and others put it, the best first: the shell opens a page in a quarter of the processor time.
 PROGRAMS = ("chromium-headless-shell", "chromium", "chromium-browser", "google-chrome")
-#: Under load, a page takes seconds for what needs milliseconds.
-WAIT_MS_MAX = 20_000
+#: Under load, a page takes seconds for what needs milliseconds. After a minute, a view would reload without any event.
+WAIT_MS_MAX = 45_000
 expect.set_options(timeout=WAIT_MS_MAX)
+
+#: An init script against two races that come from acting faster than any person, before a view has loaded. A response
+#: that arrives during a click can move the button from under the pointer, so it waits for the end of the click. A
+#: deletion can overtake the preview of its file, whose 404 the browser logs, so changes wait for the reads before them.
+ORDERLY_REQUESTS = """(() => {
+    const reads = new Set();
+    const nextTask = () => new Promise((resolve) => {
+        const { port1, port2 } = new MessageChannel();
+        port1.onmessage = () => resolve(port1.close());
+        port2.postMessage(null);
+    });
+    let click = null, release = () => {};
+    addEventListener("pointerdown", () => (click ??= new Promise((resolve) => (release = resolve))), true);
+    for (const type of ["pointerup", "pointercancel"]) {
+        addEventListener(type, () => { void nextTask().then(release); click = null; }, true);
+    }
+    const afterClick = (promise) => promise.finally(() => click);
+    const read = (promise) => {
+        const held = afterClick(promise), forget = () => reads.delete(held);
+        reads.add(held);
+        held.then(forget, forget);
+        return held;
+    };
+    window.readsEnded = async () => {
+        do await Promise.allSettled(reads).then(nextTask);
+        while (reads.size);
+    };
+    const send = fetch;
+    window.fetch = (address, options = {}) => {
+        if ((options.method ?? "GET") === "GET") return read(send(address, options));
+        const change = () => send(address, options);
+        return afterClick(reads.size && !options.keepalive ? readsEnded().then(change) : change());
+    };
+    for (const name of ["json", "text"]) {
+        const body = Response.prototype[name];
+        Response.prototype[name] = function () { return read(body.call(this)); };
+    }
+})()"""
 
 
 def find_chromium() -> str | None:

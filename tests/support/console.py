@@ -20,6 +20,11 @@ async def press(page, *names):
         await page.get_by_role("button", name=name, exact=True).last.click()
 
 
+async def loaded(page):
+    """Wait until the page has what it asked for, and what that made it ask for. Needs `ORDERLY_REQUESTS`."""
+    await page.evaluate("readsEnded()")
+
+
 async def download(page):
     """Click the download link and return the path of the saved file."""
     async with page.expect_download() as started:
