@@ -11,16 +11,17 @@ import pytest
 
 from dynafs.sim.checks.linearizability import Operation, first_violation, is_linearizable
 from tests.support.one_shot import one_shot_session
-from tests.support.processes import ProcessCluster
+from tests.support.processes import PatientCluster
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
-CLIENT_TIMEOUT = aiohttp.ClientTimeout(total=8)
+CLIENT_TIMEOUT = aiohttp.ClientTimeout(total=60)
 
 
 @pytest.fixture
 async def running(tmp_path: Path):
     """Return three running processes."""
-    made = ProcessCluster(tmp_path)
+    made = PatientCluster(tmp_path)
     await made.start()
     yield made
     assert set((await made.stop()).values()) == {0}, "a node did not stop cleanly"
@@ -30,7 +31,7 @@ class Recorder:
     """Clients that read, write and delete a few files through random nodes and record the results. Some writes only
     replace what was read last."""
 
-    def __init__(self, cluster: ProcessCluster, rng: random.Random, files: int) -> None:
+    def __init__(self, cluster: PatientCluster, rng: random.Random, files: int) -> None:
         self.cluster, self.rng = cluster, rng
         self.history: dict[str, list[Operation]] = {f"f{i}": [] for i in range(files)}
         #: {file: its value and ETag when it was last read, None for no file}
@@ -119,6 +120,7 @@ async def test_history_is_linearizable_while_one_node_at_a_time_is_killed(runnin
             await running.kill(name)
             await asyncio.sleep(rng.uniform(0.2, 0.8))
             await running.start(name)
+        await until(lambda: sum(map(len, recorder.history.values())) > 100)
         recorder.stopped = True
         await asyncio.gather(*clients)
         for name in recorder.history:

@@ -18,6 +18,7 @@ from tests.support.local_cluster import SECRET, LocalCluster
 from tests.support.one_shot import one_shot_session
 from tests.support.ports import free_port
 from tests.support.proxy import Proxy
+from tests.support.waiting import WAIT_S_MAX
 from tools.faults.client import CLIENT_TIMEOUT
 from tools.faults.mixed_load import mixed_load
 from tools.faults.upgrade_history import enable_versioning
@@ -39,7 +40,7 @@ class S3Cluster(LocalCluster):
 
 
 async def until_ready(cluster: LocalCluster, name: str) -> None:
-    async with asyncio.timeout(30):
+    async with asyncio.timeout(WAIT_S_MAX):
         while cluster.nodes[name].services.readiness() != "ready":
             await asyncio.sleep(0.001)
 
@@ -70,7 +71,7 @@ async def test_planned_stops_fail_no_request(tmp_path: Path, rng, count: int) ->
 
 async def test_node_is_ready_only_when_its_peers_can_call_it(make_cluster) -> None:
     """Whoever sees it ready may stop the next node, and the remaining one then depends on it."""
-    cluster = make_cluster(timeouts={"connect_s": 20.0})
+    cluster = make_cluster(timeouts={"connect_s": 20.0, "request_s": 20.0})
     slow = Proxy(cluster.peer_ports["n1"])
     cluster.addresses["n3", "n1"] = await slow.start()
     try:
@@ -95,7 +96,7 @@ async def test_drained_owner_decides_no_changes(cluster: LocalCluster, session: 
         return (await services.gateway.stat(name)).newest.stamp.actor.partition("-")[0]
 
     async def until_decided_by(node: str) -> None:
-        async with asyncio.timeout(15):
+        async with asyncio.timeout(WAIT_S_MAX):
             while {await decider(through) for through in (first, second, third)} != {node}:
                 await asyncio.sleep(0.1)
 
@@ -113,7 +114,7 @@ async def test_writes_take_two_rounds_while_an_owner_is_drained(cluster: LocalCl
 
     async def until_rounds(rounds: str) -> None:
         before = writes(rounds)
-        async with asyncio.timeout(15):
+        async with asyncio.timeout(WAIT_S_MAX):
             while writes(rounds) == before:
                 await put(session, cluster.file_url(f"demo/f{next(numbers)}"), b"x")
                 await asyncio.sleep(0.05)

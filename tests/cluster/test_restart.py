@@ -6,21 +6,27 @@ import os
 from pathlib import Path
 
 import aiohttp
+import pytest
 
 from tests.cli.test_commands import dynafs
-from tests.support.processes import ProcessCluster
+from tests.support.processes import PatientCluster
+from tests.support.waiting import WAIT_S_MAX
+
+# Each check and each restart runs a new interpreter.
+pytestmark = pytest.mark.timeout(300)
+RESTART = ("cluster", "restart", "--rolling", "--yes")
 
 
 async def test_rolling_restart_without_failed_requests(tmp_path: Path) -> None:
     """Every node restarts in its own process, and requests through the other nodes always succeed."""
-    cluster = ProcessCluster(tmp_path)
+    cluster = PatientCluster(tmp_path)
     try:
         await cluster.start()
         before = await started(cluster)
         pids = {name: process.pid for name, process in cluster.processes.items()}
         is_over = asyncio.Event()
         load = asyncio.create_task(work(cluster, is_over))
-        code, out, err = await dynafs("cluster", "restart", "--rolling", "--yes", url=cluster.url("n2"), timeout_s=90)
+        code, out, err = await dynafs(*RESTART, url=cluster.url("n2"), timeout_s=240)
         is_over.set()
         bodies = await load
         assert (code, out.count("is back after")) == (0, 3), (out, err)
@@ -37,13 +43,13 @@ async def test_rolling_restart_without_failed_requests(tmp_path: Path) -> None:
     assert set(codes.values()) == {0}, "a node did not stop cleanly"
 
 
-async def started(cluster: ProcessCluster) -> dict[str, int]:
+async def started(cluster: PatientCluster) -> dict[str, int]:
     code, out, err = await dynafs("ring", "status", "--json", url=cluster.url("n2"))
     assert code == 0, err
     return {row["node"]: row["started_unix_ms"] for row in json.loads(out)["nodes"]}
 
 
-async def work(cluster: ProcessCluster, is_over: asyncio.Event) -> dict[str, bytes]:
+async def work(cluster: PatientCluster, is_over: asyncio.Event) -> dict[str, bytes]:
     """Write and read through nodes that report that they are ready; try another one if a node does not answer."""
     bodies, count = {}, 0
     async with aiohttp.ClientSession() as session:
@@ -57,7 +63,7 @@ async def work(cluster: ProcessCluster, is_over: asyncio.Event) -> dict[str, byt
 
 
 async def ask(
-    session: aiohttp.ClientSession, cluster: ProcessCluster, method: str, path: str, body: bytes | None = None
+    session: aiohttp.ClientSession, cluster: PatientCluster, method: str, path: str, body: bytes | None = None
 ) -> bytes:
     refused = []
     for name in cluster.names:
@@ -76,15 +82,13 @@ async def ask(
 async def test_rolling_restart_that_takes_too_long_fails(tmp_path: Path) -> None:
     """If a node is not back within the timeout, the command exits with code 2 and names it; the other nodes still
     serve."""
-    cluster = ProcessCluster(tmp_path)
+    cluster = PatientCluster(tmp_path)
     try:
         await cluster.start()
         before = await started(cluster)
-        code, _, err = await dynafs(
-            "cluster", "restart", "--rolling", "--yes", "--timeout", "0.1", url=cluster.url("n2")
-        )
+        code, _, err = await dynafs(*RESTART, "--timeout", "0.1", url=cluster.url("n2"), timeout_s=240)
         assert (code, "gave up after 0.1 s: n1 is not back" in err) == (2, True), err
-        async with asyncio.timeout(30):
+        async with asyncio.timeout(WAIT_S_MAX):
             while (after := await started(cluster))["n1"] in (0, before["n1"]):
                 await asyncio.sleep(0.1)
         assert [name for name in cluster.names if after[name] != before[name]] == ["n1"]

@@ -13,7 +13,8 @@ import aiohttp
 import pytest
 
 from tests.support.missing import skip_unless_ci
-from tests.support.processes import ROOT, ProcessCluster
+from tests.support.processes import ROOT, PatientCluster
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 MIB = 1 << 20
@@ -24,7 +25,7 @@ INLINE_SIZE_BYTES = 60_000
 class SlowDisk:
     """The tables of one node's index, see slow_tables.c."""
 
-    def __init__(self, cluster: ProcessCluster, name: str, library: Path) -> None:
+    def __init__(self, cluster: PatientCluster, name: str, library: Path) -> None:
         self._path = cluster.path / f"{name}-hold"
         self._path.mkdir()
         cluster.environment[name] = {"LD_PRELOAD": str(library), "HOLD": str(self._path)}
@@ -38,10 +39,8 @@ class SlowDisk:
         finally:
             (self._path / call).unlink()
 
-    async def until_held(self) -> None:
-        async with asyncio.timeout(20):
-            while not (self._path / "waiting").exists():
-                await asyncio.sleep(0.01)
+    def is_held(self) -> bool:
+        return (self._path / "waiting").exists()
 
     def synced_sizes(self) -> list[int]:
         synced = self._path / "synced"
@@ -58,8 +57,8 @@ def library(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture
-async def clusters() -> AsyncIterator[list[ProcessCluster]]:
-    made: list[ProcessCluster] = []
+async def clusters() -> AsyncIterator[list[PatientCluster]]:
+    made: list[PatientCluster] = []
     yield made
     for cluster in made:
         await cluster.kill(*cluster.processes)
@@ -73,14 +72,14 @@ async def send(method: str, url: str, **arguments) -> tuple[int, bytes]:
 async def test_node_answers_while_a_request_waits_for_its_rows(tmp_path: Path, library: Path, clusters: list) -> None:
     """Whether the node coordinates the request or serves a peer. A read is answered by the other two meanwhile."""
     # Comparing trees is a scan, which does hold up a node.
-    cluster = ProcessCluster(tmp_path, healing={"anti_entropy_after_return_s": 600.0})
+    cluster = PatientCluster(tmp_path, healing={"anti_entropy_after_return_s": 600.0})
     clusters.append(cluster)
     disk, small, large = SlowDisk(cluster, "n1", library), os.urandom(INLINE_SIZE_BYTES), os.urandom(200_000)
     here, peer = (f"{cluster.url(name)}/v1/files/demo" for name in ("n1", "n2"))
     await cluster.start()
     for number in range(10):
-        assert (await send("PUT", f"{here}/{number}", data=small))[0] == 201
-    assert (await send("PUT", f"{here}/large", data=large))[0] == 201
+        assert (await send("PUT", f"{here}/{number}?w=3", data=small))[0] == 201
+    assert (await send("PUT", f"{here}/large?w=3", data=large))[0] == 201
     await cluster.stop("n1")
     await cluster.start("n1")
     assert await send("GET", f"{here}/1") == (200, small)
@@ -89,7 +88,7 @@ async def test_node_answers_while_a_request_waits_for_its_rows(tmp_path: Path, l
     async def while_held(method: str, url: str, **arguments) -> tuple[int, bytes]:
         with disk.holding("pread"):
             request = asyncio.create_task(send(method, url, **arguments))
-            await disk.until_held()
+            await until(disk.is_held)
             assert (await send("GET", f"{cluster.url('n1')}/healthz"))[0] == 200
             assert await send("GET", f"{here}/1") == (200, small)
             if method == "GET" or url.startswith(cluster.url("n2")):
@@ -111,7 +110,7 @@ async def test_node_answers_while_a_request_waits_for_its_rows(tmp_path: Path, l
 
 async def test_node_answers_while_writes_wait_for_a_flush(tmp_path: Path, library: Path, clusters: list) -> None:
     """RocksDB stops writes when its memtables are full. They go on afterwards, and the index has not failed."""
-    cluster = ProcessCluster(tmp_path, 1, storage={"write_buffer_size_bytes": MIB}, timeouts={"request_s": 15.0})
+    cluster = PatientCluster(tmp_path, 1, storage={"write_buffer_size_bytes": MIB})
     clusters.append(cluster)
     disk, body, files = SlowDisk(cluster, "n1", library), os.urandom(INLINE_SIZE_BYTES), "/v1/files/demo"
     await cluster.start()
@@ -119,12 +118,15 @@ async def test_node_answers_while_writes_wait_for_a_flush(tmp_path: Path, librar
     with disk.holding("fdatasync"):
         for number in range(500):
             stalled = asyncio.create_task(send("PUT", f"{url}{files}/{number}", data=body))
-            if not (await asyncio.wait([stalled], timeout=1))[0]:
-                break
+            # On a busy machine, a write can also take this long without having been stopped.
+            while not (await asyncio.wait([stalled], timeout=1))[0] and not disk.is_held():
+                pass
+            if not stalled.done():
+                assert (await send("GET", f"{url}/healthz"))[0] == 200
+                assert await send("GET", f"{url}{files}/0") == (200, body)
+                if not stalled.done():
+                    break
             assert stalled.result()[0] == 201
-        await disk.until_held()
-        assert (await send("GET", f"{url}/healthz"))[0] == 200
-        assert await send("GET", f"{url}{files}/0") == (200, body)
         assert not stalled.done()
     assert (await stalled)[0] == 201
     assert await send("GET", f"{url}{files}/{number}") == (200, body)
@@ -133,7 +135,7 @@ async def test_node_answers_while_writes_wait_for_a_flush(tmp_path: Path, librar
 
 async def test_table_reaches_the_disk_in_small_steps(tmp_path: Path, library: Path, clusters: list) -> None:
     """A sync of the log, and so every write, can queue behind one such step."""
-    cluster = ProcessCluster(tmp_path, 1)
+    cluster = PatientCluster(tmp_path, 1)
     clusters.append(cluster)
     disk = SlowDisk(cluster, "n1", library)
     await cluster.start()

@@ -10,7 +10,7 @@ import pytest
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
 from tests.support.history import history
-from tests.support.processes import ProcessCluster
+from tests.support.processes import PatientCluster
 from tests.support.releases import release
 
 PROGRAM = """
@@ -50,7 +50,7 @@ async def test_released_clients_parse_all_responses(make_cluster, tmp_path) -> N
 
 
 async def test_released_node_refuses_versions_and_times(tmp_path) -> None:
-    node = ProcessCluster(tmp_path, 1)
+    node = PatientCluster(tmp_path, 1)
     try:
         await node.start(source=release("0b0fedb", tmp_path))
         async with DynafsClient(node.url("n1")) as client:

@@ -17,6 +17,7 @@ from tests.support.file_requests import get
 from tests.support.live_files import copy_live, current_manifest
 from tests.support.processes import NodeEnded
 from tests.support.stored_files import WAIT_S_MAX, flip, read_back, ring_check, running, store
+from tests.support.waiting import until
 
 HEALING = {"collection_interval_s": 0.2, "collection_grace_s": 1.0, "compaction_interval_s": 0.3}
 FILES = {"small": os.urandom(20_000), "large": os.urandom(200_000)}
@@ -24,12 +25,6 @@ FILES = {"small": os.urandom(20_000), "large": os.urandom(200_000)}
 
 def checkpoints(data):
     return sorted(data.glob("checkpoints/2*"))
-
-
-async def until(condition) -> None:
-    async with asyncio.timeout(WAIT_S_MAX):
-        while not condition():
-            await asyncio.sleep(0.05)
 
 
 async def take_checkpoint(cluster) -> str:
@@ -107,7 +102,7 @@ async def test_damage_never_replaces_a_good_checkpoint(make_cluster) -> None:
 
 async def test_founder_with_more_copies_refills_instead_of_restoring(tmp_path, session) -> None:
     """Its settings still say that it is alone."""
-    async with running(tmp_path, room=2, timeouts={"request_s": 1.0}) as cluster:
+    async with running(tmp_path, room=2) as cluster:
         data = cluster.data("n1")
         await store(cluster, FILES)
         await take_checkpoint(cluster)

@@ -84,7 +84,7 @@ async def test_single_copy_is_exported_before_its_index_is_given_up(tmp_path, se
 
 
 async def test_replicated_index_is_replaced_without_a_question(tmp_path) -> None:
-    async with running(tmp_path, 2, timeouts={"request_s": 2.0}) as cluster:
+    async with running(tmp_path, 2) as cluster:
         await store(cluster, FILES)
         await cluster.stop("n1")
         for manifest in cluster.data("n1").glob("index/MANIFEST-*"):

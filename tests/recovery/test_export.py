@@ -17,7 +17,7 @@ from dynafs.storage.recovery import indexed_key
 from dynafs.wire.segments import chunk_id_of
 from tests.cli.in_process import dynafs
 from tests.support.file_requests import put
-from tests.support.processes import ProcessCluster
+from tests.support.processes import PatientCluster
 from tests.support.releases import release
 from tests.support.stored_files import command, flip, running, store
 
@@ -193,7 +193,7 @@ async def test_bad_arguments_change_nothing(single, tmp_path, out) -> None:
 @pytest.mark.parametrize("commit", ["fdb88d9", "0b0fedb", "9cba1069"])
 async def test_directories_of_earlier_releases(tmp_path, session, out, commit) -> None:
     source = release(commit, tmp_path)
-    cluster = ProcessCluster(tmp_path / "cluster", 2)
+    cluster = PatientCluster(tmp_path / "cluster", 2)
     try:
         await cluster.start(source=source)
         for path, contents in FILES.items():

@@ -15,18 +15,13 @@ from dynafs.storage import posix_root
 from tests.rebalance.test_rebalancer import commit, post, wait_over
 from tests.support.file_requests import get, put
 from tests.support.live_files import copy_live
+from tests.support.waiting import WAIT_S_MAX, until
 
 HEALING = {
     "tombstone_grace_s": 0.1, "walk_interval_s": 0.3, "handoff_interval_s": 0.2, "hint_age_s": 0.1,
     "collection_interval_s": 0.2, "collection_grace_s": 0.4, "reference_age_s": 1.0, "compaction_interval_s": 0.3,
 }  # fmt: skip
 PATHS = [f"f{number}" for number in range(8)]
-
-
-async def until(condition) -> None:
-    async with asyncio.timeout(30):
-        while not condition():
-            await asyncio.sleep(0.05)
 
 
 async def take_out_n4(session, cluster) -> None:
@@ -45,7 +40,7 @@ async def delete_all(session, cluster, *, is_forgotten=True) -> None:
 async def hand_over(cluster, *, with_chunks=True) -> None:
     """Wait until n4 has no records and no chunks."""
     store = cluster.nodes["n4"].store
-    async with asyncio.timeout(30):
+    async with asyncio.timeout(WAIT_S_MAX):
         while (await store.scan_records(b"", 1)).rows or (with_chunks and await store.scan_chunks(b"", 1)):
             await asyncio.sleep(0.05)
 
@@ -85,7 +80,7 @@ async def test_old_machine_keeps_what_the_cluster_lacks(make_cluster, session, t
     """However long it runs, and although it joins again, an export gives all that it gave before the start."""
     is_forgotten = case != "deleted just now"
     healing = HEALING if is_forgotten else {**HEALING, "tombstone_grace_s": 3600.0}
-    cluster = make_cluster(count=4, healing=healing, timeouts={"request_s": 1.0})
+    cluster = make_cluster(count=4, healing=healing)
     directory = cluster.path / "n4"
     await cluster.start()
     await fill(session, cluster)
@@ -131,6 +126,8 @@ async def test_old_machine_without_peers_keeps_hinted_copies(make_cluster, sessi
     if is_expelled:
         await cluster.start("n3")
         assert (await post(session, f"{cluster.url()}/v1/ring/expel", node="n4"))[0] == 200
+        # A majority decides. Until the third node has learned of it, that one would take the copies.
+        await until(lambda: all(one.services.register.state.keys.is_expelled("n4") for one in cluster.nodes.values()))
     else:
         await cluster.stop()
 
@@ -180,7 +177,7 @@ async def test_node_that_leaves_as_planned_keeps_nothing(make_cluster, session) 
 
 async def test_disk_that_was_replaced_under_its_name_keeps_its_files(make_cluster, session, tmp_path, events) -> None:
     """It counts as that member, and catches up with the deletes. Its successor, which began empty, keeps nothing."""
-    cluster = make_cluster(healing={**HEALING, "tombstone_grace_s": 3600.0}, timeouts={"request_s": 0.7})
+    cluster = make_cluster(healing={**HEALING, "tombstone_grace_s": 3600.0})
     directory, keys = cluster.path / "n3", [FileName("demo", path).key for path in PATHS]
     await cluster.start()
     await fill(session, cluster)

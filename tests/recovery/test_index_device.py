@@ -43,7 +43,7 @@ async def until(request, status) -> None:
 @pytest.mark.parametrize("fault", ["lost", "rolled back"])
 async def test_either_device_counts_as_the_disk(make_cluster, session, part, fault) -> None:
     """Only n1 and n3 have the last write. Without n1, n3 must not vouch for it."""
-    cluster = make_cluster(timeouts={"request_s": 0.5})
+    cluster = make_cluster()
     own, path = index_in(cluster.path / "ssd"), cluster.path / part
     await cluster.launch("n1", "n2")
     await cluster.start("n3", **own)
@@ -69,7 +69,7 @@ async def test_either_device_counts_as_the_disk(make_cluster, session, part, fau
 
 async def test_replaced_index_that_returns_is_set_aside(make_cluster, device, tmp_path) -> None:
     """As when its device was not mounted for one start."""
-    cluster, ssd = make_cluster(timeouts={"request_s": 0.5}), device / "n3"
+    cluster, ssd = make_cluster(), device / "n3"
     await cluster.launch("n1", "n2")
     await cluster.start("n3", **index_in(ssd))
     await store(cluster, FILES)

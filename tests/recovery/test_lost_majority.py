@@ -7,7 +7,7 @@ from tests.support.stored_files import command, read_back, running, store
 
 
 async def test_sole_survivor_becomes_the_source_of_a_new_ring(tmp_path):
-    async with running(tmp_path, 3, room=5, **QUICK) as cluster:
+    async with running(tmp_path, 3, room=5, healing=QUICK["healing"]) as cluster:
         await store(cluster, FILES)
         assert "not needed" in await run(cluster, "ring recover --yes", code=1)
         # The majority moves on without the survivor, so that it returns with a later ring and a later write.
@@ -61,7 +61,7 @@ async def test_sole_survivor_becomes_the_source_of_a_new_ring(tmp_path):
 
 
 async def test_copied_directory_whose_peer_is_gone_is_reported_and_recovered(tmp_path):
-    async with running(tmp_path, 3, room=4, **QUICK) as cluster:
+    async with running(tmp_path, 3, room=4, healing=QUICK["healing"]) as cluster:
         await store(cluster, FILES)
         await cluster.stop("n2", "n3")
         shutil.copytree(cluster.data("n3").rename(tmp_path / "old disk"), cluster.data("n3"))

@@ -19,7 +19,7 @@ from tests.support.stored_files import read_back, running, store
 
 
 async def test_nodes_are_away_and_too_few_are_up(tmp_path):
-    async with running(tmp_path, 3, **QUICK) as cluster:
+    async with running(tmp_path, 3, healing=QUICK["healing"]) as cluster:
         await store(cluster, FILES)
         await cluster.kill("n3")
         files = FILES | await store(cluster, {"missed": b"m" * 100_000}, w=2)
@@ -42,7 +42,7 @@ async def test_nodes_are_away_and_too_few_are_up(tmp_path):
 
 
 async def test_one_disk_is_lost_then_a_machine_then_a_disk_with_a_pinned_key(tmp_path):
-    async with running(tmp_path, 3, room=4, **QUICK) as cluster:
+    async with running(tmp_path, 3, room=4, healing=QUICK["healing"]) as cluster:
         await store(cluster, FILES)
         await replace_disks(cluster, "n2")
         await assert_whole(cluster, FILES)
@@ -59,7 +59,7 @@ async def test_one_disk_is_lost_then_a_machine_then_a_disk_with_a_pinned_key(tmp
 
 
 async def test_ring_changes_after_two_disks_are_lost(tmp_path):
-    async with running(tmp_path, 3, **QUICK) as cluster:
+    async with running(tmp_path, 3, healing=QUICK["healing"]) as cluster:
         await store(cluster, FILES)
         await replace_disks(cluster, "n2", "n3")
         await assert_whole(cluster, FILES)
@@ -69,7 +69,7 @@ async def test_ring_changes_after_two_disks_are_lost(tmp_path):
 
 
 async def test_two_lost_disks_with_pinned_keys_found_no_cluster(tmp_path):
-    async with running(tmp_path, 3, **QUICK) as cluster:
+    async with running(tmp_path, 3, healing=QUICK["healing"]) as cluster:
         await store(cluster, FILES)
         await change_ring(cluster)
         await replace_disks(cluster, "n2", "n3")

@@ -3,8 +3,8 @@
 import asyncio
 import os
 import shutil
-import signal
 import subprocess
+from contextlib import nullcontext
 
 import aiohttp
 import pytest
@@ -15,8 +15,6 @@ from tests.support.lost_nodes import add_nodes
 from tests.support.releases import release
 from tests.support.stored_files import WAIT_S_MAX, flip, read_back, ring_check, running, store
 
-#: A refill begins after three request timeouts.
-QUICK = {"request_s": 1.5, "reconnect_max_s": 0.2}
 FILES = {"small": b"small", "large": os.urandom(200_000)}
 
 
@@ -26,11 +24,8 @@ def url(cluster, path, node="n1"):
 
 def snapshot(cluster, node):
     """Copy a data directory; a running node is frozen meanwhile."""
-    if process := cluster.processes.get(node):
-        process.send_signal(signal.SIGSTOP)
-    shutil.copytree(cluster.data(node), cluster.path / f"{node}.copy", ignore=shutil.ignore_patterns("*.sock"))
-    if process:
-        process.send_signal(signal.SIGCONT)
+    with cluster.frozen(node) if node in cluster.processes else nullcontext():
+        shutil.copytree(cluster.data(node), cluster.path / f"{node}.copy", ignore=shutil.ignore_patterns("*.sock"))
 
 
 def restore(cluster, node, *, is_block_level=False):
@@ -87,7 +82,7 @@ async def change_ring(cluster):
 
 
 async def test_damaged_log_gives_no_wrong_answer(tmp_path, session):
-    async with running(tmp_path, 3, timeouts=QUICK) as cluster:
+    async with running(tmp_path, 3) as cluster:
         await store(cluster, FILES)
         await cluster.kill("n2")
         files = await write_without_n2(cluster, session)
@@ -97,7 +92,7 @@ async def test_damaged_log_gives_no_wrong_answer(tmp_path, session):
 
 
 async def test_snapshot_of_a_running_node_is_noticed_by_a_peer_that_missed_the_writes(tmp_path, session):
-    async with running(tmp_path, 3, timeouts=QUICK) as cluster:
+    async with running(tmp_path, 3) as cluster:
         await store(cluster, FILES)
         snapshot(cluster, "n3")
         await cluster.stop("n2")
@@ -107,7 +102,7 @@ async def test_snapshot_of_a_running_node_is_noticed_by_a_peer_that_missed_the_w
 
 
 async def test_cold_copy_waits_for_the_only_peer_that_knows_better(tmp_path, session):
-    async with running(tmp_path, 3, timeouts=QUICK) as cluster:
+    async with running(tmp_path, 3) as cluster:
         await store(cluster, FILES)
         await cluster.stop("n2", "n3")
         snapshot(cluster, "n3")
@@ -119,7 +114,7 @@ async def test_cold_copy_waits_for_the_only_peer_that_knows_better(tmp_path, ses
 
 
 async def test_two_snapshots_bring_back_neither_deleted_files_nor_a_revoked_key(tmp_path, session):
-    async with running(tmp_path, 3, timeouts=QUICK, healing={"tombstone_grace_s": 1, "walk_interval_s": 1}) as cluster:
+    async with running(tmp_path, 3, healing={"tombstone_grace_s": 1, "walk_interval_s": 1}) as cluster:
         n1 = cluster.url("n1")
         code, out, error = await dynafs("key", "create", "old", "--allow", "demo=read", url=n1)
         assert code == 0, error
@@ -149,7 +144,7 @@ async def test_two_snapshots_bring_back_neither_deleted_files_nor_a_revoked_key(
 
 
 async def test_cluster_is_restored_from_a_cold_copy(tmp_path, session):
-    async with running(tmp_path, 3, timeouts=QUICK) as cluster:
+    async with running(tmp_path, 3) as cluster:
         await store(cluster, FILES)
         await cluster.stop("n3")
         files = FILES | await store(cluster, {"late": b"late"}, w=2)
@@ -170,7 +165,7 @@ async def test_cluster_is_restored_from_a_cold_copy(tmp_path, session):
 
 @pytest.mark.parametrize("is_cold", [False, True])
 async def test_copy_of_one_node_is_enough_to_recover_the_ring(tmp_path, is_cold):
-    async with running(tmp_path, 3, room=5, timeouts=QUICK) as cluster:
+    async with running(tmp_path, 3, room=5) as cluster:
         await store(cluster, FILES)
         await (cluster.stop if is_cold else cluster.kill)(*cluster.names)
         snapshot(cluster, "n1")
@@ -204,7 +199,7 @@ async def test_downgrade_and_upgrade_raise_no_alarm(tmp_path, session):
 
 @pytest.mark.parametrize("count", [1, 3])
 async def test_power_cut_that_takes_confirmed_writes_from_all_nodes_ends_in_service(tmp_path, count):
-    async with running(tmp_path, count, timeouts=QUICK, storage={"durability": '"os"'}) as cluster:
+    async with running(tmp_path, count, storage={"durability": '"os"'}) as cluster:
         last = os.urandom(100)
         await store(cluster, FILES | {"last": last})
         await cluster.kill(*cluster.names)
@@ -220,9 +215,10 @@ async def test_power_cut_that_takes_confirmed_writes_from_all_nodes_ends_in_serv
 
 
 async def test_node_without_its_directory_confirms_nothing(tmp_path, session):
-    async with running(tmp_path, 3, timeouts=QUICK) as cluster:
+    async with running(tmp_path, 3) as cluster:
         await store(cluster, FILES)
-        shutil.rmtree(cluster.data("n3"))
+        with cluster.frozen("n3"):
+            shutil.rmtree(cluster.data("n3"))
         assert await put(session, url(cluster, "three?w=3"), b"x") == 503
         status, body = await get(session, f"{cluster.url('n3')}/readyz")
         assert (status, b"no disk" in body) == (503, True)

@@ -13,7 +13,7 @@ import socket
 import sys
 from contextlib import suppress
 
-from tests.support import stalls
+from tests.support import patience, stalls
 
 REQUEST_BYTES_MAX = 1 << 20
 
@@ -78,6 +78,8 @@ def main():
     os.environ.update(environment)
     if stalls.VARIABLE in environment:
         stalls.install()
+    if patience.VARIABLE in environment:
+        patience.install()
     sys.argv[:] = ["dynafs", *arguments]
     # The old objects remember what kind of file they were opened on.
     for number, name in enumerate(("stdin", "stdout", "stderr")):

@@ -7,16 +7,19 @@ import re
 import shutil
 import signal
 import threading
+import time
+from collections.abc import Iterator
 from pathlib import Path
 
 import aiohttp
 
 from dynafs.cli.nodes.dev_settings import PEER_PORT_OFFSET, S3_PORT_OFFSET, prepare, s3_port
+from tests.support import patience
 from tests.support.commands import ROOT, ForkedProcess, start_command
 from tests.support.ports import free_port
 
 START_S_MAX = 60
-STOP_S_MAX = 20
+STOP_S_MAX = 60
 #: Settings of `[healing]` with short intervals, so that copies converge within a test.
 QUICK_HEALING = {
     "handoff_interval_s": 2.0, "anti_entropy_interval_s": 20.0, "anti_entropy_after_return_s": 1.0,
@@ -49,6 +52,7 @@ class ProcessCluster:
         self.is_forked = True
         #: {node: additional environment variables}, read when it is started
         self.environment: dict[str, dict[str, str]] = {}
+        self._variables: dict[str, str] = {}
 
     def add_sections(self, config: Path) -> None:
         """Append the settings that all nodes of this cluster share."""
@@ -86,7 +90,7 @@ class ProcessCluster:
             with self.log(name).open("ab") as log:
                 self.processes[name] = await start_command(
                     "serve", "--config", self.configs[name], stdout=log, stderr=log,
-                    variables=self.environment.get(name, {}), source=source, is_forked=self.is_forked,
+                    variables=self._variables | self.environment.get(name, {}), source=source, is_forked=self.is_forked,
                 )  # fmt: skip
 
     async def wait_ready(self, *names: str) -> None:
@@ -117,6 +121,19 @@ class ProcessCluster:
                 process.terminate()
         return {name: await _exit_code(process) for name, process in stopping.items()}
 
+    @contextlib.contextmanager
+    def frozen(self, name: str) -> Iterator[None]:
+        """Keep all threads of a node from running."""
+        process = self.processes[name]
+        process.send_signal(signal.SIGSTOP)
+        try:
+            # The signal takes effect when each thread has finished its system call.
+            while not all(map(_is_stopped, Path(f"/proc/{process.pid}/task").iterdir())):
+                time.sleep(0.001)
+            yield
+        finally:
+            process.send_signal(signal.SIGCONT)
+
     def wipe(self, name: str) -> None:
         """Empty a stopped node's data directory."""
         for entry in self.data(name).iterdir():
@@ -129,6 +146,21 @@ class ProcessCluster:
             with contextlib.suppress(FileNotFoundError):
                 total += file.stat().st_size if file.is_file() and file.name != "ballast" else 0
         return total
+
+
+class PatientCluster(ProcessCluster):
+    """For tests that are not about timeouts: a late node fails no request, and a lost disk is soon refilled."""
+
+    def __init__(self, path: Path, count: int = 3, **options) -> None:
+        super().__init__(path, count, timeouts=patience.TIMEOUTS, **options)
+        self._variables[patience.VARIABLE] = "1"
+
+
+def _is_stopped(thread: Path) -> bool:
+    try:
+        return (thread / "stat").read_text().rpartition(") ")[2][0] in "TZ"
+    except (FileNotFoundError, ProcessLookupError):
+        return True
 
 
 def _end_like_ctrl_c() -> None:

@@ -1,12 +1,12 @@
 """Real node processes with files in the bucket `demo`, for tests that damage or fill their disks."""
 
 import asyncio
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 
 from dynafs.client import DynafsClient
 from tests.cli.in_process import dynafs
 from tests.support.commands import PIPE, STDOUT, start_command
-from tests.support.processes import ProcessCluster
+from tests.support.processes import PatientCluster
 
 WAIT_S_MAX = 60
 
@@ -14,7 +14,7 @@ WAIT_S_MAX = 60
 @asynccontextmanager
 async def running(path, count=1, **sections):
     """Yield a started cluster."""
-    cluster = ProcessCluster(path, count, **sections)
+    cluster = PatientCluster(path, count, **sections)
     try:
         await cluster.start()
         yield cluster
@@ -53,11 +53,13 @@ def flip(directory, pattern, contents):
     """Flip a bit in the middle of these contents, in every matching file that has them. A second call undoes it."""
     middle, flipped = len(contents) // 2, 0
     for path in directory.glob(pattern):
-        data = bytearray(path.read_bytes())
-        if (at := data.find(contents[middle : middle + 16])) >= 0:
-            data[at + 16] ^= 1
-            path.write_bytes(data)
-            flipped += 1
+        # In place, since a running node may read, extend or remove the file meanwhile.
+        with suppress(FileNotFoundError), path.open("r+b") as file:
+            data = file.read()
+            if (at := data.find(contents[middle : middle + 16])) >= 0:
+                file.seek(at + 16)
+                file.write(bytes([data[at + 16] ^ 1]))
+                flipped += 1
     assert flipped
 
 

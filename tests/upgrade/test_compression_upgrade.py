@@ -7,14 +7,14 @@ import pytest
 from dynafs.client import DynafsClient
 from tests.support.compression import text
 from tests.support.file_requests import get, put
-from tests.support.processes import NodeEnded, ProcessCluster
+from tests.support.processes import NodeEnded, PatientCluster
 from tests.support.releases import release
 from tests.support.stored_files import compact, read_back
 
 
 @pytest.mark.parametrize("commit", ["fdb88d9", "0b0fedb"])
 async def test_directory_of_a_release_is_compressed_once_that_is_turned_on(tmp_path, session, commit) -> None:
-    old, cluster = release(commit, tmp_path), ProcessCluster(tmp_path / "cluster", 1)
+    old, cluster = release(commit, tmp_path), PatientCluster(tmp_path / "cluster", 1)
     url, files = f"{cluster.url('n1')}/v1/files/demo", {"a": text(3_000_000), "b": os.urandom(200_000)}
     try:
         await cluster.start(source=old)

@@ -5,7 +5,7 @@ import pytest
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
 from tests.support.policy_documents import document, key_document, statement
-from tests.support.processes import ProcessCluster
+from tests.support.processes import PatientCluster
 from tests.support.releases import release
 
 STALE = statement("Deny", Condition={"NumericGreaterThan": {"s3:signatureAge": 600_000}})
@@ -14,7 +14,7 @@ OF_BUCKET, OF_KEY = document(STALE), key_document(statement(resource="other/*"),
 
 @pytest.fixture
 async def nodes(tmp_path):
-    made = ProcessCluster(tmp_path / "cluster", 2)
+    made = PatientCluster(tmp_path / "cluster", 2)
     yield made
     await made.stop()
 

@@ -1,12 +1,12 @@
 """Deletes of many files in a cluster with a node of a release without them."""
 
 from dynafs.client import DynafsClient, FileToDelete
-from tests.support.processes import ProcessCluster
+from tests.support.processes import PatientCluster
 from tests.support.releases import release
 
 
 async def test_deletes_through_an_old_node_and_beside_one(tmp_path):
-    nodes = ProcessCluster(tmp_path / "cluster", 2)
+    nodes = PatientCluster(tmp_path / "cluster", 2)
     try:
         await nodes.launch("n1", source=release("0b0fedb", tmp_path))
         await nodes.launch("n2")

@@ -4,7 +4,7 @@ import pytest
 
 from dynafs.client import DynafsClient
 from tests.s3.conftest import S3Client
-from tests.support.processes import ProcessCluster
+from tests.support.processes import PatientCluster
 from tests.support.releases import release
 
 COPY = {"Bucket": "demo", "Key": "copy"}
@@ -12,7 +12,7 @@ COPY = {"Bucket": "demo", "Key": "copy"}
 
 @pytest.fixture
 async def nodes(tmp_path):
-    made = ProcessCluster(tmp_path / "cluster", 2, has_s3=True)
+    made = PatientCluster(tmp_path / "cluster", 2, has_s3=True)
     yield made
     await made.stop()
 

@@ -9,7 +9,7 @@ from botocore.exceptions import ClientError
 from dynafs.client import DynafsClient
 from tests.s3.conftest import S3Client
 from tests.support.policy_documents import document, statement
-from tests.support.processes import ProcessCluster
+from tests.support.processes import PatientCluster
 from tests.support.releases import release
 
 PUBLIC, FOLDER = document(statement(resource="*/*")), document(statement(resource="*/folder/*"))
@@ -19,7 +19,7 @@ BUCKETS = [*BY_ACL, *BY_POLICY, "mixed"]
 
 @pytest.fixture
 async def nodes(tmp_path):
-    made = ProcessCluster(tmp_path / "cluster", 2, has_s3=True)
+    made = PatientCluster(tmp_path / "cluster", 2, has_s3=True)
     yield made
     await made.stop()
 

@@ -10,7 +10,7 @@ from dynafs.catalog.access_keys import LIFETIME_S
 from dynafs.client import DynafsClient
 from tests.s3.conftest import S3Client
 from tests.support.policy_documents import document, statement
-from tests.support.processes import ProcessCluster
+from tests.support.processes import PatientCluster
 from tests.support.releases import release
 
 BUCKETS = ["acl", "policy"]
@@ -18,7 +18,7 @@ BUCKETS = ["acl", "policy"]
 
 @pytest.fixture
 async def nodes(tmp_path):
-    made = ProcessCluster(tmp_path / "cluster", 2, has_s3=True)
+    made = PatientCluster(tmp_path / "cluster", 2, has_s3=True)
     yield made
     await made.stop()
 

@@ -14,22 +14,24 @@ from dynafs import __version__
 from dynafs.client import DynafsClient
 from tests.cli.in_process import dynafs
 from tests.cli.test_commands import dynafs as dynafs_process
-from tests.support.processes import ROOT, ProcessCluster
+from tests.support.processes import ROOT, PatientCluster
 from tests.support.releases import release
 from tests.support.stored_files import read_back, store
 
+# Each check and each restart runs a new interpreter.
+pytestmark = pytest.mark.timeout(300)
 RESTART = ("cluster", "restart", "--rolling", "--yes")
 FILES = {"empty": b"", "small": b"hello", "folder/large": os.urandom(2_500_000)}
 
 
 @pytest.fixture
-async def nodes(tmp_path: Path) -> AsyncIterator[ProcessCluster]:
-    made = ProcessCluster(tmp_path / "cluster")
+async def nodes(tmp_path: Path) -> AsyncIterator[PatientCluster]:
+    made = PatientCluster(tmp_path / "cluster")
     yield made
     await made.stop()
 
 
-def install(nodes: ProcessCluster, name: str, source: Path) -> Path:
+def install(nodes: PatientCluster, name: str, source: Path) -> Path:
     """Point a node's installation at a checkout."""
     link = nodes.path / f"{name}-installed"
     link.unlink(missing_ok=True)
@@ -37,7 +39,7 @@ def install(nodes: ProcessCluster, name: str, source: Path) -> Path:
     return link
 
 
-async def start(nodes: ProcessCluster, source: Path) -> None:
+async def start(nodes: PatientCluster, source: Path) -> None:
     for name in nodes.names:
         await nodes.launch(name, source=install(nodes, name, source))
     await nodes.wait_ready()
@@ -47,7 +49,7 @@ async def start(nodes: ProcessCluster, source: Path) -> None:
             await client.put("demo", path, body, w=3)
 
 
-async def wait_healthy(nodes: ProcessCluster) -> None:
+async def wait_healthy(nodes: PatientCluster) -> None:
     for name in nodes.names:
         async with DynafsClient(nodes.url(name)) as client, asyncio.timeout(60):
             while (await client.ring_status()).problems:
@@ -63,7 +65,7 @@ def edited(path: Path, old: str, new: str) -> Iterator[None]:
     path.write_text(text)
 
 
-async def refusal(nodes: ProcessCluster) -> str:
+async def refusal(nodes: PatientCluster) -> str:
     """Return the errors of a rolling restart that must leave every node alone."""
     code, _, err = await dynafs(*RESTART, "--timeout", 10, url=nodes.url("n1"))
     logs = "".join(nodes.log(name).read_text() for name in nodes.processes)
@@ -71,14 +73,14 @@ async def refusal(nodes: ProcessCluster) -> str:
     return err
 
 
-async def assert_upgraded(nodes: ProcessCluster) -> None:
+async def assert_upgraded(nodes: PatientCluster) -> None:
     for name in nodes.names:
         async with DynafsClient(nodes.url(name), is_ring_aware=False) as client:
             assert await client.node_version() == __version__
             assert {row.path: await client.get("demo", row.path) async for row in client.list("demo")} == FILES
 
 
-async def test_no_node_stops_while_any_would_not_come_back(nodes: ProcessCluster, tmp_path: Path) -> None:
+async def test_no_node_stops_while_any_would_not_come_back(nodes: PatientCluster, tmp_path: Path) -> None:
     await start(nodes, ROOT)
     n1, n2, n3 = nodes.configs.values()
     with (
@@ -116,7 +118,7 @@ async def test_no_node_stops_while_any_would_not_come_back(nodes: ProcessCluster
     assert "n3: the installed version does not run: ModuleNotFoundError" in err
 
 
-async def test_rolling_upgrade_from_0b0fedb(nodes: ProcessCluster, tmp_path: Path) -> None:
+async def test_rolling_upgrade_from_0b0fedb(nodes: PatientCluster, tmp_path: Path) -> None:
     await start(nodes, release("0b0fedb", tmp_path))
     code, out, err = await dynafs_process("serve", "--config", nodes.configs["n1"], "--check")
     assert (code, err) == (0, ""), out
@@ -137,7 +139,7 @@ async def test_rolling_upgrade_from_0b0fedb(nodes: ProcessCluster, tmp_path: Pat
     await assert_upgraded(nodes)
 
 
-async def test_rolling_upgrade_from_9cba1069_and_the_way_back(nodes: ProcessCluster, tmp_path: Path) -> None:
+async def test_rolling_upgrade_from_9cba1069_and_the_way_back(nodes: PatientCluster, tmp_path: Path) -> None:
     old = release("9cba1069", tmp_path)
     await start(nodes, old)
     for name in nodes.names:
@@ -153,7 +155,7 @@ async def test_rolling_upgrade_from_9cba1069_and_the_way_back(nodes: ProcessClus
     await read_back(nodes, FILES | newer)
 
 
-async def test_upgrade_from_fdb88d9_takes_a_full_stop(nodes: ProcessCluster, tmp_path: Path, session) -> None:
+async def test_upgrade_from_fdb88d9_takes_a_full_stop(nodes: PatientCluster, tmp_path: Path, session) -> None:
     """Follows the upgrade notes."""
 
     async def json_fields() -> set[str]:

@@ -10,6 +10,7 @@ from aiohttp import ClientSession
 
 from dynafs.wire.handshake import WIRE_VERSION
 from tests.support.processes import ROOT
+from tests.support.waiting import until
 from tools.checkout import UnknownRevision, checked_out, default_revision, git
 from tools.faults.code_versions import CodeVersions, Incompatible, check_compatible, versions_of
 from tools.faults.upgrade_load import Load
@@ -82,9 +83,7 @@ async def test_clients_find_nothing_wrong_until_a_confirmed_write_is_lost(cluste
     load = Load(cluster, session, seed=1, clients=3)
     await load.fill(6)
     running = asyncio.create_task(load.run())
-    async with asyncio.timeout(30):
-        while load.requests.total() < 150:
-            await asyncio.sleep(0.01)
+    await until(lambda: load.requests.total() >= 150)
     load.end()
     await running
     assert await load.verify() >= 6

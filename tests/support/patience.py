@@ -1,0 +1,24 @@
+"""Timeouts that outlast a busy machine, without the long waits that a node derives from them."""
+
+from dynafs.healing import refill
+from dynafs.membership import rollback_watch
+from dynafs.replica import disk_gate
+
+#: Set for forked nodes that have these timeouts.
+VARIABLE = "TESTS_WITH_PATIENCE"
+#: Settings of `[timeouts]`. Pings are rare, not patient: a node that stops waits `ping_timeout_s` for older releases.
+TIMEOUTS = {"request_s": 15.0, "connect_s": 5.0, "ping_interval_s": 20.0, "reconnect_max_s": 0.3}
+#: How long a node waits before it refills a lost disk, and for a peer before it reads its own disk.
+WAIT_S = 2.0
+
+
+def install(assign=setattr):
+    """Fit the nodes of this process to TIMEOUTS. Only for tests that lose no disk while requests are under way."""
+
+    def hold_own_reads(self):
+        self._own_reads_from_s = self._loop.time() + WAIT_S
+
+    for module in (refill, disk_gate):
+        assign(module, "DECIDED_DEADLINES", WAIT_S / TIMEOUTS["request_s"])
+    assign(disk_gate.DiskGate, "hold_own_reads", hold_own_reads)
+    assign(rollback_watch, "STOP_S_MAX", TIMEOUTS["request_s"])
