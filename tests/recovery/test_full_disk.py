@@ -3,7 +3,6 @@
 import asyncio
 import os
 import shutil
-import signal
 import subprocess
 from contextlib import closing, suppress
 
@@ -15,6 +14,7 @@ from tests.cli.in_process import dynafs
 from tests.support.compression import text
 from tests.support.file_requests import put
 from tests.support.stored_files import WAIT_S_MAX, compact, read_back, ring_check, running, store
+from tests.support.waiting import until
 
 HEALING = {"collection_interval_s": 0.5, "collection_grace_s": 2.0, "compaction_interval_s": 1.0}
 
@@ -37,11 +37,18 @@ def fill(disk) -> None:
             file.write(bytes(1 << 20))
 
 
-def fill_at_once(disk, cluster) -> None:
-    """On a busy machine `fill` can last, and would take what the node releases meanwhile: a documented limit."""
-    cluster.processes["n1"].send_signal(signal.SIGSTOP)
-    fill(disk)
-    cluster.processes["n1"].send_signal(signal.SIGCONT)
+async def fill_at_once(disk, cluster) -> None:
+    """`fill` would also take what the node releases meanwhile, or has lent to a compaction: a documented limit."""
+    async with DynafsClient(cluster.url("n1"), is_ring_aware=False) as client:
+
+        async def is_resting():
+            return (await client.job("compaction")).state != "busy"
+
+        await client.act_on_job("compaction", "pause")
+        await until(is_resting)
+        with cluster.frozen("n1"):
+            fill(disk)
+        await client.act_on_job("compaction", "resume")
 
 
 async def delete(cluster, session, files, paths) -> None:
@@ -89,17 +96,17 @@ async def test_disk_filled_by_another_program_stops_starts_reads_and_deletes(dis
     async with running(disk, healing=HEALING) as cluster:
         large = {f"large{i}": os.urandom(1_000_000) for i in range(36)}
         files = await store(cluster, large | {f"small{i}": os.urandom(50_000) for i in range(100)} | {"empty": b""})
-        fill_at_once(disk, cluster)
+        await fill_at_once(disk, cluster)
         await cluster.kill("n1")
         await cluster.start()
-        fill_at_once(disk, cluster)
+        await fill_at_once(disk, cluster)
         assert await cluster.stop() == {"n1": 0}
         fill(disk)
         await cluster.start()
         await read_back(cluster, files)
         await ring_check(cluster, 1, "the disk of n1 is full")
         assert await put(session, f"{cluster.url('n1')}/v1/files/demo/new", b"new") == 507
-        fill_at_once(disk, cluster)
+        await fill_at_once(disk, cluster)
         await delete(cluster, session, files, ["empty", *list(large)[::2]])
         await until_writable(cluster, session, files)
 
@@ -119,7 +126,7 @@ async def test_space_of_small_files_is_freed(disk, session) -> None:
     """They are in the index, not in segments."""
     async with running(disk, healing=HEALING) as cluster:
         files = await store(cluster, {f"{i:03}": os.urandom(60_000) for i in range(400)})
-        fill(disk)
+        await fill_at_once(disk, cluster)
         await delete(cluster, session, files, list(files)[::2])
         await until_writable(cluster, session, files)
 
@@ -131,7 +138,7 @@ async def test_versioned_deletes_leave_room_to_remove_versions(disk, session) ->
         await client.set_versioning("demo", "enabled")
         files = {"large": os.urandom(1_000_000)} | {f"{i:03}": os.urandom(60_000) for i in range(200)}
         ids = {path: (await client.put("demo", path, body)).version_id for path, body in files.items()}
-        fill(disk)
+        await fill_at_once(disk, cluster)
         for path in list(files)[1:]:
             assert (await session.delete(f"{cluster.url('n1')}/v1/files/demo/{path}")).status in (204, 503, 507)
         await delete(cluster, session, files, ["large"])
