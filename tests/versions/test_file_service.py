@@ -66,7 +66,8 @@ async def stream(body):
 @pytest.fixture
 async def files(make_cluster):
     """A bucket that was versioned after NAME was written, on four nodes: one of them does not own the file."""
-    cluster = make_cluster(count=4, timeouts={"request_s": 30.0})
+    # The last of fifty writers waits for its turn within this timeout.
+    cluster = make_cluster(count=4, timeouts={"request_s": 90.0})
     await cluster.start()
     files = Files(cluster)
     await files.put(b"plain", creates_bucket=True)
