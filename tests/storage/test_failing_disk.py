@@ -128,6 +128,20 @@ async def test_reopening_of_the_index_is_retried(posix_box, events: list[dict]) 
     await store.put_record(b"b\0after", b"after")
 
 
+async def test_closing_ends_the_attempts_to_reopen(posix_box) -> None:
+    """A later one would open the index of a directory that the node has released."""
+    store, others = posix_box.open(), set(threading.enumerate())
+    await store.put_record(b"b\0before", b"before")
+    with failing_writes(), pytest.raises(StoreError):
+        await store.put_record(b"b\0lost", b"lost")
+    with posix_box.unreadable_index():
+        with pytest.raises(StoreError):
+            await store.put_record(b"b\0lost", b"lost")
+        await store.close()
+    assert "index-reopener" not in {thread.name for thread in set(threading.enumerate()) - others}
+    assert posix_box.open().read_record(b"b\0before") == b"before"
+
+
 async def test_index_rejects_writes_after_a_failed_recovery(
     posix_box, events: list[dict], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -151,6 +165,26 @@ async def test_index_rejects_writes_after_a_failed_recovery(
     await until_written(store, b"b\0after")
     assert bytes(await store.read_chunk(first)) == b"first"
     assert bytes(await store.read_chunk(await put(store, b"second"))) == b"second"
+
+
+async def test_batch_begun_during_a_failed_recovery_is_rejected(posix_box, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The index accepts the writes of its recovery, so the other commit thread can begin a batch at that time."""
+    store = posix_box.open()
+    index, begun = posix_box.rows.index, SimpleQueue()
+
+    def fail():
+        begun.put(index.batch())
+        raise StoreFailed("a segment cannot be read")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(index, "on_reopened", fail)
+        with failing_writes(), pytest.raises(StoreError):
+            await store.put_record(b"b\0lost", b"lost")
+        with pytest.raises(StoreFailed, match="a segment cannot be read"):
+            index.batch()
+        with pytest.raises(StoreFailed, match="reopened during a write"):
+            index.apply(begun.get_nowait())
+    await until_written(store, b"b\0after")
 
 
 async def test_reads_during_reopening_succeed_or_raise_a_store_error(posix_box, events: list[dict]) -> None:

@@ -71,7 +71,7 @@ class RocksIndex(Index):
         #: guards the attributes below; notified when the last writer has finished
         self._gate = threading.Condition()
         self._writers = 0
-        self._is_broken, self._is_closed, self._retry_at_s = False, False, 0.0
+        self._is_broken, self._closing, self._retry_at_s = False, threading.Event(), 0.0
         #: whether the index is broken for lack of space
         self._was_full = False
         #: whether a compaction has run out of space, and none has reached its end since
@@ -367,9 +367,10 @@ class RocksIndex(Index):
             if not isinstance(error, StoreError | OSError):
                 report_failure("recovery of the index", error)
             raise translate(error, "reopen the index") from error
+        finally:
+            # Invalidates batches that others have started in the meantime.
+            self.opening += 1
         self._was_full = False
-        # Invalidates batches that others have started in the meantime.
-        self.opening += 1
 
     def _reopen_later(self) -> None:
         """Keep retrying in a thread, because a closed index cannot be read either."""
@@ -378,8 +379,7 @@ class RocksIndex(Index):
             self._reopener.start()
 
     def _keep_reopening(self) -> None:
-        while self._is_broken and not self._is_closed:
-            time.sleep(REOPEN_EVERY_S)
+        while self._is_broken and not self._closing.wait(REOPEN_EVERY_S):
             with suppress(StoreError), reporting("reopening of the index"):
                 self._reopen_if_broken()
 
@@ -397,7 +397,9 @@ class RocksIndex(Index):
 
     def close(self) -> None:
         """Flush and close the index."""
-        self._is_closed = True
+        self._closing.set()
+        if self._reopener is not None:
+            self._reopener.join()
         if self._tables:
             self._close_database()
         self.ballast.close()
