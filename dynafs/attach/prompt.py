@@ -3,7 +3,6 @@
 import ast
 import asyncio
 import inspect
-import os
 import socket
 import traceback
 from collections.abc import Callable, Mapping
@@ -51,16 +50,14 @@ class Prompt:
         path = self._directory / SOCKET_NAME
         path.unlink(missing_ok=True)
         listening = socket.socket(socket.AF_UNIX)
-        # Create the socket without access for other users.
-        umask = os.umask(0o177)
         try:
             with short_path(path) as address:
                 listening.bind(address)
+            # Nobody can connect before the socket listens. A umask would also apply to the files of other threads.
+            path.chmod(0o600)
         except BaseException:
             listening.close()
             raise
-        finally:
-            os.umask(umask)
         loop = asyncio.get_running_loop()
         self._server = await loop.create_unix_server(lambda: _Terminal(self.terminals, self._names), sock=listening)
 
