@@ -1,6 +1,7 @@
 """A cluster of real nodes in this process, over loopback sockets and temporary directories."""
 
 import asyncio
+import os
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
@@ -27,7 +28,8 @@ from tests.support.ports import free_port
 from tests.support.store_rows import StoreRows
 from tests.support.waiting import until
 
-SECRET = "a secret for tests only"
+#: Differs between processes: nodes keep gossiping to the port of a stopped peer, which another test's node may get.
+SECRET = f"a secret for tests only, {os.getpid()}"
 #: Gives a test the event loop of its module, and with it one `cluster` for all such tests there. For tests that
 #: neither stop nodes nor count what they hold; they keep apart by the fixture `own_bucket`.
 shares_cluster = pytest.mark.asyncio(loop_scope="module")
