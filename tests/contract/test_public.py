@@ -247,7 +247,7 @@ async def test_policy_of_a_later_release_is_an_error(site):
     assert "policy of bucket demo" in await run(site, "public", "list", code=2)
 
 
-@pytest.mark.parametrize("words", [("show",), ("expire", "1s"), ("revoke", "--yes")], ids=lambda words: words[0])
+@pytest.mark.parametrize("words", [("show",), ("expire", "1h"), ("revoke", "--yes")], ids=lambda words: words[0])
 async def test_commands_for_the_anonymous_key_warn_of_policies(site, words):
     command = "key", words[0], "anonymous", *words[1:]
     await make(site, "demo", acl="public-read")
