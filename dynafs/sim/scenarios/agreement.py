@@ -6,10 +6,11 @@ import random
 from dynafs.errors import DynafsError, RingChanged
 from dynafs.membership import RingConsensus
 from dynafs.ring import Member, place
+from dynafs.ring.change import Change
 from dynafs.ring.transition import RingState, Step
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.operators import Decisions, propose
-from dynafs.sim.scenarios.stage import Stage, expect, scenario
+from dynafs.sim.scenarios.stage import Stage, expect, scenario, until
 
 
 def _next_state(consensus: RingConsensus, rng: random.Random) -> RingState:
@@ -125,6 +126,23 @@ async def minority_decides_nothing(stage: Stage) -> None:
         if all(consensus.state == consensus_of["n4"].state for consensus in consensus_of.values()):
             return
     expect(condition=False, message="the other nodes never adopted the decision")
+
+
+@scenario(WorldOptions(nodes=3))
+async def votes_for_a_change_are_lost(stage: Stage) -> None:
+    """The votes for a change do not reach its proposer, so a voter or a later attempt completes it.
+
+    The proposer reports success, not a conflict: its own state was decided.
+    """
+    state = _consensus(stage, "n1").state.staging(Change("weight", "n1", weight=2.0))
+    voters = [stage.world.nodes[name].services.register for name in ("n2", "n3")]
+    proposing = propose(stage.world, "n1", state)
+    await until(lambda: any(voter.pending for voter in voters))
+    stage.world.network.cut(["n2", "n3"], ["n1"])
+    await asyncio.sleep(0.1)
+    stage.world.network.heal()
+    await asyncio.wait([proposing])
+    expect(proposing.exception() is None, f"a change that was decided is reported as {proposing.exception()!r}")
 
 
 @scenario(WorldOptions(nodes=5))

@@ -71,6 +71,16 @@ def _vote_no_more(self: RingRegister) -> bool:
     return False
 
 
+_attempt = RingConsensus._attempt
+
+
+async def _forget_offer(self: RingConsensus, proposal: Proposal, *, is_recovery: bool) -> bool:
+    """Take a node's own state for a conflict, unless the attempt that offered it has decided it."""
+    if not (is_decided := await _attempt(self, proposal, is_recovery=is_recovery)):
+        proposal._promised.clear()
+    return is_decided
+
+
 async def _skip_recovery(self: RingConsensus, nodes: Sequence[str]) -> None:
     """Vote again after a lost disk without asking the other voters."""
 
@@ -96,6 +106,7 @@ async def _one_source(self: Rebalancer, state: RingState) -> tuple[int, int]:
 
 #: {name: [(class, method, replacement)]}
 RING_PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
+    "own-state-is-a-conflict": [(RingConsensus, "_attempt", _forget_offer)],
     "new-owners-read-early": [(RingView, "readers", _read_early), (RingView, "writers", _write_to_the_new_only)],
     "old-owners-not-written": [(RingView, "writers", _write_to_the_new_only)],
     "switched-before-pulled": [(Rebalancer, "_is_pulled", _switch_early)],
