@@ -103,9 +103,6 @@ async def open_page(browser: Any, nodes: ProcessCluster) -> AsyncIterator[Callab
 
     yield open_
     for context in contexts:
-        # The error of a handler that outlives its page would be raised in the next test.
-        for page in context.pages:
-            await page.unroute_all(behavior="ignoreErrors")
         await context.close()
     assert [problem for watch in watches for problem in watch.unexpected()] == []
 

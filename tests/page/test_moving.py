@@ -127,6 +127,8 @@ async def test_move_goes_on_after_a_lost_response(open_page: OpenPage, expect: A
     await expect(page.locator(".note.failure")).to_have_count(0)
     for name in "ab":
         assert await (await page.request.get(f"/v1/files/carried/new/{name}.txt")).text() == f"old/{name}.txt"
+    # The second attempt may be under way, and its handler would fail when the page is closed.
+    await page.unroute_all(behavior="wait")
 
 
 async def test_move_replaces_only_what_was_asked_about(open_page: OpenPage, expect: Any, store: Store) -> None:
