@@ -5,6 +5,7 @@ import os
 import random
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from unittest.mock import Mock
 
 import pytest
 from aiohttp import ClientSession
@@ -106,16 +107,27 @@ async def test_census_beside_writes_reports_what_is_really_missing(
     assert report["chunks"]["2"] == sum(one["what"].startswith("chunk") for one in report["lacking"])
 
 
-async def test_census_under_way_is_not_taken_for_the_one_asked_for(cluster, session: ClientSession) -> None:
+async def test_census_under_way_is_not_taken_for_the_one_asked_for(
+    cluster, session: ClientSession, monkeypatch
+) -> None:
     """Each of several concurrent requests gets a report that began after the request, and a deep one if it asked for
     that."""
     for number in range(50):
         async with session.put(cluster.file_url(f"still/{number}"), data=b"contents") as response:
             assert response.status == 201
+    service, settle = cluster.nodes["n1"].services.census, CopyCount.settle
+    start, is_counted = Mock(wraps=service.start), asyncio.Event()
+
+    async def settle_after_all_requests(count: CopyCount) -> None:
+        is_counted.set()
+        await until(lambda: start.call_count == 3)
+        await settle(count)
+
+    monkeypatch.setattr(service, "start", start)
+    monkeypatch.setattr(CopyCount, "settle", settle_after_all_requests)
     async with DynafsClient(cluster.url()) as client:
         reports = [asyncio.create_task(take_census(client, lambda _: None))]
-        while not (await client.job("census")).begun:
-            await asyncio.sleep(0)
+        await is_counted.wait()
         reports += [asyncio.create_task(take_census(client, lambda _: None, deep=deep)) for deep in (True, False)]
         _, deep, _ = await asyncio.gather(*reports)
     assert deep.is_deep

@@ -21,7 +21,7 @@ from dynafs.wire.messages import AskIntroduction, PrepareRing, ReadRecord, SetDr
 from tests.support.local_cluster import SECRET, LocalCluster
 from tests.support.ports import free_port
 from tests.support.returning_nodes import PATIENT
-from tests.support.waiting import until
+from tests.support.waiting import until, until_equal
 
 
 async def post(session: ClientSession, url: str, **body: object) -> dict:
@@ -93,11 +93,17 @@ async def test_second_node_with_a_members_name_is_no_lost_disk(make_cluster, ses
     await cluster.start()
     pinned = (await status(session, cluster))["keys"]["n2"]
     await post(session, f"{cluster.url()}/v1/ring/trust", node="n2", fingerprint=pinned)
+
+    async def problems() -> list[str]:
+        return (await status(session, cluster))["problems"]
+
+    # Nodes that have just started may report something of their own.
+    await until_equal([], problems)
     hello = Hello(WIRE_VERSION, "test", "n2", "control", b"")
     double = Credentials(hello, [SECRET.encode()], SystemClock(), identity=Identity(os.urandom(32)))
     with pytest.raises(PeerUnreachable, match="presents key"):
         await ask_at(f"127.0.0.1:{cluster.peer_ports['n1']}", double, AskIntroduction(), TimeoutSettings())
-    (problem,) = (await status(session, cluster))["problems"]
+    (problem,) = await problems()
     assert ("change node.name there" in problem, "ring trust" in problem) == (True, False), problem
 
 
