@@ -97,18 +97,18 @@ class RingConsensus:
             raise RingChanged(before.version)
         is_unanimous = is_recovery = starts_recovery(state, before.version)
         voters = [node for node in state.voters if node in before.nodes] if is_recovery else before.voters
+        value, others = encode_ring_state(state), [node for node in state.nodes if node != self._me]
         for attempt in range(ATTEMPTS_MAX):
             ballot = next_ballot(proposer, max(seen, self._register.promised))
-            proposal = Proposal(before.version + 1, ballot, voters, encode_ring_state(state), is_unanimous)
-            if await self._attempt(proposal, is_recovery=is_recovery):
-                decided = decode_ring_state(proposal.value)
-                await self._register.learn(decided)
-                await self._call_all([node for node in state.nodes if node != self._me], LearnRing(), proposal.value)
-                if proposal.is_own:
-                    return
+            proposal = Proposal(before.version + 1, ballot, voters, value, is_unanimous)
+            if is_decided := await self._attempt(proposal, is_recovery=is_recovery):
+                await self._register.learn(decode_ring_state(proposal.value))
             is_offered |= proposal.is_promised and proposal.is_own
-            if is_offered and self.state == state:
-                # A voter that had accepted it, or a later attempt of this node, has completed the vote.
+            # A voter that had accepted it, or a later attempt of this node, may have completed the vote.
+            has_won = is_offered and (proposal.value == value if is_decided else self.state == state)
+            if is_decided or has_won:
+                await self._call_all(others, LearnRing(), proposal.value if is_decided else value)
+            if has_won:
                 return
             if self.state.version > before.version:
                 raise RingChanged(self.state.version)

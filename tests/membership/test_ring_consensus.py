@@ -82,6 +82,7 @@ async def test_own_state_is_no_conflict_whoever_completes_the_vote(cluster, comp
     await pause_ring_jobs(cluster)
     services, other = cluster.nodes["n1"].services, cluster.nodes["n2"].services
     staged = services.consensus.state.staging(Change("weight", "n1", weight=2.0))
+    told = set()
 
     async def call(node: str, request, body: bytes = b""):
         """Only n2 gets the first request to accept the state."""
@@ -91,10 +92,14 @@ async def test_own_state_is_no_conflict_whoever_completes_the_vote(cluster, comp
                 other.jobs["ring"].run_now()
                 await until(lambda: services.consensus.state == staged)
             raise PeerTimeout(node, 1.0)
-        return await services.cluster.call(node, request, body)
+        answer = await services.cluster.call(node, request, body)
+        if isinstance(request, LearnRing):
+            told.add(node)
+        return answer
 
     await RingConsensus("n1", services.register, call, services.clock).propose(staged)
     assert services.consensus.state == staged
+    assert told == {"n2", "n3"}  # the next command may go to any node
 
 
 async def test_invalid_ring_messages_are_rejected(cluster) -> None:
