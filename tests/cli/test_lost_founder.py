@@ -15,6 +15,7 @@ from dynafs.node import Node
 from tests.cli.in_process import dynafs
 from tests.support.local_cluster import SECRET
 from tests.support.ports import free_port
+from tests.support.returning_nodes import shorten_wait_after_loss
 from tests.support.waiting import until_equal
 
 QUICK = (
@@ -60,9 +61,7 @@ class Machine:
 
 @pytest.fixture
 async def machines(tmp_path, monkeypatch):
-    # A node that lost its disk waits for this many request timeouts. No request of these tests outlives the loss.
-    for module in ("healing.refill", "replica.disk_gate"):
-        monkeypatch.setattr(f"dynafs.{module}.DECIDED_DEADLINES", 0.1)
+    shorten_wait_after_loss(monkeypatch)  # no request of these tests outlives the loss
     both = Machine(tmp_path / "a"), Machine(tmp_path / "b")
     yield both
     for machine in both:

@@ -12,13 +12,18 @@ TIMEOUTS = {"request_s": 15.0, "connect_s": 5.0, "ping_interval_s": 20.0, "recon
 WAIT_S = 2.0
 
 
+def set_wait_after_loss(deadlines, assign):
+    """Set for how many request timeouts a node waits before it refills a lost disk."""
+    for module in (refill, disk_gate):
+        assign(module, "DECIDED_DEADLINES", deadlines)
+
+
 def install(assign=setattr):
     """Fit the nodes of this process to TIMEOUTS. Only for tests that lose no disk while requests are under way."""
 
     def hold_own_reads(self):
         self._own_reads_from_s = self._loop.time() + WAIT_S
 
-    for module in (refill, disk_gate):
-        assign(module, "DECIDED_DEADLINES", WAIT_S / TIMEOUTS["request_s"])
+    set_wait_after_loss(WAIT_S / TIMEOUTS["request_s"], assign)
     assign(disk_gate.DiskGate, "hold_own_reads", hold_own_reads)
     assign(rollback_watch, "STOP_S_MAX", TIMEOUTS["request_s"])

@@ -4,6 +4,7 @@ import asyncio
 
 from dynafs.wire.records import decode_record
 from tests.support.local_cluster import REQUEST_S
+from tests.support.patience import set_wait_after_loss
 from tests.support.waiting import until
 
 #: Timeouts that outlast a busy machine, also for a node that returns. They go with `shorten_wait_after_loss`.
@@ -12,8 +13,7 @@ PATIENT = {"request_s": REQUEST_S}
 
 def shorten_wait_after_loss(monkeypatch) -> None:
     """Have a node wait a tenth of a request timeout for the operations that were in flight when its disk was lost."""
-    for module in ("healing.refill", "replica.disk_gate"):
-        monkeypatch.setattr(f"dynafs.{module}.DECIDED_DEADLINES", 0.1)
+    set_wait_after_loss(0.1, monkeypatch.setattr)
 
 
 async def launch_prepared(cluster, name, prepare, **changes) -> None:
