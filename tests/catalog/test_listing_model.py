@@ -3,7 +3,6 @@
 import asyncio
 from dataclasses import dataclass
 
-import pytest
 from hypothesis import HealthCheck, Phase, example, given, settings
 from hypothesis import strategies as st
 
@@ -112,7 +111,6 @@ def possible(world: World, done: list[Write], path: str, w: int) -> set[bool]:
     return states
 
 
-@pytest.mark.timeout(600)
 @settings(
     max_examples=150,
     phases=set(Phase) - {Phase.shrink, Phase.explain},

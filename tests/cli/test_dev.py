@@ -207,7 +207,6 @@ async def test_restart_runs_no_code_of_the_working_directory_and_all_files_are_p
     assert process.returncode == 0
 
 
-@pytest.mark.timeout(360)  # it starts 15 interpreters
 async def test_cluster_with_tls(tmp_path: Path) -> None:
     """Commands, the prompt and a rolling restart work as without TLS; SIGHUP loads the certificate and ends no node."""
     port, ca = dev_port(3), tmp_path / "d/ca.pem"

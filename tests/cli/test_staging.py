@@ -86,7 +86,6 @@ async def test_staged_changes_are_shown_briefly_before_they_begin(cluster) -> No
     assert (out.count("warning:"), "incoming" in out) == (1, False)
 
 
-@pytest.mark.timeout(300)
 async def test_impossible_changes_are_rejected_with_the_fix(cluster) -> None:
     """Exit code 1 when the cluster rejects a change, 2 for wrong usage; nothing is staged."""
     for arguments, code, problem in IMPOSSIBLE:

@@ -6,14 +6,11 @@ import os
 from pathlib import Path
 
 import aiohttp
-import pytest
 
 from tests.cli.test_commands import dynafs
 from tests.support.processes import PatientCluster
 from tests.support.waiting import WAIT_S_MAX
 
-# Each check and each restart runs a new interpreter.
-pytestmark = pytest.mark.timeout(300)
 RESTART = ("cluster", "restart", "--rolling", "--yes")
 
 

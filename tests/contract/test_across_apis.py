@@ -30,8 +30,7 @@ from tests.contract.writers import S3_PART_SIZE_BYTES, WRITERS, Written, by_s3_m
 from tests.s3.conftest import TOKEN, refusal
 from tests.support.missing import skip_unless_ci
 
-# Whichever test comes first also starts the browser and fills all buckets.
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.timeout(300)]
+pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 SIZES = {"empty.txt": 0, "inline é+%41.txt": 30, "chunks.txt": 2 * CHUNK_SIZE_BYTES + 11}
 

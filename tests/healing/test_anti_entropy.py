@@ -27,7 +27,6 @@ async def all_sums(store) -> list[bytes]:
     )
 
 
-@pytest.mark.timeout(300)
 async def test_lost_trees_are_rebuilt(make_cluster, session: ClientSession) -> None:
     """Missing sums and digests are recomputed from the stored data."""
     cluster = make_cluster()

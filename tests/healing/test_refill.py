@@ -82,7 +82,6 @@ async def are_connected(cluster) -> bool:
     return all(all(one["is_up"].values()) for one in seen)
 
 
-@pytest.mark.timeout(300)
 async def test_node_is_refilled_by_peers_of_the_last_release(tmp_path) -> None:
     """They ignore the leaves of a pull, and tell neither sizes nor their load. Their anti-entropy does not run."""
     slow = {"anti_entropy_interval_s": 3600.0, "anti_entropy_after_return_s": 3600.0}

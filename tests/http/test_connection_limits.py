@@ -276,7 +276,6 @@ def test_node_refuses_to_start_without_enough_descriptors(tmp_path: Path) -> Non
     assert "Traceback" not in text
 
 
-@pytest.mark.timeout(240)
 async def test_strangers_never_take_the_descriptors_of_the_store(tmp_path: Path) -> None:
     """With a soft limit of 1024, 1,500 strangers hold connections, and others go on writing and reading."""
     port = free_port()

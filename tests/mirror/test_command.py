@@ -64,7 +64,6 @@ async def everything(store):
     return found
 
 
-@pytest.mark.timeout(300)
 async def test_cluster_is_mirrored_destroyed_and_restored(bucket, tmp_path, lose_state):
     async with site(tmp_path / "backup") as backup:
         async with site(tmp_path / "main", 3) as main:

@@ -75,7 +75,6 @@ def assert_same(found, wanted):
             assert (copy.metadata, copy.tags) == (original.metadata, original.tags), path
 
 
-@pytest.mark.timeout(600)
 @pytest.mark.parametrize("is_versioned", [False, True])
 async def test_whatever_was_accepted_is_backed_up_and_restored(here, there, bucket, lose_state, effort, is_versioned):
     for seed in range(effort):

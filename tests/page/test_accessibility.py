@@ -35,7 +35,6 @@ async def _findings(page: Any) -> list[str]:
     return found
 
 
-@pytest.mark.timeout(400)
 async def test_views_have_no_serious_findings(open_page: OpenPage, expect: Any, store: Store) -> None:
     """Also with a file selected, and with a dialog open."""
     page = await open_page("/", is_logged_in=False)

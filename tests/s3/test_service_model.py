@@ -210,7 +210,6 @@ def expectation(path, ignored):
     return honoured.get(key_in(honoured, path), (None, "classified: honour it, refuse it or document it"))
 
 
-@pytest.mark.timeout(600)  # thousands of requests, one after the other
 async def test_every_member_is_honoured_refused_or_documented(start_s3, model):
     server = await start_s3(has_encrypted_disks=True)
     client = await server.client(

@@ -10,7 +10,6 @@ from tests.sim.mutants import PLANTS, planted
 from tests.sim.mutants.finds import Find, find, recorded
 
 
-@pytest.mark.timeout(300)
 @pytest.mark.parametrize("name", PLANTS)
 def test_planted_bug_is_found(name: str) -> None:
     """By the checker that `mutants/finds.toml` names, so a plant that merely crashes does not pass for found."""

@@ -18,8 +18,6 @@ from tests.support.processes import ROOT, PatientCluster
 from tests.support.releases import release
 from tests.support.stored_files import read_back, store
 
-# Each check and each restart runs a new interpreter.
-pytestmark = pytest.mark.timeout(300)
 RESTART = ("cluster", "restart", "--rolling", "--yes")
 FILES = {"empty": b"", "small": b"hello", "folder/large": os.urandom(2_500_000)}
 
