@@ -32,9 +32,12 @@ from dynafs.wire.noise import Cipher, Noise
 #: Of the messages this node sends. Raised when nodes before it would not understand new ones; such messages declare the
 #: first version that has them (`Message.since`). Fields may be appended to messages at any time: nodes without them
 #: ignore them, nodes that miss them take their default.
-WIRE_VERSION = 5
+WIRE_VERSION = 6
 #: Versions that work together, so that nodes can be updated one after another.
-VERSIONS_APART_MAX = 1
+VERSIONS_APART_MAX = 2
+#: Nodes before version 6 refuse a hello that is more than one version from theirs. So that version 4 accepts it, an
+#: encoded hello names at most this version, and a later one in a field that those nodes ignore.
+ANNOUNCED_VERSION_MAX = 5
 #: The first version that reuses no nonce at a key change: see `Cipher`.
 UNIQUE_NONCES_SINCE = 5
 #: The first version whose refusal of a key is signed and names its ring version. An older node's ring is only known
@@ -56,6 +59,7 @@ class Hello(msgspec.Struct, frozen=True, array_like=True):
     lane: "control" for small messages, "bulk" for chunk bytes. seal: its setting. path: the addresses of caller and
     listener as this side sees them, when both are loopback addresses, else empty. key: by which this side signs the
     handshake, empty for nodes from before there were keys. ring_version: of a caller, 0 if it does not say.
+    later_version: see ANNOUNCED_VERSION_MAX; 0 except while encoded.
     """
 
     wire_version: int
@@ -67,6 +71,7 @@ class Hello(msgspec.Struct, frozen=True, array_like=True):
     path: str = ""
     key: bytes = b""
     ring_version: int = 0
+    later_version: int = 0
 
 
 class Session(NamedTuple):
@@ -107,7 +112,7 @@ class CallerHandshake:
     def first(self, path: str) -> Exchange:
         """Return the message that opens the conversation. path: see Hello."""
         self._hello = msgspec.structs.replace(self._hello, path=path)
-        return Exchange(self._noise.write(msgspec.msgpack.encode(self._hello)))
+        return _write_hello(self._noise, self._hello)
 
     def on_message(self, message: HandshakeMessage) -> list[HandshakeMessage]:
         """Take one message of the listener. Raises RemoteProtocolError when it must not be trusted."""
@@ -171,7 +176,7 @@ class ListenerHandshake:
                 noise, theirs = self._read_hello(message)
                 check_hello(self._hello, theirs)
                 mine = msgspec.structs.replace(self._hello, lane=theirs.lane)
-                reply = Exchange(noise.write(msgspec.msgpack.encode(mine)))
+                reply = _write_hello(noise, mine)
                 self.theirs, self.wire_version = theirs, min(self.wire_version, theirs.wire_version)
                 to_listener, to_caller = noise.split(rekeys_late=self.wire_version < UNIQUE_NONCES_SINCE)
                 self._digest = noise.digest
@@ -212,6 +217,12 @@ def _check_key(theirs: Hello, role: bytes, digest: bytes, signature: bytes) -> N
         check_signature(theirs.key, role, digest, signature)
 
 
+def _write_hello(noise: Noise, hello: Hello) -> Exchange:
+    if hello.wire_version > ANNOUNCED_VERSION_MAX:
+        hello = msgspec.structs.replace(hello, wire_version=ANNOUNCED_VERSION_MAX, later_version=hello.wire_version)
+    return Exchange(noise.write(msgspec.msgpack.encode(hello)))
+
+
 def _read_hello(noise: Noise, message: Exchange, problem: str) -> Hello:
     """Return the hello of the other side; raise RemoteProtocolError with `problem` when it has other keys."""
     try:
@@ -219,9 +230,10 @@ def _read_hello(noise: Noise, message: Exchange, problem: str) -> Hello:
     except RemoteProtocolError:
         raise RemoteProtocolError(problem) from None
     try:
-        return _hello_decoder.decode(payload)
+        hello = _hello_decoder.decode(payload)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise RemoteProtocolError(f"a hello cannot be decoded: {error}") from None
+    return msgspec.structs.replace(hello, wire_version=hello.later_version or hello.wire_version, later_version=0)
 
 
 def is_sealed(ours: Hello, theirs: Hello) -> bool:

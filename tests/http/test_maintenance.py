@@ -149,11 +149,11 @@ async def test_setting_of_wire_version_3_is_accepted_and_reported(make_cluster, 
 
 
 async def test_versions_of_the_wire_work_together(make_cluster, session: ClientSession) -> None:
-    """A node of the version before serves and is served, takes part in a change of the ring, and is spared what it
+    """A node of the oldest version serves and is served, takes part in a change of the ring, and is spared what it
     does not know."""
     cluster = make_cluster(count=4)
     for name in cluster.names:
-        cluster.nodes[name] = Node(cluster.settings(name), WIRE_VERSION - (name in ("n2", "n4")))
+        cluster.nodes[name] = Node(cluster.settings(name), 4 if name in ("n2", "n4") else WIRE_VERSION)
     await asyncio.gather(*(node.start() for node in cluster.nodes.values()))
     await cluster.wait_connected()
     for number in range(12):

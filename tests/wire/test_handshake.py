@@ -89,11 +89,12 @@ def test_strangers_fail(secret: bytes, changes: dict[str, object]) -> None:
     assert not answering.is_done
 
 
-@pytest.mark.parametrize("versions", [(5, 5), (4, 5), (5, 4)])
+@pytest.mark.parametrize("versions", [(5, 5), (4, 5), (5, 4), (6, 6), (5, 6), (6, 5), (4, 6), (6, 4)])
 def test_only_a_peer_of_version_4_gets_its_late_key_change(versions: tuple[int, int], monkeypatch) -> None:
     monkeypatch.setattr(noise, "Cipher", partial(noise.Cipher, messages_per_key=2))
     calling, answering = caller(wire_version=versions[0]), listener(wire_version=versions[1])
     shake(calling, answering)
+    assert calling.wire_version == answering.wire_version == min(versions)
     sending, receiving = answering.session.sending, calling.session.receiving
     records = [sending.encrypt(b"same") for _ in range(5)]
     assert [receiving.decrypt(record) for record in records] == [b"same"] * 5

@@ -29,6 +29,7 @@ handshake = "dynafs.wire.handshake"
 print(json.dumps({
     "path": dynafs.__file__, "wire": number(handshake, "WIRE_VERSION"),
     "apart_max": number(handshake, "VERSIONS_APART_MAX"), "formats": formats,
+    "announced": number(handshake, "ANNOUNCED_VERSION_MAX"),
 }))
 """
 
@@ -39,12 +40,14 @@ class Incompatible(Exception):
 
 class CodeVersions(msgspec.Struct, frozen=True):
     """wire: version of the messages between nodes. apart_max: largest difference between the versions of two nodes.
-    formats: {kind of stored data: its format number}. path: of the package."""
+    formats: {kind of stored data: its format number}. path: of the package. announced: the wire version that nodes
+    name to those that have none here."""
 
     path: str
     wire: int
     apart_max: int
     formats: dict[str, int]
+    announced: int = 0
 
 
 def versions_of(source: Path) -> CodeVersions:
@@ -64,7 +67,8 @@ def versions_of(source: Path) -> CodeVersions:
 def check_compatible(old: CodeVersions, new: CodeVersions) -> None:
     """Raise Incompatible unless nodes can go from the old code to the new one, one by one, and keep their data."""
     apart_max = min(old.apart_max, new.apart_max)
-    if abs(new.wire - old.wire) > apart_max:
+    seen_by_old = new.announced if new.announced and not old.announced else new.wire
+    if abs(seen_by_old - old.wire) > old.apart_max or abs(new.wire - old.wire) > new.apart_max:
         raise Incompatible(
             f"the old code uses wire version {old.wire}, this checkout {new.wire}, and nodes work together up to "
             f"{apart_max} apart: choose a commit closer to this one"
