@@ -24,9 +24,8 @@ class SystemClock:
         """Milliseconds since 1970."""
         return time.time_ns() // 1_000_000
 
-    def monotonic_s(self) -> float:
-        """Seconds that only move forward."""
-        return time.monotonic()
+    #: Seconds that only move forward. Not wrapped in a method: a small request reads it eight times.
+    monotonic_s = staticmethod(time.monotonic)
 
     def random_bytes(self, size_bytes: int) -> bytes:
         """Unpredictable bytes, read from the system in larger blocks."""

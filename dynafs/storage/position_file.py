@@ -71,8 +71,10 @@ class PositionFile:
         return data[:size_bytes] if data[size_bytes:] == _crc(data[:size_bytes]) else None
 
     def _write(self, data: bytes, offset: int) -> None:
-        with suppress(OSError):
+        try:
             os.pwrite(self._fd, data + _crc(data), offset)
+        except OSError:
+            return
 
     def _note_manifest(self) -> None:
         # Synced, so that a power cut cannot leave the manifest shorter than its noted size.

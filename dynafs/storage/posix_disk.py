@@ -227,9 +227,7 @@ class ThreadWorker:
         time.sleep(pause_s)
         self.lock.acquire()
 
-    def monotonic_s(self) -> float:
-        """Monotonic time in seconds."""
-        return time.monotonic()
+    monotonic_s = staticmethod(time.monotonic)
 
     def call_soon(self, callback: Callable[..., None], *arguments: object) -> bool:
         """Schedule a callback in the event loop. Return False if the loop is closed."""

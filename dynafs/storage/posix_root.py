@@ -5,6 +5,7 @@ import os
 import shutil
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from operator import attrgetter
 from pathlib import Path
 
 from dynafs.observe.events import get_logger
@@ -24,6 +25,7 @@ from dynafs.storage.position_file import RUN_SIZE_BYTES, PositionFile
 log = get_logger()
 
 HELD_INDEX = ASIDE_PREFIX + "held"
+_inode = attrgetter("st_dev", "st_ino")
 
 
 def hold_index(directory: DataDirectory) -> None:
@@ -51,7 +53,8 @@ class PosixRoot:
             for path in {directory.path, directory.index_home}:
                 sync_directory(path)
             # RocksDB keeps its lock file open, so no other file can get that inode.
-            self._watched = {str(one): one.stat() for one in (directory.index_path / "LOCK", directory.segments_path)}
+            self._watched = (str(directory.index_path / "LOCK"), str(directory.segments_path))
+            self._inodes = list(map(_inode, map(os.stat, self._watched)))
         except OSError as error:
             raise translate(error, "open the data directory") from error
 
@@ -66,7 +69,7 @@ class PosixRoot:
     def is_in_place(self) -> bool:
         """Return whether the next start would find the files that are being written."""
         try:
-            return all(os.path.samestat(os.stat(path), known) for path, known in self._watched.items())  # noqa: PTH116
+            return list(map(_inode, map(os.stat, self._watched))) == self._inodes
         except OSError as error:
             # Other errors may be transient, and they fail the writes themselves.
             return error.errno not in (errno.ENOENT, errno.ENOTDIR, errno.EACCES, errno.ESTALE)

@@ -22,7 +22,7 @@ class DiskProgress:
 
     def __init__(self, disk: Disk) -> None:
         self._disk, self._root = disk, disk.root
-        self._commits = 0
+        self._commits, self._run_key = 0, _run_key(disk.root.run)
         self.position: Position | None = None
         self.has_changed, self.failure = True, ""
         noted = self._root.noted
@@ -38,7 +38,7 @@ class DiskProgress:
         if self.failure:
             raise StoreFailed(self.failure)
         self._commits += 1
-        batch.put("node", _run_key(self._root.run), b"%d" % self._commits)
+        batch.put("node", self._run_key, b"%d" % self._commits)
         return Position(self._root.run, self._commits)
 
     def confirm(self, position: Position) -> None:

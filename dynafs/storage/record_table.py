@@ -315,7 +315,8 @@ class RecordTable:
                 place = file_hash(write.key)
                 had_record = trees.set_record(write.key, place, write.data, is_new=write.is_new)
                 row = add_listing_row(batch, write.key, write.data)
-                markers.set_record(write.key, write.data, has_file=bool(row), had_record=had_record)
+                if had_record or not row:
+                    markers.set_record(write.key, write.data, has_file=bool(row), had_record=had_record)
                 counts.set_listing_row(write.key, place, row, had_record=had_record)
             if write.hint is not None:
                 batch.put("hints", hint_row(write.hint), encode_hint(write.hint))
@@ -323,14 +324,16 @@ class RecordTable:
         counts.write_to(batch)
         position = self._progress.count(batch)
         self._index.apply(batch)
+        has_changed = False
         for write in writes:
             write.is_applied = True
+            has_changed = has_changed or not write.key.startswith(_PEER_POSITION)
         if self._is_synced:
             self._sync_index()
         self._sums.put_back(trees.applied())
         self._counts.put_back(counts.applied())
         self._progress.confirm(position)
-        if not all(write.key.startswith(_PEER_POSITION) for write in writes):
+        if has_changed:
             self._progress.has_changed = True
 
     def _sync_index(self) -> None:

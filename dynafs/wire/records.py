@@ -6,6 +6,7 @@
 The encoding is canonical (a VersionSet is), so equal records have equal bytes and can be compared by a digest.
 """
 
+from operator import itemgetter
 from typing import TypeVar
 
 import msgspec
@@ -59,7 +60,7 @@ _change_decoder: msgspec.msgpack.Decoder[Add | Change] = msgspec.msgpack.Decoder
 #: Positions of the fields that listing rows leave out, their replacement, and the kind of versions with a file.
 _CONTENTS = tuple(Version.__struct_fields__.index(name) for name in ("inline", "manifest"))
 _INLINE, _MANIFEST = _CONTENTS
-_KIND, _FILE = Version.__struct_fields__.index("kind"), _encoder.encode(VersionKind.FILE)
+_kind_of, _FILE = itemgetter(Version.__struct_fields__.index("kind")), _encoder.encode(VersionKind.FILE)
 _NIL = msgspec.Raw(_encoder.encode(None))
 
 
@@ -112,7 +113,7 @@ def listing_row(data: bytes) -> bytes:
     """
     try:
         context, versions = _raw_decoder.decode(memoryview(data)[PREFIX_SIZE_BYTES:])
-        if not any(bytes(version[_KIND]) == _FILE for version in versions):
+        if _FILE not in map(bytes, map(_kind_of, versions)):
             return b""
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError, IndexError):
         return data

@@ -56,7 +56,7 @@ class CountWrites:
         may be a row."""
         before = self._sizes.get(key)
         if before is None:
-            before = file_sizes((had_record and self._index.get("live", key)) or b"")
+            before = file_sizes(self._index.get("live", key) or b"") if had_record else []
         after = self._sizes[key] = file_sizes(row)
         if before != after:
             number, position = _slice_of(place)

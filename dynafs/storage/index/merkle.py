@@ -52,7 +52,8 @@ class TreeWrites:
             before = b"" if is_new else self._index.get("by_partition", row) or b""
         after = self._digests[row] = record_digest(data)
         if before != after:
-            self._change(RECORDS, leaf_of(place), _item(RECORDS, place, before) ^ _item(RECORDS, place, after))
+            removed = _item(RECORDS, place, before) if before else 0
+            self._change(RECORDS, leaf_of(place), removed ^ _item(RECORDS, place, after))
         return bool(before)
 
     def set_chunk(self, chunk_id: bytes, *, is_here: bool) -> None:

@@ -21,7 +21,7 @@ from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
-from typing import Any, cast
+from typing import Any, NoReturn, cast
 
 from rocksdict import Checkpoint, Rdict, ReadOptions, WriteBatch, WriteOptions
 
@@ -34,6 +34,7 @@ from dynafs.storage.disk import FAMILIES, Batch, Index, NotCached, ScanTooLong
 from dynafs.storage.index.index_files import CURRENT_FILE, current_manifest, data_files
 from dynafs.storage.index.page_cache_watch import PageCacheWatch
 from dynafs.storage.index.rocks_options import index_options
+from dynafs.storage.index.writers import Writers, closed_error
 from dynafs.storage.os_errors import translate
 
 log = get_logger()
@@ -68,9 +69,8 @@ class RocksIndex(Index):
             raise translate(error, "open the ballast file") from error
         self._cache_size_bytes, self._write_buffer_size_bytes = cache_size_bytes, self.ballast.write_buffer_size_bytes
         self._is_damaged = False
-        #: guards the attributes below; notified when the last writer has finished
-        self._gate = threading.Condition()
-        self._writers = 0
+        #: its lock guards the attributes below
+        self._writers = Writers()
         self._is_broken, self._closing, self._retry_at_s = False, threading.Event(), 0.0
         #: whether the index is broken for lack of space
         self._was_full = False
@@ -106,6 +106,7 @@ class RocksIndex(Index):
             raise self._failure(error, "open the index") from error
         self._tables = {name: self._db.get_column_family(name) for name in FAMILIES}
         self._handles = {name: self._db.get_column_family_handle(name) for name in FAMILIES}
+        self._writers.is_open = True
         self.opening += 1
 
     @property
@@ -142,7 +143,7 @@ class RocksIndex(Index):
         try:
             may_exist, value = self._tables[family].key_may_exist(key, True)  # noqa: FBT003  with its value
         except KeyError:
-            raise _closed() from None
+            raise closed_error() from None
         if may_exist and not value:
             # If a table's block index is not cached, RocksDB reports an empty value.
             if not self._page_cache.is_serving:
@@ -162,7 +163,7 @@ class RocksIndex(Index):
         try:
             return self._page_cache.observe(partial(self._tables[family].get, keys), rows)
         except KeyError:
-            raise _closed() from None
+            raise closed_error() from None
         except Exception as error:
             raise self._failure(error, "read the index") from error
 
@@ -192,7 +193,7 @@ class RocksIndex(Index):
         try:
             return self._tables[family].iter(*options)
         except KeyError:
-            raise _closed() from None
+            raise closed_error() from None
 
     def batch(self) -> "RocksBatch":
         """Return an empty batch of writes. Raises StoreError while the disk accepts none."""
@@ -204,13 +205,17 @@ class RocksIndex(Index):
         rocks = cast("RocksBatch", batch)
         raw = rocks.encoded(self._handles)
         self.ballast.before_write(raw.size_in_bytes())
-        with self._writing("write the index"):
+        with self._writers:
             if rocks.opening != self.opening:
                 raise StoreFailed("the index was reopened during a write")
-            if not self._write_at_once(raw):
-                # A rejected write has used up its batch.
-                self._wait_until(lambda: self._write_at_once(rocks.encoded(self._handles)))
-            self._clear_marks(rocks.removals)
+            try:
+                if not self._write_at_once(raw):
+                    # A rejected write has used up its batch.
+                    self._wait_until(lambda: self._write_at_once(rocks.encoded(self._handles)))
+                if rocks.removals:
+                    self._clear_marks(rocks.removals)
+            except Exception as error:  # noqa: BLE001  it is raised
+                self._fail_write(error, "write the index")
 
     def _wait_until(self, is_done: Callable[[], bool]) -> None:
         """Wait for RocksDB's flushes and compactions to catch up. Raises StoreFull if they keep failing."""
@@ -256,9 +261,12 @@ class RocksIndex(Index):
     def sync(self) -> None:
         """Make all applied batches durable. Raises StoreError."""
         self._reopen_if_broken()
-        with self._writing("sync the index"):
-            # Not WriteOptions.sync: rocksdict holds the interpreter lock during that, but releases it here.
-            self._db.flush_wal(True)  # noqa: FBT003
+        with self._writers:
+            try:
+                # Not WriteOptions.sync: rocksdict holds the interpreter lock during that, but releases it here.
+                self._db.flush_wal(True)  # noqa: FBT003
+            except Exception as error:  # noqa: BLE001  it is raised
+                self._fail_write(error, "sync the index")
 
     def compact(self, family: str, start: bytes) -> bytes | None:
         """See `Index.compact`. One table at a time, which limits the space that it takes."""
@@ -300,36 +308,30 @@ class RocksIndex(Index):
 
     @contextmanager
     def _writing(self, doing: str) -> Iterator[None]:
-        """Keep the index open during a write, and note a failure of RocksDB."""
-        with self.kept_open():
+        """Keep the index open during a write, and note a failure of RocksDB. Commits do the same without the cost of
+        a generator."""
+        with self._writers:
             try:
                 yield
-            except StoreFailed:
-                raise
-            except Exception as error:
-                failure = self._failure(error, doing)
-                self._is_broken, self._was_full = True, isinstance(failure, StoreFull)
-                raise failure from error
+            except Exception as error:  # noqa: BLE001  it is raised
+                self._fail_write(error, doing)
 
-    @contextmanager
-    def kept_open(self) -> Iterator[None]:
+    def _fail_write(self, error: Exception, doing: str) -> NoReturn:
+        if isinstance(error, StoreFailed):
+            raise error
+        failure = self._failure(error, doing)
+        self._is_broken, self._was_full = True, isinstance(failure, StoreFull)
+        raise failure from error
+
+    def kept_open(self) -> Writers:
         """See `Index.kept_open`."""
-        with self._gate:
-            if not self._tables:
-                raise _closed()
-            self._writers += 1
-        try:
-            yield
-        finally:
-            with self._gate:
-                self._writers -= 1
-                self._gate.notify_all()
+        return self._writers
 
     def _reopen_if_broken(self) -> None:
         """Reopen the index after a failed write if the disk accepts writes again. Raises StoreError until then."""
         if not self._is_broken:
             return
-        with self._gate:
+        with self._writers.lock:
             if not self._is_broken:
                 return
             if time.monotonic() < self._retry_at_s:
@@ -349,8 +351,7 @@ class RocksIndex(Index):
         log.info("store.mended", opening=self.opening)
 
     def _reopen(self) -> None:
-        while self._writers:
-            self._gate.wait()
+        self._writers.wait_for_all()
         if self._tables:
             self._close_database()
         try:
@@ -387,6 +388,7 @@ class RocksIndex(Index):
         if not all(map(self._may_flush, FAMILIES)):
             # rocksdict flushes each family that it lets go of, holding the interpreter lock. The rows are in the log.
             self._db.cancel_all_background(False)  # noqa: FBT003  without waiting
+        self._writers.is_open = False
         self._tables.clear()
         self._handles.clear()
         try:
@@ -445,12 +447,8 @@ class RocksBatch(Batch):
                 else:
                     raw.put(key, value, handles[family])
         except KeyError:
-            raise _closed() from None
+            raise closed_error() from None
         return raw
-
-
-def _closed() -> StoreFailed:
-    return StoreFailed("the index is being reopened")
 
 
 def _probe(path: Path, size_bytes: int) -> None:
