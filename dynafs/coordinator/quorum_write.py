@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any
 
 import msgspec
 
@@ -32,7 +32,7 @@ NOT_HINTED = (
 )  # fmt: skip
 
 
-class StandIns(NamedTuple):
+class StandIns(msgspec.Struct, frozen=True):
     """How to replace owners that fail. fallbacks: returns the nodes that may stand in; called when the first owner
     fails. is_sloppy: whether they count towards W."""
 

@@ -32,13 +32,15 @@ class Calls:
         """
         if node != self.me:
             return self._peers.call(node, request, body, timeout_s=timeout_s or self.timeout_s, is_bulk=is_bulk)
-        future: asyncio.Future[Answer[R]] = self._loop.create_future()
+        future: asyncio.Future[Answer[R]]
         try:
             answer = self.serve(request, body if isinstance(body, bytes | bytearray) else bytes(body))
         except DynafsError as error:
+            future = self._loop.create_future()
             future.set_exception(error)
             return future
         if isinstance(answer, Answer):
+            future = self._loop.create_future()
             future.set_result(answer)
             return future
         return answer

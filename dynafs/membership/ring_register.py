@@ -67,12 +67,15 @@ class RingRegister:
         #: set while a ring that is newer than this node's shuts it out; the node serves nothing meanwhile
         self.refusal = None if refusal is None else decode_stored("refusal", _decode_refusal, refusal)
         self._drop_outdated_refusal()
+        #: whether `check_trusted` has passed since the last event that can make it fail
+        self.is_trusted = False
         #: held while durable state changes
         self._lock = asyncio.Lock()
         self._observers: list[OnLearned] = []
         disk.observe(self._on_disk_lost)
 
     def _on_disk_lost(self) -> None:
+        self.is_trusted = False
         if self._disk.is_rolled_back:
             # The recovery from an earlier loss says nothing about the votes that were lost now.
             self._abstains_to = None
@@ -133,7 +136,7 @@ class RingRegister:
         self._shut_out(by, version, reason)
 
     def _shut_out(self, by: str, version: int, reason: str) -> None:
-        self.refusal = KeyRefusal(by, version, reason)
+        self.refusal, self.is_trusted = KeyRefusal(by, version, reason), False
         log.warning("node.shut_out", peer=by, reason=reason)
         self._store.put_fact(REFUSAL_FACT, msgspec.json.encode(self.refusal)).add_done_callback(_ignore_outcome)
 
@@ -150,6 +153,13 @@ class RingRegister:
         """Raise RingBehind while this node is shut out."""
         if self.refusal is not None:
             raise RingBehind(f"{self.refusal.by} refuses this node: {self.refusal.reason}", version=self.state.version)
+
+    def check_trusted(self) -> None:
+        """Raise RingBehind unless this node is admitted and its state reliable. Only a refusal or the loss of the disk
+        can end that, so requests skip this check while `is_trusted` is set."""
+        self.check_admitted()
+        self.check_reliable()
+        self.is_trusted = True
 
     def _drop_outdated_refusal(self) -> None:
         if self.refusal is not None and self.refusal.version <= self.state.version:

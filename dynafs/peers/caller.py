@@ -4,7 +4,9 @@ import asyncio
 import math
 from collections.abc import Callable
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any
+
+import msgspec
 
 from dynafs.config import TimeoutSettings
 from dynafs.errors import (
@@ -29,7 +31,7 @@ from dynafs.wire.messages.error_reply import decode_error
 from dynafs.wire.messages.replies import decode_reply_to, reply_type
 
 
-class _Waiting(NamedTuple):
+class _Waiting(msgspec.Struct, frozen=True):
     future: "asyncio.Future[Answer[Any]]"
     deadline_s: float
     timeout_s: float

@@ -4,6 +4,8 @@ from asyncio import Future
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Generic, NamedTuple, Protocol, TypeVar
 
+import msgspec
+
 from dynafs.ports.rows import Body
 from dynafs.wire.messages import Message, Question, Request
 
@@ -17,7 +19,7 @@ class Answer(NamedTuple, Generic[R]):
     body: bytes | bytearray = b""
 
 
-class Storing(NamedTuple):
+class Storing(msgspec.Struct, frozen=True):
     """A write in progress. The reply is Stored, as soon as the future resolves."""
 
     future: Future[None]

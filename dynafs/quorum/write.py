@@ -1,6 +1,7 @@
 """The write fold: turns acks and failures into a verdict."""
 
 from collections.abc import Sequence
+from itertools import chain
 
 from dynafs.quorum.policy import QuorumPolicy, Verdict
 
@@ -16,10 +17,11 @@ class WriteFold:
 
     def __init__(self, w: int, *sets: Sequence[str], needed: Sequence[int] = ()) -> None:
         """sets: one or more sets of owners. needed: acks for each set, if they differ; w is then the highest."""
-        assert all(len(set(owners)) == len(owners) for owners in sets)
+        for owners in sets:
+            assert len(set(owners)) == len(owners)
         self.w, self._needed = w, needed
-        self._sets = [list(owners) for owners in sets]
-        self._waiting = dict.fromkeys(node for owners in sets for node in owners)
+        self._sets = list(map(list, sets))
+        self._waiting = dict.fromkeys(chain(*sets))
         #: nodes that have stored the write durably, in the order of their acks
         self.acked: list[str] = []
         #: {node: error code}

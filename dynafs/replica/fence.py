@@ -34,11 +34,12 @@ class Fence:
 
         Raises RingOutdated when this node has a newer ring state, RingBehind when it may have lost one.
         """
-        self._register.check_admitted()
         if not ring_version:
+            self._register.check_admitted()
             return
-        self._register.check_reliable()
-        current = self._register.state.version
+        if not self._register.is_trusted:
+            self._register.check_trusted()
+        current = self._register.view.version
         if ring_version < current:
             raise RingOutdated(f"request sent by ring version {ring_version}, current is {current}", version=current)
         if ring_version > current:

@@ -66,9 +66,9 @@ class PromiseBook:
     def check_store(self, key: bytes, incoming: Record, held: Record, *, is_accept: bool) -> None:
         """Check a version that a coordinator wants to count as stored. is_accept: it must become the newest one. Raises
         Promised."""
-        if incoming.newest is None:
+        if not incoming.versions:
             return
-        stamp, newest = incoming.newest.stamp, held.newest
+        stamp, newest = incoming.versions[0].stamp, held.newest
         promised = self.of(key)
         if stamp < promised or stamp.time < self._disk.lost_before:
             raise Promised(max(promised.time, self._disk.lost_before), is_assumed=stamp >= promised)

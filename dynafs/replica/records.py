@@ -186,12 +186,12 @@ class RecordService:
         incoming = decode_record(data)
         check_record(key, incoming)
         held_data = self._store.latest_record(key)
-        held = stored_record(held_data)
-        if incoming.time_max > held.time_max and not is_old:
+        held, time_max = stored_record(held_data), incoming.time_max
+        if time_max > held.time_max and not is_old:
             # A stamp from the far future is rejected, unless the local record has one at least as late already.
-            self._stamps.check(incoming.time_max)
+            self._stamps.check(time_max)
         self._check_promises(key, incoming, held, origin)
-        if origin is Origin.NEWEST and (refusal := _refusal(incoming, held)) is not None:
+        if held_data and origin is Origin.NEWEST and (refusal := _refusal(incoming, held)) is not None:
             return self._refuse(key, held_data, refusal)
         if held.absorbs(incoming):
             # Nothing to merge: the local record is durable, or is written again together with the pending one.
@@ -200,6 +200,8 @@ class RecordService:
             return self._store.put_record(key, held_data, hint)
         if needs_room(incoming.newest, held.newest) and origin is not Origin.REFILL and not is_forced:
             self._store.check_room(is_for_others=hint is not None)
+        if not held_data:
+            return self._store.put_record(key, data, hint, is_forced=is_forced)
         if incoming.absorbs(held):
             stored = self._store.put_record(key, data, hint, is_forced=is_forced)
             return self._releasing(stored, key, held.versions, incoming)

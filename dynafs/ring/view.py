@@ -55,7 +55,8 @@ class RingView:
 
     def owners(self, hash_bytes: bytes) -> tuple[str, ...]:
         """Return all nodes that should store a copy."""
-        return self.owners_of(self.partition_of(hash_bytes))
+        partition = partition_of(hash_bytes, self.partition_count)
+        return self.state.ring.owners[partition] if self.is_stable else self.owners_of(partition)
 
     def readers(self, hash_bytes: bytes) -> tuple[str, ...]:
         """Return the owners to read from; a read needs r of them."""
