@@ -54,7 +54,7 @@ class Exchange:
         except Exception as error:  # noqa: BLE001  it is logged
             failure = self.requests.add_failure(error, request.method, request.raw_path, request.request_id)
             response = refuse(request, failure)
-        if response.content_type == EVENT_STREAM:
+        if not isinstance(response, ReadyResponse) and response.content_type == EVENT_STREAM:
             # It lasted as long as its reader wanted, which is no response time.
             began_s = time.monotonic()
         sent_bytes = 0 if request.method == "HEAD" else _size_bytes(response)
@@ -62,7 +62,8 @@ class Exchange:
             request.method, request.raw_path, request.request_id, response.status, began_s,
             request.content.total_bytes, sent_bytes,
         )  # fmt: skip
-        self.rates.add_bytes(request.client.address, request.get(CALLER), request.content.total_bytes + sent_bytes)
+        if self.rates.is_on:
+            self.rates.add_bytes(request.client.address, request.get(CALLER), request.content.total_bytes + sent_bytes)
         self._audit.add(request, response.status, refusal)
         return response
 

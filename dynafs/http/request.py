@@ -48,6 +48,8 @@ class ClientRequest(web.BaseRequest):
                 self.foreign_version = f"{message.version.major}.{message.version.minor}"
             message = message._replace(version=HttpVersion11)
         super().__init__(message, payload, protocol, writer, task, loop)
+        # Mapping.get takes two Python calls, and an exception for each key that is missing.
+        self.get = self._state.get  # type: ignore[method-assign]
         self.request_id = request_id
         self.client = protocol
         self._is_invited = "Expect" not in message.headers

@@ -9,7 +9,7 @@ import asyncio
 import time
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
 import msgspec
 from aiohttp import web
@@ -63,12 +63,12 @@ SUBJECT = web.RequestKey("subject", Subject)
 
 def subject_of(request: web.BaseRequest) -> Subject:
     """Return the subject of a request, to fill it in."""
-    if SUBJECT not in request:
-        request[SUBJECT] = Subject()
-    return request[SUBJECT]
+    if (subject := request.get(SUBJECT)) is None:
+        subject = request[SUBJECT] = Subject()
+    return subject
 
 
-class Sent(NamedTuple):
+class Sent(msgspec.Struct, frozen=True):
     """What a client has sent. path: percent-encoded, without a query. details: see `AuditEntry`."""
 
     request_id: str

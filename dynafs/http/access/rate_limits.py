@@ -79,7 +79,7 @@ class RateLimits:
 
     def add_bytes(self, address: str, caller: Caller | None, size_bytes: int) -> None:
         """Count what a request sent and received. caller: None when the request ended before that was known."""
-        if self.is_on and caller is not None:
+        if caller is not None:
             for rate, client in zip(self._bytes, _clients(address, caller), strict=True):
                 rate.use(client, size_bytes, time.monotonic())
 

@@ -21,7 +21,9 @@ from multidict import CIMultiDict, CIMultiDictProxy
 SIZE_BYTES_MAX = 1024
 #: Header sections kept.
 SECTIONS_MAX = 1024
-_END = b"\r\n\r\n"
+#: Header lines whose values are printable and have no space at either end, and the empty line.
+_SECTION = re.compile(rb"(?:[A-Za-z0-9-]+: [!-~][ -~]*(?<! )\r\n)+\r\n")
+_FIELD = re.compile(r"([^:]+): ([^\r]+)\r\n")
 #: The target and the rest of a request line for a file.
 FILE_LINE = rb"(/v1/files/[A-Za-z0-9._-]+/[A-Za-z0-9._~!$&'()*+,;=:@%/-]+) HTTP/1\.1\r\n"
 _LINE = re.compile(rb"(GET|HEAD) " + FILE_LINE)
@@ -60,7 +62,9 @@ def plain_s3_read(data: bytes, size_bytes_max: int) -> PlainRead | None:
     line = _S3_LINE.match(data) if len(data) <= size_bytes_max else None
     if line is None:
         return None
-    headers = fields_in(data[line.end() :], _S3_FIELDS)
+    lines = data[line.end() :]
+    is_repeated = len(lines) <= SIZE_BYTES_MAX and b"Signature=" in line[2]
+    headers = _link_fields(lines) if is_repeated else fields_in(lines, _S3_FIELDS)
     return None if headers is None else PlainRead(line[1].decode(), line[2].decode(), headers)
 
 
@@ -69,17 +73,19 @@ def _plain_fields(lines: bytes) -> CIMultiDictProxy[str] | None:
     return fields_in(lines, _READ_FIELDS)
 
 
+@lru_cache(maxsize=SECTIONS_MAX)
+def _link_fields(lines: bytes) -> CIMultiDictProxy[str] | None:
+    return fields_in(lines, _S3_FIELDS)
+
+
 def fields_in(lines: bytes, allowed: frozenset[str]) -> CIMultiDictProxy[str] | None:
     """Return the fields of header lines and the empty line behind them; None unless all are allowed. allowed: in lower
     case."""
-    if not (lines.endswith(_END) and lines.isascii()):
+    if not _SECTION.fullmatch(lines):
         return None
-    parts = [line.partition(": ") for line in lines[: -len(_END)].decode().split("\r\n")]
-    names, values = {name.lower() for name, _, _ in parts}, [value for _, _, value in parts]
-    if len(names) < len(parts) or not names <= allowed or not "".join(values).isprintable():
+    headers: CIMultiDict[str] = CIMultiDict(_FIELD.findall(lines.decode()))
+    names = set(map(str.lower, headers))
+    if len(names) < len(headers) or not names <= allowed:
         return None
-    if any(not value or value[0] == " " or value[-1] == " " for value in values):
-        return None
-    headers = CIMultiDict([(name, value) for name, _, value in parts])
     is_kept = headers.get("Connection", "keep-alive").lower() == "keep-alive"
     return CIMultiDictProxy(headers) if is_kept and "Host" in headers else None

@@ -6,6 +6,8 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from typing import NamedTuple, Protocol
 
+import msgspec
+
 from dynafs.admission.reservation import Reservation
 from dynafs.errors import DynafsError, RangeNotSatisfiable
 from dynafs.files import FileName, Version
@@ -34,7 +36,7 @@ class Chunk(NamedTuple):
         return sum(map(len, self.parts))
 
 
-class WholeResponse(NamedTuple):
+class WholeResponse(msgspec.Struct, frozen=True):
     """A response that is complete before it is sent. chunk: the rest of the body, if it is not in `data`."""
 
     data: bytes

@@ -1,7 +1,9 @@
 """Finds out which key signed a request."""
 
 import time
-from typing import NamedTuple, NoReturn
+from typing import NoReturn
+
+import msgspec
 
 from dynafs.errors import RequestInvalid
 from dynafs.http.access.callers import Caller, Callers
@@ -24,7 +26,7 @@ from dynafs.http.s3.signature import (
 DEFAULT_REGION = "us-east-1"
 
 
-class Sender(NamedTuple):
+class Sender(msgspec.Struct, frozen=True):
     """Which key sent a request, and how its body is sent. region: the one that the client believes to be in."""
 
     caller: Caller

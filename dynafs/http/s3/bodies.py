@@ -9,7 +9,9 @@ from base64 import b64decode, b64encode
 from binascii import Error as Base64Error
 from collections.abc import AsyncIterator
 from hashlib import md5, sha256
-from typing import NamedTuple
+
+import msgspec
+from multidict import istr
 
 from dynafs.admission.budget import ByteBudget
 from dynafs.contents.digests import ExpectedDigest
@@ -33,10 +35,11 @@ FRAMINGS = {
     "STREAMING-UNSIGNED-PAYLOAD-TRAILER": (False, True),
 }
 _PREFIX = "x-amz-checksum-"
+_CHECKSUM_HEADERS = [istr(_PREFIX + one) for one in SIZES_BYTES]
 _SHA256 = re.compile(r"[0-9a-f]{64}")
 
 
-class Payload(NamedTuple):
+class Payload(msgspec.Struct, frozen=True):
     """How a body is sent. kind: the value of X-Amz-Content-Sha256. signer: of its chunks."""
 
     kind: str = UNSIGNED
@@ -195,7 +198,7 @@ def _size_bytes(request: ClientRequest, headers: Headers, payload: Payload) -> i
 
 def _given_checksum(headers: Headers) -> tuple[str, bytes] | None:
     """Return (algorithm, checksum) of the only X-Amz-Checksum-* header."""
-    found = [one for one in SIZES_BYTES if _PREFIX + one in headers]
+    found = [name.removeprefix(_PREFIX) for name in filter(headers.__contains__, _CHECKSUM_HEADERS)]
     if len(found) > 1:
         raise S3Error(
             "InvalidRequest", "Expecting a single x-amz-checksum- header. Multiple checksum Types are not allowed."

@@ -20,6 +20,7 @@ from dynafs.http.fields import TOKEN, Headers, check_single
 from dynafs.http.forwarded import forwarded_part
 from dynafs.http.routing.parameters import decoded
 from dynafs.http.s3.errors import S3Error
+from dynafs.http.s3.header_names import HeaderNames, sort_names
 
 #: Hosts under it are buckets without any setting: BUCKET.localhost is this machine (RFC 6761 section 6.3).
 LOCAL_DOMAIN = "localhost"
@@ -44,8 +45,10 @@ V2_PREFIX = "AWS "
 V4_QUERY_FIELDS = (
     "X-Amz-Algorithm", "X-Amz-Credential", "X-Amz-Date", "X-Amz-Expires", "X-Amz-SignedHeaders", "X-Amz-Signature",
 )  # fmt: skip
+#: The presigned URLs of one key differ only in their time and signature.
+QUERY_FIELDS_CACHED_MAX = 64
 _SIGNING = frozenset({*V4_QUERY_FIELDS, "AWSAccessKeyId", "Signature", "Expires"})
-_SINGLE_VALUED = PARAMETERS | _SIGNING | {"uploadId", "list-type"}
+_SINGLE_VALUED = PARAMETERS | {"uploadId", "list-type"}
 _CONTENT_HEADERS = ("content-type", "content-md5")
 _CHECKSUM_PREFIXES = ("x-amz-checksum-", "x-amz-sdk-checksum-")
 
@@ -81,67 +84,75 @@ class S3Request(NamedTuple):
     #: lower-case names of the headers that the client has hoisted into the query
     hoisted: frozenset[str]
     scheme: Scheme
+    names: HeaderNames
+
+    @property
+    def options(self) -> Headers:
+        """The headers that are not routine; see `header_names`."""
+        return CIMultiDict([(name, value) for name in self.names.options for value in self.headers.getall(name)])
 
 
 def parse_request(method: str, target: str, headers: Headers, domains: tuple[str, ...]) -> S3Request:
     """Return what a request says. domains: whose subdomains are buckets. Raises S3Error, RequestInvalid."""
-    headers = _folded(headers)
+    names = sort_names(tuple(headers))
+    if names.has_repeats:
+        headers = _folded(headers, names)
     hosts = [headers.get("Host", "")]
     if not target.startswith("/"):
         authority, target = origin_form(target)
         hosts.insert(0, authority)
     path, _, raw_query = target.partition("?")
-    pairs = _query_pairs(raw_query)
+    pairs = list(map(_query_pair, raw_query.split("&"))) if raw_query else []
     scheme = _scheme_of(headers, pairs)
-    query, hoisted = _split_query(pairs, scheme)
-    if scheme not in (Scheme.V2_HEADER, Scheme.V2_QUERY) and "x-amz-copy-source" not in hoisted:
+    query, hoisted = _split_query(pairs, scheme) if pairs else ({}, {})
+    if hoisted and scheme not in (Scheme.V2_HEADER, Scheme.V2_QUERY) and "x-amz-copy-source" not in hoisted:
         # Ignored, as on Amazon: some SDKs presign the checksum of an empty body. Not so in version 2, whose signature
         # would let anyone move a checksum into the query to get rid of it.
         hoisted = {name: value for name, value in hoisted.items() if not name.startswith(_CHECKSUM_PREFIXES)}
     if hoisted:
         headers = _merged(headers, hoisted, scheme)
+        names = sort_names(tuple(headers))
 
     # Without a signature nothing vouches for a forwarded host, and a cache would keep the response under Host.
     is_cacheable = scheme is Scheme.NONE and method in ("GET", "HEAD")
     forwarded = [] if is_cacheable else _forwarded_hosts(headers)
     host_bucket = _bucket_of(hosts[0], domains) or (_bucket_of(forwarded[0], domains) if forwarded else "")
-    signable = tuple(one for one in hosts + forwarded if _bucket_of(one, domains) == host_bucket)
+    hosts += forwarded
+    if len(hosts) > 1:
+        hosts = [one for one in hosts if _bucket_of(one, domains) == host_bucket]
     bucket, key = host_bucket, path[1:]
     if not host_bucket:
         raw_bucket, _, key = key.partition("/")
         bucket = _name_in(raw_bucket)
     return S3Request(
-        method, path, bucket, _name_in(key), bool(host_bucket), signable, query, pairs, headers, frozenset(hoisted),
-        scheme,
+        method, path, bucket, _name_in(key), bool(host_bucket), tuple(hosts), query, pairs, headers, frozenset(hoisted),
+        scheme, names,
     )  # fmt: skip
 
 
 def _scheme_of(headers: Headers, pairs: Sequence[tuple[str, str]]) -> Scheme:
     if authorization := headers.get("Authorization"):  # an empty one is none, as on Amazon
         return Scheme.V2_HEADER if authorization.startswith(V2_PREFIX) else Scheme.V4_HEADER
-    names = {name for name, _ in pairs}
+    names = dict(pairs).keys()
     if not names.isdisjoint(("X-Amz-Signature", "X-Amz-Algorithm", "X-Amz-Credential")):
         return Scheme.V4_QUERY
     return Scheme.V2_QUERY if "AWSAccessKeyId" in names else Scheme.NONE
 
 
-def _folded(headers: Headers) -> Headers:
+def _folded(headers: Headers, names: HeaderNames) -> Headers:
     """Join the lines of each X-Amz-* header as signatures do, which cannot tell "a,b" from two lines."""
-    names = {name.lower() for name in headers}
-    if len(names) == len(headers):
-        return headers
     check_single(headers)
     found = CIMultiDict(headers)
-    for name in names:
-        if name.startswith("x-amz-"):
-            found[name] = ",".join(headers.getall(name))
+    for name in names.amazon:
+        found[name] = ",".join(headers.getall(name))
     return found
 
 
-def _query_pairs(raw: str) -> list[tuple[str, str]]:
-    parts = (part.partition("=") for part in raw.split("&")) if raw else ()
+@lru_cache(maxsize=QUERY_FIELDS_CACHED_MAX)
+def _query_pair(raw: str) -> tuple[str, str]:
+    name, _, value = raw.partition("=")
     try:
-        return [(_unquoted(name), _unquoted(value)) for name, _, value in parts]
+        return _unquoted(name), _unquoted(value)
     except UnicodeError:
         raise S3Error("InvalidURI", "the query is not valid UTF-8") from None
 
@@ -156,10 +167,13 @@ def _split_query(pairs: Sequence[tuple[str, str]], scheme: Scheme) -> tuple[dict
 
     Two values for one field are refused: signatures sort the query, so they do not say which one comes last.
     """
-    fields, hoisted = dict[str, str](), dict[str, str]()
+    signing: dict[str, str] = {}
+    fields: dict[str, str] = {}
+    hoisted: dict[str, str] = {}
     for name, value in pairs:
-        lower = name.lower()
-        if name not in _SIGNING and (lower.startswith("x-amz-") or lower in _CONTENT_HEADERS):
+        if name in _SIGNING:
+            is_ambiguous = signing.setdefault(name, value) != value
+        elif (lower := name.lower()).startswith("x-amz-") or lower in _CONTENT_HEADERS:
             # With a colon or a line break, one field could pass for others in the text that version 2 signs.
             if not TOKEN.fullmatch(name) or CONTROL.search(value):
                 raise S3Error("InvalidArgument", f"{name[:100]!r}: use a valid header name, and a printable value")
@@ -170,7 +184,8 @@ def _split_query(pairs: Sequence[tuple[str, str]], scheme: Scheme) -> tuple[dict
             is_ambiguous = fields.setdefault(name, value) != value and name in _SINGLE_VALUED
         if is_ambiguous:
             raise S3Error("InvalidArgument", f"the query has two values for {name[:100]}")
-    return {name: value for name, value in fields.items() if name and name not in _SIGNING}, hoisted
+    fields.pop("", None)
+    return fields, hoisted
 
 
 def _merged(headers: Headers, hoisted: Mapping[str, str], scheme: Scheme) -> Headers:

@@ -201,7 +201,7 @@ class Route(NamedTuple):
 def route_of(request: S3Request) -> Route:
     """Return what a request asks for."""
     kind = "object" if request.key else "bucket" if request.bucket else "service"
-    subresource = _subresource_in(request.query)
+    subresource = _subresource_in(request.query) if request.query else ""
     is_copy = request.method == "PUT" and "X-Amz-Copy-Source" in request.headers and subresource in ("", "uploadId")
     operation = OPERATIONS.get((_COPY if is_copy else request.method, kind, subresource))
     if kind == "bucket" and subresource in CONFIGURATIONS and (general := _ON_CONFIGURATIONS.get(request.method)):

@@ -12,13 +12,15 @@ from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from functools import lru_cache
 from hashlib import sha256
-from itertools import product
+from itertools import product, starmap
 from typing import NamedTuple
 from urllib.parse import quote, unquote_to_bytes
 
+import msgspec
+
 from dynafs.http.fields import Headers
 from dynafs.http.s3.errors import S3Error
-from dynafs.http.s3.parsing import V4_QUERY_FIELDS, S3Request
+from dynafs.http.s3.parsing import QUERY_FIELDS_CACHED_MAX, V4_QUERY_FIELDS, S3Request
 from dynafs.wire.hashing import mac_of
 
 ALGORITHM = "AWS4-HMAC-SHA256"
@@ -51,7 +53,7 @@ class Scope(NamedTuple):
         return f"{self.date}/{self.region}/s3/aws4_request"
 
 
-class Claim(NamedTuple):
+class Claim(msgspec.Struct, frozen=True):
     """A signature of version 4. lifetime_s: of a presigned URL, None for a header."""
 
     key_id: str
@@ -74,9 +76,8 @@ class Claim(NamedTuple):
             raise S3Error("AccessDenied", "Request is not valid yet")
 
 
-def _variants(request: S3Request, signed: Sequence[str]) -> Iterator[tuple[str, dict[str, str]]]:
+def _variants(request: S3Request, fields: dict[str, str]) -> Iterator[tuple[str, dict[str, str]]]:
     """Yield (path, {header: value}) as the client may have signed them, the likeliest first."""
-    fields = {name: _canonical_value(request.headers, name) for name in signed}
     encodings = dict.fromkeys((fields["accept-encoding"], *_ENCODINGS)) if "accept-encoding" in fields else ("",)
     for spaced in _spacings(fields):
         for path in _paths(request.path):
@@ -103,7 +104,8 @@ def _paths(sent: str) -> Iterator[str]:
 
 def _canonical_value(headers: Headers, name: str) -> str:
     # Not str.strip(), which also removes Unicode spaces that handlers would see.
-    text = ",".join([line.strip(" \t") for line in headers.getall(name, [])])
+    lines = headers.getall(name, [""])
+    text = lines[0].strip(" \t") if len(lines) == 1 else ",".join([line.strip(" \t") for line in lines])
     return _SPACES.sub(" ", text) if "  " in text else text
 
 
@@ -145,14 +147,19 @@ def is_signed(claim: Claim, secret: str, request: S3Request, payload: str) -> bo
     """Return whether the key's secret signed this request. payload: the value of X-Amz-Content-Sha256."""
     key = signing_key(secret, claim.scope.date, claim.scope.region)
     query = canonical_query([one for one in request.pairs if one[0] != "X-Amz-Signature"])
-    for path, fields in _variants(request, claim.signed):
+    sent = {name: _canonical_value(request.headers, name) for name in claim.signed}
+
+    def matches(path: str, fields: dict[str, str]) -> bool:
         head = "".join([f"{name}:{value}\n" for name, value in fields.items()])
         text = f"{request.method}\n{path}\n{query}\n{head}\n{';'.join(fields)}\n{payload}"
         digest = sha256(text.encode("utf-8", "surrogateescape")).hexdigest()
         signature = sign(key, f"{ALGORITHM}\n{claim.scope.time}\n{claim.scope}\n{digest}")
-        if hmac.compare_digest(signature.encode(), claim.signature.encode("utf-8", "replace")):
-            return True
-    return False
+        return hmac.compare_digest(signature.encode(), claim.signature.encode("utf-8", "replace"))
+
+    # Fast path: nothing was changed on the way.
+    if sent.get("host") in request.hosts and matches(request.path, sent):
+        return True
+    return any(starmap(matches, _variants(request, sent)))
 
 
 def check_signed_headers(claim: Claim, request: S3Request) -> None:
@@ -160,9 +167,8 @@ def check_signed_headers(claim: Claim, request: S3Request) -> None:
     way, and change what the request does."""
     if "host" not in claim.signed:
         raise S3Error("AccessDenied", "the signature must cover the header host")
-    for lower in {name.lower() for name in request.headers}.difference(claim.signed, request.hoisted):
-        if lower.startswith("x-amz-") and lower not in _HARMLESS:
-            raise S3Error("AccessDenied", f"There were headers present in the request which were not signed: {lower}")
+    if added := request.names.amazon.difference(claim.signed, request.hoisted, _HARMLESS):
+        raise S3Error("AccessDenied", f"There were headers present in the request which were not signed: {min(added)}")
 
 
 def sign(key: bytes, text: str) -> str:
@@ -181,10 +187,12 @@ def signing_key(secret: str, date: str, region: str) -> bytes:
 
 def canonical_query(query: Sequence[tuple[str, str]]) -> str:
     """Return query fields encoded and sorted, as version 4 signs them."""
-    if not query:
-        return ""
-    encoded = sorted([(_encoded(name), _encoded(value)) for name, value in query])
-    return "&".join(f"{name}={value}" for name, value in encoded)
+    return "&".join(map("=".join, sorted(starmap(_encoded_field, query)))) if query else ""
+
+
+@lru_cache(maxsize=QUERY_FIELDS_CACHED_MAX)
+def _encoded_field(name: str, value: str) -> tuple[str, str]:
+    return _encoded(name), _encoded(value)
 
 
 def _encoded(text: str) -> str:
@@ -200,6 +208,7 @@ def _unix_s(time: str) -> float:
         raise S3Error("AccessDenied", "X-Amz-Date has the form 20130524T000000Z") from None
 
 
+@lru_cache(maxsize=QUERY_FIELDS_CACHED_MAX)
 def credential_in(text: str, time: str, code: str) -> tuple[str, Scope]:
     """Return the id and the scope of a credential of version 4. time: of the signature. Raises S3Error with `code`."""
     parts = text.rsplit("/", 4)

@@ -83,9 +83,9 @@ def is_ignored(name: str) -> bool:
 
 def check_supported(request: S3Request, operation: str, subresource: str) -> None:
     """Raise S3Error or NotSupported if a request asks for more, or for something else, than its operation does."""
-    if request.method in WRITE_METHODS:
+    if request.query and request.method in WRITE_METHODS:
         _check_write_query(request.query, operation, subresource)
-    for name in filter(_ANY_RULE.fullmatch, map(str.lower, request.headers)):
+    for name in filter(_ANY_RULE.fullmatch, request.names.options):
         for pattern, operations, instead in _RULES:
             applies = (not operations or operation in operations) and re.fullmatch(pattern, name)
             if applies and not _is_redundant(name, request):

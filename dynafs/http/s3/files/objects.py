@@ -27,6 +27,7 @@ from dynafs.http.s3.call import (
     check_source,
     checksum_elements,
     checksums_of,
+    content_type_of,
     iso_time,
     read_conditions_of,
     source_of,
@@ -40,11 +41,12 @@ from dynafs.http.s3.etags import shown_etag
 from dynafs.http.s3.exact_attributes import exact_values
 from dynafs.http.s3.files.copy_checksums import copied_checksum
 from dynafs.http.s3.files.parts import is_multipart, part_checksum, parts_of
+from dynafs.http.s3.files.write_options import put_options
 from dynafs.http.s3.parsing import CONTROL, OVERRIDES
 from dynafs.http.s3.subresources.acl import check_file_acl
 from dynafs.http.s3.subresources.lifecycle import expiration_of
 from dynafs.http.s3.subresources.locks import given_lock, lock_fields
-from dynafs.http.s3.subresources.tags import COUNT_HEADER, HEADER, given_field, given_tags
+from dynafs.http.s3.subresources.tags import COUNT_HEADER, HEADER, given_tags
 from dynafs.http.s3.unsupported import ENCRYPTION, check_write, encryption_field
 from dynafs.http.s3.versions import (
     SOURCE_VERSION_HEADER,
@@ -71,17 +73,12 @@ class ObjectOperations:
     async def put(self, call: S3Call) -> web.StreamResponse:
         """Store the body."""
         services, name, headers = self._services, call.name, call.headers
-        check_write(headers, services.settings.s3)
-        await check_file_acl(services, call.bucket, call.headers)
-        lock = await given_lock(call.access, name, headers)
-        attributes, write = attributes_of(headers), write_of(call, lock=lock)
-        metadata = {**(attributes.metadata or {}), **(attributes.header_fields or {}), **given_field(headers)}
+        metadata, lock = await put_options(services, call, name)
+        content_type, write = content_type_of(headers), write_of(call, lock=lock)
         body, pace = call.body(services, metadata)
         if body.size_bytes is None and "Transfer-Encoding" not in headers:
             raise S3Error("MissingContentLength", "You must provide the Content-Length HTTP header.")
-        info = BodyInfo(
-            body.size_bytes, attributes.content_type or "", metadata, body.expected, pace, has_md5_etag=True
-        )
+        info = BodyInfo(body.size_bytes, content_type, metadata, body.expected, pace, has_md5_etag=True)
         version = (await written(services.gateway.put(write, info, body.pieces()), name)).receipt.version
         fields = new_version_field(version.version_id) | await expiration_of(services, name, version.modified_ms)
         return ReadyResponse(
@@ -147,8 +144,9 @@ class ObjectOperations:
             "Accept-Ranges": "bytes",
             **self._encrypted,
             **version.fields_in(HEADER_FIELDS),
-            **{META_PREFIX + name: encoded(value) for name, value in version.user_metadata.items()},
         }
+        for name, text in version.user_metadata.items():
+            fields[META_PREFIX + name] = encoded(text)
         for name, field in OVERRIDES.items() if query else ():
             if (value := query.get(name)) is not None:
                 if not sender.is_signed:

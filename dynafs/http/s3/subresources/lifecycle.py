@@ -75,7 +75,8 @@ async def expiration_of(services: Services, name: FileName, modified_ms: int) ->
     if (await services.buckets.find(name.bucket)).is_available:
         # No rule deletes its files, and it can be read while the rules cannot.
         return {}
-    due = (await services.lifecycle.find(name.bucket)).file_due(name.path, modified_ms)
+    lifecycle = await services.lifecycle.find(name.bucket)
+    due = lifecycle.file_due(name.path, modified_ms) if lifecycle.rules else None
     return {} if due is None else expiration_field(due)
 
 

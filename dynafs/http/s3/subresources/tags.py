@@ -37,7 +37,8 @@ def tags_in(document: Element, count_max: int, name: str = "TagSet") -> str:
 
 def given_tags(headers: Headers) -> str:
     """Return the tags in the header of a write as they are stored. Raises S3Error."""
-    text = headers.get(HEADER, "")
+    if not (text := headers.get(HEADER)):
+        return ""
     try:
         pairs = parse_qsl(text, keep_blank_values=True, errors="strict", max_num_fields=FILE_TAGS_MAX * 2)
     except ValueError:

@@ -1,0 +1,21 @@
+"""What the headers of a PutObject ask for besides the body."""
+
+from dynafs.files import FileName
+from dynafs.files.history.locks import NO_LOCK, Lock
+from dynafs.http.s3.call import S3Call, attributes_of
+from dynafs.http.s3.subresources.acl import check_file_acl
+from dynafs.http.s3.subresources.locks import given_lock
+from dynafs.http.s3.subresources.tags import given_field
+from dynafs.http.s3.unsupported import check_write
+from dynafs.services import Services
+
+
+async def put_options(services: Services, call: S3Call, name: FileName) -> tuple[dict[str, str], Lock]:
+    """Return the metadata and the lock of the new file. Raises DynafsError for an invalid or forbidden option."""
+    if not call.parsed.names.options:
+        return {}, NO_LOCK
+    options = call.parsed.options
+    check_write(options, services.settings.s3)
+    await check_file_acl(services, name.bucket, options)
+    lock, attributes = await given_lock(call.access, name, options), attributes_of(options)
+    return {**(attributes.metadata or {}), **(attributes.header_fields or {}), **given_field(options)}, lock

@@ -1,0 +1,41 @@
+"""Sorts the headers of an S3 request by their names, in one pass. Pure.
+
+Most headers only frame, sign or checksum a request. All others are its *options*, unknown ones included, and only those
+have to be searched for ACLs, locks, tags, metadata and unsupported features. A client sends the same names with every
+request, so the result is cached.
+"""
+
+from functools import lru_cache
+from typing import NamedTuple
+
+from dynafs.http.s3.checksums import SIZES_BYTES
+
+#: Handlers look these up by name. None of them is refused by `unsupported`, or stored as metadata.
+ROUTINE = frozenset({
+    "accept", "accept-encoding", "accept-language", "amz-sdk-invocation-id", "amz-sdk-request", "authorization",
+    "connection", "content-length", "content-md5", "content-type", "date", "expect", "host", "transfer-encoding",
+    "user-agent", "via", "x-amz-checksum-mode", "x-amz-content-sha256", "x-amz-date", "x-amz-decoded-content-length",
+    "x-amz-sdk-checksum-algorithm", "x-amz-trailer", "x-amz-user-agent", "x-forwarded-for", "x-forwarded-host",
+    "x-forwarded-port", "x-forwarded-proto", "x-real-ip", *(f"x-amz-checksum-{one}" for one in SIZES_BYTES),
+})  # fmt: skip
+#: Cached lists of names. The limit of a header section bounds the size of each.
+CACHED_MAX = 64
+
+
+class HeaderNames(NamedTuple):
+    """Names in lower case, each once. amazon: those that begin with x-amz-."""
+
+    options: tuple[str, ...]
+    amazon: frozenset[str]
+    has_repeats: bool
+
+
+@lru_cache(maxsize=CACHED_MAX)
+def sort_names(names: tuple[str, ...]) -> HeaderNames:
+    """Return the kinds of headers that a request has. names: one for each line."""
+    lower = dict.fromkeys(map(str.lower, names))
+    return HeaderNames(
+        tuple(name for name in lower if name not in ROUTINE),
+        frozenset(name for name in lower if name.startswith("x-amz-")),
+        len(lower) < len(names),
+    )

@@ -1,0 +1,27 @@
+"""Routine headers skip the checks of options, so no check may concern one."""
+
+from multidict import CIMultiDict
+
+from dynafs.config import S3Settings
+from dynafs.http.s3.call import attributes_of
+from dynafs.http.s3.header_names import ROUTINE
+from dynafs.http.s3.parsing import parse_request
+from dynafs.http.s3.router import OPERATIONS
+from dynafs.http.s3.unsupported import check_supported, check_write
+
+
+def test_routine_headers_are_neither_refused_nor_stored() -> None:
+    request = parse_request("PUT", "/bucket/file", CIMultiDict(dict.fromkeys(ROUTINE, "x")), ())
+    assert not request.options
+    as_options = request._replace(names=request.names._replace(options=tuple(ROUTINE)))
+    for operation in OPERATIONS.values():
+        check_supported(as_options, operation.name, "")
+    check_write(request.headers, S3Settings())
+    attributes = attributes_of(request.headers)
+    assert attributes.metadata == attributes.header_fields == {}
+
+
+def test_options_include_unknown_repeated_and_hoisted_headers() -> None:
+    headers = CIMultiDict([("Host", "h"), ("X-New", "1"), ("Cache-Control", "a"), ("cache-control", "b")])
+    options = parse_request("PUT", "/bucket/file?X-Amz-Meta-A=c", headers, ()).options
+    assert [*options.items()] == [("x-new", "1"), ("cache-control", "a"), ("cache-control", "b"), ("x-amz-meta-a", "c")]
