@@ -11,6 +11,7 @@ ROOT = Path(__file__).resolve().parents[1]
 BIN = Path(sys.executable).parent
 #: The tools that have complete type annotations. New ones belong here.
 TYPED_TOOLS = (
+    "tools/bench/calls.py",
     "tools/bench/garage_cluster.py",
     "tools/bench/collection.py",
     "tools/bench/job_runs.py",

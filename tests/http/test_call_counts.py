@@ -1,0 +1,25 @@
+"""Small requests are limited by the interpreter, so their Python calls have a budget. A commit that raises a figure
+says why; `tools/dev bench calls --functions CASE` shows where the calls are."""
+
+from pathlib import Path
+
+import pytest
+
+from tools.bench.calls import count_calls
+
+#: Of three nodes together, for 4 KiB.
+CALLS = {
+    "native-put": 923,
+    "native-get": 251,
+    "s3-put": 1069,
+    "s3-get": 318,
+    "presigned-put": 1058,
+    "presigned-get": 319,
+}
+#: For other versions of Python and aiohttp. It applies downwards too, so that a gain is kept.
+MARGIN = 0.04
+
+
+async def test_small_requests_keep_their_budget_of_calls(tmp_path: Path) -> None:
+    counted = {case: calls.total() for case, calls in (await count_calls(tmp_path)).items()}
+    assert counted == pytest.approx(CALLS, rel=MARGIN)

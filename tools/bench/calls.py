@@ -1,0 +1,157 @@
+#!/usr/bin/env python3
+"""Count the Python calls that three nodes make for one small request.
+
+    tools/dev bench calls [--functions CASE]
+
+The count covers calls of and by dynafs's own functions, in all threads; resuming a coroutine is a call too. Requests
+are sent one at a time, so each has its own commit. Each function counts with its lower quartile over a series, which
+leaves out background work, so the machine's speed does not matter. tests/http/test_call_counts.py sets the limits.
+"""
+
+import argparse
+import asyncio
+import logging
+import os
+import sys
+import tempfile
+import threading
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from hashlib import sha256
+from itertools import chain
+from pathlib import Path
+from types import CodeType, FrameType
+from unittest.mock import patch
+from urllib.parse import urlsplit
+
+import structlog
+
+import dynafs
+from dynafs.access import AccessKey
+from dynafs.files import FileName
+from dynafs.membership import rollback_watch
+from tests.support.local_cluster import LocalCluster
+from tests.support.ports import free_port
+from tools.bench.s3_requests import BUCKET, Signer
+
+APIS, METHODS = ("native", "s3", "presigned"), ("put", "get")
+CASES = [f"{api}-{method}" for api in APIS for method in METHODS]
+REQUESTS, BODY = 15, bytes(range(256)) * 16
+#: Longer than free space and read orders are cached, so that a fast machine renews them as often as a slow one.
+PAUSE_S = 0.025
+SIGNER = Signer("counter", "a-secret-for-counting-calls")
+_PACKAGE = os.path.dirname(dynafs.__file__) + os.sep
+#: Python inlines these from 3.12 on.
+_COMPREHENSIONS = frozenset({"<listcomp>", "<dictcomp>", "<setcomp>"})
+
+
+class Profiler:
+    """Records calls in this thread, and in those that start while it is installed."""
+
+    def __init__(self) -> None:
+        self.calls: list[CodeType] = []
+
+    def on_event(self, frame: FrameType, event: str, _: object) -> None:
+        """See `sys.setprofile`."""
+        if event == "call" and frame.f_code.co_name not in _COMPREHENSIONS:
+            caller = frame.f_back or frame
+            if frame.f_code.co_filename.startswith(_PACKAGE) or caller.f_code.co_filename.startswith(_PACKAGE):
+                self.calls.append(frame.f_code)
+
+    @contextmanager
+    def in_new_threads(self) -> Iterator[None]:
+        """Record the threads that start meanwhile."""
+        threading.setprofile(self.on_event)
+        try:
+            yield
+        finally:
+            threading.setprofile(None)
+
+    @contextmanager
+    def in_this_thread(self) -> Iterator[None]:
+        """Record this thread meanwhile."""
+        sys.setprofile(self.on_event)
+        try:
+            yield
+        finally:
+            sys.setprofile(None)
+
+
+def _request(api: str, method: str, url: str, body: bytes) -> bytes:
+    headers: dict[str, str] = {}
+    if api != "native":
+        url, headers = SIGNER._replace(is_presigned=api == "presigned").sign(method, url, sha256(body).hexdigest())
+    host = urlsplit(url).netloc
+    headers |= {"Host": host, "User-Agent": "counter"} | ({"Content-Length": str(len(body))} if body else {})
+    lines = [f"{method} {url.partition(host)[2]} HTTP/1.1", *map(": ".join, headers.items()), "", ""]
+    return "\r\n".join(lines).encode() + body
+
+
+async def _read_response(reader: asyncio.StreamReader) -> None:
+    head = (await reader.readuntil(b"\r\n\r\n")).decode()
+    body = await reader.readexactly(int(head.partition("Content-Length: ")[2].split()[0]))
+    if not head.startswith("HTTP/1.1 20"):
+        raise RuntimeError(f"a request failed: {head} {body!r}")
+
+
+async def _typical(cluster: LocalCluster, profiler: Profiler, case: str, base: str) -> Counter[CodeType]:
+    api, method = case.split("-")
+    reader, writer = await asyncio.open_connection("127.0.0.1", urlsplit(base).port)
+    seen = []
+    with closing(writer):
+        for number in range(REQUESTS):
+            name = FileName.parse(BUCKET, f"{api}/{number}")
+            request = _request(api, method.upper(), f"{base}/{name}", BODY if method == "put" else b"")
+            await asyncio.sleep(PAUSE_S)
+            key, profiler.calls = name.key, []
+            with profiler.in_this_thread():
+                writer.write(request)
+                await _read_response(reader)
+            await _finish(cluster, profiler, key)
+            seen.append(Counter(profiler.calls))
+    return +Counter({code: sorted(calls[code] for calls in seen)[REQUESTS // 4] for code in chain(*seen)})
+
+
+async def _finish(cluster: LocalCluster, profiler: Profiler, key: bytes) -> None:
+    """Record the rest of a request: the last copy is stored after the response, and then confirmed."""
+    is_stored = False
+    while not is_stored:
+        is_stored = all(node.store.read_record(key) for node in cluster.nodes.values())
+        with profiler.in_this_thread():
+            for _ in range(5):
+                await asyncio.sleep(0.001)
+
+
+async def count_calls(folder: Path) -> dict[str, Counter[CodeType]]:
+    """Return {case: calls of each function}."""
+    structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.ERROR))
+    cluster, profiler, s3_address = LocalCluster(folder), Profiler(), f"127.0.0.1:{free_port()}"
+    try:
+        # Reports of the disk's position commit too, and would meet every request on a slow machine.
+        with profiler.in_new_threads(), patch.object(rollback_watch, "BUSY_S", 3600):
+            await cluster.launch("n1", s3={"listen": s3_address})
+            await cluster.start("n2", "n3")
+            key = AccessKey(id=SIGNER.key_id, grants={BUCKET: ("read", "write")})
+            await cluster.nodes["n1"].services.access_keys.store(key, SIGNER.secret)
+            native, s3 = f"{cluster.url()}/v1/files", f"http://{s3_address}"
+            return {case: await _typical(cluster, profiler, case, native if "native" in case else s3) for case in CASES}
+    finally:
+        await cluster.stop()
+
+
+def main() -> None:
+    """Print the counts."""
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--functions", choices=CASES, help="list the functions of one case")
+    chosen = parser.parse_args().functions
+    with tempfile.TemporaryDirectory() as folder:
+        counts = asyncio.run(count_calls(Path(folder)))
+    for code, count in counts.get(chosen, {}).items():
+        print(f"{count:>5} {code.co_filename.removeprefix(_PACKAGE)} {code.co_qualname}")
+    for case, calls in counts.items():
+        print(f"{calls.total():>5} {case}")
+
+
+if __name__ == "__main__":
+    main()
