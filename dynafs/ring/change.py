@@ -23,6 +23,7 @@ class Change:
     weight, zone: new values; None keeps the current one, and for a joining node means 1.0 and "default".
     address: HOST:PORT where peers reach the new node; empty if their settings contain it.
     key: of the new node, as it presented it when the change was staged. copies: the new number; no node then.
+    machine, disk: of the new node; see `Member`.
     """
 
     kind: Kind
@@ -34,6 +35,8 @@ class Change:
     key: bytes = b""
     # Not in the repr, which is part of a plan's hash: nodes of earlier versions must arrive at the same one.
     copies: int = field(default=0, repr=False)
+    machine: str = field(default="", repr=False, compare=False)
+    disk: str = field(default="", repr=False, compare=False)
 
     def __str__(self) -> str:
         """Return the change in an operator's words."""
@@ -113,8 +116,12 @@ def _apply(members: dict[str, Member], change: Change) -> None:
     newcomer = change.newcomer
     if newcomer in members:
         raise ChangeRefused(str(change), f"{newcomer} is already a member")
+    # The nodes of a machine are in one zone: a newcomer gets theirs, and a change of zone moves them all.
+    zone = next((one.zone for one in members.values() if change.machine and one.machine == change.machine), change.zone)
     if change.kind == "join":
-        members[change.node] = Member(change.node, change.zone or "default", change.weight or 1.0, change.address)
+        members[change.node] = Member(
+            change.node, zone or "default", change.weight or 1.0, change.address, change.machine, change.disk
+        )
         return
     if change.node not in members:
         checked_node(change.node)
@@ -122,10 +129,11 @@ def _apply(members: dict[str, Member], change: Change) -> None:
     before = members.pop(change.node)
     if change.kind == "leave":
         return
-    members[newcomer or change.node] = replace(
-        before,
-        node=newcomer or before.node,
-        weight=before.weight if change.weight is None else change.weight,
-        zone=before.zone if change.zone is None else change.zone,
-        address=change.address if newcomer else before.address,
-    )
+    after = replace(before, weight=change.weight or before.weight, zone=zone or before.zone)
+    if newcomer:
+        after = replace(after, node=newcomer, address=change.address, machine=change.machine, disk=change.disk)
+    members[after.node] = after
+    if change.kind == "zone" and after.machine:
+        members |= {
+            node: replace(one, zone=after.zone) for node, one in members.items() if one.machine == after.machine
+        }

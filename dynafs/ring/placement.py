@@ -1,6 +1,6 @@
 """Placement: assigns partitions to nodes, with as few moves as possible from an earlier ring.
 
-Rule 1: the owners of a partition are distinct nodes, in distinct zones if there are at least n zones.
+Rule 1: the owners of a partition are on distinct disks, and in distinct zones if there are at least n zones.
 Rule 2: a node's load differs from its fair share by at most one partition (see shares.py).
 Rule 3: an owner is replaced only if it has left, violates rule 1, or must give up load for rule 2.
 
@@ -17,7 +17,7 @@ from itertools import islice
 from blake3 import blake3
 
 from dynafs.errors import RingError, RingTooSmall
-from dynafs.ring.ring import Member, Ring, continuum
+from dynafs.ring.ring import Member, Ring, continuum, disk_count
 from dynafs.ring.shares import fair_shares, zone_copies_max
 
 #: Nodes to try in hash order before the emptiest node is chosen. When few nodes have room, a longer search costs more
@@ -47,6 +47,8 @@ def _check(members: tuple[Member, ...], partition_count: int, n: int, previous: 
         raise RingTooSmall(len(members), n)
     if len({m.node for m in members}) != len(members):
         raise RingError("two members share a name")
+    if disk_count(members) < n:
+        raise RingError(f"{n} copies need {n} disks, but the {len(members)} nodes share {disk_count(members)}")
     if any(not 0 < m.weight < math.inf for m in members):
         raise RingError("every member needs a weight above 0")
     if previous is not None and previous.partition_count != partition_count:
@@ -59,6 +61,7 @@ class _Layout:
     def __init__(self, members: tuple[Member, ...], partition_count: int, n: int) -> None:
         self.members, self.n = members, n
         self.zone_of = {m.node: m.zone for m in members}
+        self.disk_of = {m.node: m.disk_id for m in members}
         self.zone_limit = zone_copies_max(members, n)
         self.shares = fair_shares(members, partition_count, n)
         self.owners: list[list[str]] = [[] for _ in range(partition_count)]
@@ -100,8 +103,12 @@ class _Layout:
         """Return whether rule 1 allows `node` in the partition after `leaving` has left it."""
         if partition in self.held[node]:
             return False
-        zone = self.zone_of[node]
-        inside = sum(1 for other in self.owners[partition] if other != leaving and self.zone_of[other] == zone)
+        zone, disk, inside = self.zone_of[node], self.disk_of[node], 0
+        for other in self.owners[partition]:
+            if other != leaving:
+                if self.disk_of[other] == disk:
+                    return False
+                inside += self.zone_of[other] == zone
         return inside < self.zone_limit
 
     def keep(self, previous: Ring) -> None:

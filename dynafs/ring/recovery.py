@@ -30,7 +30,8 @@ def recovered(
     members = {one.node: one for one in (*state.ring.members, *state.newest.members)}
     # Survivors that were joining or leaving hold data, too.
     outside = [one for node, one in members.items() if node in survivors and node not in ring.zones]
-    joins = [*(Change("join", one.node, "", one.weight, one.zone, one.address) for one in outside), *joins]
+    rejoins = [Change("join", m.node, "", m.weight, m.zone, m.address, machine=m.machine, disk=m.disk) for m in outside]
+    joins = [*rejoins, *joins]
     lost = [node for node in ring.zones if node not in survivors]
     # Replacing leaves the survivors' partitions where they are.
     changes = [replace(join, kind="replace", node=node, by=join.node) for node, join in zip(lost, joins, strict=False)]

@@ -1,5 +1,6 @@
 """The ring: an immutable, numbered list of the owners of every partition."""
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from functools import cached_property, lru_cache
 
@@ -19,12 +20,26 @@ class Member:
 
     address: HOST:PORT where peers reach a node that joined later; empty for nodes listed in the settings. Ignored in
     comparisons and digests, because a node keeps its data when its address changes.
+    machine, disk: where the node says it runs, empty if it does not. Ignored likewise, because nodes before wire
+    version 6 drop them.
     """
 
     node: str
     zone: str
     weight: float = 1.0
     address: str = field(default="", repr=False, compare=False)
+    machine: str = field(default="", repr=False, compare=False)
+    disk: str = field(default="", repr=False, compare=False)
+
+    @property
+    def disk_id(self) -> str:
+        """Equal for exactly those members that share a disk."""
+        return f"{self.machine}/{self.disk}" if self.disk else self.node
+
+
+def disk_count(members: Iterable[Member]) -> int:
+    """Return how many independent copies these members can hold."""
+    return len({member.disk_id for member in members})
 
 
 @lru_cache(maxsize=8)
@@ -76,6 +91,16 @@ class Ring:
     def zones(self) -> dict[str, str]:
         """{node: zone}."""
         return {m.node: m.zone for m in self.members}
+
+    @cached_property
+    def disks(self) -> dict[str, str]:
+        """{node: id of its disk}."""
+        return {m.node: m.disk_id for m in self.members}
+
+    @cached_property
+    def has_shared_disks(self) -> bool:
+        """Whether any two members are on one disk."""
+        return disk_count(self.members) < len(self.members)
 
     @cached_property
     def loads(self) -> dict[str, int]:

@@ -3,18 +3,20 @@
 A node can hold at most one copy of a partition, and a zone at most `zone_copies_max`. If a proportional share exceeds
 such a cap, the surplus is spread over the other nodes by weight (water filling). The caps are laminar (nodes inside
 zones), so filling them greedily is exact, and a placement exists in which every load is the share rounded up or down.
+
+Nodes that share a disk count as one node with their mean weight, and split its share: more nodes add no space.
 """
 
 from collections.abc import Iterable, Mapping
 
-from dynafs.ring.ring import Member
+from dynafs.ring.ring import Member, disk_count
 
 
 def zone_copies_max(members: tuple[Member, ...], n: int) -> int:
     """Return the smallest limit of copies per zone that allows n copies: 1 if there are n zones."""
-    sizes = zone_sizes(members)
+    sizes = zone_sizes(tuple(_by_disk(members)))
     limit = 1
-    while sum(min(limit, size) for size in sizes.values()) < n:
+    while limit < n and sum(min(limit, size) for size in sizes.values()) < n:
         limit += 1
     return limit
 
@@ -29,6 +31,22 @@ def zone_sizes(members: tuple[Member, ...]) -> dict[str, int]:
 
 def fair_shares(members: tuple[Member, ...], partition_count: int, n: int) -> dict[str, float]:
     """Return {node: share in partition copies}. The shares sum to n times partition_count."""
+    if disk_count(members) == len(members):
+        return _disk_shares(members, partition_count, n)
+    disks = _by_disk(members)
+    shares = _disk_shares(tuple(disks), partition_count, n)
+    return {m.node: shares[disk.node] * m.weight / (disk.weight * len(on)) for disk, on in disks.items() for m in on}
+
+
+def _by_disk(members: tuple[Member, ...]) -> dict[Member, list[Member]]:
+    """Return {a member that stands for a disk: the members on it}."""
+    groups: dict[str, list[Member]] = {}
+    for member in members:
+        groups.setdefault(member.disk_id, []).append(member)
+    return {Member(disk, on[0].zone, sum(m.weight for m in on) / len(on)): on for disk, on in groups.items()}
+
+
+def _disk_shares(members: tuple[Member, ...], partition_count: int, n: int) -> dict[str, float]:
     zone_limit = zone_copies_max(members, n) * partition_count
     fixed: dict[str, float] = {}
     while True:

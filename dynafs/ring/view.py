@@ -1,6 +1,7 @@
 """An immutable view of one state of the ring. An operation uses the same view from start to end."""
 
 from dynafs.ring.keyspace import partition_of
+from dynafs.ring.machines import nodes_by_machine
 from dynafs.ring.ring import Ring
 from dynafs.ring.transition import RingState
 
@@ -17,6 +18,9 @@ class RingView:
         self.nodes = state.nodes
         members = (*state.ring.members, *state.newest.members)
         self.zones = {member.node: member.zone for member in members}
+        self._disks = state.ring.disks | state.newest.disks
+        #: {machine: its nodes}
+        self.machines = nodes_by_machine(members)
         #: {node: HOST:PORT} of nodes that joined later or are staged to join
         self.addresses = {member.node: member.address for member in members if member.address}
         self.addresses |= {change.by or change.node: change.address for change in state.staged if change.address}
@@ -80,5 +84,11 @@ class RingView:
         return found
 
     def fallbacks(self, hash_bytes: bytes) -> tuple[str, ...]:
-        """Return the fallbacks for owners that are down."""
-        return self.possible_holders(hash_bytes)[len(self.owners(hash_bytes)) :]
+        """Return the fallbacks for owners that are down. They may count as copies, so each is on a further disk."""
+        owners = self.owners(hash_bytes)
+        taken, found = {self._disks[node] for node in owners}, []
+        for node in self.possible_holders(hash_bytes)[len(owners) :]:
+            if self._disks[node] not in taken:
+                taken.add(self._disks[node])
+                found.append(node)
+        return tuple(found)

@@ -32,6 +32,8 @@ class _PackedMember(msgspec.Struct, array_like=True):
     zone: str
     weight: float
     address: str = ""
+    machine: str = ""
+    disk: str = ""
 
 
 class _PackedChange(msgspec.Struct, array_like=True):
@@ -43,6 +45,8 @@ class _PackedChange(msgspec.Struct, array_like=True):
     address: str = ""
     key: bytes = b""
     copies: int = 0
+    machine: str = ""
+    disk: str = ""
 
 
 class _PackedRing(msgspec.Struct, array_like=True):
@@ -76,7 +80,9 @@ def encode_ring_state(state: RingState) -> bytes:
     """Return the encoded state."""
     rings = [state.ring] if state.next_ring is None else [state.ring, state.next_ring]
     staged = [
-        _PackedChange(one.kind, one.node, one.by, one.weight, one.zone, one.address, one.key, one.copies)
+        _PackedChange(
+            one.kind, one.node, one.by, one.weight, one.zone, one.address, one.key, one.copies, one.machine, one.disk
+        )
         for one in state.staged
     ]
     packed = _PackedState(
@@ -111,7 +117,7 @@ def _pack(ring: Ring) -> _PackedRing:
     owners = array.array("H", (places[node] for nodes in ring.owners for node in nodes))
     if sys.byteorder == "big":
         owners.byteswap()
-    members = [_PackedMember(member.node, member.zone, member.weight, member.address) for member in ring.members]
+    members = [_PackedMember(m.node, m.zone, m.weight, m.address, m.machine, m.disk) for m in ring.members]
     return _PackedRing(ring.epoch, ring.n, members, owners.tobytes())
 
 

@@ -1,0 +1,57 @@
+"""Nodes that share a disk."""
+
+from dataclasses import replace
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from dynafs.errors import RingError
+from dynafs.ring import Member, place
+from dynafs.ring.change import Change
+from dynafs.ring.machines import Location, relocated
+from dynafs.ring.plan import make_plan
+from dynafs.ring.shares import fair_shares
+from dynafs.ring.transition import RingState
+from dynafs.ring.view import RingView
+from dynafs.wire.ring import decode_ring_state, encode_ring_state
+
+#: For each machine, the number of nodes on each of its disks.
+LAYOUTS = st.lists(st.lists(st.integers(1, 3), min_size=1, max_size=3), min_size=1, max_size=4)
+
+
+def members_of(layout):
+    return tuple(
+        Member(f"m{m}-{d}{i}", f"m{m}", machine=f"m{m}", disk=str(d))
+        for m, disks in enumerate(layout) for d, count in enumerate(disks) for i in range(count)
+    )  # fmt: skip
+
+
+@given(LAYOUTS, LAYOUTS, st.integers(1, 3))
+def test_owners_and_fallbacks_are_on_distinct_disks_and_loads_are_fair(before, after, n):
+    n = min(n, *(sum(map(len, layout)) for layout in (before, after)))
+    first = place(members_of(before), 64, n)
+    for ring in (first, place(members_of(after), 64, n, first, 2)):
+        view = RingView(RingState.first(ring))
+        for key in (bytes([byte]) * 32 for byte in range(0, 256, 4)):
+            disks = [node[:-1] for node in (*view.owners(key), *view.fallbacks(key))]
+            assert len(set(disks)) == len(disks)
+        assert all(abs(ring.loads[node] - share) < 2 for node, share in fair_shares(ring.members, 64, n).items())
+
+
+def test_more_nodes_give_a_disk_no_more_data():
+    assert list(place(members_of([[1, 4]]), 64, 1).loads.values()) == [32, 8, 8, 8, 8]
+
+
+def test_copies_need_disks():
+    with pytest.raises(RingError, match="3 copies need 3 disks, but the 6 nodes share 2"):
+        place(members_of([[3], [3]]), 64, 3)
+
+
+def test_locations_are_stored_but_change_no_digest_and_the_next_plan_obeys_them():
+    members = members_of([[2, 1]])
+    plain = RingState.first(place(tuple(replace(one, machine="", disk="") for one in members), 64, 2))
+    locations = {one.node: Location(one.machine, one.disk) for one in members}
+    located = decode_ring_state(encode_ring_state(relocated(plain, locations)))
+    assert (located.ring.digest, relocated(located, locations)) == (plain.ring.digest, None)
+    assert make_plan(located.ring, [Change("weight", "m0-10", weight=1.0)], 2).after.loads["m0-10"] == 64
