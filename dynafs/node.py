@@ -33,6 +33,7 @@ from dynafs.peers.asking import ask_at
 from dynafs.peers.credentials import Credentials, Judge
 from dynafs.ports import Answer
 from dynafs.ring import Member, Ring, place
+from dynafs.ring.machines import Location
 from dynafs.ring.node_keys import fingerprint
 from dynafs.ring.transition import RingState
 from dynafs.services import Ground, Services
@@ -76,7 +77,8 @@ class Node:
         """
         self.settings, self._wire_version = settings, wire_version
         self.clock = SystemClock()
-        self.status = SelfStatus(self.clock.wall_ms(), restart, check_restart)
+        location = Location(settings.node.machine, settings.node.disk)
+        self.status = SelfStatus(self.clock.wall_ms(), restart, check_restart, location)
         cluster = settings.cluster
         self._secrets = [one.encode() for one in (cluster.secret, cluster.secret_previous) if one]
         if settings.cluster.members:
@@ -138,8 +140,8 @@ class Node:
         self._on_members(self.services.addresses)
         self.services.start()
         self.discovery.start(settings.cluster.seeds, self._ask_at, self._on_members)
-        if settings.node.advertise:
-            self.own_address = OwnAddress(name, settings.node.advertise, self.services.consensus)
+        if settings.node.advertise or settings.node.machine:
+            self.own_address = OwnAddress(name, settings.node.advertise, self.services.consensus, self.status.location)
         await self._meet_peers()
         self.http = HttpServer(self.services, descriptor_max)
         self.http_port = await self.http.start()
@@ -195,7 +197,9 @@ class Node:
             register.note_later_ring(node.name, caller.node, caller.ring_version)
         membership = Liveness(node.name, register, self.pool.is_up, lambda: self.pool.wire_versions)
         _, port = split_address(node.advertise or self.settings.peer_listen)
-        info = NodeInfo(port=str(port), zone=node.zone, wire=str(self._wire_version))
+        info = NodeInfo(
+            port=str(port), zone=node.zone, wire=str(self._wire_version), machine=node.machine, disk=node.disk
+        )
         observer = GossipObserver(self.pool.hurry, self._on_gossip, membership.avoid, membership.note_draining)
         self.gossip = Gossip(node.name, cluster.id, self._secrets, register.state.keys.gossip_salt, info, observer)
         return Ground(

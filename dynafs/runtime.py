@@ -15,8 +15,8 @@ from dynafs.errors import ConfigError
 from dynafs.membership.self_status import RestartChecker
 from dynafs.node import Node
 from dynafs.observe.events import get_logger
-from dynafs.observe.service_manager import report_end, report_status
-from dynafs.observe.supervision import on_loop_failure
+from dynafs.observe.service_manager import SEEKING, UNSTAGED, report_end, report_status
+from dynafs.observe.supervision import on_loop_failure, supervised
 from dynafs.ring.names import NODE_RULE, excerpt, is_node_name
 from dynafs.services import Services
 from dynafs.storage.directory import name_in
@@ -44,10 +44,12 @@ async def serve(
     stopped: asyncio.Event,
     check_restart: RestartChecker | None = None,
     on_started: Callable[[Services], Awaitable[None]] | None = None,
+    alongside: Callable[[Services], Awaitable[None]] | None = None,
 ) -> bool:
     """Run a node until `stopped` is set or an operator orders a restart; return whether it should start again.
 
     on_started: runs in the background once the node listens; the node is not ready before it ends.
+    alongside: runs from then until the node stops.
     """
     asyncio.get_running_loop().set_exception_handler(on_loop_failure)
     restarted = asyncio.Event()
@@ -66,6 +68,8 @@ async def serve(
         await starting
         if on_started is not None:
             waits.append(asyncio.create_task(_finish_start(node, on_started)))
+        if alongside is not None:
+            waits.append(supervised("work for the machine", lambda: alongside(node.services)))
         tame_garbage_collector()
         certificate = node.http.certificate
         with nullcontext() if certificate is None else _on_sighup(certificate.refresh):
@@ -85,10 +89,11 @@ async def serve(
 def _status_of(node: Node, starting: "asyncio.Task[None]") -> str:
     """Return the status line for a service manager, empty unless the node runs or waits for others."""
     if not starting.done():
-        return "waiting for a seed" if node.is_seeking else ""
+        return SEEKING if node.is_seeking else ""
     if starting.cancelled() or starting.exception() is not None:
         return ""
-    return node.services.readiness() if node.services.cluster.is_member else "waiting to be staged"
+    status = node.services.readiness()
+    return status if node.services.cluster.is_member or status == "no disk" else UNSTAGED
 
 
 @contextmanager

@@ -57,12 +57,13 @@ TASKS = {
         Entry("share", "operating.keys:share", "Print a link to one file that works without a key."),
     ),
     "Running nodes": (
-        Entry("serve", "nodes.commands:serve", "Run one node in the foreground."),
+        Entry("serve", "nodes.commands:serve", "Run a node, or a whole machine, in the foreground."),
         Entry("credentials", "nodes.commands:credentials", "Print the addresses and secrets of a local node."),
         Entry("join-token", "operating.join_token:join_token", "Print a single-use token for `dynafs serve --join`."),
         Entry("config", "nodes.commands:config_app", "Check the settings of a node."),
         Entry("ring", "operating.ring:ring_app", "Show and change which nodes own which data."),
         Entry("node", "operating.maintenance:node_app", "Take a node out of service, and back."),
+        Entry("machine", "operating.machines:machine_app", "Drain or restart a machine, or replace a disk."),
         Entry("cluster", "operating.maintenance:cluster_app", "Maintain all nodes."),
     ),
     "Checks and repair": (

@@ -5,6 +5,7 @@ People write them where they come to mind, so they may stand before or after any
 """
 
 import os
+import re
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Annotated, Any, TypeVar
@@ -12,7 +13,7 @@ from typing import Annotated, Any, TypeVar
 import typer
 
 from dynafs.cli.output import EXIT_USAGE, fail, message_of
-from dynafs.config.endpoint import MANAGED_FOLDER, Endpoint, read_endpoint
+from dynafs.config.endpoint import ENDPOINT_FILE, MANAGED_FOLDER, Endpoint, read_endpoint
 from dynafs.config.user_files import read_text, user_path
 from dynafs.errors import ConfigError
 
@@ -53,11 +54,20 @@ def directory_path(text: str) -> Path:
     return user_path(text)
 
 
+def data_directories(context: typer.Context, environment: Mapping[str, str]) -> list[Path]:
+    """Return the directories in --data, else in DYNAFS_DATA, where colons separate absolute paths."""
+    if (giver := _giver(context, "data")) is not None:
+        given = giver.params["data"]
+        return [user_path(path) for path in (given if isinstance(given, list | tuple) else [given])]
+    text = environment.get("DYNAFS_DATA", "")
+    paths = [text] if os.path.lexists(text) else re.split(":(?=/)", text)
+    return [user_path(path) for path in paths if path]
+
+
 def data_directory(context: typer.Context, environment: Mapping[str, str]) -> Path | None:
-    """Return the directory in --data, else in DYNAFS_DATA."""
-    giver = _giver(context, "data")
-    path = environment.get("DYNAFS_DATA") if giver is None else giver.params["data"]
-    return user_path(path) if path else None
+    """Return the directory in --data, else in DYNAFS_DATA; of several, the first whose disk is there."""
+    paths = data_directories(context, environment)
+    return min(paths, key=lambda path: not os.path.lexists(path / MANAGED_FOLDER / ENDPOINT_FILE), default=None)
 
 
 def _local_node(context: typer.Context) -> Endpoint | None:

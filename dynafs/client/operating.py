@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 from dynafs.api.operating.jobs import Census, Hints, Jobs, JobStatus
 from dynafs.api.operating.join_tokens import LIFETIME_S, IssuedJoinToken, NewJoinToken
-from dynafs.api.operating.nodes import NodeAction, RestartCheck, Throttle
+from dynafs.api.operating.nodes import MachineAction, NodeAction, RestartCheck, Throttle
 from dynafs.api.operating.placement import Explanation, Places
 from dynafs.api.operating.ring import Ring, RingHistory, RingPlan, RingStatus, RingTransfers
 from dynafs.api.operating.ring_changes import ExpelledNode, RingChange, RingCommit, TrustedNode
@@ -113,6 +113,12 @@ class OperatorCalls(Connection):
         if for_restart:
             query["for_restart"] = for_restart if isinstance(for_restart, str) else "true"
         return await self.json("POST", path, NodeAction, query=query, statuses=(202,))
+
+    async def act_on_machine(self, machine: str, action: str, *, for_restart: bool = False) -> MachineAction:
+        """Drain, resume or restart all nodes of a machine that are up; see `act_on_node`."""
+        path = f"/v1/machines/{quoted(machine, 'machine')}/{quoted(action, 'action')}"
+        query = {"for_restart": "true"} if for_restart else {}
+        return await self.json("POST", path, MachineAction, query=query, statuses=(202,))
 
     async def check_restart(self, node: str) -> RestartCheck:
         """Return whether the version installed on a node accepts its settings, data and peers. Stops nothing."""

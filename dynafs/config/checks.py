@@ -66,8 +66,11 @@ def _is_within(value: float, limits: Meta) -> bool:
 
 def _check_names(settings: Settings, problems: Problems) -> None:
     node, cluster = settings.node, settings.cluster
-    if node.name:
-        problems.check("node.name", checked_node, node.name)
+    for field, name in (("node.name", node.name), ("node.machine", node.machine), ("node.disk", node.disk)):
+        if name:
+            problems.check(field, checked_node, name)
+    if node.disk and not node.machine:
+        problems.add("node.disk", "needs node.machine, because it names a disk of that machine")
     problems.check("node.zone", checked_label, node.zone)
     problems.check("cluster.id", checked_label, cluster.id)
     if not node.data_dir or not node.data_dir.isprintable():

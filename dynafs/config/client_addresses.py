@@ -48,7 +48,10 @@ def s3_url(settings: Settings, host: str) -> str:
 
 
 def _listener(settings: Settings, api: HttpSettings | S3Settings) -> str:
-    """Return the node's own address of an API, unless it advertises itself and only the shared one is public."""
+    """Return the node's own address of an API, unless it advertises itself and only the shared one is public, or the
+    node is part of a machine."""
+    if settings.node.machine and api.shared_listen:
+        return api.shared_listen
     addresses = [address for address in (api.listen, api.shared_listen) if address]
     public = [address for address in addresses if advertised_host(settings) and not is_loopback(address)]
     return next(iter(public or addresses), "")

@@ -13,6 +13,8 @@ LOOPBACK = "127.0.0.1"
 HTTP_PORT, S3_PORT, PEER_PORT, GOSSIP_PORT = 8080, 8480, 7400, 7500
 #: A higher offset would put one node's peer port on another node's gossip port.
 PORT_OFFSET_MAX = GOSSIP_PORT - PEER_PORT - 1
+#: Each node of a machine takes the next ports, so the same limit applies.
+MACHINE_NODES_MAX = PORT_OFFSET_MAX
 
 
 def with_defaults(raw: Mapping[str, Any], given: Settings) -> Tables:

@@ -20,6 +20,7 @@ class Endpoint(msgspec.Struct, frozen=True):
 
     url, s3_url: for this machine, which may be unable to reach its advertised address. public_url, public_s3_url: to
     hand out. token_file: empty if the token is not in a file of its own. ca: the cluster's own authority, if used.
+    machine_url: like `url`, but shared by the nodes of a machine.
     """
 
     url: str
@@ -28,6 +29,7 @@ class Endpoint(msgspec.Struct, frozen=True):
     ca: str = ""
     public_url: str = ""
     public_s3_url: str = ""
+    machine_url: str = ""
 
     def token(self, environment: Mapping[str, str]) -> str:
         """Return the node's http.token, empty if it is unknown here. Raises OSError."""
@@ -58,6 +60,7 @@ def endpoint_of(settings: Settings) -> Endpoint:
     return Endpoint(
         url(http.listen), s3 and url(s3), portable(http.token_file), ca,
         http_url(settings, advertised or _loopback_of(http.listen)), s3_url(settings, advertised or _loopback_of(s3)),
+        settings.node.machine and http.shared_listen and url(http.shared_listen),
     )  # fmt: skip
 
 

@@ -70,6 +70,11 @@ class NodeSettings(Section, frozen=True):
     nodes. Default with --data, or for a single node without cluster.members: the peer port plus 100."""
     one_round_writes: bool = True
     """Replace files in one round of requests to their owners where that is safe, instead of two."""
+    machine: str = ""
+    """Nodes with the same machine are shown, drained and restarted together. `dynafs serve` sets it, and `disk`, when
+    it runs several nodes."""
+    disk: str = ""
+    """Name of the node's disk on its machine. A ring change never puts two copies on one disk. Empty: its own."""
 
 
 class ClusterSettings(Section, frozen=True):

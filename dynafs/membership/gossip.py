@@ -54,6 +54,8 @@ class NodeInfo(msgspec.Struct, frozen=True, kw_only=True):
     wire: str = ""
     draining: str = ""
     full: str = ""
+    machine: str = ""
+    disk: str = ""
 
 
 class GossipMember(NamedTuple):
@@ -270,6 +272,8 @@ def _checked_member(member: kinship.Member) -> GossipMember:
     info = NodeInfo(**{name: value for name, value in member.meta.items() if name in NodeInfo.__struct_fields__})
     if not is_label(info.zone):
         info = msgspec.structs.replace(info, zone="")
+    if not all(is_node_name(name) for name in (info.machine, info.disk) if name):
+        info = msgspec.structs.replace(info, machine="", disk="")
     host, _ = split_address(member.addr)
     address = joined(host, _whole_number(info.port, PORT_DIGITS_MAX))
     is_avoided = member.state is not kinship.State.ALIVE or info.draining == "1"

@@ -1,4 +1,4 @@
-"""Keeps `node.advertise` in the ring, where peers find it even if their seeds are gone."""
+"""Keeps a node's address and location in the ring, where peers find them even if it or their seeds are gone."""
 
 import asyncio
 from contextlib import suppress
@@ -7,15 +7,18 @@ from dataclasses import replace
 from dynafs.errors import DynafsError
 from dynafs.membership.ring_consensus import RingConsensus
 from dynafs.observe.supervision import supervised
+from dynafs.ring.machines import Location, relocated
 from dynafs.ring.transition import RingState, Step
 
 INTERVAL_S = 1.0
 
 
 class OwnAddress:
-    """Proposes this node's address whenever the ring has another one."""
+    """Proposes this node's address or location whenever the ring has another one."""
 
-    def __init__(self, me: str, address: str, consensus: RingConsensus) -> None:
+    def __init__(self, me: str, address: str, consensus: RingConsensus, location: Location) -> None:
+        """address: empty to leave that of the ring."""
+        self._location = location
         self._me, self._address, self._consensus = me, address, consensus
         self._task = supervised("publication of the address", self._run)
 
@@ -29,8 +32,8 @@ class OwnAddress:
     def _corrected(self, state: RingState) -> RingState | None:
         members = state.ring.members
         is_outdated = any(one.node == self._me and one.address != self._address for one in members)
-        if state.step is not Step.STABLE or not is_outdated:
-            return None
+        if state.step is not Step.STABLE or not is_outdated or not self._address:
+            return relocated(state, {self._me: self._location}) if self._me in state.ring.zones else None
         members = tuple(replace(one, address=self._address) if one.node == self._me else one for one in members)
         return replace(state.renewed(), ring=replace(state.ring, members=members))
 

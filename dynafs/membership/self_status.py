@@ -4,6 +4,7 @@ from collections.abc import Awaitable, Callable, Collection
 
 from dynafs.api.operating.nodes import RestartCheck
 from dynafs.observe.events import get_logger
+from dynafs.ring.machines import Location
 
 log = get_logger()
 
@@ -15,10 +16,15 @@ class SelfStatus:
     """The status of one node. restart: stops the node and starts it again; None when this is not supported."""
 
     def __init__(
-        self, started_ms: int, restart: Callable[[], None] | None = None, check_restart: RestartChecker | None = None
+        self,
+        started_ms: int,
+        restart: Callable[[], None] | None = None,
+        check_restart: RestartChecker | None = None,
+        location: Location | None = None,
     ) -> None:
         """started_ms: milliseconds since 1970 by this node's clock."""
         self.started_ms, self.restart, self.check_restart = started_ms, restart, check_restart
+        self.location = location or Location()
         self._http, self._is_draining = "", False
         #: the node listens, but is still creating its first key and buckets
         self.is_starting = False

@@ -27,7 +27,8 @@ def write_ring_file(directory: Path, state: RingState) -> None:
             write_durably(path, data)
 
 
-def _read_ring_file(directory: Path) -> RingState | None:
+def read_ring_file(directory: Path) -> RingState | None:
+    """Return the ring in the file, None if it is missing or damaged."""
     with suppress(DynafsError, OSError):
         return decode_ring_state((directory / RING_FILE).read_bytes())
     return None
@@ -38,13 +39,13 @@ def stored_ring(directory: Path, index: Index) -> RingState | None:
     with suppress(DynafsError):
         if (data := index.get("node", STATE_FACT.encode())) is not None:
             return decode_ring_state(data)
-    return _read_ring_file(directory)
+    return read_ring_file(directory)
 
 
 def ring_on_disk(settings: Settings) -> RingState | None:
     """Return the latest ring in the index or in the file. Raises OSError."""
     directory, path = Path(settings.node.data_dir), index_home_of(settings) / "index"
-    states = [_read_ring_file(directory)]
+    states = [read_ring_file(directory)]
     if data_files(path):
         with closing(ReadOnlyIndex(path)) as index:
             states.append(stored_ring(directory, index))
@@ -53,7 +54,7 @@ def ring_on_disk(settings: Settings) -> RingState | None:
 
 def ring_outside_index(settings: Settings) -> RingState | None:
     """Return the ring that survives the loss of a device. Call it before the directories are opened."""
-    return ring_on_disk(settings) if _lost_part(settings) else _read_ring_file(Path(settings.node.data_dir))
+    return ring_on_disk(settings) if _lost_part(settings) else read_ring_file(Path(settings.node.data_dir))
 
 
 def is_single_copy(settings: Settings) -> bool:

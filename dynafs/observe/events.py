@@ -17,6 +17,13 @@ from dynafs.observe import metrics
 LIBRARY_MESSAGE_SIZE_MAX = 2000
 #: {event: what happened}. A test checks that exactly the events in this table are logged.
 CATALOGUE = {
+    "machine.started": "the nodes of a machine listen; its addresses, and the command that prints its credentials",
+    "machine.waiting": "no node of the machine is in the ring; `next` has the commands that add them",
+    "machine.growing": "a ring change has begun that adds new nodes of this machine",
+    "machine.growth_delayed": "new nodes of this machine cannot enter the ring yet; it is retried",
+    "machine.disk_unusable": "a directory is missing, empty or failing; its nodes start once it is back",
+    "machine.node_exited": "the process of a node has ended; it is started again after `retry_s`",
+    "machine.stopped": "the supervisor has stopped its nodes",
     "node.shut_out": "a member with a newer ring refuses this node's key, so the node stops serving",
     "node.started": "the node is listening",
     "node.login": "the node's addresses, and the command that prints its credentials",

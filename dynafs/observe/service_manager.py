@@ -1,5 +1,7 @@
 """Notifications for systemd's `Type=notify`; see sd_notify(3). Nothing is sent without NOTIFY_SOCKET.
 
+A node of a machine sends the same messages to its supervisor instead.
+
 READY=1 means that the node has done all it can do alone. Waiting for a quorum would make the start timeout kill a node
 whose peers are merely late; the status line and `/readyz` tell whether it serves.
 """
@@ -14,19 +16,38 @@ from contextlib import suppress
 #: Opening the store may have to index a whole disk again.
 START_S_MAX = 7 * 86_400
 STATUS_EVERY_S = 0.25
+OPENING, SEEKING, UNSTAGED = "opening the data directory", "waiting for a seed", "waiting to be staged"
+#: Set by a supervisor, whose socket is then the node's standard input.
+SUPERVISED_VARIABLE, SUPERVISOR_FD = "DYNAFS_SUPERVISED", 0
+
+
+def is_supervised() -> bool:
+    """Return whether this process is a node of a machine."""
+    return bool(os.environ.get(SUPERVISED_VARIABLE))
+
+
+class StatusReporter:
+    """Reports the start, and each change of the status."""
+
+    def __init__(self) -> None:
+        _notify(f"EXTEND_TIMEOUT_USEC={START_S_MAX * 1_000_000}", f"STATUS={OPENING}")
+        self._is_started, self._reported = False, ""
+
+    def report(self, status: str) -> None:
+        """status: empty during the start."""
+        if status not in ("", self._reported):
+            self._is_started = self._is_started or _notify("READY=1")
+            if self._is_started and _notify(f"STATUS={status}"):
+                self._reported = status
 
 
 async def report_status(status: Callable[[], str]) -> None:
     """Report the start and each change of the status, until cancelled. status: empty while the node starts."""
-    if not os.environ.get("NOTIFY_SOCKET"):
+    if not (os.environ.get("NOTIFY_SOCKET") or is_supervised()):
         return
-    _notify(f"EXTEND_TIMEOUT_USEC={START_S_MAX * 1_000_000}", "STATUS=opening the data directory")
-    is_started, reported = False, ""
+    reporter = StatusReporter()
     while True:
-        if (current := status()) not in ("", reported):
-            is_started = is_started or _notify("READY=1")
-            if is_started and _notify(f"STATUS={current}"):
-                reported = current
+        reporter.report(status())
         await asyncio.sleep(STATUS_EVERY_S)
 
 
@@ -40,7 +61,10 @@ def report_end(*, is_restart: bool) -> None:
 
 def _notify(*lines: str) -> bool:
     """Return whether the message was sent."""
-    if address := os.environ.get("NOTIFY_SOCKET"):
+    if is_supervised():
+        with suppress(OSError):
+            return os.write(SUPERVISOR_FD, "\n".join(lines).encode()) > 0
+    elif address := os.environ.get("NOTIFY_SOCKET"):
         target = "\0" + address[1:] if address.startswith("@") else address
         with suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:
             sender.sendto("\n".join(lines).encode(), socket.MSG_DONTWAIT, target)

@@ -25,6 +25,7 @@ from dynafs.observe.events import get_logger
 from dynafs.operations.newcomers import Newcomers
 from dynafs.operations.node_trust import NodeTrust
 from dynafs.ports import Clock, Store
+from dynafs.ring.machines import machine_in
 from dynafs.ring.node_keys import fingerprint
 from dynafs.storage.index.stored import decode_stored
 from dynafs.wire.handshake_messages import Exchange, JoinRequest
@@ -125,6 +126,8 @@ class JoinTokens:
                 f"the cluster already has a member named {node}; choose another name with --name, or if its disk was "
                 f"lost, get a token with `dynafs join-token --replace {node}`"
             )
+        if (machine := machine_in(node)) in self._cluster.view.machines:
+            raise JoinRefused(f"the cluster already has a machine named {machine}; choose another name with --name")
         is_staged = any(change.newcomer == node and change.key for change in state.staged)
         if is_staged or node in state.keys.pinned or self._newcomers.kin(node):
             raise JoinRefused(f"the name {node} belongs to a waiting or former node; choose another one with --name")

@@ -5,7 +5,8 @@ writes. A draining node still answers requests, but reports that it is not ready
 """
 
 import asyncio
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 
 from dynafs.errors import DynafsError, NotFound, NotSafe, RequestInvalid
 from dynafs.jobs.job import JobRegistry
@@ -84,37 +85,55 @@ class Maintenance:
 
         Raises NotFound for a node outside the ring, NotSafe if the others cannot do without it, PeerError.
         """
-        what, reasons = f"draining {node}", []
         check_known(self._cluster, node)
+        await self._drain(node, [node], [node], for_restart=for_restart)
+
+    async def drain_machine(self, machine: str, *, for_restart: bool) -> list[str]:
+        """Drain all nodes of a machine that are up, or none; return them. Raises like `drain`."""
+        nodes = self._running_on(machine)
+        await self._drain(machine, nodes_of(self._cluster, machine), nodes, for_restart=for_restart)
+        return nodes
+
+    async def _drain(self, name: str, nodes: Sequence[str], ordered: Sequence[str], *, for_restart: bool) -> None:
+        """nodes: what the others must do without. ordered: those of them that get the order."""
+        what, reasons = f"draining {name}", []
         reports, quorums = await self._surveyor.ask(), await self._policies.in_use_or_default()
         if not for_restart and self._cluster.view.state.step is not Step.STABLE:
             reasons.append("the ring is changing (dynafs ring transfers)")
-        reasons.append(self._why_needed(node, reports, quorums))
-        if lacking := await self._hint_targets(node):
+        reasons.append(self._why_needed(name, nodes, reports, quorums))
+        if lacking := await self._hint_targets(nodes):
             reasons.append(f"{', '.join(lacking)} lack writes that other nodes store hints for (dynafs hints wait)")
         self._raise(what, reasons)
-        await self._cluster.call(node, SetDraining(is_on=True))
-        # Another operator may have drained another node since the check. The later of the two sees both.
-        was_drained = node in reports and reports[node].is_draining
-        if not was_drained and (reason := self._why_needed(node, await self._surveyor.ask(), quorums)):
-            await self._cluster.call(node, SetDraining(is_on=False))
-            self._raise(what, [reason])
+        fresh = [node for node in ordered if node not in reports or not reports[node].is_draining]
+        try:
+            for node in ordered:
+                await self._cluster.call(node, SetDraining(is_on=True))
+            # Another operator may have drained another node since the check. The later of the two sees both.
+            if fresh:
+                self._raise(what, [self._why_needed(name, nodes, await self._surveyor.ask(), quorums)])
+        except DynafsError:
+            for node in fresh:
+                with suppress(DynafsError):
+                    await self._cluster.call(node, SetDraining(is_on=False))
+            raise
 
-    def _why_needed(self, node: str, reports: Mapping[str, NodeReport], quorums: QuorumsInUse) -> str:
-        """Return why the others cannot do without a node, empty if they can."""
+    def _why_needed(
+        self, name: str, nodes: Sequence[str], reports: Mapping[str, NodeReport], quorums: QuorumsInUse
+    ) -> str:
+        """Return why the others cannot do without these nodes, empty if they can."""
         view = self._cluster.view
-        serving = {name for name, one in reports.items() if one.is_serving} - {node}
+        serving = {node for node, one in reports.items() if one.is_serving} - set(nodes)
         sets = [owners for p in range(view.partition_count) for owners in view.state.writers(p)]
         for n in sorted({view.n, view.ring.n}):
             of_ring = [owners for owners in sets if len(owners) == n]
-            if reason := reason_of(f"without {node}", of_ring, serving, quorums.needed(n), _away(reports, but=node)):
+            if reason := reason_of(f"without {name}", of_ring, serving, quorums.needed(n), _away(reports, but=nodes)):
                 return reason
         return ""
 
-    async def _hint_targets(self, node: str) -> list[str]:
+    async def _hint_targets(self, nodes: Sequence[str]) -> list[str]:
         """Return the other nodes for which any node stores hints."""
         kept = (await self._inspector.hints()).values()
-        return sorted({target for one in kept if not isinstance(one, str) for target in one} - {node})
+        return sorted({target for one in kept if not isinstance(one, str) for target in one} - set(nodes))
 
     async def resume(self, node: str) -> None:
         """Put a node back into service. Raises NotFound, PeerError."""
@@ -123,6 +142,19 @@ class Maintenance:
     async def restart_node(self, node: str) -> None:
         """Restart a node. Raises NotFound, PeerError."""
         await self._send_order(node, RestartNode())
+
+    async def order_machine(self, machine: str, order: SetDraining | RestartNode) -> list[str]:
+        """Send an order to all nodes of a machine that are up; return them. Raises NotFound, PeerError."""
+        nodes = self._running_on(machine)
+        # This node last: once it restarts, it passes nothing on.
+        for node in sorted(nodes, key=lambda node: node == self._cluster.me):
+            await self._cluster.call(node, order)
+        return nodes
+
+    def _running_on(self, machine: str) -> list[str]:
+        nodes = nodes_of(self._cluster, machine)
+        # With none up, an order fails as for a single node that is down.
+        return [node for node in nodes if self._cluster.is_up(node)] or nodes
 
     async def limit(self, name: str, bytes_per_s_max: int) -> dict[str, str]:
         """Set the pace of a job on all nodes and on those that are staged to join, which fetch the most; return {node
@@ -187,9 +219,17 @@ def check_known(cluster: Cluster, node: str) -> None:
         raise NotFound("node", f"{checked_node(node)}; the ring has {', '.join(known)}")
 
 
-def _away(reports: Mapping[str, NodeReport], but: str = "") -> list[str]:
+def nodes_of(cluster: Cluster, machine: str) -> list[str]:
+    """Return the members on a machine. Raises NotFound."""
+    known = cluster.view.machines
+    if machine not in known:
+        raise NotFound("machine", f"{checked_node(machine, 'machine')}; the ring has {', '.join(known) or 'none'}")
+    return known[machine]
+
+
+def _away(reports: Mapping[str, NodeReport], but: Sequence[str] = ()) -> list[str]:
     """Return the nodes that do not serve, each with the reason."""
     return [
         f"{node} " + ("is down" if one.problem else "is being drained" if one.is_draining else "refills its disk")
-        for node, one in sorted(reports.items()) if node != but and not one.is_serving
+        for node, one in sorted(reports.items()) if node not in but and not one.is_serving
     ]  # fmt: skip

@@ -45,3 +45,12 @@ class Newcomers:
             for node, address in sorted(found.items())
             if node not in view.nodes and not view.state.keys.is_expelled(node)
         }
+
+    @property
+    def waiting_machines(self) -> dict[str, list[str]]:
+        """{machine: its nodes outside the ring}, as far as gossip shows them."""
+        found: dict[str, list[str]] = {}
+        for node in self.waiting:
+            if (kin := self.kin(node)) and kin.info.machine:
+                found.setdefault(kin.info.machine, []).append(node)
+        return found

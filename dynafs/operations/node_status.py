@@ -15,6 +15,7 @@ from dynafs.operations.disk_status import disk_status
 from dynafs.operations.rollback_report import disk_problem
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock, Store
+from dynafs.ring.machines import Location
 from dynafs.wire.messages import AskStatus, LearnRing, NodeStatus
 from dynafs.wire.messages.ring import DiskStatus, TransferStatus
 from dynafs.wire.ring import encode_ring_state
@@ -48,6 +49,7 @@ class NodeReport(NamedTuple):
     disk: DiskStatus = DiskStatus()
     disk_problem: str = ""
     transfers: tuple[RunningTransfer, ...] = ()
+    location: Location = Location()
 
     def transfer_of(self, job: str) -> RunningTransfer | None:
         """Return how far a job is, None unless it copies data now."""
@@ -99,6 +101,7 @@ class StatusSurvey:
             disk_problem=disk_problem(self._cluster, self._disk), reaped_ms=self._disk.reaped_ms,
             is_checked=self._disk.checked_by.issuperset(self._cluster.others),
             is_full=self._store.reached_mark() in ("hard", "reserve"), transfers=self._transfers(),
+            location=status.location,
         ))  # fmt: skip
 
     def stored_bytes(self) -> int:
@@ -179,6 +182,6 @@ class StatusSurvey:
             status.version, status.epoch, status.stored_bytes, offset_ms, unreached=status.unreached,
             is_draining=status.is_draining, is_whole=status.is_whole, started_ms=status.started_ms,
             http=status.http, has_old_records=status.has_old_records, is_voting=status.is_voting, disk=status.disk,
-            disk_problem=status.disk_problem,
+            disk_problem=status.disk_problem, location=Location(*status.location),
             transfers=tuple(RunningTransfer(*msgspec.structs.astuple(one)) for one in status.transfers),
         )  # fmt: skip

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 
 from blake3 import blake3
 
@@ -120,6 +121,8 @@ class RingRecovery:
             kin = self._newcomers.kin(node)
             zone, announced = (kin.info.zone or None, kin.address) if kin else (None, "")
             join = Change("join", node, zone=zone, address=address or announced)
+            if kin:
+                join = replace(join, machine=kin.info.machine, disk=kin.info.disk)
             join.check()
             if node in state.nodes or state.keys.is_expelled(node):
                 raise _refused(f"{node} is the name of a lost member; a new node needs a new name")

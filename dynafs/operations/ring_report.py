@@ -51,7 +51,7 @@ def member_statuses(view: RingView, reports: Mapping[str, NodeReport]) -> list[M
             report.version, report.clock_offset_ms, report.http, report.problem, dead_bytes=report.disk.dead_bytes,
             disk_bytes=space.total_bytes if space else None, free_bytes=space.free_bytes if space else None,
             index_free_bytes=space.index_free_bytes if space else None, saved_bytes=report.disk.saved_bytes,
-            transfers=list(report.transfers),
+            transfers=list(report.transfers), machine=member.machine, disk=member.disk,
         ))  # fmt: skip
     return rows
 
@@ -67,13 +67,25 @@ def ring_problems(
             "broken: some files cannot be read or written: too few of their owners serve, or this node refills"
         )
     found += _decision_problems(view.state, reports, has_quorum=has_quorum)
+    absent, drained = set(view.state.lost), set[str]()
+    for machine, nodes in view.machines.items():
+        up = [node for node in nodes if not reports[node].problem]
+        if not up and absent.isdisjoint(nodes):
+            absent.update(nodes)
+            waiting = sum(hints.get(node, 0) for node in nodes)
+            found.append(_absence(f"machine {machine}", reports[nodes[0]].problem, waiting, has_quorum=has_quorum))
+        elif up and all(reports[node].is_draining for node in up):
+            drained.update(up)
+            found.append(f"machine {machine} is being drained; `dynafs machine resume {machine}` ends that")
     for node, report in sorted(reports.items()):
-        if node in view.state.lost:
+        if node in absent:
             continue
         waiting = hints.get(node, 0)
         if report.problem:
             found.append(_absence(node, report.problem, waiting, has_quorum=has_quorum))
             continue
+        if report.is_draining and node not in drained:
+            found.append(f"{node} is being drained; `dynafs node resume {node}` puts it back into service")
         found += _node_problems(node, report, view, clock_skew_ms_max)
         if waiting:
             found.append(f"{node} is getting {_changes(waiting)} that it missed: `dynafs hints status` shows how far")
@@ -81,6 +93,9 @@ def ring_problems(
     crowded = sum(len({zones[node] for node in owners}) < view.ring.n for owners in view.ring.owners)
     if crowded and len(set(zones.values())) >= view.ring.n:
         found.append(f"{crowded} partitions have two copies in one zone; give the zones similar weights")
+    disks = view.ring.disks
+    if shared := sum(len({disks[node] for node in owners}) < view.ring.n for owners in view.ring.owners):
+        found.append(f"{shared} partitions have two copies on one disk; the next change of the ring separates them")
     return found
 
 
@@ -150,8 +165,6 @@ def _changes(count: int) -> str:
 
 def _node_problems(node: str, report: NodeReport, view: RingView, clock_skew_ms_max: int) -> list[str]:
     found = disk_problems(node, report.disk)
-    if report.is_draining:
-        found.append(f"{node} is being drained; `dynafs node resume {node}` puts it back into service")
     if report.disk_problem:
         found.append(report.disk_problem)
     elif not report.is_whole or report.transfer_of("refill"):

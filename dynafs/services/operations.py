@@ -18,7 +18,9 @@ from dynafs.operations.node_reports import ActivitySurvey, AuditSurvey, KeyUsage
 from dynafs.operations.node_status import StatusSurvey
 from dynafs.operations.node_trust import NodeTrust
 from dynafs.operations.restart_check import RestartChecks
+from dynafs.operations.ring_changes import RingChanges
 from dynafs.operations.ring_recovery import RingRecovery
+from dynafs.operations.siblings import Siblings
 from dynafs.rebalance.partition_pull import PartitionPull
 from dynafs.rebalance.policy_survey import PolicySurvey
 from dynafs.rebalance.promise_settlement import PromiseSettlement
@@ -77,6 +79,11 @@ class OperationServices(HealingServices):
             self.settings, self.cluster, store, clock, self.newcomers, self.trust, lambda: self.addresses,
             lambda: self.disk.generation,
         )  # fmt: skip
+        self.ring_changes = RingChanges(
+            self.cluster, self.consensus, self.surveyor, self.maintenance, self.newcomers, self.trust,
+            lambda: self.addresses,
+        )  # fmt: skip
+        self.siblings = Siblings(self.cluster, self.consensus, self.ring_changes, self.trust)
         self.recovery = RingRecovery(
             self.cluster, self.register, self.consensus, self.disk, self.surveyor, policies, self.newcomers, self.trust,
             self._ground.connect,

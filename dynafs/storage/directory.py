@@ -14,6 +14,8 @@
     index/         RocksDB, unless it has a directory of its own (`index_home`)
     checkpoints/   copies of the index, while there is no other copy of its records
     segments/      chunk bytes
+    node-*/        data directories of further nodes, with --nodes-per-disk
+    init-disk      an operator's consent to set up a machine's nodes here, until that is done
     aside-*/       what a rollback or the removal from the ring has displaced, kept for the operator
 
 Only the owner has access: directories have mode 0700, files 0600. Wider permissions, set by an earlier version or an
@@ -50,6 +52,7 @@ SETTINGS_FILE = "settings.toml"
 CA_KEY_FILE, CERTIFICATE_FILE = "ca-key.pem", "tls.pem"
 CHECKPOINTS_FOLDER, SNAPSHOT_FOLDER, INDEX_DRAFT = "checkpoints", "index.snapshot", "index.new"
 MOVING_FILE = "moving"
+NODE_FOLDER_PREFIX, INIT_FILE = "node-", "init-disk"
 KEY_SIZE_BYTES = 32
 #: A directory gets format 2 with the first feature that 0.1.0 would misread, and this one with its first compressed
 #: chunk; until then its node can be downgraded.
@@ -63,7 +66,7 @@ OUR_ENTRIES = frozenset(
     {LOCK_FILE, IDENTITY_FILE, KEY_FILE, "audit.log", "dynafs.new", "attach.sock", "index", "segments", "lost+found"}
     | {MANAGED_FOLDER, SETTINGS_FILE, BALLAST_FILE, RING_FILE}
     | {CA_FILE, CA_KEY_FILE, CERTIFICATE_FILE}
-    | {CHECKPOINTS_FOLDER, SNAPSHOT_FOLDER, INDEX_DRAFT, MOVING_FILE}
+    | {CHECKPOINTS_FOLDER, SNAPSHOT_FOLDER, INDEX_DRAFT, MOVING_FILE, INIT_FILE}
 )
 
 
@@ -278,7 +281,9 @@ class DataDirectory:
 
 
 def _is_ours(name: str) -> bool:
-    return name in (*OUR_ENTRIES, POSITION_FILE) or name.startswith((ASIDE_PREFIX, "index.aside-", "audit.log."))
+    return name in (*OUR_ENTRIES, POSITION_FILE) or name.startswith(
+        (ASIDE_PREFIX, NODE_FOLDER_PREFIX, "index.aside-", "audit.log.")
+    )
 
 
 def make_durably(path: Path) -> None:

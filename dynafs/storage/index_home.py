@@ -98,7 +98,7 @@ def _check_owner(home: Path, cluster: str, node: str) -> None:
 def _former_home(settings: Settings) -> Path | None:
     """Return where the index is, if that is not where the settings say. Raises StoreRefused for wrong disks."""
     data, home = Path(settings.node.data_dir), index_home_of(settings)
-    check_mounts(data, settings.storage)
+    check_mounts(data, settings.storage, may_be_nested=bool(settings.node.machine))
     identity = read_identity(data, settings.cluster.id, settings.node.name)
     if home != data:
         _check_owner(home, settings.cluster.id, settings.node.name)

@@ -7,13 +7,16 @@ from dynafs.config import StorageSettings
 from dynafs.errors import StoreRefused
 
 
-def check_mounts(data_dir: Path, settings: StorageSettings) -> None:
-    """Raise StoreRefused if a disk that the settings require is not mounted. Changes nothing."""
+def check_mounts(data_dir: Path, settings: StorageSettings, *, may_be_nested: bool = False) -> None:
+    """Raise StoreRefused if a disk that the settings require is not mounted. Changes nothing.
+
+    may_be_nested: the directories may be one level further down, as those of a machine's nodes are.
+    """
     if not settings.require_mount:
         return
     for path in filter(None, (str(data_dir), settings.index_dir)):
         real = Path(os.path.realpath(path))
-        if not _is_disk(real) and not _is_disk(real.parent):
+        if not any(map(_is_disk, (real, *real.parents[: 1 + may_be_nested]))):
             raise StoreRefused(
                 f"no disk is mounted at {real} or {real.parent}, and storage.require_mount is set; mount the disk"
             )

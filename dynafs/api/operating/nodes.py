@@ -40,6 +40,14 @@ class NodeAction(Result, frozen=True):
     action: str
 
 
+class MachineAction(Result, frozen=True):
+    """An order for a whole machine. nodes: those that carry it out, which are all that are up."""
+
+    machine: str
+    action: str
+    nodes: list[str]
+
+
 class RestartCheck(Result, frozen=True):
     """Whether a node would come back from a restart.
 

@@ -49,7 +49,7 @@ class MemberStatus(Result, frozen=True):
     disk_bytes, free_bytes: of its file system; null if it is down or runs 0.1.0, whose `bytes` omit the index.
     index_free_bytes: of its separate index device, if it has one.
     saved_bytes: what its chunks would add to `bytes` without compression; null until it has counted them after a start.
-    transfers: its jobs that copy data now.
+    transfers: its jobs that copy data now. machine, disk: where it runs, empty for a node on its own.
     """
 
     node: str
@@ -72,6 +72,27 @@ class MemberStatus(Result, frozen=True):
     index_free_bytes: Count | None = None
     saved_bytes: Count | None = None
     transfers: list[RunningTransfer] = []
+    machine: str = ""
+    disk: str = ""
+
+
+class MachineStatus(Result, frozen=True):
+    """The members on one machine, added up.
+
+    down: its nodes that do not answer. is_draining: all others are drained. bytes, disk_bytes, free_bytes: of the nodes
+    that answer, with each file system counted once.
+    """
+
+    machine: str
+    zone: str
+    nodes: list[str]
+    down: list[str]
+    is_draining: bool
+    disks: Count
+    share: Number
+    bytes: Count
+    disk_bytes: Count
+    free_bytes: Count
 
 
 class Capacity(Result, frozen=True):
@@ -90,7 +111,8 @@ class Capacity(Result, frozen=True):
 
 class RingStatus(ResultWithKeys, frozen=True):
     """All members. hints: stored for nodes that were away. problems: sentences, none when the ring is healthy. keys:
-    {node: fingerprint of its key}, also of nodes that wait. staged: changes that are prepared, in words."""
+    {node: fingerprint of its key}, also of nodes that wait. staged: changes that are prepared, in words.
+    waiting_machines: {machine: its nodes among `waiting`}."""
 
     seen_by: str
     version: Count
@@ -107,6 +129,8 @@ class RingStatus(ResultWithKeys, frozen=True):
     keys: dict[str, str] = {}  # type: ignore[assignment]
     staged: list[str] = []
     capacity: Capacity | None = None
+    machines: list[MachineStatus] = []
+    waiting_machines: dict[str, list[str]] = {}
 
 
 class PlannedNode(Result, frozen=True):

@@ -12,7 +12,8 @@ class _Change(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
 
 
 class Join(_Change, frozen=True, tag="join"):
-    """A node gets a share of the data. zone: null: what the node itself reports. address: empty: likewise."""
+    """A node, or each waiting node of a machine, gets a share of the data. zone: null: what the node itself reports.
+    address: empty: likewise."""
 
     weight: Weight = 1.0
     zone: Zone | None = None
@@ -20,7 +21,9 @@ class Join(_Change, frozen=True, tag="join"):
 
 
 class Leave(_Change, frozen=True, tag="leave"):
-    """The others take over what a node owns."""
+    """The others take over what a node owns. is_machine: `node` names a machine, all of whose nodes leave."""
+
+    is_machine: bool = False
 
 
 class Replace(_Change, frozen=True, tag="replace"):
@@ -39,7 +42,7 @@ class SetWeight(_Change, frozen=True, tag="weight"):
 
 
 class SetZone(_Change, frozen=True, tag="zone"):
-    """A node is in another failure domain."""
+    """A node, with the others of its machine, is in another failure domain."""
 
     zone: Zone
 

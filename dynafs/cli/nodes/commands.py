@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from dynafs.cli.arguments import advertised_host
-from dynafs.cli.options import JsonOption, data_directory, directory_path, is_given, shared_options
+from dynafs.cli.options import JsonOption, data_directories, data_directory, directory_path, is_given, shared_options
 from dynafs.cli.output import EXIT_USAGE, fail
 from dynafs.config import joined
-from dynafs.config.defaults import PORT_OFFSET_MAX
+from dynafs.config.defaults import MACHINE_NODES_MAX, PORT_OFFSET_MAX
 from dynafs.config.user_files import user_path
 from dynafs.ring.names import excerpt, is_address
 
@@ -30,13 +30,29 @@ DataOption = Annotated[
         help="Directory for the node's data and secrets. Default without --config: DYNAFS_DATA.",
     ),
 ]  # fmt: skip
+DisksOption = Annotated[
+    list[Path] | None,
+    typer.Option(
+        "--data", metavar="DIRECTORY", parser=directory_path,
+        help="Directory for data and secrets; repeat it for each disk. Default without --config: DYNAFS_DATA.",
+    ),
+]  # fmt: skip
+NodesOption = Annotated[
+    int,
+    typer.Option(
+        "--nodes-per-disk", metavar="N", envvar="DYNAFS_NODES_PER_DISK", min=1, max=MACHINE_NODES_MAX,
+        help="Run N nodes in each --data, to use more cores.",
+    ),
+]  # fmt: skip
 InsecureOption = Annotated[
     bool, typer.Option("--insecure", help="Allow a public address without a token or without TLS.")
 ]
 PlainOption = Annotated[
     bool, typer.Option("--plain-http", help="Allow a public address without TLS, for a TLS proxy; keys stay required.")
 ]
-NameOption = Annotated[str, typer.Option("--name", metavar="NAME", help="Name of a new node; default: the host name.")]
+NameOption = Annotated[
+    str, typer.Option("--name", metavar="NAME", help="Name of a new node or machine; default: the host name.")
+]
 ListenOption = Annotated[
     str,
     typer.Option("--listen", metavar="HOST", envvar="DYNAFS_LISTEN", help="With --data: host of HTTP and S3."),
@@ -67,6 +83,11 @@ SetOption = Annotated[
 ]
 
 
+def _directories(context: typer.Context, config: Path | None) -> list[Path]:
+    # The image sets DYNAFS_DATA, which must not affect a node that runs from a settings file.
+    return data_directories(context, {} if config else os.environ)
+
+
 def launch_of(
     context: typer.Context, data: Path | None, config: Path | None, assignments: list[str] | None = None,
     name: str = "", listen: str = "", port_offset: int = 0, plain_http: bool = False, insecure: bool = False,
@@ -75,11 +96,13 @@ def launch_of(
     """Return the launch for a command's options; exit if they do not fit together."""
     from dynafs.cli.nodes.launch import Launch  # noqa: PLC0415
 
-    # The image sets DYNAFS_DATA, which must not affect a node that runs from a settings file.
-    data = data or data_directory(context, {} if config else os.environ)
+    paths = [data] if data else _directories(context, config)
+    if len(paths) > 1:
+        fail("DYNAFS_DATA names several directories; choose one node with --data", EXIT_USAGE)
+    data = next(iter(paths), None)
     if data is None and config is None:
         fail("use --data DIRECTORY, or --config FILE for a node with a settings file", EXIT_USAGE)
-    for option in ("listen", "port_offset", "advertise", "join"):
+    for option in ("listen", "port_offset", "advertise", "join", "nodes_per_disk"):
         if data is None and is_given(context, option):
             fail(f"--{option.replace('_', '-')} needs --data; use --set to override a settings file", EXIT_USAGE)
     if data is None:
@@ -98,7 +121,8 @@ def launch_of(
 
 def serve(
     context: typer.Context,
-    data: DataOption = None,
+    data: DisksOption = None,
+    nodes_per_disk: NodesOption = 1,
     config: ConfigOption = None,
     name: NameOption = "",
     join: JoinOption = None,
@@ -114,20 +138,27 @@ def serve(
     ] = False,
     as_json: JsonOption = False,
 ) -> None:
-    """Run one node in the foreground.
+    """Run a node, or a whole machine, in the foreground.
 
     With --data it needs no settings file: it creates its secrets, and serves the console and S3 on 127.0.0.1.
+    With several, it runs a node for each behind the same ports, and restarts those that crash.
     """
+    from dynafs.cli.nodes.machine.directories import is_machine  # noqa: PLC0415
+    from dynafs.cli.nodes.machine.serving import run_machine  # noqa: PLC0415
     from dynafs.cli.nodes.serving import run_launch  # noqa: PLC0415
     from dynafs.cli.nodes.start_check import run_check  # noqa: PLC0415
 
+    data = data or _directories(context, config)
+    first = next(iter(data), None)
     launch = launch_of(
-        context, data, config, assignments, name, listen, port_offset, plain_http, insecure, advertise, join
+        context, first, config, assignments, name, listen, port_offset, plain_http, insecure, advertise, join
     )
     if check:
-        run_check(launch, with_peers=True, as_json=as_json)
+        run_check(launch, data, nodes_per_disk, with_peers=True, as_json=as_json)
     elif as_json:
         fail("dynafs serve has no option --json without --check; log.format sets the format of the log", EXIT_USAGE)
+    elif is_machine(data, nodes_per_disk):
+        run_machine(launch, data, nodes_per_disk)
     else:
         run_launch(launch)
 
@@ -136,7 +167,8 @@ def serve(
 def check_config(
     context: typer.Context,
     file: Annotated[Path | None, typer.Argument(metavar="[FILE]", parser=user_path, help="Same as --config.")] = None,
-    data: DataOption = None,
+    data: DisksOption = None,
+    nodes_per_disk: NodesOption = 1,
     config: ConfigOption = None,
     name: NameOption = "",
     join: JoinOption = None,
@@ -156,15 +188,17 @@ def check_config(
 
     if file and config:
         fail("name the settings file once: as FILE or with --config", EXIT_USAGE)
+    data = data or _directories(context, file or config)
+    first = next(iter(data), None)
     launch = launch_of(
-        context, data, file or config, assignments, name, listen, port_offset, plain_http, insecure, advertise, join
+        context, first, file or config, assignments, name, listen, port_offset, plain_http, insecure, advertise, join
     )
-    run_check(launch, with_peers=False, as_json=as_json)
+    run_check(launch, data, nodes_per_disk, with_peers=False, as_json=as_json)
 
 
 def credentials(
     context: typer.Context,
-    data: DataOption = None,
+    data: DisksOption = None,  # noqa: ARG001  read from the context
     is_local: Annotated[
         bool, typer.Option("--local", help="Addresses for this machine only, instead of the advertised ones.")
     ] = False,
@@ -173,6 +207,6 @@ def credentials(
     """Print the addresses and secrets of a node on this machine, as commands for a shell."""
     from dynafs.cli.nodes.login import print_credentials  # noqa: PLC0415
 
-    if (data := data_directory(context, os.environ)) is None:
+    if (path := data_directory(context, os.environ)) is None:
         fail("use --data DIRECTORY, as for dynafs serve", EXIT_USAGE)
-    print_credentials(data, is_local=is_local, as_json=as_json)
+    print_credentials(path, is_local=is_local, as_json=as_json)

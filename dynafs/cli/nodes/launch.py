@@ -16,6 +16,7 @@ import msgspec
 from dynafs.cli.nodes.enrollment import Enrollment, host_towards
 from dynafs.cli.nodes.managed import ACCESS_KEY_FILE, KEPT_FILE, SECRET_FILE, TOKEN_FILE, ManagedDirectory
 from dynafs.cli.nodes.provisioning import Provisions, new_access_key
+from dynafs.cli.nodes.seat import Seat, seat_in
 from dynafs.config import Settings, joined, split_address
 from dynafs.config.addresses import is_unspecified
 from dynafs.config.defaults import HTTP_PORT, LOOPBACK, PEER_PORT, S3_PORT, gossip_port_for, own_address
@@ -23,6 +24,7 @@ from dynafs.config.endpoint import ENDPOINT_FILE, endpoint_of
 from dynafs.config.exposure import advertising, listen_host, needs_certificate
 from dynafs.config.loading import draft_settings, read_tables, settings_from
 from dynafs.config.overrides import Tables, from_assignments, from_environment, merged, misspelled_variables
+from dynafs.config.paths import with_expanded_paths
 from dynafs.config.problems import Problems
 from dynafs.config.secret_files import SECRETS
 from dynafs.config.user_files import user_path
@@ -60,11 +62,33 @@ class Launch(msgspec.Struct, frozen=True):
     advertise: str = ""
     #: a join token or @FILE
     join: str | None = None
+    #: of a machine's node; default: the one that its directory remembers
+    seat: Seat | None = None
 
     @property
     def source(self) -> str:
         """Where the settings come from, for messages."""
         return str(self.config or self.data)
+
+    @property
+    def default_name(self) -> str:
+        """The name of a new node or machine without --name."""
+        return f"{_host_name()}-{self.port_offset}" if self.port_offset else _host_name()
+
+    def options(self) -> list[str]:
+        """Return the options of `dynafs serve` for this launch, without the join token."""
+        named = {"data": self.data, "config": self.config, "listen": self.listen, "advertise": self.advertise}
+        return [
+            *(f"--{name}={value}" for name, value in named.items() if value), f"--port-offset={self.port_offset}",
+            *(f"--set={one}" for one in self.assignments), *(["--insecure"] if self.is_insecure else []),
+        ]  # fmt: skip
+
+    def given(self) -> Settings:
+        """Return what --config, variables and options set, without validation and without reading `data`."""
+        return draft_settings(with_expanded_paths(self._given(self.config, Problems()), Problems()))
+
+    def _given(self, file: Path | None, problems: Problems) -> Tables:
+        return merged(read_tables(file) if file else {}, from_environment(os.environ), self._options(problems))
 
     def warnings(self) -> list[str]:
         """Return likely mistakes that do not prevent a start."""
@@ -100,15 +124,16 @@ class Launch(msgspec.Struct, frozen=True):
 
     def _plan(self, managed: ManagedDirectory) -> _Plan:
         problems, file = Problems(), self.config or managed.data / SETTINGS_FILE
-        in_file = read_tables(file) if self.config or os.path.lexists(file) else {}
-        given = merged(in_file, from_environment(os.environ), self._options(problems))
+        given = self._given(file if self.config or os.path.lexists(file) else None, problems)
+        if seat := self.seat or seat_in(managed.data):
+            given = merged(given, {"node": {"name": seat.node}})
         enrollment = Enrollment(managed, self.join)
         if token := enrollment.pending:
             given = merged({"node": {"name": token.replaces}, "cluster": {"seeds": [token.address]}}, given)
         kept = self._identity(managed, given)
         if host := self.advertise or (token and _host_of_newcomer(token, draft_settings(given))):
             kept["node"]["advertise"] = host
-        tables = self._tables(managed, kept, given, problems)
+        tables = self._tables(managed, kept, given, seat, problems)
         environment, new = dict(os.environ), dict[str, str]()
         for variable, name in GENERATED.items():
             section, field = SECRETS[variable]
@@ -140,10 +165,9 @@ class Launch(msgspec.Struct, frozen=True):
         kept = merged({"cluster": {}}, managed.kept())
         if not managed.has_data and kept["cluster"].pop("members", None):
             kept["cluster"].pop("n", None)  # an interrupted first start has not founded a cluster
-        host = re.sub(r"[^a-zA-Z0-9_-]", "-", socket.gethostname().partition(".")[0])[:60] or "node"
-        draft = draft_settings(merged({} if managed.has_data else {"node": {"zone": host}}, kept, given))
+        draft = draft_settings(merged({} if managed.has_data else {"node": {"zone": _host_name()}}, kept, given))
         node, cluster = draft.node, draft.cluster
-        name = node.name or name_in(managed.data) or (f"{host}-{self.port_offset}" if self.port_offset else host)
+        name = node.name or name_in(managed.data) or self.default_name
         kept = merged(kept, {"node": {"name": name, "zone": node.zone}, "cluster": {"id": cluster.id}})
         if cluster.members or cluster.seeds or (managed.has_data and cluster.n == 1):
             return kept
@@ -153,13 +177,16 @@ class Launch(msgspec.Struct, frozen=True):
         founding = {"n": 1, "partitions": cluster.partitions, "members": [{"node": name, "zone": node.zone}]}
         return merged(kept, {"cluster": founding})
 
-    def _tables(self, managed: ManagedDirectory, kept: Tables, given: Tables, problems: Problems) -> Tables:
+    def _tables(
+        self, managed: ManagedDirectory, kept: Tables, given: Tables, seat: Seat | None, problems: Problems
+    ) -> Tables:
         """Return all settings except generated secrets."""
         name, offset = kept["node"]["name"], self.port_offset
         draft = draft_settings(merged(kept, given))
         if draft.node.data_dir and user_path(draft.node.data_dir).resolve() != managed.data.resolve():
             problems.add("node.data_dir", f"is {draft.node.data_dir}, but --data is {managed.data}")
-        listed = next((member.address for member in draft.cluster.members if member.node == name), "")
+        first = seat.roster.name_of(1) if seat else name
+        listed = next((member.address for member in draft.cluster.members if member.node == first), "")
         peers = draft.node.listen or listed or joined(LOOPBACK, PEER_PORT + offset)
         # Only the host is remembered, so that the port can still change.
         advertised = kept["node"].get("advertise", "")
@@ -179,7 +206,13 @@ class Launch(msgspec.Struct, frozen=True):
         if "members" in kept["cluster"] and not listed:
             members = [{**member, "address": own_address(draft.node)} for member in kept["cluster"]["members"]]
             tables = merged(tables, {"cluster": {"members": members}})
+        if seat:
+            tables = merged(tables, seat.own_settings(draft_settings(tables)))
         return merged({"http": {"tls_auto": needs_certificate(draft_settings(tables))}}, tables)
+
+
+def _host_name() -> str:
+    return re.sub(r"[^a-zA-Z0-9_-]", "-", socket.gethostname().partition(".")[0])[:60] or "node"
 
 
 def _host_of_newcomer(token: JoinToken, given: Settings) -> str:

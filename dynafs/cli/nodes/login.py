@@ -45,7 +45,8 @@ def print_credentials(data: Path, *, is_local: bool, as_json: bool) -> None:
         token, key = endpoint.token(os.environ), provisions_of(ManagedDirectory(data), os.environ).key
     except (DynafsError, OSError) as error:
         fail(message_of(error), EXIT_USAGE)
-    url, s3_url = (endpoint.url, endpoint.s3_url) if is_local else (endpoint.public_url, endpoint.public_s3_url)
+    local = endpoint.machine_url or endpoint.url, endpoint.s3_url
+    url, s3_url = local if is_local else (endpoint.public_url, endpoint.public_s3_url)
     variables = {"DYNAFS_URL": url, "DYNAFS_TOKEN": token, "DYNAFS_CA": endpoint.ca}
     if s3_url:
         variables |= {"AWS_ENDPOINT_URL": s3_url, "AWS_CA_BUNDLE": endpoint.ca}
@@ -65,6 +66,6 @@ def print_credentials(data: Path, *, is_local: bool, as_json: bool) -> None:
     )
     if key is None:
         lines.append("# S3: use an existing access key, or make one with: dynafs key create")
-    if (url, s3_url) != (endpoint.url, endpoint.s3_url):
+    if (url, s3_url) != local:
         lines.append("# If this machine cannot reach these addresses, add --local.")
     print_text("\n".join(lines) + "\n")

@@ -6,6 +6,7 @@ http-token         likewise
 access-key         the first access key as ID.SECRET, likewise
 provisioned.json   the first keys and buckets that have been created
 join.json          the id of the join token, which is not secret
+machine.json       see `seat`; only on a machine with several nodes
 endpoint.json      see `config.endpoint`
 """
 
@@ -25,7 +26,7 @@ from dynafs.storage.directory import IDENTITY_FILE, is_in_use, make_durably, wri
 
 KEPT_FILE, SECRET_FILE, TOKEN_FILE = "settings.json", "cluster-secret", "http-token"
 ACCESS_KEY_FILE, PROVISIONED_FILE = "access-key", "provisioned.json"
-JOIN_FILE = "join.json"
+JOIN_FILE, MACHINE_FILE = "join.json", "machine.json"
 
 T = TypeVar("T")
 

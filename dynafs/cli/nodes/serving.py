@@ -17,6 +17,8 @@ from dynafs.cli.nodes.login import greeting, login_command
 from dynafs.cli.nodes.managed import ManagedDirectory
 from dynafs.cli.nodes.own_ports import taken_ports
 from dynafs.cli.nodes.provisioning import provision, provisions_of
+from dynafs.cli.nodes.seat import seat_in
+from dynafs.cli.nodes.supervised import SupervisorLink
 from dynafs.cli.output import EXIT_USAGE, fail, message_of
 from dynafs.cli.terminal import print_text
 from dynafs.config import Settings
@@ -26,6 +28,7 @@ from dynafs.errors import ConfigError, DynafsError
 from dynafs.membership.gossip import route_logs
 from dynafs.observe.events import configure_logs, get_logger
 from dynafs.observe.lossy_stream import ignore_stderr_failures
+from dynafs.observe.service_manager import is_supervised
 from dynafs.runtime import serve as serve_node
 from dynafs.services import Services
 from dynafs.storage.directory import is_in_use
@@ -59,6 +62,8 @@ def run_launch(launch: Launch) -> None:
 def _prepare_or_exit(launch: Launch) -> Settings:
     """Return the settings; print all problems and exit if there are any."""
     try:
+        if launch.data is not None and is_supervised() and seat_in(launch.data) is None:
+            fail(f"{launch.data} no longer holds this node; is its disk mounted?", EXIT_USAGE)
         if launch.data is not None and not is_in_use(launch.data):
             _exit_if_ports_are_taken(launch)
         return launch.prepare()
@@ -83,7 +88,8 @@ async def _serve(settings: Settings, launch: Launch) -> bool:
     for one in (signal.SIGINT, signal.SIGTERM):
         loop.add_signal_handler(one, stopped.set)
     on_started = None if launch.data is None else partial(_welcome, ManagedDirectory(launch.data))
-    return await serve_node(settings, stopped, InstalledVersion(launch, settings).check, on_started)
+    alongside = SupervisorLink(stopped.set).admit_siblings if is_supervised() else None
+    return await serve_node(settings, stopped, InstalledVersion(launch, settings).check, on_started, alongside)
 
 
 async def _welcome(managed: ManagedDirectory, services: Services) -> None:
@@ -92,11 +98,14 @@ async def _welcome(managed: ManagedDirectory, services: Services) -> None:
         await provision(services, managed, provisions_of(managed, os.environ))
     except (DynafsError, OSError) as error:
         get_logger().error("node.not_provisioned", reason=message_of(error))
+    # The supervisor speaks for the machine, but a cluster that has expelled a node needs this one's address.
+    if is_supervised() and (services.cluster.is_member or not services.register.state.keys.is_closed):
+        return
     endpoint = endpoint_of(services.settings)
     get_logger().info(
         "node.login", console=endpoint.public_url, s3=endpoint.public_s3_url, credentials=login_command(managed.data)
     )
-    _tell_terminal(f"\n{greeting(endpoint, managed.data)}\n")
+    tell_terminal(f"\n{greeting(endpoint, managed.data)}\n")
     if not services.cluster.is_member:
         _say_how_to_stage(services)
 
@@ -108,10 +117,11 @@ def _say_how_to_stage(services: Services) -> None:
     stage = shlex.join(["dynafs", "ring", "stage", "join", node.name, *address])
     get_logger().info("node.waiting", next=f"{stage}; dynafs ring commit")
     copies = "  dynafs ring stage copies 3    # once there are three nodes\n" if services.ring.n == 1 else ""
-    _tell_terminal(f"{node.name} waits to be staged. On a member, run:\n\n  {stage}\n{copies}  dynafs ring commit\n")
+    tell_terminal(f"{node.name} waits to be staged. On a member, run:\n\n  {stage}\n{copies}  dynafs ring commit\n")
 
 
-def _tell_terminal(text: str) -> None:
+def tell_terminal(text: str) -> None:
+    """Print a text if a person is watching."""
     if os.isatty(1):
         with suppress(OSError):
             print_text(text)

@@ -6,12 +6,14 @@ The check writes nothing and takes no lock, so it can run beside the node that i
 import asyncio
 import errno
 import os
+from collections.abc import Sequence
 from pathlib import Path
 
 import msgspec
 
 from dynafs import __version__
 from dynafs.cli.nodes.launch import Launch
+from dynafs.cli.nodes.machine.directories import Directories, is_machine
 from dynafs.cli.nodes.own_ports import bind_error
 from dynafs.cli.output import EXIT_USAGE, fail, message_of
 from dynafs.cli.terminal import err, out, print_json
@@ -49,13 +51,18 @@ class StartCheck(msgspec.Struct):
     addresses_in_use: list[str] = []
 
 
-def run_check(launch: Launch, *, with_peers: bool, as_json: bool) -> None:
+def run_check(launch: Launch, paths: Sequence[Path], nodes_per_disk: int, *, with_peers: bool, as_json: bool) -> None:
     """Print the result of the check; exit with an error if it found problems."""
     configure_logs("error", "auto")
     found = StartCheck(__version__, WIRE_VERSION)
     try:
         found.warnings += launch.warnings()
-        _check(launch.settings(), found, with_peers=with_peers)
+        launches = [launch]
+        if is_machine(paths, nodes_per_disk):
+            launches, unusable = Directories(launch, paths, nodes_per_disk).existing()
+            found.warnings += unusable
+        for one in launches:
+            _check(one.settings(), found, with_peers=with_peers)
     except ConfigError as error:
         found.problems += error.problems
     except (DynafsError, OSError) as error:
@@ -64,10 +71,11 @@ def run_check(launch: Launch, *, with_peers: bool, as_json: bool) -> None:
         print_json(found)
     for warning in [*found.warnings, *(f"{member} does not answer" for member in found.unreached)]:
         err.warn(warning)
+    source = launch.config or ", ".join(map(str, paths))
     if found.problems:
-        fail(f"dynafs {__version__} cannot run with {launch.source}:", EXIT_USAGE, found.problems)
+        fail(f"dynafs {__version__} cannot run with {source}:", EXIT_USAGE, found.problems)
     if not as_json:
-        out.say(f"dynafs {__version__} can run with {launch.source}")
+        out.say(f"dynafs {__version__} can run with {source}")
 
 
 def listening_addresses(settings: Settings) -> list[str]:

@@ -30,7 +30,7 @@ def join_token(
 
     def render(issued: IssuedJoinToken) -> None:
         out.say(issued.token)
-        err.say(f"Valid for one node and {expires}. On the new machine: dynafs serve --data DIRECTORY --join TOKEN")
+        err.say(f"Valid for one machine and {expires}. On the new machine: dynafs serve --data DIRECTORY --join TOKEN")
         if is_loopback(issued.address):
             err.warn(
                 f"only this machine can reach {issued.address}; to add another one, restart the node with "

@@ -3,7 +3,7 @@
 import asyncio
 import math
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Annotated
 
 import typer
@@ -14,11 +14,12 @@ from dynafs.cli.arguments import node_callback, parse_timeout_s
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.census import missing_in, take_census
 from dynafs.cli.operating.preflight import preflight
+from dynafs.cli.operating.staging import COPIES_ADVISED
 from dynafs.cli.options import YesOption, shared_options
 from dynafs.cli.output import EXIT_USAGE, GaveUp, confirm, fail
 from dynafs.cli.terminal import err, out, print_json
 from dynafs.client import DynafsClient
-from dynafs.errors import ServerUnreachable
+from dynafs.errors import NotSafe, ServerRefused, ServerUnreachable
 
 #: Pause between two looks at a node.
 POLL_S = 0.3
@@ -29,6 +30,9 @@ node_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=sha
 cluster_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shared_options)
 
 NodeArgument = Annotated[str, typer.Argument(metavar="NODE", help="A node's name.", callback=node_callback)]
+ForRestartOption = Annotated[
+    bool, typer.Option("--for-restart", help="It is back within a minute: do not wait until it handed over its hints.")
+]
 TimeoutOption = Annotated[
     float,
     typer.Option(
@@ -42,10 +46,7 @@ TimeoutOption = Annotated[
 def drain(
     connection: Connection,
     node: NodeArgument,
-    for_restart: Annotated[
-        bool,
-        typer.Option("--for-restart", help="It is back within a minute: do not wait until it handed over its hints."),
-    ] = False,
+    for_restart: ForRestartOption = False,
     timeout_s: TimeoutOption = 600.0,
 ) -> None:
     """Take a node out of service without errors for clients. Exit code 2 if the others cannot do without it."""
@@ -53,8 +54,7 @@ def drain(
     async def work(client: DynafsClient) -> NodeAction:
         found = await client.act_on_node(node, "drain", for_restart=for_restart)
         if not for_restart:
-            wait = _Wait(client, node, timeout_s)
-            await wait.until(wait.has_no_hints, "still stores hints for others")
+            await wait_for_handoff(client, node, [node], timeout_s)
         return found
 
     def render(_: NodeAction) -> None:
@@ -85,7 +85,7 @@ def restart(
     yes: YesOption = False,
     timeout_s: TimeoutOption = 600.0,
 ) -> None:
-    """Restart all nodes, one after another.
+    """Restart all nodes, one after another; those of a machine together.
 
     First every node checks that its installed version accepts its settings, data and peers. The next node restarts once
     the last one is back and all data has all its copies. Exit code 2 if a check fails, or a node takes longer than
@@ -104,14 +104,16 @@ def restart(
 
     async def work(client: DynafsClient) -> dict[str, float]:
         seconds = {}
-        members = (await client.ring_status()).nodes
-        for number, member in enumerate(members, 1):
+        turns = dict.fromkeys(
+            (one.machine or one.node, bool(one.machine)) for one in (await client.ring_status()).nodes
+        )
+        for number, (name, is_machine) in enumerate(turns, 1):
             started_s = time.monotonic()
-            err.say(f"restarting {member.node} ({number} of {len(members)})")
-            await _restart(client, member.node, timeout_s)
-            seconds[member.node] = round(time.monotonic() - started_s, 1)
+            err.say(f"restarting {name} ({number} of {len(turns)})")
+            await (restart_machine if is_machine else _restart)(client, name, timeout_s)
+            seconds[name] = round(time.monotonic() - started_s, 1)
             if not connection.as_json:
-                out.say(f"{member.node} is back after {seconds[member.node]} s; all data has all its copies")
+                out.say(f"{name} is back after {seconds[name]} s; all data has all its copies")
         return seconds
 
     seconds = connection.talk(work)
@@ -128,14 +130,53 @@ async def _restart(client: DynafsClient, node: str, timeout_s: float) -> None:
     else:
         await client.act_on_node(node, "drain", for_restart=True)
     await client.act_on_node(node, "restart")
-    await wait.until(lambda: _is_back(client, before), "is not back (see its log)")
+    await wait.until(lambda: _is_back(client, [before]), "is not back (see its log)")
     await wait.until(wait.is_whole, "is back, but the copies are not counted yet")
 
 
-class _Wait:
-    """Waits for one node until a deadline."""
+async def restart_machine(client: DynafsClient, machine: str, timeout_s: float, *, is_last: bool = False) -> None:
+    """Restart the running nodes of a machine: together if the others can do without it, else in turn.
 
-    def __init__(self, client: DynafsClient, node: str, timeout_s: float) -> None:
+    is_last: no other restart follows, so do not wait for the copies of nodes that were down before.
+    Raises DynafsError.
+    """
+    status = await client.ring_status()
+    members = [one for one in status.nodes if one.machine == machine]
+    running = [one for one in members if not one.problem]
+    if len(members) == len(status.nodes) and status.n < COPIES_ADVISED:
+        err.warn(f"{machine} is the only machine: requests fail until it is back")
+    else:
+        try:
+            await client.act_on_machine(machine, "drain", for_restart=True)
+        except ServerRefused as error:
+            if (
+                error.remote_code != NotSafe.code
+                or any(one.problem for one in status.nodes)
+                or status.n < COPIES_ADVISED
+            ):
+                raise
+            err.say(f"the cluster cannot do without all of {machine}, so its nodes restart in turn")
+            for one in running:
+                await _restart(client, one.node, timeout_s)
+            return
+    await client.act_on_machine(machine, "restart")
+    wait = _Wait(client, machine, timeout_s, [one.node for one in members])
+    await wait.until(lambda: _is_back(client, running, needs_quorum=status.has_quorum), "is not back (see its log)")
+    if not (is_last and any(one.problem for one in status.nodes)):
+        await wait.until(wait.is_whole, "is back, but the copies are not counted yet")
+
+
+async def wait_for_handoff(client: DynafsClient, name: str, nodes: Sequence[str], timeout_s: float) -> None:
+    """Wait until these nodes store no hints for others. name: of the node or machine. Raises DynafsError."""
+    wait = _Wait(client, name, timeout_s, nodes)
+    await wait.until(wait.has_no_hints, "still stores hints for others")
+
+
+class _Wait:
+    """Waits for one node, or for the `nodes` of a machine, until a deadline."""
+
+    def __init__(self, client: DynafsClient, node: str, timeout_s: float, nodes: Sequence[str] = ()) -> None:
+        self._nodes = nodes or [node]
         self._client, self._node, self._timeout_s = client, node, timeout_s
         self._deadline_s = time.monotonic() + timeout_s
         #: the condition that is not met yet
@@ -179,7 +220,7 @@ class _Wait:
 
     async def is_whole(self) -> bool:
         """Return whether no node stores hints for this one, and all data has all its copies."""
-        kept = [row for row in (await self._client.hints()).hints if row.target == self._node]
+        kept = [row for row in (await self._client.hints()).hints if row.target in self._nodes]
         if kept:
             count, keepers = sum(row.count for row in kept), ", ".join(sorted(row.keeper for row in kept))
             self._missing = f"is back, but {keepers} still store {count} hints for it"
@@ -190,7 +231,8 @@ class _Wait:
 
     async def has_no_hints(self) -> bool:
         """Return whether the node stores no hints for others."""
-        return all(row.keeper != self._node for row in (await self._client.hints()).hints)
+        rows = (await self._client.hints()).hints
+        return all(row.keeper not in self._nodes or row.target in self._nodes for row in rows)
 
 
 def _member(found: RingStatus, node: str) -> MemberStatus:
@@ -200,8 +242,10 @@ def _member(found: RingStatus, node: str) -> MemberStatus:
     raise GaveUp(f"{node} is no longer a member of the ring")
 
 
-async def _is_back(client: DynafsClient, before: MemberStatus) -> bool:
+async def _is_back(client: DynafsClient, before: Sequence[MemberStatus], *, needs_quorum: bool = True) -> bool:
     found = await client.ring_status()
-    member = _member(found, before.node)
-    is_new = member.started_unix_ms != before.started_unix_ms
-    return found.has_quorum and is_new and not member.problem and not member.is_draining
+    for one in before:
+        member = _member(found, one.node)
+        if member.started_unix_ms == one.started_unix_ms or member.problem or member.is_draining:
+            return False
+    return found.has_quorum or not needs_quorum

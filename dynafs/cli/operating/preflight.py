@@ -16,8 +16,8 @@ _UNCHECKED_WIRE_VERSION = 4
 _CHECKS_AT_ONCE = 4
 
 
-async def preflight(client: DynafsClient) -> list[RestartCheck]:
-    """Check every member, and report on standard error. Raises RestartRefused with the problems of all nodes."""
+async def preflight(client: DynafsClient, members: list[MemberStatus] | None = None) -> list[RestartCheck]:
+    """Check these members, or all, and report on standard error. Raises RestartRefused with all their problems."""
     release = await client.node_version()
     if release == FIRST_RELEASE:
         raise RestartRefused([
@@ -29,7 +29,7 @@ async def preflight(client: DynafsClient) -> list[RestartCheck]:
     async def check(member: MemberStatus) -> None:
         checks.append(await _check(client, member, release))
 
-    await for_each((await client.ring_status()).nodes, check, _CHECKS_AT_ONCE)
+    await for_each(members or (await client.ring_status()).nodes, check, _CHECKS_AT_ONCE)
     checks.sort(key=lambda one: one.node)
     problems = [f"{one.node}: {problem}" for one in checks for problem in one.problems]
     if problems := problems or _version_conflicts(checks):

@@ -7,7 +7,7 @@ import typer
 from rich.table import Table
 
 from dynafs.api.operating.placement import Places
-from dynafs.api.operating.ring import Capacity, MemberStatus, RingHistory, RingStatus
+from dynafs.api.operating.ring import Capacity, MachineStatus, MemberStatus, RingHistory, RingStatus
 from dynafs.api.times import local_time
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.progress import progress_in_words
@@ -30,18 +30,38 @@ ring_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=sha
 
 @ring_app.command()
 @connected
-def status(connection: Connection) -> None:
-    """Show all nodes, their capacity, and changes of the ring that are staged or under way."""
-    connection.report(lambda client: client.ring_status(), _print_status)
+def status(
+    connection: Connection,
+    with_nodes: Annotated[bool, typer.Option("--nodes", help="Also list each node of a machine.")] = False,
+) -> None:
+    """Show all machines and nodes, their capacity, and changes of the ring that are staged or under way."""
+    connection.report(lambda client: client.ring_status(), lambda found: _print_status(found, with_nodes=with_nodes))
 
 
-def _print_status(found: RingStatus) -> None:
-    out.say(f"epoch {found.epoch}, {found.partitions} partitions x {found.n} copies, seen by {found.seen_by}")
+def _print_machines(machines: list[MachineStatus]) -> None:
+    table = Table(
+        "machine", "state", "zone", "nodes", "disks", "share", "used", "free", "size", box=None, pad_edge=False
+    )
+    for one in machines:
+        is_down = one.down == one.nodes
+        state = "down" if is_down else "drained" if one.is_draining else "degraded" if one.down else "up"
+        sizes = ("?" if is_down else human_size(size) for size in (one.bytes, one.free_bytes, one.disk_bytes))
+        up = f"{len(one.nodes) - len(one.down)}/{len(one.nodes)}"
+        table.add_row(one.machine, state, one.zone, up, str(one.disks), f"{one.share:.1%}", *sizes)
+    out.print(table)
+    for one in machines:
+        if one.down and one.down != one.nodes:
+            out.say(f"down on {one.machine}: {', '.join(one.down)}; the machine's log says why")
+        if one.is_draining:
+            out.say(f"{one.machine} is drained: dynafs machine resume {one.machine}")
+
+
+def _print_nodes(nodes: list[MemberStatus]) -> None:
     table = Table(
         "node", "state", "zone", "weight", "copies", "share", "stored", "epoch", "clock", "dead",
         box=None, pad_edge=False,
     )  # fmt: skip
-    for node in found.nodes:
+    for node in nodes:
         dead = "?" if node.dead_bytes is None else human_size(node.dead_bytes)
         reported = (human_size(node.bytes), str(node.epoch), f"{node.clock_offset_ms:+d} ms", dead)
         table.add_row(
@@ -49,23 +69,41 @@ def _print_status(found: RingStatus) -> None:
             f"{node.share:.1%}", *(("?",) * len(reported) if node.problem else reported),
         )  # fmt: skip
     out.print(table)
+
+
+def _print_status(found: RingStatus, *, with_nodes: bool = False) -> None:
+    out.say(f"epoch {found.epoch}, {found.partitions} partitions x {found.n} copies, seen by {found.seen_by}")
+    if found.machines:
+        _print_machines(found.machines)
+    if listed := [node for node in found.nodes if with_nodes or not node.machine]:
+        _print_nodes(listed)
+    drained = {one.machine for one in found.machines if one.is_draining}
     for node in found.nodes:
-        if node.is_draining:
+        if node.is_draining and node.machine not in drained:
             out.say(f"{node.node} is drained: dynafs node resume {node.node}")
         for one in node.transfers:
             out.say(f"{node.node}, {one.job}: {progress_in_words(one)}")
-    for name, address in found.waiting.items():
-        if not any(name in change.split() for change in found.staged):
-            where = f" at {address}" if address else ""
-            out.say(f"{name} waits{where}: dynafs ring stage join {name}" + ("" if address else " --address HOST:PORT"))
+    _print_waiting(found)
     if found.staged:
         out.say(f"staged: {', '.join(found.staged)}; `dynafs ring commit` begins, `dynafs ring clear` discards")
     if found.step != "stable":
         out.say(f"the ring changes to epoch {found.next_epoch} ({found.step}): dynafs ring transfers")
     if found.capacity is not None:
         out.say("")
-        _print_space(found.nodes)
-        _print_capacity(found.capacity)
+        if listed:
+            _print_space(listed)
+        _print_capacity(found.capacity, [] if with_nodes else found.machines)
+
+
+def _print_waiting(found: RingStatus) -> None:
+    staged = {word for change in found.staged for word in change.split()}
+    waiting = {name: address for name, address in found.waiting.items() if name not in staged}
+    for machine, nodes in found.waiting_machines.items():
+        if names := [node for node in nodes if waiting.pop(node, None) is not None]:
+            out.say(f"{machine} waits with {', '.join(names)}: dynafs ring stage join {machine}")
+    for name, address in waiting.items():
+        where = f" at {address}" if address else ""
+        out.say(f"{name} waits{where}: dynafs ring stage join {name}" + ("" if address else " --address HOST:PORT"))
 
 
 def _print_space(nodes: list[MemberStatus]) -> None:
@@ -79,7 +117,7 @@ def _print_space(nodes: list[MemberStatus]) -> None:
             out.say(f"index device of {node.node}: {human_size(node.index_free_bytes)} free")
 
 
-def _print_capacity(found: Capacity) -> None:
+def _print_capacity(found: Capacity, machines: list[MachineStatus]) -> None:
     if found.fits_bytes is not None:
         room = f"room for {'at most' if found.unknown else 'about'} {human_size(found.fits_bytes)} more"
         out.say(
@@ -87,7 +125,8 @@ def _print_capacity(found: Capacity) -> None:
             f"{'copy' if found.n == 1 else 'copies'}, limited by {', '.join(found.limited_by)}"
         )
     for nodes in found.shared:
-        out.say(f"{', '.join(nodes)} share a file system")
+        if not any(set(nodes) <= set(one.nodes) for one in machines):
+            out.say(f"{', '.join(nodes)} share a file system")
     if found.unknown:
         out.say(f"free space is unknown for {', '.join(found.unknown)} (down, or an older version)")
 
@@ -118,7 +157,14 @@ def _print_problems(found: RingStatus) -> None:
         out.say(problem)
     if not found.problems:
         out.say(f"epoch {found.epoch}: all {len(found.nodes)} nodes are up and agree")
-    if down := [one.node for one in found.nodes if one.problem]:
+    for machine in found.machines:
+        if machine.down == machine.nodes:
+            err.say(f"Start the machine {machine.machine} again.")
+        elif machine.down:
+            err.say(
+                f"See the log of {machine.machine}. After replacing a disk, run `dynafs machine init-disk DIR` there."
+            )
+    if down := [one.node for one in found.nodes if one.problem and not one.machine]:
         name = down[0] if len(down) == 1 else "NODE"
         err.say(
             f"Start {', '.join(down)} again. A node whose disk is lost starts on an empty one under its old name; with "

@@ -32,7 +32,7 @@ stage_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=sh
 
 #: Not checked: a member that joined before there was a rule for names can have any.
 NodeArgument = Annotated[str, typer.Argument(metavar="NODE", help="A member's name.")]
-NewNodeArgument = Annotated[str, typer.Argument(metavar="NODE", help="The new node's name.", callback=node_callback)]
+NewNodeArgument = Annotated[str, typer.Argument(metavar="NODE", help="A new node or machine.", callback=node_callback)]
 ZoneOption = Annotated[
     str,
     typer.Option(
@@ -71,15 +71,19 @@ def join(
     weight: WeightOption = 1.0,
     address: AddressOption = "",
 ) -> None:
-    """Add a node."""
+    """Add a node, or all waiting nodes of a machine."""
     _stage(connection, Join(node, weight, zone or None, address))
 
 
 @stage_app.command()
 @connected
-def leave(connection: Connection, node: NodeArgument) -> None:
+def leave(
+    connection: Connection,
+    node: NodeArgument,
+    is_machine: Annotated[bool, typer.Option("--machine", help="NODE is a machine: remove all its nodes.")] = False,
+) -> None:
     """Remove a node; the others take over its data."""
-    _stage(connection, Leave(node))
+    _stage(connection, Leave(node, is_machine))
 
 
 @stage_app.command()
@@ -114,7 +118,7 @@ def zone(
     node: NodeArgument,
     zone: Annotated[str, typer.Argument(help="Its failure domain.", callback=zone_callback)],
 ) -> None:
-    """Change a node's failure domain."""
+    """Change the failure domain of a node, and of the others on its machine."""
     _stage(connection, SetZone(node, zone))
 
 

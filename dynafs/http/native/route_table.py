@@ -31,7 +31,7 @@ from dynafs.api.operating.activity import Activity
 from dynafs.api.operating.audit import AuditEntries
 from dynafs.api.operating.jobs import Census, Hints, Jobs, JobStatus
 from dynafs.api.operating.join_tokens import IssuedJoinToken, NewJoinToken
-from dynafs.api.operating.nodes import ClusterView, Health, NodeAction, Readiness, RestartCheck, Throttle
+from dynafs.api.operating.nodes import ClusterView, Health, MachineAction, NodeAction, Readiness, RestartCheck, Throttle
 from dynafs.api.operating.placement import Explanation, Places
 from dynafs.api.operating.ring import Ring, RingHistory, RingOwners, RingPlan, RingStatus, RingTransfers
 from dynafs.api.operating.ring_changes import ExpelledNode, RingChange, RingCommit, TrustedNode
@@ -73,6 +73,7 @@ from dynafs.http.native.operating.inspection import InspectionRoutes
 from dynafs.http.native.operating.jobs import JobRoutes, job_name
 from dynafs.http.native.operating.joining import JoinRoutes
 from dynafs.http.native.operating.keys import KeyRoutes, key_id
+from dynafs.http.native.operating.machines import MachineRoutes
 from dynafs.http.native.operating.nodes import NodeRoutes, node_name
 from dynafs.http.native.operating.owners import OwnerRoutes
 from dynafs.http.native.operating.policies import CheckRoutes, PolicyRoutes
@@ -267,6 +268,15 @@ TRUST = Resource(TrustRoutes, (
           takes=JsonBody(TrustedNode, '{"node": "n3", "fingerprint": "0123456789abcdef0123456789abcdef"}')),
 ))  # fmt: skip
 
+MACHINES = Resource(MachineRoutes, (
+    Route("POST", "/v1/machines/{machine}/drain", Action.OPERATE, MachineRoutes.drain, "Take a machine out of service",
+          MachineAction, 202, node_name, queries.DrainQuery),
+    Route("POST", "/v1/machines/{machine}/resume", Action.OPERATE, MachineRoutes.resume,
+          "Put a machine back into service", MachineAction, 202, node_name),
+    Route("POST", "/v1/machines/{machine}/restart", Action.OPERATE, MachineRoutes.restart,
+          "Restart all nodes of a machine", MachineAction, 202, node_name),
+))  # fmt: skip
+
 JOINING = Resource(JoinRoutes, (
     Route("POST", "/v1/join-tokens", Action.ISSUE_JOIN_TOKEN, JoinRoutes.issue, "Issue a join token",
           IssuedJoinToken, 201, takes=JsonBody(NewJoinToken, '{"lasts_s": 3600}', is_required=False)),
@@ -434,8 +444,8 @@ DOCUMENT = Resource(lambda services: DocumentRoutes(ROUTES, limits_of(services))
 
 RESOURCES: tuple[Resource[Any], ...] = (
     FILES, DELETES, FORMS, BUCKETS, ARCHIVES, INSPECTION, CHUNKS, OWNERS, RING, TRUST, RECOVERY, NODES, JOBS, EVENTS,
-    KEYS, POLICIES, CHECKS, PUBLIC, JOINING, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS, TAGS, OUTCOMES,
-    SESSIONS, DOCUMENT,
+    KEYS, POLICIES, CHECKS, PUBLIC, JOINING, MACHINES, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS, TAGS,
+    OUTCOMES, SESSIONS, DOCUMENT,
 )  # fmt: skip
 #: {path: the path that it is another spelling of}
 ALIASES = {"/v1/files/": "/v1/files"}

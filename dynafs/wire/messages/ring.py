@@ -112,7 +112,7 @@ class NodeStatus(Message, frozen=True):
 
     disk_problem: for the operator, if its disk has gone back in time or away. is_checked: whether it has asked all its
     peers if its disk went back in time. reaped_ms: time of the newest tombstone that it has reaped, None if unknown.
-    is_full: whether it refuses new files for lack of space.
+    is_full: whether it refuses new files for lack of space. location: its node.machine and node.disk.
     """
 
     version: int
@@ -132,6 +132,7 @@ class NodeStatus(Message, frozen=True):
     reaped_ms: int | None = None
     is_full: bool = False
     transfers: tuple[TransferStatus, ...] = ()
+    location: tuple[str, str] = ("", "")
 
 
 class AskStatus(Question[NodeStatus], frozen=True):

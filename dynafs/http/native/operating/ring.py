@@ -1,9 +1,7 @@
 """The ring: its members, staging changes, committing a plan, and how far a change is."""
 
-import asyncio
 from collections import Counter
 from contextlib import suppress
-from dataclasses import replace
 
 from aiohttp import web
 
@@ -17,14 +15,17 @@ from dynafs.api.operating.ring import (
     RingTransfers,
     TransferProgress,
 )
-from dynafs.api.operating.ring_changes import RingChange, RingCommit
-from dynafs.errors import ChangeRefused, NodesApart, PlanOutdated, QuorumError, RingChanged, RingError
+from dynafs.api.operating.ring_changes import Leave, RingChange, RingCommit
+from dynafs.errors import QuorumError, RingChanged
 from dynafs.http.native.operating.changes import change_of
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call, PlainCall
 from dynafs.operations.capacity import capacity_of
-from dynafs.operations.more_copies import check_versions, planned_quorums
+from dynafs.operations.machine_report import machine_statuses
+from dynafs.operations.maintenance import nodes_of
+from dynafs.operations.more_copies import planned_quorums
+from dynafs.operations.ring_changes import plan_of
 from dynafs.operations.ring_report import (
     access_key_problems,
     member_statuses,
@@ -36,7 +37,7 @@ from dynafs.operations.ring_report import (
 )
 from dynafs.ring.change import Change
 from dynafs.ring.history import Past
-from dynafs.ring.plan import Plan, make_plan
+from dynafs.ring.plan import Plan
 from dynafs.ring.shares import fair_shares
 from dynafs.ring.transition import RingState, Step
 from dynafs.services import Services
@@ -80,12 +81,13 @@ class RingRoutes:
 
     async def stage(self, call: Call[None, NoQuery, RingChange]) -> web.StreamResponse:
         """Stage one more change; return the plan. A change that no ring can be planned for is rejected."""
-        change, consensus = self._completed(change_of(call.body)), self._services.consensus
+        services, body, consensus = self._services, call.body, self._services.consensus
+        if isinstance(body, Leave) and body.is_machine:
+            changes = [Change("leave", node) for node in nodes_of(services.cluster, body.node)]
+        else:
+            changes = services.ring_changes.completed(change_of(body))
         for _ in range(STAGE_ATTEMPTS_MAX):
-            staged = (await self._state()).staging(change)
-            plan = await _plan_of(staged)
-            await self._services.maintenance.check_changes([change], plan)
-            check_versions(staged, plan, self._services.newcomers.wire_version)
+            staged, plan = await services.ring_changes.staging(await self._state(), changes)
             report = await self._report(staged, plan)
             try:
                 await consensus.propose(staged)
@@ -94,46 +96,9 @@ class RingRoutes:
             return json_response(report)
         raise RingChanged(consensus.state.version)
 
-    def _completed(self, change: Change) -> Change:
-        """Return a change with the address and zone that a newcomer itself reports. Raises RequestInvalid,
-        ChangeRefused when its address is unknown."""
-        newcomer, services = change.newcomer, self._services
-        if newcomer:
-            change = replace(change, key=services.trust.key_of(newcomer))
-        if newcomer and (kin := services.newcomers.kin(newcomer)):
-            zone = change.zone if change.zone is not None or change.kind != "join" else kin.info.zone or None
-            change = replace(change, address=change.address or kin.address, zone=zone)
-        change.check()
-        if newcomer and not change.address and newcomer not in services.addresses:
-            raise ChangeRefused(
-                str(change),
-                f"no address of {newcomer} is known: start it first, or give the address where peers reach it: "
-                "--address HOST:PORT",
-            )
-        return change
-
     async def commit(self, call: Call[None, NoQuery, RingCommit]) -> web.StreamResponse:
         """Begin to move to the ring of a plan; return how far that is."""
-        consensus = self._services.consensus
-        state = await self._state()
-        if not state.staged:
-            raise RingError("nothing is staged; prepare changes with `dynafs ring stage`")
-        state.check_staged()
-        plan = await _plan_of(state)
-        if state.step is Step.STABLE and plan.hash != call.body.hash:
-            raise PlanOutdated(
-                f"plan {call.body.hash[:40]} is not the present one, {plan.hash}; look at it with `dynafs ring plan` "
-                "first",
-                hash=plan.hash,
-            )
-        await self._services.maintenance.check_changes(state.staged, plan)
-        before = {member.node for member in plan.before.members}
-        newcomers = [member.node for member in plan.after.members if member.node not in before]
-        if newcomers and (gaps := await self._services.surveyor.find_gaps(newcomers)):
-            raise NodesApart("; ".join(gaps) + ": start them, or look at the addresses; nothing was changed", gaps=gaps)
-        check_versions(state, plan, self._services.newcomers.wire_version)
-        await self._services.surveyor.check_newcomers(newcomers)
-        await consensus.propose(state.moving_to(plan.after, self._services.trust.presented))
+        await self._services.ring_changes.commit(await self._state(), call.body.hash)
         return json_response(await self._transfers())
 
     async def cancel(self, _: PlainCall) -> web.StreamResponse:
@@ -193,11 +158,13 @@ class RingRoutes:
                 problems += access_key_problems(await services.access_keys.unreadable())
         if services.settings.cluster.secret_previous:
             problems += services.secret_change.problems()
+        members = member_statuses(view, reports)
         return json_response(RingStatus(
             self._me, view.version, view.state.step, view.state.ring.epoch, view.ring.epoch, view.partition_count,
-            view.n, hints.total(), services.newcomers.waiting, has_quorum, problems, member_statuses(view, reports),
+            view.n, hints.total(), services.newcomers.waiting, has_quorum, problems, members,
             services.trust.fingerprints, [str(change) for change in view.state.staged],
-            capacity=capacity_of(view, reports),
+            capacity=capacity_of(view, reports), machines=machine_statuses(members, reports),
+            waiting_machines=services.newcomers.waiting_machines,
         ))  # fmt: skip
 
     async def _state(self) -> RingState:
@@ -209,7 +176,7 @@ class RingRoutes:
 
     async def _planned(self, state: RingState) -> RingPlan:
         state.check_staged()
-        return await self._report(state, await _plan_of(state))
+        return await self._report(state, await plan_of(state))
 
     async def _copy_size_bytes(self, state: RingState) -> int:
         """Estimate the plain size of a partition from this node's data, or on a newcomer from that of the members."""
@@ -224,8 +191,3 @@ class RingRoutes:
         w, quorums = await planned_quorums(plan, self._services.policies)
         copy_size_bytes = await self._copy_size_bytes(state)
         return plan_report(state, plan, seen_by=self._me, w=w, copy_size_bytes=copy_size_bytes, quorums=quorums)
-
-
-async def _plan_of(state: RingState) -> Plan:
-    """Return the plan of the staged changes, made in a thread: a large cluster takes seconds."""
-    return await asyncio.to_thread(make_plan, state.newest, state.staged, state.epoch_max + 1)

@@ -1,0 +1,249 @@
+"""The directories of a machine: recognising them, and setting up nodes in them."""
+
+import os
+import secrets
+from collections.abc import Sequence
+from contextlib import suppress
+from datetime import UTC, datetime
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from dynafs.certificates.stored import authority_in
+from dynafs.cli.nodes.enrollment import Enrollment
+from dynafs.cli.nodes.launch import Launch
+from dynafs.cli.nodes.machine.disks import DiskCalls, Finding, check_distinct, look_at
+from dynafs.cli.nodes.machine.inheritance import Inheritance, public_key_in
+from dynafs.cli.nodes.machine.inventory import Inventory, check_not_on_root, conflicts, init_command
+from dynafs.cli.nodes.managed import KEPT_FILE, MACHINE_FILE, ManagedDirectory
+from dynafs.cli.nodes.seat import Roster, Seat, Volume
+from dynafs.cli.output import message_of
+from dynafs.config.defaults import MACHINE_NODES_MAX, own_address
+from dynafs.errors import ConfigError, DynafsError, StoreRefused
+from dynafs.observe.service_manager import is_supervised
+from dynafs.operations.siblings import Sibling
+from dynafs.storage.directory import INIT_FILE, NODE_FOLDER_PREFIX, RING_FILE, SETTINGS_FILE, is_in_use
+
+
+def is_machine(paths: Sequence[Path], nodes_per_disk: int) -> bool:
+    """Return whether these options mean a machine. A directory that has been part of one stays so."""
+    if not paths or is_supervised():
+        return False
+    return len(paths) * nodes_per_disk > 1 or os.path.lexists(ManagedDirectory(paths[0]).path / MACHINE_FILE)
+
+
+class Stock(NamedTuple):
+    """nodes: {directory: its node} of those that can start. problems: {directory: why it has none}. is_complete: False
+    while further nodes wait for the first one to find its cluster."""
+
+    nodes: dict[Path, Sibling]
+    problems: dict[Path, str]
+    is_complete: bool
+
+
+class Directories:
+    """All --data of a machine. Methods raise DynafsError and OSError, but not for the failure of a single disk."""
+
+    def __init__(self, launch: Launch, paths: Sequence[Path], nodes_per_disk: int) -> None:
+        """Recognise the machine, or plan a new one. Nothing is written before `establish`."""
+        self._launch, self._nodes_per_disk, self._calls = launch, nodes_per_disk, DiskCalls()
+        self._paths, self._given = [path.absolute() for path in paths], launch.given()
+        #: whether the machine takes the place, and the node names, of a lost one
+        self._is_replacement = False
+        #: {path: numbers} while the setup of a volume fails; it may have written them already
+        self._reserved: dict[str, list[int]] = {}
+        check_distinct(self._paths)
+        if len(paths) * nodes_per_disk > MACHINE_NODES_MAX:
+            raise ConfigError([f"a machine runs at most {MACHINE_NODES_MAX} nodes, not {len(paths) * nodes_per_disk}"])
+        found, self._problems = self._look()
+        seat = next((one.seat for one in found.values() if one.seat), None)
+        self._is_new = seat is None
+        if seat is None:
+            seat = self._first_seat(found)
+            path = Path(seat.volume.path)
+            found[path] = found[path]._replace(seat=seat)
+        self.roster, self._found = replace(seat.roster), found
+        self._check(found)
+        #: a node whose settings are valid, and these settings
+        self.first = self._first_usable(found)
+        self.settings = self.first.settings()
+
+    def _look(self) -> tuple[dict[Path, Finding], dict[Path, str]]:
+        found, problems, storage = {}, {}, self._given.storage
+        for path in self._paths:
+            try:
+                one = self._calls.run(path, partial(look_at, path, storage))
+                # All records are lost with a common index device.
+                found[path] = one._replace(device="index") if storage.index_dir else one
+            except (DynafsError, OSError) as error:
+                problems[path] = message_of(error)
+        return found, problems
+
+    def _first_seat(self, found: dict[Path, Finding]) -> Seat:
+        """Return the seat of a single node that grows into a machine, else of a node in the first directory."""
+        path = next((path for path, one in found.items() if one.node), self._paths[0])
+        if not (node := found[path].node if path in found else ""):
+            # The machine may be on the very disk that is missing, and must not found a second cluster.
+            if self._problems:
+                raise ConfigError(list(self._problems.values()))
+            for one in found:
+                check_not_on_root(one, found)
+            token = Enrollment(ManagedDirectory(path), self._launch.join).pending
+            node = token.replaces if token else ""
+            self._is_replacement = bool(node)
+        machine = self._given.node.name or (node.removesuffix("-1") if self._is_replacement else node)
+        roster = Roster(secrets.token_hex(8), machine or self._launch.default_name, node)
+        roster.put(Volume(str(path), "1", (1,)))
+        return Seat(1, roster)
+
+    def _check(self, found: dict[Path, Finding]) -> None:
+        problems, node = list(conflicts(self.roster, found).values()), self._given.node
+        if node.name not in ("", self.roster.machine):
+            problems.append(f"node.name: the directories belong to machine {self.roster.machine}, not {node.name}")
+        if node.machine or node.disk or node.data_dir:
+            problems.append("remove node.machine, node.disk and node.data_dir: each node of a machine gets its own")
+        problems += [
+            f"{path / SETTINGS_FILE} would apply to one node only; move it off the disk, and name it with --config"
+            for path, one in found.items() if one.has_settings and not self._launch.config
+        ]  # fmt: skip
+        if problems:
+            raise ConfigError(problems)
+
+    def _first_usable(self, found: dict[Path, Finding]) -> Launch:
+        errors: list[Exception] = []
+        for path, one in found.items():
+            if one.seat and (one.node or self._is_new):
+                launch = replace(self._launch, data=path, seat=one.seat)
+                try:
+                    self._calls.run(path, launch.settings)
+                except (DynafsError, OSError) as error:
+                    errors.append(error)
+                else:
+                    return launch
+        raise errors[0] if errors else ConfigError([*self._problems.values(), "no directory has a complete node"])
+
+    def launch_in(self, data: Path) -> Launch:
+        """Return how a node that is set up starts."""
+        return replace(self._launch, data=data, join=None)
+
+    def existing(self) -> tuple[list[Launch], list[str]]:
+        """Return the nodes that a check can look at, and why directories would get none."""
+        inventory = Inventory(replace(self.roster), self._paths, self._found)
+        launches, problems = [self.first], list(self._problems.values())
+        for path in self._found:
+            try:
+                folders = _folders(inventory.volume_for(path)).values()
+                launches += [self.launch_in(one) for one in folders if one != self.first.data and _is_set_up(one)]
+            except (DynafsError, OSError) as error:
+                problems.append(message_of(error))
+        return launches, problems
+
+    def check_unused(self) -> None:
+        """Raise StoreRefused if a node runs in any of the directories."""
+        for path in self._found:
+            if is_in_use(path):
+                raise StoreRefused(f"data directory {path} is in use by another process")
+
+    def establish(self) -> None:
+        """Make the first node of a new machine: it founds a cluster, joins one, or has one already."""
+        if self._is_new:
+            data = Path(self.first.prepare().node.data_dir)
+            ManagedDirectory(data).write_json(MACHINE_FILE, self.first.seat)
+            # Before the node starts, which would race with the setup of its siblings for it.
+            authority_in(data, datetime.now(UTC))
+
+    def take_stock(self) -> Stock:
+        """Look at all directories again, and set up the nodes that they lack."""
+        found, problems = self._look()
+        problems |= conflicts(self.roster, found)
+        inventory = Inventory(self.roster, self._paths, {path: found[path] for path in found if path not in problems})
+        # Without the ring, it is unknown which names are free.
+        inheritance = self._inheritance(inventory) if inventory.ring else None
+        volumes, nodes = {}, {}
+        for path, one in inventory.found.items():
+            try:
+                volume = inventory.volume_for(path)
+                if inheritance:
+                    volume = self._grown(volume, inventory)
+                    self._calls.run(path, partial(self._set_up, volume, inventory, inheritance))
+                    self.roster.put(volume)
+                    del self._reserved[volume.path]
+                    volumes[path] = volume
+                elif not any(other.node for other in inventory.found.values()):
+                    problems[path] = "no disk with the cluster's secrets is left; see `dynafs join-token --replace`"
+            except (DynafsError, OSError) as error:
+                problems[path] = message_of(error)
+            if one.seat:
+                volumes[path] = self.roster.volumes[one.seat.number]
+        for path, volume in volumes.items():
+            for number, data in _folders(volume).items():
+                try:
+                    if node := self._calls.run(path, partial(self._node_in, data, number, inventory)):
+                        nodes[data] = node
+                except (DynafsError, OSError) as error:
+                    problems[data] = message_of(error)
+        return Stock(nodes, problems, inheritance is not None)
+
+    def _inheritance(self, inventory: Inventory) -> Inheritance | None:
+        for path, one in inventory.found.items():
+            with suppress(DynafsError, OSError):
+                if one.node:
+                    return self._calls.run(path, partial(Inheritance.of, self.launch_in(path)))
+        return None
+
+    def _grown(self, volume: Volume, inventory: Inventory) -> Volume:
+        """Return the volume with enough numbers. None is used twice, or makes the name of another node."""
+        assert inventory.ring is not None
+        ours = {one.node for one in inventory.ring.newest.members if one.machine == self.roster.machine}
+        number = max(max(one.numbers) for one in self.roster.volumes.values())
+        numbers = [*volume.numbers, *(one for one in self._reserved.get(volume.path, ()) if one not in volume.numbers)]
+        while len(numbers) < self._nodes_per_disk:
+            number += 1
+            if number > MACHINE_NODES_MAX:
+                raise StoreRefused(f"the machine has used all {MACHINE_NODES_MAX} numbers for nodes")
+            is_taken_over = self._is_replacement and self.roster.name_of(number) in ours
+            is_reserved = any(number in others for others in self._reserved.values())
+            if not (is_reserved or inventory.is_former(number) or (inventory.is_member(number) and not is_taken_over)):
+                numbers.append(number)
+        self._reserved[volume.path] = numbers
+        return replace(volume, numbers=tuple(numbers))
+
+    def _set_up(self, volume: Volume, inventory: Inventory, inheritance: Inheritance) -> None:
+        path, roster = Path(volume.path), replace(self.roster)
+        known, is_confirmed = roster.volumes.get(volume.numbers[0]), inventory.found[path].is_confirmed
+        roster.put(volume)
+        for place, (number, data) in enumerate(_folders(volume).items()):
+            if inventory.is_member(number):
+                is_wanted = is_confirmed or known is None or number not in known.numbers
+            else:
+                is_wanted = place < self._nodes_per_disk and not inventory.is_former(number)
+            if is_wanted and not _is_set_up(data):
+                inheritance.pass_to(data, Seat(number, roster))
+        if is_confirmed:
+            (path / INIT_FILE).unlink()
+
+    def _node_in(self, data: Path, number: int, inventory: Inventory) -> Sibling | None:
+        seat = Seat(number, self.roster)
+        if not _is_set_up(data):
+            if inventory.is_member(number):
+                command = init_command(Path(seat.volume.path))
+                raise StoreRefused(f"{data} of {seat.node} is gone; put it back, or start it empty with `{command}`")
+            return None
+        if (name := ManagedDirectory(data).kept().get("node", {}).get("name")) != seat.node:
+            raise StoreRefused(f"{data} holds node {name}, not {seat.node}")
+        with suppress(OSError):  # a node starts on a full disk, too
+            ManagedDirectory(data).write_json(MACHINE_FILE, seat)
+        node = self.launch_in(data).settings().node
+        return Sibling(node.name, own_address(node), public_key_in(data), node.disk, not (data / RING_FILE).exists())
+
+
+def _folders(volume: Volume) -> dict[int, Path]:
+    """Return {number: data directory}. The first node has the directory itself, as a single node would."""
+    path = Path(volume.path)
+    return {one: path / f"{NODE_FOLDER_PREFIX}{one}" if place else path for place, one in enumerate(volume.numbers)}
+
+
+def _is_set_up(data: Path) -> bool:
+    return (ManagedDirectory(data).path / KEPT_FILE).exists()

@@ -1,0 +1,60 @@
+"""What a new node takes over from a sibling, in place of a join token."""
+
+import os
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import NamedTuple, Self
+
+from dynafs.certificates.stored import authority_in
+from dynafs.cli.nodes.launch import Launch
+from dynafs.cli.nodes.managed import (
+    ACCESS_KEY_FILE,
+    JOIN_FILE,
+    KEPT_FILE,
+    MACHINE_FILE,
+    SECRET_FILE,
+    TOKEN_FILE,
+    ManagedDirectory,
+)
+from dynafs.cli.nodes.seat import Seat
+from dynafs.config.defaults import own_address
+from dynafs.config.overrides import Tables, merged
+from dynafs.storage.directory import CA_KEY_FILE, KEY_FILE, KEY_SIZE_BYTES, read_node_key, write_durably
+from dynafs.wire.identity import Identity
+
+
+class Inheritance(NamedTuple):
+    """files: {name: text} of managed files. Methods raise DynafsError and OSError."""
+
+    kept: Tables
+    files: dict[str, str]
+    authority: bytes
+
+    @classmethod
+    def of(cls, sibling: Launch) -> Self:
+        """Read it from a node's directory."""
+        settings = sibling.settings()
+        managed = ManagedDirectory(Path(settings.node.data_dir))
+        kept = merged({"cluster": {"seeds": [own_address(settings.node)]}}, managed.kept())
+        for of_founder in ("members", "n", "partitions"):
+            kept["cluster"].pop(of_founder, None)
+        paths = [managed.path / name for name in (SECRET_FILE, TOKEN_FILE, ACCESS_KEY_FILE, JOIN_FILE)]
+        files = {path.name: path.read_text().strip() for path in paths if path.exists()}
+        return cls(kept, files, authority_in(managed.data, datetime.now(UTC)).pem)
+
+    def pass_to(self, data: Path, seat: Seat) -> None:
+        """Set up a node's directory. The seat comes first and claims it; the settings come last and complete it."""
+        managed = ManagedDirectory(data)
+        with managed.locked():
+            managed.write_json(MACHINE_FILE, seat)
+            for name, text in self.files.items():
+                managed.write(name, text)
+            write_durably(data / CA_KEY_FILE, self.authority)
+            managed.write_json(KEPT_FILE, merged(self.kept, {"node": {"name": seat.node}}))
+
+
+def public_key_in(data: Path) -> bytes:
+    """Return the key of a node that is not running; create it first if necessary. Raises StoreRefused, OSError."""
+    if not (path := data / KEY_FILE).exists():
+        write_durably(path, os.urandom(KEY_SIZE_BYTES))
+    return Identity(read_node_key(path)).key

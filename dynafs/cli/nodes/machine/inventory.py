@@ -1,0 +1,112 @@
+"""From what the directories hold to the roster: which volume is where, and which empty directory may get nodes."""
+
+import shlex
+from collections.abc import Mapping, Sequence
+from itertools import count
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from dynafs.cli.nodes.machine.disks import Finding
+from dynafs.cli.nodes.seat import Roster, Volume
+from dynafs.errors import StoreRefused
+
+
+def conflicts(roster: Roster, found: Mapping[Path, Finding]) -> dict[Path, str]:
+    """Return {directory: why it cannot be part of this machine}."""
+    problems, seen = {}, dict[int, Path]()
+    for path, one in found.items():
+        if one.seat is None and not one.node:
+            continue
+        if one.seat is None or one.seat.roster.id != roster.id:
+            name = one.seat.node if one.seat else one.node
+            problems[path] = f"{path} holds node {name}, which is not part of machine {roster.machine}"
+        elif one.seat.number != one.seat.volume.numbers[0]:
+            problems[path] = f"{path} is a further node of {one.seat.volume.path}; name that directory instead"
+        elif seen.setdefault(one.seat.number, path) != path:
+            problems[path] = f"{path} and {seen[one.seat.number]} both hold node {one.seat.node}"
+    return problems
+
+
+def check_not_on_root(path: Path, found: Mapping[Path, Finding]) -> None:
+    """Raise StoreRefused for an empty directory on the root file system, if the machine has real disks."""
+    one = found[path]
+    if one.is_on_root and not one.is_confirmed and not all(other.is_on_root for other in found.values()):
+        raise StoreRefused(
+            f"{path} is on the root file system, unlike other directories; mount its disk, or to use it as it is, "
+            f"run `{init_command(path)}`"
+        )
+
+
+def init_command(path: Path) -> str:
+    """Return the command that allows new nodes in a directory."""
+    return shlex.join(["dynafs", "machine", "init-disk", str(path)])
+
+
+class Inventory:
+    """One look at all directories of a machine."""
+
+    def __init__(self, roster: Roster, paths: Sequence[Path], found: Mapping[Path, Finding]) -> None:
+        """Update the roster. found: those of the paths that can be read and have no conflict."""
+        self._roster, self.found = roster, found
+        rings = [one.ring for one in found.values() if one.ring]
+        #: the latest ring that a node of the machine has seen
+        self.ring = max(rings, key=lambda state: state.version, default=None)
+        # Disks that were away have older rosters.
+        known = sorted([*(one.seat.roster for one in found.values() if one.seat), roster], key=lambda r: r.revision)
+        roster.volumes = {first: volume for one in known for first, volume in one.volumes.items()}
+        roster.revision = known[-1].revision
+        #: {device: name of the disk}
+        self._disks: dict[str, str] = {}
+        present = {one.seat.number: path for path, one in found.items() if one.seat}
+        for first, path in sorted(present.items()):
+            roster.put(self._located(roster.volumes[first], path))
+        absent = [one for first, one in roster.volumes.items() if first not in present and one.path]
+        self._expected = self._paired([path for path in paths if path not in present.values()], absent)
+
+    def is_member(self, number: int) -> bool:
+        """Return whether a node of the machine is in the ring."""
+        return self.ring is not None and self._roster.name_of(number) in self.ring.nodes
+
+    def is_former(self, number: int) -> bool:
+        """Return whether a node has left the ring or was expelled. Its name cannot be used again."""
+        node, ring = self._roster.name_of(number), self.ring
+        return ring is not None and node in ring.keys.pinned and (node not in ring.nodes or ring.keys.is_expelled(node))
+
+    def volume_for(self, path: Path) -> Volume:
+        """Return the volume that a directory holds or is to get; a new one has no numbers. Raises StoreRefused."""
+        one, roster = self.found[path], self._roster
+        if one.seat is not None:
+            return roster.volumes[one.seat.number]
+        if (expected := self._expected.get(path)) is None:
+            check_not_on_root(path, self.found)
+        elif not one.is_confirmed:
+            raise StoreRefused(
+                f"{path} is empty, and the disk of {', '.join(map(roster.name_of, expected.numbers))} is missing; "
+                f"mount it, or if this is its replacement, run `{init_command(path)}`"
+            )
+        elif self.is_former(expected.numbers[0]):
+            roster.put(replace(expected, path=""))
+        else:
+            return self._located(expected, path)
+        return self._located(Volume("", "", ()), path)
+
+    def _paired(self, paths: Sequence[Path], absent: Sequence[Volume]) -> dict[Path, Volume]:
+        """Return {directory without a volume: the absent volume that probably belongs there}."""
+        pairs = {Path(one.path): one for one in absent if Path(one.path) in paths}
+        # Mount points may have been renamed or swapped.
+        needed = [one for one in absent if one not in pairs.values() and any(map(self.is_member, one.numbers))]
+        others = [path for path in paths if path not in pairs]
+        others.sort(key=lambda path: path not in self.found or not self.found[path].is_confirmed)
+        # If there are more directories than such volumes, any of them may be the mount point.
+        spare = [path for path in others[len(needed) :] if path in self.found and not self.found[path].is_confirmed]
+        return pairs | dict(zip(others, needed, strict=False)) | (dict.fromkeys(spare, needed[0]) if needed else {})
+
+    def _located(self, volume: Volume, path: Path) -> Volume:
+        """Device numbers change between boots, so a disk keeps the name that its first volume remembers."""
+        device = self.found[path].device
+        if device not in self._disks:
+            taken = {*self._disks.values(), *(one.disk for one in self._roster.volumes.values())}
+            fresh = next(name for name in map(str, count(1)) if name not in taken)
+            self._disks[device] = fresh if volume.disk in ("", *self._disks.values()) else volume.disk
+        return replace(volume, path=str(path), disk=self._disks[device])

@@ -1,0 +1,63 @@
+"""The process of one node, as its supervisor sees it."""
+
+import socket
+import subprocess
+import time
+from contextlib import suppress
+
+from dynafs.cli.nodes.interpreter import own_command, own_environment
+from dynafs.cli.nodes.launch import Launch
+from dynafs.observe.service_manager import OPENING, SEEKING, SUPERVISED_VARIABLE
+from dynafs.operations.siblings import Sibling
+
+#: They are meant for the machine, not for each node.
+_WITHHELD = ("NOTIFY_SOCKET", "DYNAFS_JOIN_TOKEN", "DYNAFS_JOIN_TOKEN_FILE", "DYNAFS_NODES_PER_DISK")
+
+
+class NodeProcess:
+    """A started node. It writes to the supervisor's log, and keeps its process through an ordered restart."""
+
+    def __init__(self, launch: Launch, node: Sibling) -> None:
+        """Raises OSError."""
+        self.node, self.started_s = node, time.monotonic()
+        #: its readiness, or what it does instead
+        self.status = OPENING
+        self._kill_at_s: float | None = None
+        environment = {name: value for name, value in own_environment().items() if name not in _WITHHELD}
+        self._link, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET | socket.SOCK_NONBLOCK)
+        with theirs:
+            # In a session of its own, Ctrl-C reaches it only through the supervisor, which then does not restart it.
+            self.process = subprocess.Popen(  # noqa: S603
+                own_command("serve", *launch.options()), stdin=theirs.fileno(), stdout=subprocess.DEVNULL,
+                env=environment | {SUPERVISED_VARIABLE: "1"}, start_new_session=True,
+            )  # fmt: skip
+
+    @property
+    def is_listening(self) -> bool:
+        """Whether the node has finished its start."""
+        return self.status not in (OPENING, SEEKING)
+
+    def poll(self) -> int | None:
+        """Read the node's status; return its exit code once it has ended."""
+        with suppress(OSError):
+            while message := self._link.recv(4096):
+                fields = dict(line.partition("=")[::2] for line in message.decode().splitlines())
+                self.status = fields.get("STATUS", self.status)
+        if self._kill_at_s is not None and time.monotonic() > self._kill_at_s:
+            self.process.kill()
+        if (code := self.process.poll()) is not None:
+            self._link.close()
+        return code
+
+    def tell(self, message: bytes) -> None:
+        """Send a message, unless the node does not read."""
+        with suppress(OSError):
+            self._link.send(message)
+
+    def stop(self, within_s: float) -> None:
+        """Ask the node to stop. `poll` kills it when the time is up."""
+        if self._kill_at_s is None:
+            self._kill_at_s = time.monotonic() + within_s
+            self.process.terminate()
+            # A node that is just restarting may miss the signal, but not this.
+            self._link.shutdown(socket.SHUT_WR)

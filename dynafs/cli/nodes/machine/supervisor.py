@@ -1,0 +1,141 @@
+"""Keeps the nodes of a machine running."""
+
+import signal
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+import msgspec
+
+from dynafs.cli.nodes.machine.directories import Directories, Stock
+from dynafs.cli.nodes.machine.process import NodeProcess
+from dynafs.cli.output import message_of
+from dynafs.observe.events import get_logger
+from dynafs.observe.service_manager import OPENING, SEEKING, UNSTAGED, StatusReporter, report_end
+
+log = get_logger()
+
+TICK_S = 0.25
+#: Pause between looks at the disks while one has a problem, and between messages to the nodes.
+LOOK_S, TELL_S = 3.0, 1.0
+#: The pause before a restart doubles with every exit, until a node has run for STABLE_S.
+PAUSE_S_MIN, PAUSE_S_MAX, STABLE_S = 1.0, 60.0, 60.0
+#: What a stopping node gets beyond its own timeouts.
+STOP_MARGIN_S = 30.0
+
+
+class Supervisor:
+    """Starts every node that can run, again and again, until SIGTERM or SIGINT."""
+
+    def __init__(self, directories: Directories, on_started: Callable[[bool], None]) -> None:
+        """on_started: called once, when the nodes listen, with whether any is a member of the ring."""
+        self._directories, self._on_started = directories, on_started
+        timeouts = directories.settings.timeouts
+        self._stop_s = timeouts.drain_s + timeouts.shutdown_s + STOP_MARGIN_S
+        self._stock = Stock({}, {}, is_complete=False)
+        self._running: dict[Path, NodeProcess] = {}
+        #: {directory: its latest pause, and when that ends}
+        self._pauses: dict[Path, tuple[float, float]] = {}
+        self._looked_s = self._told_s = 0.0
+        self._is_stopping = self._has_started = False
+
+    def run(self) -> None:
+        """Return when all nodes have stopped."""
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+            signal.signal(number, self._on_signal)
+        reporter = StatusReporter()
+        try:
+            while not self._is_stopping:
+                self._watch()
+                if self._is_look_due():
+                    self._start_nodes()
+                self._tell_nodes()
+                reporter.report(self._status())
+                time.sleep(TICK_S)
+        finally:
+            report_end(is_restart=False)
+            self._stop_nodes()
+
+    def _on_signal(self, number: int, _frame: object) -> None:
+        if number != signal.SIGHUP:
+            self._is_stopping = True
+            return
+        for one in self._running.values():
+            if one.is_listening:
+                one.process.send_signal(number)
+
+    def _watch(self) -> None:
+        for data, one in list(self._running.items()):
+            if (code := one.poll()) is not None:
+                del self._running[data]
+                if time.monotonic() - one.started_s > STABLE_S:
+                    self._pauses.pop(data, None)
+                log.error("machine.node_exited", node=one.node.node, code=code, retry_s=self._pause(data))
+            elif one.status == "no disk":
+                # It confirms nothing until it is restarted, and would keep the disk busy.
+                one.stop(self._stop_s)
+
+    def _pause(self, data: Path) -> float:
+        pause_s = min(2 * self._pauses[data][0], PAUSE_S_MAX) if data in self._pauses else PAUSE_S_MIN
+        self._pauses[data] = pause_s, time.monotonic() + pause_s
+        return pause_s
+
+    def _startable(self) -> list[Path]:
+        stopped = [data for data in self._stock.nodes if data not in self._running]
+        return [data for data in stopped if data not in self._pauses or self._pauses[data][1] <= time.monotonic()]
+
+    def _is_look_due(self) -> bool:
+        """A healthy machine leaves its disks alone."""
+        if self._startable() or not (self._stock.is_complete or self._has_started):
+            return True
+        is_waiting = bool(self._stock.problems) or not self._stock.is_complete
+        return is_waiting and time.monotonic() > self._looked_s + LOOK_S
+
+    def _start_nodes(self) -> None:
+        before, self._stock, self._looked_s = self._stock, self._directories.take_stock(), time.monotonic()
+        for path, problem in self._stock.problems.items():
+            if before.problems.get(path) != problem:
+                log.error("machine.disk_unusable", path=str(path), reason=problem)
+        for data in self._startable():
+            try:
+                self._running[data] = NodeProcess(self._directories.launch_in(data), self._stock.nodes[data])
+            except OSError as error:
+                node, reason, pause_s = self._stock.nodes[data].node, message_of(error), self._pause(data)
+                log.error("machine.node_exited", node=node, reason=reason, retry_s=pause_s)  # noqa: TRY400
+
+    def _first_starts(self) -> list[NodeProcess]:
+        """Return the nodes worth waiting for: those that have not crashed."""
+        return [one for data, one in self._running.items() if data not in self._pauses]
+
+    def _tell_nodes(self) -> None:
+        if time.monotonic() < self._told_s + TELL_S:
+            return
+        self._told_s, running = time.monotonic(), sorted(self._running.values(), key=lambda one: one.node.node)
+        # New nodes join together, so that data moves once.
+        is_settled = all(one.is_listening for one in self._first_starts())
+        nodes = [msgspec.structs.replace(one.node, can_join=is_settled and one.is_listening) for one in running]
+        for one in running:
+            if one.is_listening:
+                one.tell(msgspec.json.encode(nodes))
+
+    def _status(self) -> str:
+        """Return the status line for a service manager, empty while the machine starts."""
+        statuses = [one.status for one in self._running.values()]
+        if not self._has_started:
+            if any(one.status in (OPENING, "starting") for one in self._first_starts()):
+                return ""
+            if not any(one.is_listening for one in self._running.values()):
+                return SEEKING if SEEKING in statuses else "no node runs"
+            self._has_started = True
+            self._on_started(not set(statuses) <= {UNSTAGED, OPENING, SEEKING})
+        unusable = "".join(f"; {path} is unusable" for path in self._stock.problems)
+        return f"{statuses.count('ready')} of {len(self._stock.nodes)} nodes ready{unusable}"
+
+    def _stop_nodes(self) -> None:
+        for one in self._running.values():
+            one.stop(self._stop_s)
+        # Even SIGKILL does not end a process that waits for a dead disk.
+        deadline_s = time.monotonic() + self._stop_s + LOOK_S
+        while None in [one.poll() for one in self._running.values()] and time.monotonic() < deadline_s:
+            time.sleep(TICK_S)
+        log.info("machine.stopped")

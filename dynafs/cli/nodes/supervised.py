@@ -1,0 +1,50 @@
+"""A node's end of the socket to its machine's supervisor, which is its standard input."""
+
+import asyncio
+import os
+from collections.abc import Callable
+
+import msgspec
+
+from dynafs.errors import DynafsError, RingChanged
+from dynafs.observe.events import get_logger
+from dynafs.observe.service_manager import SUPERVISOR_FD
+from dynafs.operations.siblings import Sibling
+from dynafs.services import Services
+
+MESSAGE_SIZE_BYTES_MAX = 1 << 16
+
+
+class SupervisorLink:
+    """Receives the machine's nodes, which the supervisor sends regularly, and notices its end."""
+
+    def __init__(self, stop: Callable[[], None]) -> None:
+        """stop: called if the supervisor is killed. A node left behind would keep the next one from its disk."""
+        self._stop, self._latest, self._has_news = stop, b"", asyncio.Event()
+        asyncio.get_running_loop().add_reader(SUPERVISOR_FD, self._read)
+
+    def _read(self) -> None:
+        try:
+            message = os.read(SUPERVISOR_FD, MESSAGE_SIZE_BYTES_MAX)
+        except BlockingIOError:
+            return
+        except OSError:
+            message = b""
+        if message:
+            self._latest = message
+            self._has_news.set()
+        else:
+            asyncio.get_running_loop().remove_reader(SUPERVISOR_FD)
+            self._stop()
+
+    async def admit_siblings(self, services: Services) -> None:
+        """Bring new nodes of the machine into the ring, until cancelled."""
+        logged = ""
+        while await self._has_news.wait():
+            self._has_news.clear()
+            try:
+                await services.siblings.admit(msgspec.json.decode(self._latest, type=list[Sibling]))
+            except DynafsError as error:
+                if error.message != logged and not isinstance(error, RingChanged):
+                    logged = error.message
+                    get_logger().warning("machine.growth_delayed", reason=logged)

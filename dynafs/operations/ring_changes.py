@@ -1,0 +1,107 @@
+"""Staging changes of the ring and committing their plan, with the checks that need other nodes."""
+
+import asyncio
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+
+from dynafs.errors import ChangeRefused, NodesApart, PlanOutdated, RingError
+from dynafs.membership.cluster import Cluster
+from dynafs.membership.ring_consensus import RingConsensus
+from dynafs.operations.maintenance import Maintenance
+from dynafs.operations.more_copies import check_versions
+from dynafs.operations.newcomers import Newcomers
+from dynafs.operations.node_status import StatusSurvey
+from dynafs.operations.node_trust import NodeTrust
+from dynafs.ring.change import Change
+from dynafs.ring.machines import DISKS_SINCE, relocated
+from dynafs.ring.plan import Plan, make_plan
+from dynafs.ring.transition import RingState, Step
+
+
+class RingChanges:
+    """Changes the ring for an operator, or for a machine with a new disk. Methods raise DynafsError."""
+
+    def __init__(
+        self, cluster: Cluster, consensus: RingConsensus, surveyor: StatusSurvey, maintenance: Maintenance,
+        newcomers: Newcomers, trust: NodeTrust, addresses: Callable[[], Mapping[str, str]],
+    ) -> None:  # fmt: skip
+        """addresses: returns {member: HOST:PORT}."""
+        self._cluster, self._consensus, self._surveyor, self._maintenance = cluster, consensus, surveyor, maintenance
+        self._newcomers, self._trust, self._addresses = newcomers, trust, addresses
+
+    def completed(self, change: Change) -> list[Change]:
+        """Return a change with what its newcomer reports about itself; for the join of a machine, one for each node."""
+        nodes = self._newcomers.waiting_machines.get(change.node) if change.kind == "join" else None
+        if not nodes or change.address:
+            return [self._completed(change)]
+        staged = {one.newcomer for one in self._cluster.view.state.staged}
+        # If all are staged, they are refused like any repeated join.
+        nodes = [node for node in nodes if node not in staged] or nodes
+        return [self._completed(replace(change, node=node)) for node in nodes]
+
+    def _completed(self, change: Change) -> Change:
+        if newcomer := change.newcomer:
+            change = replace(change, key=self._trust.key_of(newcomer))
+        if newcomer and (kin := self._newcomers.kin(newcomer)):
+            zone = change.zone if change.zone is not None or change.kind != "join" else kin.info.zone or None
+            address = change.address or kin.address
+            change = replace(change, address=address, zone=zone, machine=kin.info.machine, disk=kin.info.disk)
+        change.check()
+        if newcomer and not change.address and newcomer not in self._addresses():
+            raise ChangeRefused(
+                str(change),
+                f"no address of {newcomer} is known: start it first, or give the address where peers reach it: "
+                "--address HOST:PORT",
+            )
+        return change
+
+    async def staging(self, state: RingState, changes: Sequence[Change]) -> tuple[RingState, Plan]:
+        """Return the state to propose in order to stage all these changes, and its plan."""
+        staged = state
+        for change in changes:
+            staged = replace(staged.staging(change), version=state.version + 1)
+        plan = await plan_of(staged)
+        await self._maintenance.check_changes(changes, plan)
+        self._check_versions(staged, plan)
+        return staged, plan
+
+    async def commit(self, state: RingState, plan_hash: str | None) -> None:
+        """Begin to move to the ring of the changes that this state has staged. plan_hash: None accepts any plan."""
+        if not state.staged:
+            raise RingError("nothing is staged; prepare changes with `dynafs ring stage`")
+        plan = await _expected_plan(state, plan_hash)
+        await self._maintenance.check_changes(state.staged, plan)
+        newcomers = [node for node in plan.after.zones if node not in plan.before.zones]
+        if newcomers and (gaps := await self._surveyor.find_gaps(newcomers)):
+            raise NodesApart("; ".join(gaps) + ": start them, or look at the addresses; nothing was changed", gaps=gaps)
+        # A node may have been staged before it ran, or through a version that knows no disks.
+        reports = await self._surveyor.ask(among=[node for node in plan.after.zones if self._cluster.is_up(node)])
+        if corrected := relocated(state, {node: one.location for node, one in reports.items() if not one.problem}):
+            await self._consensus.propose(corrected)
+            state, plan = corrected, await _expected_plan(corrected, plan_hash)
+        self._check_versions(state, plan)
+        await self._surveyor.check_newcomers(newcomers)
+        await self._consensus.propose(state.moving_to(plan.after, self._trust.presented))
+
+    def _check_versions(self, state: RingState, plan: Plan) -> None:
+        check_versions(state, plan, self._newcomers.wire_version)
+        old = [node for node in plan.after.zones if 0 < self._newcomers.wire_version(node) < DISKS_SINCE]
+        if old and plan.after.has_shared_disks:
+            reason = f"upgrade {', '.join(old)} first: nodes that share a disk need wire version {DISKS_SINCE}"
+            raise ChangeRefused(str(state.staged[-1]), reason)
+
+
+async def plan_of(state: RingState) -> Plan:
+    """Return the plan of the staged changes, made in a thread: a large cluster takes seconds."""
+    return await asyncio.to_thread(make_plan, state.newest, state.staged, state.epoch_max + 1)
+
+
+async def _expected_plan(state: RingState, plan_hash: str | None) -> Plan:
+    state.check_staged()
+    plan = await plan_of(state)
+    if state.step is Step.STABLE and plan_hash is not None and plan.hash != plan_hash:
+        raise PlanOutdated(
+            f"plan {plan_hash[:40]} is not the present one, {plan.hash}; look at it with `dynafs ring plan` first",
+            hash=plan.hash,
+        )
+    return plan

@@ -1,0 +1,109 @@
+"""Machines among other nodes: joining, draining, restarting, being replaced and leaving."""
+
+import re
+
+import pytest
+
+from dynafs.client import DynafsClient
+from tests.support.machines import TOKEN, check_files, write_files
+from tests.support.processes import PatientCluster
+from tests.support.releases import release
+from tests.support.waiting import until_equal
+
+
+@pytest.fixture
+async def others(tmp_path):
+    made = PatientCluster(tmp_path / "cluster", 3)
+    made.environment = {name: {"DYNAFS_HTTP_TOKEN": TOKEN} for name in made.names}
+    yield made
+    await made.stop()
+
+
+async def token_of(others, replaces=None):
+    async with DynafsClient(others.url("n1"), TOKEN) as client:
+        return (await client.issue_join_token(replaces=replaces)).token
+
+
+async def arrive(box, others, disks, *options):
+    """Start a machine of two nodes with one token, and wait until n1 has seen them."""
+    await box.start(disks, *options, "--join", await token_of(others), event="machine.waiting")
+    box.url = others.url("n1")
+
+    async def waiting():
+        return (await box.status()).waiting_machines
+
+    await until_equal({"box": ["box-1", "box-2"]}, waiting)
+
+
+async def test_a_machine_is_one_thing_from_its_join_until_it_leaves(box, others, tmp_path):
+    await others.start()
+    await arrive(box, others, [tmp_path / "a"], "--nodes-per-disk=2")
+    await write_files(box)
+    assert "dynafs ring stage join box\n" in await box.ok("ring", "status")
+    await box.ok("ring", "stage", "join", "box")
+    await box.ok("ring", "commit", "--yes")
+    await box.settled(5)
+
+    await box.ok("node", "drain", "n2")
+    code, text = await box.run("machine", "drain", "box")
+    assert (code, "without box" in text) == (2, True)
+    await box.ok("node", "resume", "n2")
+    assert not any(one.is_draining for one in (await box.status()).nodes)
+    await box.ok("machine", "drain", "box")
+    assert re.search(r"^box +drained +box +2/2 +1 ", await box.ok("ring", "status"), re.MULTILINE)
+    assert [one.partition(";")[0] for one in (await box.status()).problems] == ["machine box is being drained"]
+    await box.ok("machine", "resume", "box")
+    await box.settled(5)
+    assert "the ring has box" in (await box.run("machine", "drain", "n1"))[1]
+    assert "in turn" not in await box.ok("machine", "restart", "box", "--yes")
+    assert len(box.events("node.started")) == 4
+
+    await box.stop()
+    assert [one.split()[:2] for one in (await box.status()).problems] == [["machine", "box"]]
+    again = ("--nodes-per-disk=2", "--join")
+    assert (await box.run("serve", "--data", tmp_path / "b", *again, await token_of(others)))[0] == 2
+    assert not (tmp_path / "b").exists()
+    await box.start([tmp_path / "b"], *again, await token_of(others, "box-1"))
+    assert (await box.settled(5)).machines[0].nodes == ["box-1", "box-2"]
+
+    await box.ok("ring", "stage", "leave", "box", "--machine")
+    await box.ok("ring", "commit", "--yes")
+    assert (await box.settled(3)).machines == []
+    await check_files(box)
+
+
+async def test_nodes_that_were_staged_before_they_ran_get_no_two_copies_on_their_disk(box, others, tmp_path):
+    await others.start()
+    box.url = others.url("n1")
+    for number in (1, 2):
+        await box.ok("ring", "stage", "join", f"box-{number}", f"--address=127.0.0.1:{box.peer_port + number - 1}")
+    await arrive(box, others, [tmp_path / "a"], "--nodes-per-disk=2")
+    assert "is not the present one" in (await box.run("ring", "commit", "--yes"))[1]
+    await box.ok("ring", "commit", "--yes")
+    assert (await box.settled(5)).machines[0].disks == 1
+
+
+async def test_old_nodes_work_with_a_machine_unless_its_nodes_share_a_disk(box, others, mounts, tmp_path):
+    await others.launch("n1")
+    await others.launch("n2", source=release("9cba1069", tmp_path))
+    await others.launch("n3", source=release("0b0fedb", tmp_path))
+    await others.wait_ready()
+    disks = [mounts.disk("a"), mounts.disk("b")]
+    await arrive(box, others, disks)
+    async with box.client() as client:
+        await client.put("bucket", "file", b"kept")
+    await box.ok("ring", "stage", "join", "box")
+    # This drops machines and disks from the ring; the nodes put them back.
+    await box.ok("ring", "commit", "--yes", DYNAFS_URL=others.url("n2"))
+
+    async def nodes():
+        found = await box.status()
+        return found.step, [one.nodes for one in found.machines]
+
+    await until_equal(("stable", [["box-1", "box-2"]]), nodes, 180)
+    await box.settled(5)
+    async with DynafsClient(others.url("n3"), TOKEN) as client:
+        assert await client.get("bucket", "file") == b"kept"
+    await box.stop()
+    await box.start([*disks, mounts.disk("a", at="again") / "more"])
+    assert "upgrade n2, n3 first" in (await box.logged("machine.growth_delayed"))["reason"]

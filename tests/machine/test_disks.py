@@ -1,0 +1,52 @@
+"""Disks that are added, unmounted, swapped and replaced."""
+
+from tests.support.machines import check_files, write_files
+
+
+async def test_a_missing_disk_stops_only_its_node_and_is_replaced_only_when_confirmed(box, mounts):
+    a, b, c = disks = [mounts.disk(name) for name in "abc"]
+    await box.start(disks)
+    await box.settled(3)
+    await box.ok("ring", "stage", "copies", "3")
+    await box.ok("ring", "commit", "--yes")
+    assert (await box.settled(3)).machines[0].disk_bytes == 3 * (512 << 20)
+    await write_files(box)
+
+    mounts.unmount(b)
+    assert "box-2 is missing" in (await box.logged("machine.disk_unusable", path=str(b)))["reason"]
+    await check_files(box)
+    assert (list(b.iterdir()), len(box.events("machine.node_exited"))) == ([], 1)
+    mounts.disk("b")
+    await box.settled(3)
+    assert "restart in turn" in await box.ok("machine", "restart", "box", "--yes")
+    await box.stop()
+
+    # The founder's disk is dead, and another one has taken its mount point.
+    mounts.unmount(a, c)
+    mounts.disk("c", at="a")
+    mounts.disk("new", at="c")
+    await box.start(disks)
+    assert "box-1 is missing" in (await box.logged("machine.disk_unusable", path=str(c)))["reason"]
+    assert list(c.iterdir()) == []
+    await box.ok("machine", "init-disk", c)
+    (machine,) = (await box.settled(3)).machines
+    assert (machine.nodes, machine.disks) == (["box-1", "box-2", "box-3"], 3)
+    await box.ok("census")
+    await check_files(box)
+
+
+async def test_a_new_disk_waits_for_an_operators_changes_and_gets_the_second_copy(box, mounts):
+    a, b = mounts.disk("a"), mounts.disk("b")
+    await box.start([a], "--nodes-per-disk=2", "--set=storage.require_mount=true")
+    await box.settled(2)
+    await box.ok("ring", "stage", "zone", "box-1", "elsewhere")
+    await box.stop()
+    await box.start([a, b], "--set=storage.require_mount=true")
+    assert "other changes are staged" in (await box.logged("machine.growth_delayed"))["reason"]
+    await box.ok("ring", "commit", "--yes")
+    found = await box.settled(3)
+    assert {one.zone for one in found.nodes} == {"elsewhere"}
+    assert abs(found.nodes[2].partitions - 16) <= 1
+    await box.ok("ring", "stage", "copies", "2")
+    await box.ok("ring", "commit", "--yes")
+    assert (await box.settled(3)).nodes[2].partitions == 32

@@ -1,0 +1,71 @@
+"""What a machine refuses before it writes anything, and how it looks at disks."""
+
+import os
+import threading
+
+import pytest
+
+from dynafs.cli.nodes.launch import Launch
+from dynafs.cli.nodes.machine import disks
+from dynafs.errors import StoreRefused
+from tests.support.machines import data_options
+
+
+@pytest.mark.parametrize(
+    ("names", "options", "message"),
+    [
+        (["a", "a"], [], "are one directory"),
+        (["a", "link"], [], "are one directory"),
+        (["a/inner", "a"], [], "is inside"),
+        (["a", "b"], ["--nodes-per-disk=50"], "at most 99 nodes"),
+        (["a", "b"], ["--set=storage.require_mount=true"], "no disk is mounted"),
+        (["a", "b"], ["--set=log.level=loud"], "log.level"),
+        (["a", "b"], ["--set=node.disk=1"], "gets its own"),
+        (["a", "b"], ["--name=a b"], "node.name"),
+        (["a", "one/settings.toml"], [], "ot a directory"),
+        (["a", "one"], [], "name it with --config"),
+        (["one", "two"], [], "holds node two, which is not part of machine"),
+    ],
+)
+async def test_wrong_options_change_nothing(box, tmp_path, names, options, message):
+    (tmp_path / "link").symlink_to("a")
+    for name in ("one", "two"):
+        Launch(data=tmp_path / name, assignments=(f"node.name={name}",)).prepare()
+    (tmp_path / "one/settings.toml").touch()
+    before = set(tmp_path.rglob("*"))
+    for command in (["serve"], ["config", "check"]):
+        code, text = await box.run(*command, *data_options(tmp_path / name for name in names), *options)
+        assert (code, message in text, set(tmp_path.rglob("*"))) == (2, True, before), text
+
+
+async def test_no_cluster_is_founded_beside_a_bare_mount_point(box, mounts, tmp_path):
+    if tmp_path.stat().st_dev != os.stat("/").st_dev:
+        pytest.skip("the temporary directory is not on the root file system")
+    disk = mounts.disk("a")
+    code, text = await box.run("serve", *data_options([disk, tmp_path / "b"]))
+    assert (code, "on the root file system" in text, list(disk.iterdir())) == (2, True, [])
+
+
+async def test_an_offline_command_does_not_guess_its_node(box, tmp_path):
+    code, text = await box.run("storage", "rebuild-index", DYNAFS_DATA=f"{tmp_path}/a:{tmp_path}/b")
+    assert (code, "choose one node" in text) == (2, True)
+
+
+def test_partitions_belong_to_their_disk(tmp_path, monkeypatch):
+    monkeypatch.setattr(disks, "BLOCK_DEVICES", tmp_path)
+    (tmp_path / "sda/sda2").mkdir(parents=True)
+    (tmp_path / "sda/dev").write_text("8:0\n")
+    (tmp_path / "sda/sda2/partition").write_text("2\n")
+    (tmp_path / "8:2").symlink_to("sda/sda2")
+    assert [disks.whole_disk(os.makedev(8, minor)) for minor in (2, 16)] == ["8:0", "8:16"]
+
+
+def test_a_hung_disk_gets_no_further_calls_and_holds_up_no_other(tmp_path, monkeypatch):
+    calls, back = disks.DiskCalls(), threading.Event()
+    with monkeypatch.context() as patch, pytest.raises(StoreRefused, match="does not respond"):  # noqa: PT012
+        patch.setattr(disks, "ANSWER_S_MAX", 0)
+        calls.run(tmp_path / "a", back.wait)
+    with pytest.raises(StoreRefused, match="does not respond"):
+        calls.run(tmp_path / "a", lambda: 1)
+    assert calls.run(tmp_path / "b", lambda: 1) == 1
+    back.set()
