@@ -3,6 +3,7 @@
 import { homeAddress } from "./access/home.js";
 import { showActivity } from "./activity/overview.js";
 import { showChange } from "./cluster/change.js";
+import { showMachine } from "./cluster/machine.js";
 import { showNode } from "./cluster/node.js";
 import { showCluster } from "./cluster/overview.js";
 import { fill, h, setTitle } from "./element.js";
@@ -25,12 +26,13 @@ const VIEWS = {
   files: (context) => (context.route.parts[0] ? showFolder(context) : showBuckets(context)),
   transfers: showTransfers,
   cluster: (context) => (context.route.parts[0] === "change" ? showChange(context) : showCluster(context)),
+  machines: showMachine,
   nodes: showNode,
   activity: showActivity,
   keys: showKeys,
 };
 /** Views that belong to a place under another name. @type {Record<string, string>} */
-const PLACES = { nodes: "cluster" };
+const PLACES = { machines: "cluster", nodes: "cluster" };
 
 const transfers = new Transfers();
 let leaving = new AbortController();

@@ -4,7 +4,7 @@ import { encodePath, url } from "./api.js";
 
 /**
  * @typedef {object} Route
- * @property {string} place first part of the address: files, transfers, cluster, nodes, activity, keys; "" outside the console
+ * @property {string} place first part of the address: files, transfers, cluster, machines, nodes, activity, keys; "" outside the console
  * @property {string[]} parts what follows, decoded
  * @property {URLSearchParams} query
  */

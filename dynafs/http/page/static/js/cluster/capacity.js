@@ -2,19 +2,22 @@
 
 import { h } from "../element.js";
 import { counted, size } from "../format.js";
+import { firstTitle, machineRows } from "./machines.js";
 
 /** @typedef {import("./ring.js").NodeStatus} NodeStatus */
 /** @typedef {{fits_bytes: number | null, n: number, limited_by: string[], unknown: string[], shared: string[][]}} Capacity */
 
 /** @param {{nodes: NodeStatus[], capacity?: Capacity}} status nodes of an older version send no capacity */
-export function capacitySection({ nodes, capacity }) {
+export function capacitySection(status) {
+  const { capacity } = status;
+  const nodes = machineRows(status);
   const titles = ["Used", "Saved", "Reclaimable", "Free"].map((text) => h("th", { scope: "col", class: "number" }, text));
-  const head = h("tr", {}, h("th", { scope: "col" }, "Node"), h("th", { scope: "col", class: "fill" }, "Disk"), titles);
+  const head = h("tr", {}, h("th", { scope: "col" }, firstTitle(nodes)), h("th", { scope: "col", class: "fill" }, "Disk"), titles);
   const rows = nodes.map((one) =>
     h("tr", {}, h("th", { scope: "row" }, one.node), h("td", { class: "fill" }, fillLevel(one)), spaceFacts(one).map(([, text]) => h("td", { class: "number" }, text))),
   );
   const table = h("table", { class: "table" }, h("thead", {}, head), h("tbody", {}, rows));
-  return h("section", { class: "capacity" }, h("h2", {}, "Capacity"), capacity && summary(capacity), h("div", { class: "scroll" }, table));
+  return h("section", { class: "capacity" }, h("h2", {}, "Capacity"), capacity && summary(capacity, nodes), h("div", { class: "scroll" }, table));
 }
 
 /** @param {NodeStatus} one @returns {[string, string][]} titles and values */
@@ -31,10 +34,11 @@ function fillLevel({ node, disk_bytes: total, free_bytes: free }) {
   return h("div", {}, bar, h("span", { class: "soft number" }, `${percent} % of ${size(total)}`));
 }
 
-/** @param {Capacity} capacity */
-function summary({ fits_bytes: fits, n, limited_by: limiting, unknown, shared }) {
+/** @param {Capacity} capacity @param {NodeStatus[]} rows */
+function summary({ fits_bytes: fits, n, limited_by: limiting, unknown, shared }, rows) {
   const room = fits ? `Room for ${unknown.length ? "at most" : "about"} ${size(fits)} more` : "No room for more files";
-  const remarks = shared.map((nodes) => `${nodes.join(", ")} share a file system.`);
+  const acrossRows = shared.filter((nodes) => !rows.some(({ whole }) => nodes.every((node) => whole?.nodes.includes(node))));
+  const remarks = acrossRows.map((nodes) => `${nodes.join(", ")} share a file system.`);
   if (unknown.length) remarks.push(`Free space is unknown for ${unknown.join(", ")} (down, or an older version).`);
   return h(
     "div",

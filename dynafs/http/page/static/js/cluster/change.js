@@ -6,6 +6,7 @@ import { counted, size } from "../format.js";
 import { icon } from "../icons.js";
 import { ask, confirmByTyping, note, noteFailure } from "../notes.js";
 import { go } from "../router.js";
+import { waitingNames } from "./machines.js";
 import { ringPicture, zonesOf } from "./ring.js";
 
 /** @typedef {{node: string, zone: string, weight: number, before: number, after: number, incoming: number, incoming_bytes: number}} PlannedNode */
@@ -40,7 +41,7 @@ async function stage(json, draw) {
 /** @param {any} status @param {any} plan @param {() => Promise<void>} draw */
 function stageSection(status, plan, draw) {
   const waiting = Object.keys(status.waiting).filter((node) => !plan.staged.some((/** @type {string} */ one) => one === `join ${node}` || one.endsWith(` by ${node}`)));
-  const joins = waiting.map((node) => h("button", { class: "primary", onclick: () => stage({ kind: "join", node }, draw) }, icon("add"), `Add ${node}`));
+  const joins = waitingNames(status, waiting).map((node) => h("button", { class: "primary", onclick: () => stage({ kind: "join", node }, draw) }, icon("add"), `Add ${node}`));
   const rows = plan.nodes.map((/** @type {PlannedNode} */ one) =>
     h(
       "li",
@@ -79,7 +80,7 @@ async function reweigh({ node, weight }, draw) {
 async function raiseCopies(plan, draw) {
   const least = plan.n_before + 1;
   const field = h("input", { type: "number", min: least, step: 1, value: Math.max(least, Math.min(3, plan.nodes.length)), required: true, autofocus: true });
-  const hint = h("span", { class: "soft" }, "Each copy needs a node of its own, so add the nodes first. The number cannot be lowered again.");
+  const hint = h("span", { class: "soft" }, "Each copy needs a disk of its own, so add the nodes first. The number cannot be lowered again.");
   const json = await ask({
     title: "Copies of every file", submit: "Set",
     content: [h("label", { class: "field" }, h("span", {}, "Copies"), field, hint)],

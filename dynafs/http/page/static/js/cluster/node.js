@@ -8,6 +8,7 @@ import { command, confirmByTyping, note, noteFailure } from "../notes.js";
 import { follow } from "../repeat.js";
 import { spaceFacts } from "./capacity.js";
 import { jobsSection } from "./jobs.js";
+import { pathOf } from "./machines.js";
 import { stateInWords } from "./overview.js";
 
 /** @typedef {import("./ring.js").NodeStatus} NodeStatus */
@@ -34,7 +35,7 @@ export function showNode({ view, route, signal }) {
 
 /** @param {NodeStatus} one @param {any} status of the ring @param {any[]} jobs @param {() => Promise<void>} draw */
 function sections(one, status, jobs, draw) {
-  if (one.problem) return [absence(one, status), facts(one, status.seen_by), remedies(one.node, status.has_quorum)];
+  if (one.problem) return [absence(one, status), facts(one, status.seen_by), remedies(one, status.has_quorum)];
   return [facts(one, status.seen_by), actions(one, draw), jobs.length > 0 && jobsSection(one.node, jobs, draw)];
 }
 
@@ -47,14 +48,23 @@ function absence({ node, problem }, { seen_by: seenBy, has_quorum: hasQuorum }) 
   return h("section", { class: `health ${hasQuorum ? "attention" : "bad"}`, role: "status" }, icon("warning"), h("div", {}, h("strong", {}, cause), h("p", {}, effect)));
 }
 
-/** A node that is down takes no orders, so these are steps at its machine. @param {string} node @param {boolean} hasQuorum */
-function remedies(node, hasQuorum) {
+/** A node that is down takes no orders, so these are steps at its machine. @param {NodeStatus} one @param {boolean} hasQuorum */
+function remedies({ node, machine }, hasQuorum) {
   const code = (/** @type {string} */ text) => h("code", {}, text);
   /** @param {string} title @param {import("../element.js").Child[]} text @param {HTMLElement} [more] */
   const remedy = (title, text, more) => h("li", {}, h("strong", {}, title), h("p", { class: "soft" }, text), more);
   const leave = hasQuorum
     ? [h("a", { href: "/ui/cluster/change" }, "Change the ring"), " to remove it, and add another node if too few would be left for all copies."]
     : ["If the other nodes that are down cannot return either, see ", code("dynafs ring recover --help"), "."];
+  if (machine) {
+    return h(
+      "ul",
+      { class: "remedies" },
+      remedy("If its disk is intact", [`It starts by itself while ${machine} runs and the disk is mounted. The machine's log says what is missing.`]),
+      remedy("If its disk is lost", [`Mount a new one in its place, and run this on ${machine}; the other nodes refill it:`], command("dynafs machine init-disk DIRECTORY")),
+      remedy("If it will not come back", leave),
+    );
+  }
   return h(
     "ul",
     { class: "remedies" },
@@ -77,6 +87,7 @@ function facts(one, seenBy) {
     ["Weight", String(one.weight)],
     ["Copies of partitions", `${count(one.partitions)} (${(one.share * 100).toFixed(1)} %)`],
   ];
+  if (one.machine) rows.push(["Machine", one.disk ? `${one.machine}, disk ${one.disk}` : one.machine]);
   if (!one.problem) {
     rows.push(...spaceFacts(one));
     if (typeof one.index_free_bytes === "number") rows.push(["Free on the index device", size(one.index_free_bytes)]);
@@ -97,8 +108,8 @@ function clockInWords(offset_ms, seenBy) {
 }
 
 /** @param {NodeStatus} one @param {() => Promise<void>} draw */
-function actions(one, draw) {
-  const path = `/v1/nodes/${encodeURIComponent(one.node)}`;
+export function actions(one, draw) {
+  const path = `/v1/${pathOf(one)}`;
   /** @param {string} action @param {string} text @param {Record<string, boolean>} [query] */
   const order = (action, text, query) => async () => {
     try {
@@ -112,7 +123,9 @@ function actions(one, draw) {
   const restart = () =>
     confirmByTyping({
       title: `Restart ${one.node}`, name: one.node, submit: "Restart",
-      text: "Requests under way on this node are finished first. Others serve its files meanwhile.",
+      text: one.whole
+        ? "All its nodes restart at once. Requests fail meanwhile unless other machines have enough copies; a drain checks that."
+        : "Requests under way on this node are finished first. Others serve its files meanwhile.",
       act: () => call("POST", `${path}/restart`),
     });
   /** @param {string} title @param {string} text @param {HTMLElement} button */

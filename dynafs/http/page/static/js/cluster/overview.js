@@ -9,6 +9,7 @@ import { follow, onceFor } from "../repeat.js";
 import { capacitySection } from "./capacity.js";
 import { censusReader, health } from "./health.js";
 import { progressInWords } from "./jobs.js";
+import { firstTitle, machineRows, pathOf, waitingNames } from "./machines.js";
 import { ringPicture } from "./ring.js";
 
 /** @typedef {import("./ring.js").NodeStatus} NodeStatus @typedef {import("./ring.js").Incoming} Incoming */
@@ -36,13 +37,14 @@ export function showCluster({ view, signal }) {
 
 /** @param {any} status @param {Incoming[]} incoming */
 function nodesSection(status, incoming) {
-  const head = ["Node", "State", "Zone", "Share", "Started"];
-  const rows = status.nodes.map((/** @type {NodeStatus} */ one) =>
+  const shown = machineRows(status);
+  const head = [firstTitle(shown), "State", "Zone", "Share", "Started"];
+  const rows = shown.map((one) =>
     h(
       "tr",
       {},
-      h("th", { scope: "row" }, h("a", { href: `/ui/nodes/${encodeURIComponent(one.node)}` }, one.node)),
-      h("td", { class: one.problem ? "bad" : one.is_draining ? "attention" : "" }, stateInWords(one)),
+      h("th", { scope: "row" }, h("a", { href: `/ui/${pathOf(one)}` }, one.node)),
+      h("td", { class: one.problem ? "bad" : one.is_draining || one.whole?.down.length ? "attention" : "" }, stateInWords(one)),
       h("td", {}, one.zone),
       h("td", { class: "number" }, `${(one.share * 100).toFixed(1)} %`),
       h("td", { class: "number", title: one.started_unix_ms ? moment(one.started_unix_ms) : "" }, one.problem ? "–" : ago(one.started_unix_ms)),
@@ -50,11 +52,11 @@ function nodesSection(status, incoming) {
   );
   const table = h("table", { class: "table" }, h("thead", {}, h("tr", {}, head.map((text, i) => h("th", { scope: "col", class: i > 2 ? "number" : "" }, text)))), h("tbody", {}, rows));
   const up = status.nodes.filter((/** @type {NodeStatus} */ one) => !one.problem).length;
-  const waiting = Object.keys(status.waiting);
+  const waiting = waitingNames(status, Object.keys(status.waiting));
   return h(
     "section",
     { class: "ring-and-nodes" },
-    ringPicture(status.nodes, incoming, `${up} of ${status.nodes.length}`, "nodes up"),
+    ringPicture(shown, incoming, `${up} of ${status.nodes.length}`, "nodes up"),
     h(
       "div",
       { class: "scroll" },
@@ -69,6 +71,8 @@ function nodesSection(status, incoming) {
 export function stateInWords(one) {
   if (one.problem) return "Down";
   if (one.is_draining) return "Drained";
+  if (one.whole?.down.length) return `${one.whole.down.length} of ${one.whole.nodes.length} nodes down`;
+  if (one.whole && one.state === "UN") return `Up, ${counted(one.whole.nodes.length, "node")} on ${counted(one.whole.disks, "disk")}`;
   return { N: "Up", J: "Joining", L: "Leaving", M: "Up, data is moving" }[one.state[1]] ?? one.state;
 }
 

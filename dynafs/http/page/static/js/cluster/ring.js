@@ -15,7 +15,8 @@ const GAP = 0.018;
  * @property {number | null} dead_bytes @property {number | null} disk_bytes @property {number | null} free_bytes
  * @property {number | null} [index_free_bytes] @property {number | null} [saved_bytes]
  * @property {(import("./jobs.js").Transfer & {job: string})[]} [transfers]
- * @property {string} http @property {string} problem
+ * @property {string} http @property {string} problem @property {string} [machine] @property {string} [disk]
+ * @property {import("./machines.js").MachineStatus} [whole] only in a row that stands for a machine
  *
  * @typedef {{node: string, partitions: number, done: number | null}} Incoming one row of /v1/ring/transfers
  */
@@ -30,15 +31,16 @@ const GAP = 0.018;
 export function ringPicture(nodes, incoming, center, below, zones = zonesOf(nodes)) {
   const picture = svg("svg", { class: "ring", viewBox: "-100 -100 200 200", "aria-hidden": "true" });
   const whole = nodes.reduce((sum, one) => sum + one.partitions, 0) || 1;
-  const moving = new Map(incoming.map((one) => [one.node, one]));
   let start = -Math.PI / 2;
   for (const one of nodes) {
     const end = start + (2 * Math.PI * one.partitions) / whole;
     const group = svg("g", { class: one.state.startsWith("U") ? `zone-${zones.indexOf(one.zone) % 6}` : "down" });
     group.append(svg("title", {}, `${one.node}: ${count(one.partitions)} copies of partitions, ${size(one.bytes)}, zone ${one.zone}`));
     if (end > start) group.append(arc(start, end, RADIUS, WIDTH));
-    const pull = moving.get(one.node);
-    if (pull?.partitions) group.append(arc(start, start + (end - start) * ((pull.done ?? 0) / pull.partitions), RADIUS + 17, 5));
+    const pulls = incoming.filter((pull) => (one.whole?.nodes ?? [one.node]).includes(pull.node));
+    const wanted = pulls.reduce((sum, pull) => sum + pull.partitions, 0);
+    const done = pulls.reduce((sum, pull) => sum + (pull.done ?? 0), 0);
+    if (wanted) group.append(arc(start, start + (end - start) * (done / wanted), RADIUS + 17, 5));
     const middle = (start + end) / 2;
     if (end - start > 0.2) {
       const place = { x: RADIUS * Math.cos(middle), y: RADIUS * Math.sin(middle), class: "name" };

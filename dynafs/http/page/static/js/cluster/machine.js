@@ -1,0 +1,56 @@
+/** One machine: its disks and nodes, and taking them out of service together. */
+
+import { call } from "../api.js";
+import { fill, h, redraw, setTitle } from "../element.js";
+import { size } from "../format.js";
+import { icon } from "../icons.js";
+import { follow } from "../repeat.js";
+import { spaceFacts } from "./capacity.js";
+import { machineRows, pathOf } from "./machines.js";
+import { actions } from "./node.js";
+import { stateInWords } from "./overview.js";
+
+/** @typedef {import("./ring.js").NodeStatus} NodeStatus */
+
+/** @param {import("../main.js").Context} context */
+export function showMachine({ view, route, signal }) {
+  const name = route.parts[0] ?? "";
+  setTitle(name);
+  const body = h("div", { class: "view-body cluster" });
+  const here = h("a", { "aria-current": "page", href: `/ui/machines/${encodeURIComponent(name)}` }, name);
+  const crumbs = h("nav", { class: "breadcrumb grow", "aria-label": "Views above" }, h("a", { href: "/ui/cluster" }, "Cluster"), icon("right"), here);
+  fill(view, h("header", { class: "view-head" }, crumbs), body);
+  let draws = 0;
+  const draw = async () => {
+    const number = (draws += 1);
+    const status = await call("GET", "/v1/ring/status", { signal });
+    // What was read before an order must not replace its result.
+    if (number !== draws) return;
+    const row = machineRows(status).find((one) => one.machine === name);
+    const nodes = status.nodes.filter((/** @type {NodeStatus} */ one) => one.machine === name);
+    redraw(body, row?.whole ? [facts(row), nodesTable(nodes), !row.problem && actions(row, draw)] : h("div", { class: "empty" }, h("h2", {}, `The ring has no machine ${name}`)));
+  };
+  follow(draw, { watch: "cluster" }, signal);
+}
+
+/** @param {NodeStatus} row */
+function facts(row) {
+  const rows = [["State", stateInWords(row)], ["Zone", row.zone], ["Share", `${(row.share * 100).toFixed(1)} %`], ...spaceFacts(row)];
+  return h("dl", { class: "facts" }, rows.flatMap(([title, value]) => [h("dt", {}, title), h("dd", {}, value)]));
+}
+
+/** @param {NodeStatus[]} nodes */
+function nodesTable(nodes) {
+  const head = ["Node", "State", "Disk", "Used", "Free on the disk"].map((text, i) => h("th", { scope: "col", class: i > 2 ? "number" : "" }, text));
+  const rows = nodes.map((one) =>
+    h(
+      "tr",
+      {},
+      h("th", { scope: "row" }, h("a", { href: `/ui/${pathOf(one)}` }, one.node)),
+      h("td", { class: one.problem ? "bad" : one.is_draining ? "attention" : "" }, stateInWords(one)),
+      h("td", {}, one.disk || "–"),
+      [one.bytes, one.free_bytes].map((bytes) => h("td", { class: "number" }, one.problem || bytes === null ? "–" : size(bytes))),
+    ),
+  );
+  return h("section", { class: "scroll" }, h("table", { class: "table" }, h("thead", {}, h("tr", {}, head)), h("tbody", {}, rows)));
+}
