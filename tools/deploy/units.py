@@ -1,4 +1,4 @@
-"""The systemd units: analyzed offline, and their commands run as systemd would run them, but without its sandbox."""
+"""The systemd unit: analyzed offline, and its commands run as systemd would run them, but without its sandbox."""
 
 import json
 import re
@@ -6,9 +6,7 @@ import shlex
 import socket
 from pathlib import Path
 
-import pytest
-
-from tools.deploy.processes import CONFIGS, DYNAFS, WAIT_S, CommandFailed, curl, run, start, wait_until
+from tools.deploy.processes import CONFIGS, DYNAFS, WAIT_S, curl, run, start, wait_until
 
 #: On the scale of `systemd-analyze security --threshold`, where 100 is no protection.
 EXPOSURE_MAX = 20
@@ -19,8 +17,8 @@ PUBLIC_HOST = "192.0.2.1"
 class Service:
     """A started unit."""
 
-    def __init__(self, unit: Path, instance: str = "") -> None:
-        self._text = unit.read_text().replace("%i", instance).replace("\\\n", " ")
+    def __init__(self, unit: Path) -> None:
+        self._text = unit.read_text()
         assignments = self._values("Environment")
         for name in self._values("EnvironmentFile"):
             if (file := Path(name.removeprefix("-"))).exists():
@@ -30,10 +28,8 @@ class Service:
         self._socket.settimeout(WAIT_S)
         assignments.append(f"NOTIFY_SOCKET=@{self._socket.getsockname()[1:].decode()}")
         environment = dict(one.split("=", 1) for one in assignments)
-        for line in self._values("ExecStartPre"):
-            run(*shlex.split(line), env=environment)
         command = ("setpriv", "--no-new-privs", "--bounding-set=-all", *shlex.split(self._values("ExecStart")[0]))
-        self.process = start(unit.stem + instance, *command, env=environment)
+        self.process = start(unit.stem, *command, env=environment)
 
     def _values(self, key: str) -> list[str]:
         return re.findall(rf"^{key}=(.*)", self._text, re.MULTILINE)
@@ -69,12 +65,6 @@ def _listeners(address: str) -> int:
     return run("ss", "--listening", "--tcp", "--numeric").split().count(address)
 
 
-def _expect_no_second_cluster(unit: Path, instance: str) -> None:
-    with pytest.raises(CommandFailed, match="\nno node in"):
-        Service(unit, instance)
-    print(f"empty disk {instance} is refused without a join token")
-
-
 def _check_one_node(root: Path) -> None:
     service = Service(root / "dynafs.service")
     service.expect("READY=1")
@@ -88,35 +78,30 @@ def _check_one_node(root: Path) -> None:
 
 def _check_disks(root: Path) -> None:
     """Follow the documented steps for two disks."""
-    unit, disks = root / "dynafs@.service", root / "srv/dynafs"
-    assert Service(unit, "1").process.wait(WAIT_S) == 2
-    assert not list((disks / "1").iterdir())
-    print("an unmounted disk is refused")
+    unit, disks, file = root / "dynafs.service", root / "srv/dynafs", root / "etc/dynafs/dynafs.env"
+    page = (CONFIGS.parent / "dynafs/docs/operating/systemd.md").read_text().replace("/srv/dynafs", str(disks))
+    file.write_text("".join(re.findall(r"^    (DYNAFS_(?:DATA|STORAGE_\w+)=\S+\n)", page, re.MULTILINE)))
+    assert Service(unit).process.wait(WAIT_S) == 2
+    assert not list(disks.glob("*/*"))
+    print("unmounted disks are refused")
     for disk in disks.iterdir():
         run("mount", "-t", "tmpfs", "-o", "size=1g,mode=755", "tmpfs", disk)
-    _expect_no_second_cluster(unit, "2")
-    first, dynafs = Service(unit, "1"), (*DYNAFS, "--data", str(disks / "1"))
-    first.expect("READY=1")
-    (root / "etc/dynafs/2.env").write_text(f"DYNAFS_JOIN_TOKEN={run(*dynafs, 'join-token')}\n")
-    second, host = Service(unit, "2"), socket.gethostname().partition(".")[0]
-    second.expect("READY=1")
-    wait_until("the second disk is staged", lambda: run(*dynafs, "ring", "stage", "join", f"{host}-2"))
-    run(*dynafs, "ring", "commit", "--yes")
+    service, dynafs = Service(unit), (*DYNAFS, "--data", str(disks / "1"))
+    service.expect("READY=1")
+    service.expect("STATUS=2 of 2 nodes ready")
     run(*dynafs, "ring", "transfers", "--wait")
-    assert [node["zone"] for node in json.loads(run(*dynafs, "ring", "status", "--json"))["nodes"]] == [host, host]
+    assert [one["disks"] for one in json.loads(run(*dynafs, "ring", "status", "--json"))["machines"]] == [2]
+    service.reload()
     wait_until("both nodes serve the shared ports", lambda: _listeners(API) == _listeners(S3) == 2)
+    service.stop()
 
-    first.stop()
-    second.stop()
     run("mount", "-t", "tmpfs", "tmpfs", disks / "1")
-    _expect_no_second_cluster(unit, "1")
-    run("umount", disks / "1")
     run("ip", "address", "add", f"{PUBLIC_HOST}/32", "dev", "lo")
-    page = (CONFIGS.parent / "dynafs/docs/operating/systemd.md").read_text().replace("host1.example.com", PUBLIC_HOST)
-    public = re.findall(r"^    (DYNAFS_(?:ADVERTISE|\w+_SHARED_LISTEN)=\S+)", page, re.MULTILINE)
-    (root / "etc/dynafs/dynafs.env").write_text("\n".join(public))
-    for service in [Service(unit, "1"), Service(unit, "2")]:
-        service.expect("READY=1")
+    file.write_text(f"{file.read_text()}DYNAFS_ADVERTISE={PUBLIC_HOST}\n")
+    Service(unit).expect("READY=1")
+    assert not list((disks / "1").iterdir())
+    print("the machine starts without a disk")
+    run("umount", disks / "1")
     wait_until("both restart with a public address", lambda: run(*dynafs, "ring", "check"))
     wait_until("both serve the public ports", lambda: _listeners("0.0.0.0:8080") == _listeners("0.0.0.0:8480") == 2)
     for port in (8080, 8081, 8082, 8480):
@@ -124,10 +109,10 @@ def _check_disks(root: Path) -> None:
 
 
 def check(work: Path) -> None:
-    """Analyze and run both units."""
+    """Analyze and run the unit."""
     _install(work)
-    for unit in (work / "dynafs.service", work / "dynafs@1.service"):
-        run("systemd-analyze", "verify", unit, is_silent=True)
-        print(run("systemd-analyze", "security", "--offline=yes", f"--threshold={EXPOSURE_MAX}", unit).splitlines()[-1])
+    unit = work / "dynafs.service"
+    run("systemd-analyze", "verify", unit, is_silent=True)
+    print(run("systemd-analyze", "security", "--offline=yes", f"--threshold={EXPOSURE_MAX}", unit).splitlines()[-1])
     _check_one_node(work)
     _check_disks(work)
