@@ -13,6 +13,7 @@ from typing import TypeVar
 from dynafs.config import StorageSettings
 from dynafs.errors import StoreFailed
 from dynafs.storage.ballast import Ballast
+from dynafs.storage.cached_read import read_cached
 from dynafs.storage.direct_io import ALIGNMENT_BYTES, DirectWriter, first_bytes
 from dynafs.storage.directory import BALLAST_FILE, DataDirectory, sync_directory
 from dynafs.storage.index.rocks_index import RocksIndex
@@ -87,13 +88,7 @@ class PosixFile:
     def read_into(self, room: memoryview, offset: int, *, cached_only: bool = False) -> int:
         """Fill `room` from an offset. Raises BlockingIOError if cached_only is set and the data is not in the page
         cache."""
-        if not cached_only:
-            return os.preadv(self._fd, [room], offset)
-        try:
-            return os.preadv(self._fd, [room], offset, os.RWF_NOWAIT)
-        except (AttributeError, NotImplementedError):
-            # Portable builds of Python, such as conda-forge's, lack preadv2. Every read is a cache miss for them.
-            raise BlockingIOError from None
+        return read_cached(self._fd, room, offset) if cached_only else os.preadv(self._fd, [room], offset)
 
     def close(self) -> None:
         """Close the file. Can be called repeatedly."""

@@ -75,7 +75,6 @@ def test_file_system_that_needs_another_alignment(tmp_path: Path, rng: random.Ra
     check_appends(tmp_path, rng)
 
 
-@pytest.mark.skipif(not hasattr(os, "RWF_NOWAIT"), reason="this Python cannot probe the page cache")
 @pytest.mark.parametrize("mounted", ["ext4"], indirect=True)
 def test_large_body_bypasses_the_page_cache(mounted: Path) -> None:
     """Unsynced pages could not have been dropped."""

@@ -2,7 +2,6 @@
 
 import ctypes
 import mmap
-import os
 from pathlib import Path
 
 import pytest
@@ -67,7 +66,6 @@ def is_cached(directory: Path, place: ChunkPlace) -> bool:
     return all(page & 1 for page in pages.raw[first : last + 1])
 
 
-@pytest.mark.skipif(not hasattr(os, "RWF_NOWAIT"), reason="this Python cannot probe the page cache")
 def test_large_bodies_are_evicted_and_cached_again_by_reads(tmp_path: Path) -> None:
     """Large bodies are evicted once they are durable; small ones stay, because readers often want them soon.
 
