@@ -15,6 +15,7 @@ from typing import NamedTuple
 from crc32c import crc32c
 
 from dynafs.errors import LocalProtocolError, RemoteProtocolError
+from dynafs.wire.buffers import uncleared_buffer
 
 FRAME_VERSION = 1
 _PREFIX = struct.Struct(">BBHIII")
@@ -203,7 +204,7 @@ class FrameDecoder:
         return head
 
     def _begin_body(self, head_end: int, body_size: int) -> Frame | None:
-        body = bytearray(body_size)
+        body = uncleared_buffer(body_size)
         here = min(body_size, self._end - head_end)
         body[:here] = self._view[head_end : head_end + here]
         self._start = head_end + here

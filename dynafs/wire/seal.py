@@ -13,6 +13,7 @@ from collections.abc import Iterator, Sequence
 from struct import Struct
 
 from dynafs.errors import RemoteProtocolError
+from dynafs.wire.buffers import uncleared_buffer
 from dynafs.wire.frames import Frame, FrameDecoder
 from dynafs.wire.noise import TAG_SIZE_BYTES, Cipher, Data
 
@@ -24,7 +25,9 @@ RECORD_SIZE_BYTES_MAX = 64 << 10
 JOINED_SIZE_BYTES_MAX = 16 << 10
 #: Sealed at once: a few tenths of a millisecond.
 BATCH_SIZE_BYTES_MAX = 1 << 20
-RECEIVE_BUFFER_SIZE_BYTES_MIN, RECEIVE_BUFFER_SIZE_BYTES_MAX = 16 << 10, 128 << 10
+#: The larger buffer holds whole records, so that a stream of full ones leaves no rest to move to its front.
+RECEIVE_BUFFER_SIZE_BYTES_MIN = 16 << 10
+RECEIVE_BUFFER_SIZE_BYTES_MAX = 4 * (RECORD_SIZE_BYTES_MAX + OVERHEAD_SIZE_BYTES)
 
 
 class Sealer:
@@ -58,7 +61,7 @@ class Sealer:
             content = self._waiting.popleft()
             taken.append(content)
             size_bytes += len(content)
-        sealed = bytearray(size_bytes + OVERHEAD_SIZE_BYTES * len(taken))
+        sealed = uncleared_buffer(size_bytes + OVERHEAD_SIZE_BYTES * len(taken))
         view, start = memoryview(sealed), 0
         for content in taken:
             length = _LENGTH.pack(len(content))
@@ -117,7 +120,7 @@ class SealedDecoder:
 
     def _make_room(self) -> None:
         """Move what is not opened yet to the front; of a larger buffer when this one was filled for the first time."""
-        kept = bytes(self._view[self._start : self._end])
+        kept = self._view[self._start : self._end]
         if len(self._buffer) < RECEIVE_BUFFER_SIZE_BYTES_MAX:
             self._buffer = bytearray(RECEIVE_BUFFER_SIZE_BYTES_MAX)
             self._view = memoryview(self._buffer)
