@@ -11,7 +11,7 @@ from aiohttp import web
 from tools.bench.machine import KIB, MIB
 from tools.bench.peers.chart import chart
 from tools.bench.peers.disk_cases import log_bodies
-from tools.bench.peers.load import Load, run_for, write_once
+from tools.bench.peers.load import Load, request_once, run_for, write_once
 from tools.bench.peers.refill import Mark, steady_bytes_per_s
 from tools.bench.peers.results import CaseFailed, Results
 from tools.bench.peers.rows import outcomes
@@ -22,13 +22,13 @@ needs_wrk = pytest.mark.skipif(shutil.which("wrk") is None, reason="needs wrk")
 
 @pytest.fixture
 async def server():
-    """Yield the URL of a server that refuses the path /refused, and the paths and bodies that it has accepted."""
+    """Yield the URL of a server that refuses the path /refused, and the paths and bodies or ranges that it got."""
     received = []
 
     async def handle(request):
         if request.path == "/refused":
             return web.Response(status=503)
-        received.append((request.path, await request.content.read()))
+        received.append((request.path, request.headers.get("Range") or await request.content.read()))
         return web.Response()
 
     runner = web.ServerRunner(web.Server(handle))
@@ -66,6 +66,22 @@ async def test_refused_requests_are_no_part_of_a_rate(server):
     assert served.failed > 0
 
 
+@needs_wrk
+async def test_uncached_ranges_are_read_once_each_at_their_offsets(server):
+    url, received = server
+    served, _ = await request_once(
+        Load("GET", MIB, 2, 10), [[f"{url}/a?q=1#0", f"{url}/a#500", f"{url}/refused#7"]], 60
+    )
+    assert (served, sorted(received)) == (2, [("/a", "bytes=0-9"), ("/a", "bytes=500-509")])
+
+
+def test_processor_time_is_compared_with_each_commit():
+    results = Results()
+    for system, cpu_ms in (("dynafs", 6), ("b", 12), ("a", 8)):
+        results.add("put_16m_sealed", system, {"rate": 1, "cpu_ms": cpu_ms})
+    assert "| a | b |\n| --- | ---: | ---: |\n| PUT 16 MiB, sealed peers | 0.75 | 0.50 |" in document(results)
+
+
 def test_logs_repeat_no_mib():
     pieces = [body[at : at + MIB] for body in islice(log_bodies(), 2) for at in range(0, len(body), MIB)]
     assert len(set(pieces)) == len(pieces) == 16
@@ -80,7 +96,9 @@ def results_of(case, field, **figures):
 
 
 def test_a_ratio_divides_medians_by_the_best_peer_and_never_by_another_revision():
-    (row,) = outcomes(results_of("put_1m", "rate", dynafs=[120, 10, 130], minio=[100], garage=[50, 900, 40], old=[500]))
+    (row,) = outcomes(
+        results_of("put_128k", "rate", dynafs=[120, 10, 130], minio=[100], garage=[50, 900, 40], old=[500])
+    )
     assert (row.best_peer, row.score(), row.is_met) == ("minio", 1.2, False)
 
 

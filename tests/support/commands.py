@@ -89,12 +89,14 @@ class ForkedProcess:
         return found[1], found[2]
 
 
-async def start_command(*arguments, stdin=None, stdout, stderr, variables=(), source=ROOT, is_forked=True):
+async def start_command(
+    *arguments, stdin=None, stdout, stderr, variables=(), source=ROOT, is_forked=True, python=sys.executable
+):
     """Start `dynafs`. Streams: a file, PIPE (see `communicate`) or STDOUT. source: the checkout whose code runs."""
     arguments, environment = [*map(str, arguments)], _environment(source) | dict(variables)
-    if not (is_forked and FORK_SERVER.can_fork(environment)):
+    if not (is_forked and python == sys.executable and FORK_SERVER.can_fork(environment)):
         return await asyncio.create_subprocess_exec(
-            sys.executable, "-P", "-m", "dynafs", *arguments, stdin=stdin, stdout=stdout, stderr=stderr, env=environment
+            python, "-P", "-m", "dynafs", *arguments, stdin=stdin, stdout=stdout, stderr=stderr, env=environment
         )
     with ExitStack() as stack:
         ours, theirs = [], []

@@ -6,6 +6,7 @@ import contextlib
 import re
 import shutil
 import signal
+import sys
 import threading
 import time
 from collections.abc import Iterator
@@ -50,6 +51,7 @@ class ProcessCluster:
         self.processes: dict[str, asyncio.subprocess.Process | ForkedProcess] = {}
         #: False in tests of how a node's process starts
         self.is_forked = True
+        self.python = sys.executable
         #: {node: additional environment variables}, read when it is started
         self.environment: dict[str, dict[str, str]] = {}
         self._variables: dict[str, str] = {}
@@ -91,6 +93,7 @@ class ProcessCluster:
                 self.processes[name] = await start_command(
                     "serve", "--config", self.configs[name], stdout=log, stderr=log,
                     variables=self._variables | self.environment.get(name, {}), source=source, is_forked=self.is_forked,
+                    python=self.python,
                 )  # fmt: skip
 
     async def wait_ready(self, *names: str) -> None:

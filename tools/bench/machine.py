@@ -28,6 +28,11 @@ def read_bytes(pids: Iterable[int]) -> int:
     return sum(int(Path(f"/proc/{pid}/io").read_text().partition("rchar:")[2].split()[0]) for pid in pids)
 
 
+def disk_read_bytes(pids: Iterable[int]) -> int:
+    """Return the bytes that these processes have read from a disk."""
+    return sum(int(Path(f"/proc/{pid}/io").read_text().partition("read_bytes:")[2].split()[0]) for pid in pids)
+
+
 def peak_resident_bytes(pid: int) -> int:
     """Return the high-water mark of a process's resident memory."""
     return _status_bytes(pid, "VmHWM:")

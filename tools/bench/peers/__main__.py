@@ -1,19 +1,21 @@
 """dynafs beside MinIO and Garage, three nodes each: requests through S3, disk use and repair.
 
     tools/dev bench peers --json peers.json                every row; up to 30 minutes and 25 GiB of disk
-    tools/dev bench peers --cases put_1m,delete            some cases, or groups of them: requests, disk, repair
+    tools/dev bench peers --cases put_1m,delete            some cases, or groups of them such as requests
     tools/dev bench peers --cases repair --only dynafs --against HEAD~3        before and after, without peers
+    tools/dev bench peers --against A,B --compare requests,sealed              two commits, only in these groups
+    DYNAFS_VENV=/tmp/py314 python3.14 tools/dev shell true                     an environment for the next line
+    tools/dev bench peers --cases put_4k,get_4k --only dynafs --pythons /tmp/py314/bin/python
     tools/dev bench peers --load peers.json --write tables.md --chart chart.svg      from saved results
     tools/dev bench native --against HEAD~3                PUTs and GETs of dynafs alone, through its native API
 
 Needs wrk, and for MinIO ip, unshare and permission to create user namespaces. MinIO and Garage are taken from PATH, or
 installed from conda-forge with micromamba. Exits with 1 if a case ended in an error, a request to dynafs failed, or a
-request costs over 10 % more processor time than at the commit of --against; the other cases still run. A missed aim is
+request costs over 10 % more processor time than at a commit of --against; the other cases still run. A missed aim is
 no error. dynafs/docs/reference/benchmarks.md describes the method.
 """
 
 import argparse
-import compileall
 import os
 import shlex
 import shutil
@@ -34,20 +36,30 @@ from tools.bench.peers.chart import chart
 from tools.bench.peers.disk_cases import DISK_CASES, measure_disk
 from tools.bench.peers.options import Options
 from tools.bench.peers.repair_cases import REPAIR_CASES, measure_repair
-from tools.bench.peers.request_cases import LOADS, REQUEST_CASES, measure_requests
+from tools.bench.peers.request_cases import (
+    LOADS,
+    REQUEST_CASES,
+    SEALED_CASES,
+    UPLOAD_CASES,
+    measure_requests,
+    measure_without_peers,
+)
 from tools.bench.peers.results import DYNAFS, PEERS, Results
 from tools.bench.peers.rows import CASES
-from tools.bench.peers.stores import Systems
+from tools.bench.peers.stores import Build, Systems
 from tools.bench.peers.tables import document
 from tools.checkout import ROOT, checked_out, git
 
 #: {group: its cases, and what measures them}
 GROUPS = {
     "requests": (REQUEST_CASES, measure_requests),
+    "sealed": (SEALED_CASES, measure_without_peers),
+    "uploads": (UPLOAD_CASES, measure_without_peers),
     "disk": (tuple(DISK_CASES), measure_disk),
     "repair": (REPAIR_CASES, measure_repair),
 }
 CASES_WITH_PEERS = (*REQUEST_CASES, *DISK_CASES, "heal_1m")
+PORTABLE_PYTHON = "warning: this Python lacks preadv2, without which 0.2.0 reads chunks slowly and 0.1.0 not at all"
 PROGRAMS = {"minio": minio_cluster.server_program, "garage": garage_cluster.server_program}
 
 
@@ -66,9 +78,9 @@ def main() -> int:
         arguments.write.write_text(tables)
     if arguments.chart:
         arguments.chart.write_text(chart(results) or sys.exit("--chart: no row has a ratio to a peer"))
-    costlier = results.costlier_than(arguments.against) if arguments.against else {}
-    for case, ratio in costlier.items():
-        print(f"{case} costs {ratio:.2f} times the processor time that it did at {arguments.against}", file=sys.stderr)
+    costlier = [(revision, *one) for revision in arguments.against for one in results.costlier_than(revision).items()]
+    for revision, case, ratio in costlier:
+        print(f"{case} costs {ratio:.2f} times the processor time that it did at {revision}", file=sys.stderr)
     return int(results.has_failed or bool(costlier))
 
 
@@ -80,22 +92,20 @@ def _measure(arguments: argparse.Namespace) -> Results:
         minio_cluster.isolate()
     if not is_optimised_build():
         print(SLOW_PYTHON, file=sys.stderr)
+    if arguments.against and not hasattr(os, "RWF_NOWAIT"):
+        print(PORTABLE_PYTHON, file=sys.stderr)
     options = Options(**{option.name: getattr(arguments, option.name) for option in fields(Options)})
     command = f"`tools/dev bench peers {shlex.join(sys.argv[1:])}` at commit {git('describe', '--always', '--dirty')}"
     results, began_s = Results([command, heading(), *map(_version, programs)]), time.monotonic()
     arguments.data.mkdir(parents=True, exist_ok=True)
     try:
         with tempfile.TemporaryDirectory(dir=arguments.data.resolve()) as work:
-            sources = {DYNAFS: ROOT}
-            if arguments.against:
-                sources[arguments.against] = checked_out(arguments.against, Path(work) / "source")
-            for source in sources.values():
-                # A refill is timed from the node's start, and Python may not be allowed to write bytecode by itself.
-                compileall.compile_dir(source / "dynafs", quiet=1)
+            builds = _builds(arguments, Path(work))
             touch_memory(arguments.touch_mib << 20)
-            systems = Systems(Path(work), sources, peers, is_native=arguments.native)
-            for cases, measure in GROUPS.values():
+            for group, (cases, measure) in GROUPS.items():
                 if chosen := [case for case in cases if case in arguments.cases]:
+                    sources = builds if group in arguments.compare else {DYNAFS: builds[DYNAFS]}
+                    systems = Systems(Path(work), sources, peers, is_native=arguments.native)
                     uvloop.run(measure(chosen, systems, options, results))
                     _save(results, arguments.json)
         results.setup.append(f"the run took {(time.monotonic() - began_s) / 60:.1f} minutes")
@@ -104,6 +114,19 @@ def _measure(arguments: argparse.Namespace) -> Results:
     finally:
         _save(results, arguments.json)
     return results
+
+
+def _builds(arguments: argparse.Namespace, work: Path) -> dict[str, Build]:
+    builds = {DYNAFS: Build(ROOT)}
+    for number, revision in enumerate(arguments.against):
+        builds[revision] = Build(checked_out(revision, work / f"source{number}"))
+    for python in arguments.pythons:
+        name = _version(python)
+        builds[python if name in builds else name] = Build(ROOT, python)
+    for source, python in builds.values():
+        # A refill is timed from the node's start, and Python may not be allowed to write bytecode by itself.
+        subprocess.run([python, "-m", "compileall", "-q", source / "dynafs"], check=True)
+    return builds
 
 
 def _save(results: Results, path: Path | None) -> None:
@@ -124,7 +147,9 @@ def _arguments() -> argparse.Namespace:
     add("--native", action="store_true", help="use the native API: only dynafs, and only PUTs and GETs")
     add("--cases", type=_some_of(names), help=f"of {', '.join(names)}")
     add("--only", type=_some_of(systems), default=systems, help=f"of {', '.join(systems)}; dynafs always runs")
-    add("--against", metavar="REV", help="also measure this commit")
+    add("--against", type=_items, default=[], metavar="REV,...", help="also measure these commits")
+    add("--pythons", type=_items, default=[], metavar="PATH,...", help="also run this checkout in these environments")
+    add("--compare", type=_some_of(list(GROUPS)), default=list(GROUPS), help="the groups for --against and --pythons")
     for option in fields(Options):
         meaning = f"{option.metadata['help']} (default: {option.default})"
         add(f"--{option.name.replace('_', '-')}", type=_positive, default=option.default, metavar="N", help=meaning)
@@ -141,16 +166,24 @@ def _arguments() -> argparse.Namespace:
         parser.error(f"--cases: the native API has only {', '.join(LOADS)}")
     if arguments.page_files > 1000:
         parser.error("--page-files: S3 allows at most 1000")
-    if arguments.against and not git("rev-parse", "--verify", f"{arguments.against}^{{commit}}"):
-        parser.error(f"--against: this repository has no commit {arguments.against}")
-    if arguments.against in systems:
-        parser.error(f"--against: {arguments.against} is also the name of a system; use the commit's hash")
+    for revision in arguments.against:
+        if not git("rev-parse", "--verify", f"{revision}^{{commit}}"):
+            parser.error(f"--against: this repository has no commit {revision}")
+        if revision in systems:
+            parser.error(f"--against: {revision} is also the name of a system; use the commit's hash")
+    for python in arguments.pythons:
+        if shutil.which(python) is None:
+            parser.error(f"--pythons: {python} is no program")
     for path in filter(None, (arguments.json, arguments.write, arguments.chart)):
         if path.is_dir() or not os.access(path.parent, os.W_OK):
             parser.error(f"{path} cannot be written")
     if not arguments.load and shutil.which("wrk") is None:
         parser.error("wrk is missing; on Debian: apt-get install wrk")
     return arguments
+
+
+def _items(text: str) -> list[str]:
+    return text.split(",")
 
 
 def _some_of(names: Sequence[str]) -> Callable[[str], list[str]]:

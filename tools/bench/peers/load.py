@@ -49,12 +49,17 @@ async def run_for(seconds: int, load: Load, urls: Sequence[Sequence[str]]) -> Se
 
 async def write_once(load: Load, urls: Sequence[Sequence[str]], limit_s: int) -> float:
     """PUT each URL once; return the seconds that it took. urls: a list for each node. Raises CaseFailed."""
-    began_s = time.monotonic()
-    runs = await asyncio.gather(*(_wrk(load, own, limit_s, is_once=True) for own in urls if own))
-    took_s, wanted = time.monotonic() - began_s, sum(map(len, urls))
-    if (written := sum(run["requests"] - run["failed"] for run in runs)) != wanted:
+    written, took_s = await request_once(load, urls, limit_s)
+    if written != (wanted := sum(map(len, urls))):
         raise CaseFailed(f"only {written} of {wanted} files were written in {took_s:.0f} s")
     return took_s
+
+
+async def request_once(load: Load, urls: Sequence[Sequence[str]], limit_s: int) -> tuple[int, float]:
+    """Request each URL once; return how many requests succeeded, and the seconds that all took."""
+    began_s = time.monotonic()
+    runs = await asyncio.gather(*(_wrk(load, own, limit_s, is_once=True) for own in urls if own))
+    return sum(run["requests"] - run["failed"] for run in runs), time.monotonic() - began_s
 
 
 async def _wrk(load: Load, urls: Sequence[str], seconds: int, *, is_once: bool) -> dict[str, int]:

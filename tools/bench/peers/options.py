@@ -14,6 +14,7 @@ class Options:
     rounds: int = _option(3, "turns of each system in a request case")
     seconds: int = _option(2, "length of a turn; twice that for PUTs of 16 MiB")
     get_mib: int = _option(256, "most data that the GETs of one case choose from")
+    uploads: int = _option(80, "concurrent uploads of 6 MiB through one node in put_many")
     page_files: int = _option(1000, "entries of a listing, and files of a DeleteObjects; at most 1000")
     disk_mib: int = _option(256, "data of each disk case")
     rest_seconds: int = _option(15, "disk use is at rest when it has not changed for this long")

@@ -8,10 +8,10 @@ import time
 from collections.abc import Sequence
 from contextlib import AsyncExitStack
 
-from tools.bench.machine import KIB, MIB, cpu_s, peak_resident_bytes
-from tools.bench.peers.load import Load, run_for, send
+from tools.bench.machine import KIB, MIB, cpu_s, disk_read_bytes, peak_resident_bytes
+from tools.bench.peers.load import Load, request_once, run_for, send
 from tools.bench.peers.options import Options
-from tools.bench.peers.results import CaseFailed, Results, Sample
+from tools.bench.peers.results import PEERS, CaseFailed, Results, Sample
 from tools.bench.peers.stores import Store, Systems, running
 
 LOADS = {
@@ -27,7 +27,14 @@ LOADS = {
 }
 #: {case: the end of its query}
 LISTINGS = {"list": "", "folders": "&delimiter=/"}
-REQUEST_CASES = (*LOADS, *LISTINGS, "delete")
+#: range_cold comes first, while a store has few files to evict.
+REQUEST_CASES = ("range_cold", *LOADS, *LISTINGS, "delete")
+#: These two groups run on dynafs alone, in clusters of their own.
+SEALED_CASES, UPLOAD_CASES = ("put_1m_sealed", "put_16m_sealed"), ("put_many",)
+#: More than one chunk of either size.
+UPLOAD_BYTES = 6 * MIB
+#: Distance of the uncached ranges through one node, so that no two share a chunk.
+COLD_STEP_BYTES = 4 * MIB
 #: {size: files that GETs choose from}
 GET_FILES = {4 * KIB: 500, 128 * KIB: 300, MIB: 100, 16 * MIB: 16}
 #: New names for a second of PUTs through one node: more than any system takes. A faster one would overwrite files.
@@ -46,17 +53,32 @@ async def measure_requests(cases: Sequence[str], systems: Systems, options: Opti
             if own := [case for case in cases if _takes_part(name, case)]:
                 with results.attempt(name, *own):
                     clients.append(Client(await stack.enter_async_context(running(systems.any(name))), options))
-        for case in cases:
-            for number in range(options.rounds):
-                for client in clients[:: -1 if number % 2 else 1]:
-                    name = client.store.name
-                    is_slow = name in systems.peers and _deletes_slowly(name, case, results)
-                    if _takes_part(name, case) and not is_slow and name not in results.errors.get(case, {}):
-                        with results.attempt(name, case):
-                            results.add(case, name, await client.turn(case))
+        await _take_turns(cases, clients, options, results)
         for client in clients:
             with results.attempt(client.store.name, "memory"):
                 results.peak_mib[client.store.name] = max(map(peak_resident_bytes, client.store.pids())) // MIB
+
+
+async def measure_without_peers(cases: Sequence[str], systems: Systems, options: Options, results: Results) -> None:
+    """Add the figures of some SEALED_CASES or UPLOAD_CASES."""
+    async with AsyncExitStack() as stack:
+        clients = []
+        for name in systems.sources:
+            with results.attempt(name, *cases):
+                store = systems.dynafs(name, is_sealed=cases[0] in SEALED_CASES)
+                clients.append(Client(await stack.enter_async_context(running(store)), options))
+        await _take_turns(cases, clients, options, results)
+
+
+async def _take_turns(cases: Sequence[str], clients: Sequence["Client"], options: Options, results: Results) -> None:
+    for case in cases:
+        for number in range(options.rounds):
+            for client in clients[:: -1 if number % 2 else 1]:
+                name = client.store.name
+                is_slow = name in PEERS and _deletes_slowly(name, case, results)
+                if _takes_part(name, case) and not is_slow and name not in results.errors.get(case, {}):
+                    with results.attempt(name, case):
+                        results.add(case, name, await client.turn(case))
 
 
 def _takes_part(system: str, case: str) -> bool:
@@ -85,8 +107,12 @@ class Client:
         self._warmed: set[Load] = set()
 
     async def turn(self, case: str) -> Sample:
-        if case in LOADS:
-            sample = await self._load(LOADS[case])
+        if load := LOADS.get(case.removesuffix("_sealed")):
+            sample = await self._load(load)
+        elif case == "range_cold":
+            sample = await self._cold_ranges(LOADS["range_16k"])
+        elif case == "put_many":
+            sample = await self._many_uploads()
         else:
             sample = await (self._list(LISTINGS[case]) if case in LISTINGS else self._delete())
         await self.store.settle(SETTLE_S_MAX)
@@ -108,9 +134,7 @@ class Client:
         """Return each node's URLs for a turn of this length: of new files for PUTs, of warm ones for GETs."""
         store, size_bytes = self.store, load.size_bytes
         if load.method == "GET":
-            count = max(1, min(GET_FILES[size_bytes], self._options.get_mib * MIB // size_bytes))
-            keys = [[f"get-{size_bytes}/{number}" for number in range(count)]] * len(store.urls)
-            await self._provide(Load("PUT", size_bytes, 2), keys[0])
+            keys = [await self._files_to_get(size_bytes)] * len(store.urls)
         else:
             count = seconds * min(PUTS_PER_S, PUT_BYTES_PER_S // size_bytes)
             folders = [f"put-{secrets.token_hex(4)}" for _ in store.urls]
@@ -121,6 +145,50 @@ class Client:
             await run_for(2 * seconds, load, urls)
             self._warmed.add(load)
         return urls
+
+    async def _files_to_get(self, size_bytes: int) -> list[str]:
+        count = max(1, min(GET_FILES[size_bytes], self._options.get_mib * MIB // size_bytes))
+        keys = [f"get-{size_bytes}/{number}" for number in range(count)]
+        await self._provide(Load("PUT", size_bytes, 2), keys)
+        return keys
+
+    async def _cold_ranges(self, load: Load) -> Sample:
+        """Read ranges that are far apart, emptying the page cache before each pass, for half a turn."""
+        store, keys = self.store, await self._files_to_get(load.size_bytes)
+        urls = [
+            [
+                f"{store.url('GET', f'/{key}', node)}#{start + secrets.randbelow(MIB - load.range_bytes)}"
+                for start in range(node * MIB, load.size_bytes, COLD_STEP_BYTES)
+                for key in keys
+            ]
+            for node in range(len(store.urls))
+        ]
+        before_s, before_bytes = cpu_s(store.pids()), disk_read_bytes(store.pids())
+        passes, until_s = list[tuple[int, float]](), time.monotonic() + self._options.seconds / 2
+        while not passes or time.monotonic() < until_s:
+            store.evict()
+            passes.append(await request_once(load, urls, self._options.limit_seconds))
+        sent, served = len(passes) * sum(map(len, urls)), sum(count for count, _ in passes)
+        return {
+            "rate": served / sum(took_s for _, took_s in passes),
+            "cpu_ms": 1000 * (cpu_s(store.pids()) - before_s) / sent,
+            "disk_kib": (disk_read_bytes(store.pids()) - before_bytes) / KIB / sent,
+            "failed": sent - served,
+        }
+
+    async def _many_uploads(self) -> Sample:
+        """Send uploads through one node, all at once. The rate is in MiB."""
+        store, count, folder = self.store, self._options.uploads, f"many-{secrets.token_hex(4)}"
+        urls = [store.url("PUT", f"/{folder}/{number}") for number in range(count)]
+        before_s = cpu_s(store.pids())
+        served, took_s = await request_once(Load("PUT", UPLOAD_BYTES, count), [urls], self._options.limit_seconds)
+        return {
+            "rate": served * UPLOAD_BYTES / MIB / took_s,
+            "cpu_ms": 1000 * (cpu_s(store.pids()) - before_s) / count,
+            "peak_mib": max(map(peak_resident_bytes, store.pids())) / MIB,
+            "failed": count - served,
+            "files": count,
+        }
 
     async def _list(self, query: str) -> Sample:
         """Request the same full page, one request at a time, for half a turn."""

@@ -59,7 +59,11 @@ class Results(msgspec.Struct):
         }
 
     def costlier_than(self, revision: str) -> dict[str, float]:
-        """Return {case: ratio} where a request costs dynafs too much more processor time than it cost that revision.
+        """Return {case: ratio} where a request costs too much more processor time than it cost that revision."""
+        return {case: ratio for case, ratio in self.cpu_ratios(revision).items() if ratio > CPU_RATIO_MAX}
+
+    def cpu_ratios(self, revision: str) -> dict[str, float]:
+        """Return {case: the processor time of a request to dynafs, divided by that of another build}.
 
         The ratio is the median of those within the rounds, because the machine's speed drifts between rounds.
         """
@@ -68,7 +72,7 @@ class Results(msgspec.Struct):
             pairs = zip(turns.get(DYNAFS, ()), turns.get(revision, ()), strict=False)
             if rounds := [mine["cpu_ms"] / theirs["cpu_ms"] for mine, theirs in pairs if theirs.get("cpu_ms")]:
                 ratios[case] = statistics.median(rounds)
-        return {case: ratio for case, ratio in ratios.items() if ratio > CPU_RATIO_MAX}
+        return ratios
 
     @property
     def has_failed(self) -> bool:

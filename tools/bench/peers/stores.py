@@ -3,12 +3,13 @@
 import asyncio
 import os
 import shutil
+import sys
 import time
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 from dynafs.cli.nodes.dev_s3 import KEY_ID, s3_lines
 from dynafs.cli.nodes.dev_settings import read_plan
@@ -54,6 +55,14 @@ class Store(ABC):
         """Write files through all nodes; return the seconds that it took."""
         return await write_once(load, self.put_urls(keys), limit_s)
 
+    def evict(self) -> None:
+        """Remove the store's files from the page cache."""
+        os.sync()
+        for parent, _, files in os.walk(self.folder):
+            for path in filter(Path.is_file, (Path(parent, name) for name in files)):
+                with suppress(FileNotFoundError), path.open("rb") as file:
+                    os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
     async def settle(self, limit_s: float) -> None:
         """Let the nodes and the disk finish what earlier requests left, which would else slow the next measurement."""
         deadline_s = time.monotonic() + limit_s
@@ -68,8 +77,12 @@ class Store(ABC):
 class DynafsStore(Store):
     """dynafs with default settings, and the code of one checkout. native_urls: of the nodes' native API."""
 
-    def __init__(self, name: str, folder: Path, source: Path = ROOT, nodes: int = 3) -> None:
-        self.cluster, self.source = ProcessCluster(folder, nodes, has_s3=True), source
+    def __init__(
+        self, name: str, folder: Path, source: Path = ROOT, nodes: int = 3, *, is_sealed: bool = False
+    ) -> None:
+        """is_sealed: the nodes encrypt what they send each other, as they do between machines."""
+        sections: dict[str, dict[str, object]] = {"peers": {"seal": '"always"'}} if is_sealed else {}
+        self.cluster, self.source = ProcessCluster(folder, nodes, room=0, has_s3=True, **sections), source
         self.native_urls = [self.cluster.url(node) for node in self.cluster.names]
         urls = [self.cluster.s3_url(node) for node in self.cluster.names]
         super().__init__(name, folder, urls, Signer(KEY_ID, read_plan(folder).s3_secret))
@@ -115,19 +128,28 @@ class PeerStore(Store):
         return list(self.cluster.processes().values())
 
 
+class Build(NamedTuple):
+    """A checkout of dynafs, and the interpreter that runs it."""
+
+    source: Path
+    python: str = sys.executable
+
+
 class Systems:
     """The systems of a run. Every group of cases gets new clusters of them."""
 
-    def __init__(self, work: Path, sources: dict[str, Path], peers: Sequence[str], *, is_native: bool) -> None:
-        """sources: {name: checkout of dynafs}. is_native: whether requests to dynafs use its native API."""
+    def __init__(self, work: Path, sources: dict[str, Build], peers: Sequence[str], *, is_native: bool) -> None:
+        """sources: {name: build of dynafs}. is_native: whether requests to dynafs use its native API."""
         self._kind = NativeStore if is_native else DynafsStore
         self._work, self.sources, self.peers = work, sources, peers
         #: The peers in their default configuration.
         self.plain_peers = [peer for peer in peers if peer != "garage-fsync"]
         self._made = 0
 
-    def dynafs(self, name: str) -> DynafsStore:
-        return self._kind(name, self._new_folder(), self.sources[name])
+    def dynafs(self, name: str, *, is_sealed: bool = False) -> DynafsStore:
+        store = self._kind(name, self._new_folder(), self.sources[name].source, is_sealed=is_sealed)
+        store.cluster.python = self.sources[name].python
+        return store
 
     def peer(self, name: str) -> PeerStore:
         return PeerStore(name, self._new_folder())

@@ -19,14 +19,16 @@ def document(results: Results) -> str:
     """Return the setup, all tables that have rows, and the notes on them."""
     found = outcomes(results)
     present = set[str]().union(*results.samples.values(), *results.errors.values())
-    own = sorted((system for system in present if system not in PEERS), key=lambda system: system != DYNAFS)
+    own = sorted((system for system in present if system not in PEERS), key=lambda system: (system != DYNAFS, system))
     systems = [*own, *(peer for peer in PEERS if peer in present)]
     compared = [one for one in found if one.row.versus == "peer"]
+    rates = [one for one in found if one.row.field == "rate"]
     parts = (
         "\n".join(f"- {line}" for line in results.setup),
         _peer_table(compared, systems, results),
         _own_table([one for one in found if one.row.versus != "peer"], own, results),
-        _cost_table(compared, systems, results),
+        _cost_table(rates, systems, results),
+        _ratio_table(rates, own[1:], results),
         "\n".join(f"- {line}" for line in _notes(found, results)),
     )
     return "\n\n".join(filter(None, parts)) + "\n"
@@ -59,7 +61,7 @@ def _own_table(found: list[Outcome], systems: list[str], results: Results) -> st
 
 def _cost_table(found: list[Outcome], systems: list[str], results: Results) -> str:
     def cell(sample: Sample | None) -> str:
-        return f"{number(sample['p99_ms'])} / {number(sample['cpu_ms'])}" if sample else ""
+        return " / ".join(number(sample[f]) if f in sample else "-" for f in ("p99_ms", "cpu_ms")) if sample else ""
 
     rows = [
         [one.label, *(cell(one.samples.get(system)) for system in systems)]
@@ -69,6 +71,16 @@ def _cost_table(found: list[Outcome], systems: list[str], results: Results) -> s
     if results.peak_mib:
         rows.append(["peak MiB of a node", *(str(results.peak_mib.get(system, "")) for system in systems)])
     return _table(["p99 ms / CPU ms per request", *(NAMES.get(system, system) for system in systems)], rows)
+
+
+def _ratio_table(found: list[Outcome], builds: list[str], results: Results) -> str:
+    ratios = [results.cpu_ratios(build) for build in builds]
+    rows = [
+        [one.label, *(f"{each[one.row.case]:.2f}" if one.row.case in each else "" for each in ratios)]
+        for one in found
+        if any(one.row.case in each for each in ratios)
+    ]
+    return _table(["CPU per request, relative to", *builds], rows)
 
 
 def _figure(one: Outcome, system: str, results: Results) -> str:

@@ -1,5 +1,6 @@
 -- wrk script for one thread. Arguments: METHOD TARGETS_FILE SIZE_BYTES RANGE_BYTES SALT IS_ONCE
 -- It requests the targets in turn, until wrk's time is over or, with IS_ONCE = 1, until each has been answered once.
+-- A range begins at a random offset, or at the one that follows a "#" in its target.
 -- Bodies are random, and every MiB of them begins with a stamp of its own, so that no store can deduplicate them.
 local MIB, STAMP_BYTES, POOL_BYTES = 2 ^ 20, 32, 2 ^ 24
 local method, size, range, salt
@@ -55,8 +56,10 @@ function request()
   local target = targets[count % #targets + 1]
   if method == "PUT" then return put(target) end
   if range == 0 then return wrk.format("GET", target) end
-  local first = math.random(0, size - range)
-  return wrk.format("GET", target, { Range = string.format("bytes=%d-%d", first, first + range - 1) })
+  local mark = target:find("#", 1, true)
+  local path = mark and target:sub(1, mark - 1) or target
+  local first = mark and tonumber(target:sub(mark + 1)) or math.random(0, size - range)
+  return wrk.format("GET", path, { Range = string.format("bytes=%d-%d", first, first + range - 1) })
 end
 
 function done(summary, latency)
