@@ -2,6 +2,10 @@
 
 #: Smaller pieces are joined on arrival, because many tiny objects take far more memory than their bytes.
 PIECE_SIZE_BYTES_MIN = 4 << 10
+#: More pieces are handed on as one: a thread that works through them waits for the interpreter lock after each.
+PIECES_MAX = 8
+
+Piece = bytes | bytearray | memoryview
 
 
 class ChunkBuffer:
@@ -10,7 +14,7 @@ class ChunkBuffer:
     __slots__ = ("_pieces", "_small", "size_bytes")
 
     def __init__(self) -> None:
-        self._pieces: list[bytes | bytearray | memoryview] = []
+        self._pieces: list[Piece] = []
         #: the last piece, while further small ones are appended to it
         self._small: bytearray | None = None
         self.size_bytes = 0
@@ -29,5 +33,9 @@ class ChunkBuffer:
 
     def take(self) -> bytes:
         """Return all bytes and clear the buffer."""
+        return b"".join(self.take_pieces())
+
+    def take_pieces(self) -> list[Piece]:
+        """Return all bytes in a few pieces, and clear the buffer."""
         pieces, self._pieces, self._small, self.size_bytes = self._pieces, [], None, 0
-        return bytes(pieces[0]) if len(pieces) == 1 else b"".join(pieces)
+        return pieces if len(pieces) <= PIECES_MAX else [b"".join(pieces)]

@@ -11,6 +11,7 @@ Raising the number of copies rewrites no record: a policy keeps the n for which 
 
 from collections import OrderedDict
 from collections.abc import Mapping
+from contextlib import suppress
 from functools import lru_cache
 from types import MappingProxyType
 from typing import NamedTuple
@@ -289,7 +290,9 @@ class Buckets:
         try:
             return await self.find_open(bucket)
         except NotFound:
-            return await self.make(bucket, self.default)
+            with suppress(BucketExists):  # a node with another default was first
+                return await self.make(bucket, self.default)
+            return await self.find_open(bucket)
 
     def check_policy(self, policy: BucketPolicy) -> None:
         """Raise RequestInvalid unless a new bucket can have this policy."""

@@ -13,6 +13,7 @@ from dynafs.config.defaults import gossip_port_for
 from dynafs.config.problems import Problems
 from dynafs.config.sections import Section, Settings
 from dynafs.errors import PolicyRefused, RequestInvalid
+from dynafs.files.layout import read_size_bytes
 from dynafs.quorum.policy import QuorumPolicy
 from dynafs.ring.keyspace import PARTITION_COUNT_MAX
 from dynafs.ring.names import checked_address, checked_label, checked_node, excerpt, is_address, is_host
@@ -265,10 +266,10 @@ def _check_seal(settings: Settings, problems: Problems) -> None:
 
 
 def _check_limits(settings: Settings, problems: Problems) -> None:
-    limits, chunk = settings.limits, settings.cluster.chunk_size_bytes
+    limits, chunk = settings.limits, read_size_bytes(settings.cluster.chunk_size_bytes)
     for field in ("upload_seat_bytes", "upload_send_bytes", "download_bytes", "receive_bytes"):
         if getattr(limits, field) < chunk:
-            problems.add(f"limits.{field}", f"must hold at least one chunk of {chunk} bytes")
+            problems.add(f"limits.{field}", f"must hold at least one chunk or slice of {chunk} bytes")
     http = settings.http
     if http.headers_pending_size_bytes_max < http.headers_total_size_bytes_max:
         problems.add(

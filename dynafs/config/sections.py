@@ -105,7 +105,7 @@ class ClusterSettings(Section, frozen=True):
     w: Copies = 2
     """Owners that must store a write before it is acknowledged, unless the bucket has its own value. Default: a
     majority of n."""
-    chunk_size_bytes: Annotated[int, Meta(ge=CHUNK_SIZE_BYTES_MIN, le=CHUNK_SIZE_BYTES_MAX)] = MIB
+    chunk_size_bytes: Annotated[int, Meta(ge=CHUNK_SIZE_BYTES_MIN, le=CHUNK_SIZE_BYTES_MAX)] = 4 * MIB
     """Size of a chunk in new buckets: a power of two from 64 KiB to 16 MiB."""
     inline_limit_bytes: Annotated[int, Meta(ge=0, le=64 * KIB)] = 64 * KIB
     """Files up to this size are stored in their record instead of in chunks; 0 to 64 KiB."""
@@ -267,7 +267,7 @@ class LimitSettings(Section, frozen=True):
     """Limits for memory and queues. The sum of the four byte budgets is the most that a node holds in flight."""
 
     upload_seat_bytes: Budget = 80 * MIB
-    """Memory for chunks that clients are sending. Uploads wait for free memory, then get 503."""
+    """Memory for chunks that clients are sending. An upload needs 1 MiB; it waits for that, then gets 503."""
     upload_send_bytes: Budget = 40 * MIB
     """Memory for chunks on the way from clients to owners."""
     download_bytes: Budget = 40 * MIB
@@ -277,9 +277,10 @@ class LimitSettings(Section, frozen=True):
     admission_timeout_s: Seconds = 10.0
     """Maximum time that a request waits for memory before it gets 503 with Retry-After."""
     upload_chunks_in_flight: Annotated[int, Meta(ge=1, le=1024)] = 8
-    """Chunks of one upload that can be in flight at the same time."""
+    """Chunks of one upload that can be in flight at the same time. A chunk above 1 MiB counts once per MiB, unless
+    that leaves fewer than two."""
     download_chunks_ahead: Annotated[int, Meta(ge=1, le=1024)] = 2
-    """Chunks that a download fetches ahead of the client."""
+    """Chunks that a download fetches ahead of the client. Those of 2 or 4 MiB are fetched, and count, by the MiB."""
     listing_rows_max: Count = 1000
     """Maximum number of rows in one listing page."""
     multipart_files_max: Count = 1000

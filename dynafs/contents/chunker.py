@@ -5,19 +5,22 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple, Self
 
 from dynafs.admission.budget import ByteBudget
-from dynafs.admission.chunk_buffer import ChunkBuffer
+from dynafs.admission.chunk_buffer import ChunkBuffer, Piece
 from dynafs.admission.reservation import Client, Reservation
 from dynafs.contents.digests import BodyDigests, ExpectedDigest
 from dynafs.contents.lease import Lease, LeaseTerms
+from dynafs.contents.open_chunk import OpenChunk
 from dynafs.contents.publish import Target
 from dynafs.contents.references import ReferenceNotifier
 from dynafs.coordinator.chunks import ChunkBytes, ReplicatedChunks
 from dynafs.coordinator.commit import UNSTAMPED
 from dynafs.errors import BodyIncomplete, RequestInvalid
 from dynafs.files import Manifest, Version, VersionKind
+from dynafs.files.layout import SLICE_SIZE_BYTES
 from dynafs.files.manifest import FILE_CHUNKS_MAX, plan_pages
 from dynafs.files.version import ETAG_DIGEST, UPLOAD_ID_SIZE_BYTES, etag_of
 from dynafs.ports import Clock
+from dynafs.ports.spool import Spool
 from dynafs.wire.segments import chunk_id_of
 
 
@@ -49,10 +52,10 @@ class UploadPlan(NamedTuple):
         return BodyDigests(self.body.expected, has_md5=self.body.has_md5_etag)
 
     def buffer_bytes(self, received_bytes: int = 0) -> int:
-        """Return the largest possible size of the chunk that starts after `received_bytes`."""
+        """Return the largest possible size of the slice that starts after `received_bytes`."""
         if self.body.size_bytes is None:
-            return self.chunk_size_bytes
-        return min(max(self.body.size_bytes - received_bytes, 1), self.chunk_size_bytes)
+            return min(self.chunk_size_bytes, SLICE_SIZE_BYTES)
+        return min(max(self.body.size_bytes - received_bytes, 1), self.chunk_size_bytes, SLICE_SIZE_BYTES)
 
     def draft(
         self,
@@ -86,7 +89,7 @@ class UploadPlan(NamedTuple):
 
 class ChunkerServices(NamedTuple):
     """What a chunker uses. sending: budget for chunks on their way to owners. chunks_in_flight: how many of them one
-    upload may have."""
+    upload may have, counted in slices. seats, spool: for chunks that are arriving."""
 
     chunks: ReplicatedChunks
     references: ReferenceNotifier
@@ -95,17 +98,24 @@ class ChunkerServices(NamedTuple):
     inline_limit_bytes: int
     chunks_in_flight: int
     lease_terms: LeaseTerms
+    seats: ByteBudget
+    spool: Spool
 
 
 class Chunker:
     """Cuts one body into chunks and stores up to `chunks_in_flight` of them at a time."""
 
     def __init__(self, services: ChunkerServices, plan: UploadPlan, seat: Reservation) -> None:
-        """seat: reservation for the buffer of the next chunk."""
+        """seat: reservation for the buffer of the next slice."""
         self._services, self._plan, self._seat = services, plan, seat
         self._upload_id = services.clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
         self._key = plan.target.name.key
         self._buffer = ChunkBuffer()
+        self._chunk = OpenChunk(services.seats, services.spool, plan.body.client)
+        self._slice_bytes = min(plan.chunk_size_bytes, SLICE_SIZE_BYTES)
+        fitting = services.chunks_in_flight * self._slice_bytes // plan.chunk_size_bytes
+        # With two, one is on its way while the other is synced.
+        self._sends_max = min(services.chunks_in_flight, max(fitting, 2))
         self._size_bytes = 0
         self._ids: list[bytes] = []
         #: ids of all chunks offered to owners, manifest pages included
@@ -127,53 +137,68 @@ class Chunker:
             task.cancel()
         for reservation in self._unstarted:
             reservation.release()
-        await asyncio.gather(*self._sends, return_exceptions=True)
+        self._chunk.clear()
+        if self._sends:
+            await asyncio.gather(*self._sends, return_exceptions=True)
 
     async def feed(self, piece: bytes) -> None:
         """Add the next bytes of the body, of any length."""
-        limit = self._plan.chunk_size_bytes
+        limit = self._slice_bytes
         view = memoryview(piece)
         while self._buffer.size_bytes + len(view) >= limit:
             taken = limit - self._buffer.size_bytes
             await self._add(view[:taken])
             view = view[taken:]
-            chunk = self._buffer.take()
-            await self._digests.add(chunk)
-            await self._send(chunk)
+            await self._end_slice()
         if view:
             await self._add(view)
 
+    async def _end_slice(self) -> None:
+        pieces = self._buffer.take_pieces()
+        await self._digests.add(*pieces)
+        if self._size_bytes % self._plan.chunk_size_bytes and self._size_bytes != self._plan.body.size_bytes:
+            await self._chunk.add(pieces)
+            self._seat.empty()
+        else:
+            await self._send(pieces)
+        self._seat.declare(self._plan.buffer_bytes(self._size_bytes))
+
     async def _add(self, view: memoryview) -> None:
-        """Buffer bytes for the next chunk; waits until the budget has room for them."""
+        """Buffer bytes for the next slice; waits until the budget has room for them."""
         if not self._seat.try_grow(len(view)):
+            await self._chunk.spill()
             await self._seat.grow(len(view))
         self._buffer.add(view)
         self._size_bytes += len(view)
 
-    async def _send(self, body: ChunkBytes) -> None:
-        """Start storing a chunk; waits while too many are in flight. Raises RequestInvalid for too large a file."""
+    async def _send(self, last: Sequence[Piece], *, is_final: bool = False) -> None:
+        """Start storing the chunk that ends with these pieces; waits while too many are in flight. Raises
+        RequestInvalid for too large a file. is_final: nothing follows, so a file's only chunk needs no task."""
         if len(self._ids) >= FILE_CHUNKS_MAX:
             raise RequestInvalid("body", f"a file has at most {FILE_CHUNKS_MAX} chunks; use a bucket with larger ones")
         await self._renew()
-        reservation = await self._services.sending.take(len(body), self._plan.body.client, may_cut=False)
-        self._seat.empty()
-        self._seat.declare(self._plan.buffer_bytes(self._size_bytes))
+        while len(self._sends) >= self._sends_max:
+            await self._reap(asyncio.FIRST_COMPLETED)
+        size_bytes = self._chunk.size_bytes + sum(map(len, last))
+        reservation = await self._services.sending.take(size_bytes, self._plan.body.client, may_cut=False)
         try:
-            while len(self._sends) >= self._services.chunks_in_flight:
-                await self._reap(asyncio.FIRST_COMPLETED)
+            chunk_id, body, checksum = await self._chunk.finish(last)
         except BaseException:
             reservation.release()
             raise
-        chunk_id = chunk_id_of(body)
         self._ids.append(chunk_id)
         self._all_ids.append(chunk_id)
+        self._seat.empty()
+        if is_final and len(self._all_ids) == 1:
+            await self._store(chunk_id, body, checksum, reservation)
+            return
         self._unstarted.add(reservation)
-        self._sends[asyncio.create_task(self._store(chunk_id, body, reservation))] = None
+        self._sends[asyncio.create_task(self._store(chunk_id, body, checksum, reservation))] = None
 
-    async def _store(self, chunk_id: bytes, body: ChunkBytes, reservation: Reservation) -> None:
+    async def _store(self, chunk_id: bytes, body: ChunkBytes, checksum: int, reservation: Reservation) -> None:
         chunks, policy = self._services.chunks, self._plan.target.policy
         self._unstarted.discard(reservation)
-        await chunks.store(chunk_id, self._upload_id, self._key, body, policy, on_settled=reservation.release)
+        await chunks.store(chunk_id, self._upload_id, self._key, body, policy, reservation.release, checksum)
 
     async def _reap(self, until: str) -> None:
         """Wait for chunks being stored; the first failure ends the upload."""
@@ -196,10 +221,10 @@ class Chunker:
         rest = self._buffer.take()
         await self._digests.add(rest)
         await self._digests.check()
-        if self._size_bytes <= self._services.inline_limit_bytes and not self._ids:
+        if self._size_bytes <= self._services.inline_limit_bytes and len(rest) == self._size_bytes:
             return plan.draft(self._upload_id, self._size_bytes, [chunk_id_of(rest)], self._digests, inline=rest)
-        if rest:
-            await self._send(rest)
+        if rest or self._chunk.size_bytes:
+            await self._send([rest], is_final=True)
         ids = tuple(self._ids)
         manifest = await self._manifest()
         while self._sends:
@@ -228,7 +253,7 @@ class Chunker:
             return Manifest(size, b"".join(self._ids))
         self._ids = []
         for page in pages:
-            await self._send(page)
+            await self._send([page])
         return Manifest(size, b"".join(self._ids), paged=True)
 
 

@@ -10,11 +10,12 @@ from typing import NamedTuple
 
 from blake3 import blake3
 
+from dynafs.admission.chunk_buffer import Piece
 from dynafs.errors import DigestMismatch
 from dynafs.wire.hashing import Hasher, feed
 
-#: Larger pieces are hashed in a thread. A smaller one takes less time than a thread takes to answer.
-DIRECT_SIZE_BYTES_MAX = 64 << 10
+#: Larger pieces are hashed in a thread. For a smaller one, the handover would be much of the cost.
+DIRECT_SIZE_BYTES_MAX = 256 << 10
 
 
 class ExpectedDigest(NamedTuple):
@@ -36,19 +37,20 @@ class BodyDigests:
         self._hashers = {algorithm: _new_hasher(algorithm) for algorithm in algorithms}
         self._running: asyncio.Future[None] | None = None
 
-    async def add(self, piece: bytes) -> None:
+    async def add(self, *pieces: Piece) -> None:
         """Hash the next bytes of the body, once those before are hashed."""
         if not self._hashers:
             return
         await self._settle()
-        if len(piece) <= DIRECT_SIZE_BYTES_MAX:
-            self._update(piece)
+        if sum(map(len, pieces)) <= DIRECT_SIZE_BYTES_MAX:
+            self._update(*pieces)
         else:
-            self._running = asyncio.get_running_loop().run_in_executor(None, self._update, piece)
+            self._running = asyncio.get_running_loop().run_in_executor(None, self._update, *pieces)
 
-    def _update(self, piece: bytes) -> None:
+    def _update(self, *pieces: Piece) -> None:
         for hasher in self._hashers.values():
-            feed(hasher, piece)
+            for piece in pieces:
+                feed(hasher, piece)
 
     async def _settle(self) -> None:
         if self._running is not None:

@@ -8,7 +8,7 @@ from typing import NamedTuple, Protocol
 
 from dynafs.admission.reservation import Client, Reservation
 from dynafs.files import FileName, Version
-from dynafs.files.layout import Span
+from dynafs.files.layout import Span, read_size_bytes
 from dynafs.files.manifest import PAGE_CHUNKS
 
 #: A client that needs longer for one chunk gets no further chunks fetched ahead.
@@ -67,7 +67,8 @@ class Download:
     """Streams byte ranges: fetches chunks ahead while the budget has room, and yields verified pieces in order.
 
     A chunk that several consecutive ranges touch is read once. Invariant: at most 1 + chunks_ahead fetches are open,
-    and each has the bytes of its whole chunk reserved, which it may have to read to verify a part.
+    and each has the bytes of its whole chunk reserved, which it may have to read to verify a part. Each slice of a
+    large chunk counts as a chunk here; see `read_size_bytes`.
     """
 
     def __init__(
@@ -193,4 +194,4 @@ def _cover(spans: list[tuple[int, Span]]) -> Span:
 
 
 def _size_bytes(spans: list[tuple[int, Span]]) -> int:
-    return spans[0][1].size_bytes
+    return read_size_bytes(spans[0][1].size_bytes)

@@ -16,7 +16,7 @@ from dynafs.errors import NotFound
 from dynafs.files import FileName, Record, Version, VersionKind
 from dynafs.files.history.ids import check_version_id
 from dynafs.files.history.rule import check_is_file, no_file
-from dynafs.files.layout import Span
+from dynafs.files.layout import Span, read_size_bytes
 from dynafs.files.manifest import CHUNK_ID_SIZE_BYTES, PAGE_CHUNKS, split_ids
 from dynafs.files.ranges import ByteRange
 from dynafs.files.write_condition import WriteCondition
@@ -24,7 +24,7 @@ from dynafs.quorum import QuorumPolicy
 
 #: Size limit of the context in a delete: half the size limit of a message head.
 SEEN_SIZE_BYTES_MAX = 32 << 10
-#: Chunks that are read for a response in one piece: even a short range may cross the end of one.
+#: Chunks or slices that are read for a response in one piece: even a short range may cross the end of one.
 WHOLE_CHUNKS_MAX = 2
 
 
@@ -122,19 +122,22 @@ class FileReader:
         self, name: FileName, version: Version, client: Client, wanted: ByteRange | None = None
     ) -> tuple[list[memoryview], Reservation] | None:
         """Return the contents of a version, or a range of them, and the memory reserved for them; None when they are
-        longer than a chunk, or when the memory is not free. Raises ChunkUnavailable."""
+        longer than a chunk or a slice, or when the memory is not free. Raises ChunkUnavailable."""
         manifest, (start, stop) = version.manifest, wanted or (0, version.size_bytes)
-        if manifest is None or not 0 < stop - start <= manifest.chunk_size_bytes:
+        if manifest is None or not 0 < stop - start <= read_size_bytes(manifest.chunk_size_bytes):
             return None
-        spans = list(islice(manifest.layout(version.size_bytes).spans(start, stop), WHOLE_CHUNKS_MAX + 1))
+        spans = list(
+            islice(manifest.layout(version.size_bytes).spans(start, stop, is_sliced=True), WHOLE_CHUNKS_MAX + 1)
+        )
         if len(spans) > WHOLE_CHUNKS_MAX:
             return None
-        reservation = self.try_take(sum(span.size_bytes for span in spans), client)
+        reservation = self.try_take(sum([read_size_bytes(span.size_bytes) for span in spans]), client)
         if reservation is None:
             return None
         try:
-            ids = await self.chunk_ids(name, version, spans[0].number, spans[-1].number + 1)
-            return [await self.read_span(name, version, *one) for one in zip(ids, spans, strict=True)], reservation
+            first = spans[0].number
+            ids = await self.chunk_ids(name, version, first, spans[-1].number + 1)
+            return [await self.read_span(name, version, ids[one.number - first], one) for one in spans], reservation
         except BaseException:
             reservation.release()
             raise

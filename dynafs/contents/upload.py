@@ -2,7 +2,6 @@
 
 from collections.abc import AsyncIterator
 
-from dynafs.admission.budget import ByteBudget
 from dynafs.admission.chunk_buffer import ChunkBuffer
 from dynafs.contents.chunker import Chunker, ChunkerServices, UploadPlan, size_mismatch
 from dynafs.contents.publish import Held, Publisher
@@ -17,12 +16,10 @@ class Uploader:
     """Receives the bodies of uploads. One per node. inline_limit_bytes: bodies up to this size are stored in the
     record."""
 
-    def __init__(
-        self, committer: Committer, publisher: Publisher, seats: ByteBudget, services: ChunkerServices
-    ) -> None:
-        """seats: budget for the buffers of chunks. services: what each upload's chunker uses."""
+    def __init__(self, committer: Committer, publisher: Publisher, services: ChunkerServices) -> None:
+        """services: what each upload's chunker uses."""
         self._committer, self._publisher = committer, publisher
-        self._seats, self._services = seats, services
+        self._seats, self._services = services.seats, services
         self.inline_limit_bytes = services.inline_limit_bytes
 
     async def upload(self, plan: UploadPlan, source: AsyncIterator[bytes]) -> Receipt:

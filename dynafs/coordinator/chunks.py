@@ -50,6 +50,8 @@ class ReplicatedChunks:
         """local: stores the copies of this node."""
         self._cluster, self._store, self._local, self._latency = cluster, store, local, latency
         self.repairs = BoundedTasks("repair of chunks", REPAIRS_MAX)
+        #: chunks that are being read for a repair
+        self._fetching: set[bytes] = set()
 
     async def store(
         self,
@@ -59,17 +61,18 @@ class ReplicatedChunks:
         body: ChunkBytes,
         policy: QuorumPolicy,
         on_settled: Callable[[], None] | None = None,
+        checksum: int | None = None,
     ) -> WriteFold:
         """Send a chunk to all its owners, and return when W have stored it. Raises WriteQuorumLost ("not_written").
 
-        on_settled: called exactly once, when no request uses `body` any more.
+        on_settled: called exactly once, when no request uses `body` any more. checksum: see StoreChunk.
         """
         uses = _BodyUses(on_settled)
 
         async def attempt(view: RingView) -> WriteFold:
             uses.begin()
             version = 0 if policy.is_available else view.version
-            request = StoreChunk(chunk_id, upload_id, key, ring_version=version)
+            request = StoreChunk(chunk_id, upload_id, key, ring_version=version, checksum=checksum)
             fold = await self._start(request, body, policy, view, uses.end).run()
             if fold.verdict is not Verdict.MET:
                 metrics.quorum_lost.labels("chunk_write").inc()
@@ -102,9 +105,9 @@ class ReplicatedChunks:
         return writer
 
     def _put_locally(self, request: StoreChunk, body: ChunkBytes) -> "asyncio.Future[None]":
-        """Store a chunk on this node without hashing it again."""
+        """Store a chunk on this node."""
         try:
-            return self._local.put(request, body, is_verified=True)
+            return self._local.put(request, body)
         except DynafsError as error:
             rejected: asyncio.Future[None] = self._cluster.loop.create_future()
             rejected.set_exception(error)
@@ -132,21 +135,25 @@ class ReplicatedChunks:
         return body
 
     async def read_range(self, chunk_id: bytes, upload_id: bytes, key: bytes, start: int, stop: int) -> memoryview:
-        """Return a chunk's verified bytes from start to stop (exclusive); otherwise like `read`.
-
-        The whole chunk is read if this node's copy cannot be verified in part, or if an owner needs repair.
-        """
+        """Return a chunk's verified bytes from start to stop (exclusive); otherwise like `read`."""
         if (part := self._store.read_range_now(chunk_id, start, stop)) is not None:
             return part
-        whole: ChunkBytes | None = self.read_now(chunk_id)
-        if whole is None and self._cluster.me not in self._cluster.owners(chunk_id):
-            read = HedgedRangeRead(self._cluster, self._store, ReadChunk(chunk_id, start, stop), self._latency.hedge_s)
-            body = await read.run()
-            if not read.lacking:
-                return memoryview(body)
-        if whole is None:
-            whole = await self.read(chunk_id, upload_id, key)
-        return memoryview(whole)[start:stop]
+        read = HedgedRangeRead(self._cluster, self._store, ReadChunk(chunk_id, start, stop), self._latency.hedge_s)
+        started_s = self._cluster.loop.time()
+        body = await read.run()
+        self._latency.add(self._cluster.loop.time() - started_s)
+        if (lacking := read.lacking) and chunk_id not in self._fetching and not self.repairs.is_full:
+            self._fetching.add(chunk_id)
+            self.repairs.begin(self._fetch_and_repair(lacking, StoreChunk(chunk_id, upload_id, key)))
+        return memoryview(body)
+
+    async def _fetch_and_repair(self, nodes: list[str], request: StoreChunk) -> None:
+        try:
+            body = await self.read_without_repair(request.chunk_id)
+            for node in nodes:
+                await self._repair(node, request, body)
+        finally:
+            self._fetching.discard(request.chunk_id)
 
     async def read_without_repair(self, chunk_id: bytes) -> ChunkBytes:
         """Return the verified chunk, for callers without a file to refer to. Raises ChunkUnavailable."""
@@ -256,11 +263,12 @@ class HedgedRangeRead(HedgedChunkRead):
 
     async def _read_at(self, node: str) -> ChunkBytes:
         request = self._request
-        if node != self._cluster.me:
-            answer = await self._call(node, request)
-            if answer.message.checksum is None:
-                return self._verified(answer.body)[request.start : request.stop]
-            if answer.message.checksum == request.checksum_of(answer.body):
-                return answer.body
+        if node == self._cluster.me:
+            return await self._store.read_range(request.chunk_id, request.start, request.stop)
+        answer = await self._call(node, request)
+        if answer.message.checksum is None:
+            return self._verified(answer.body)[request.start : request.stop]
+        if answer.message.checksum == request.checksum_of(answer.body):
+            return answer.body
         # The hash of the whole chunk decides whether a copy is damaged.
         return (await super()._read_at(node))[request.start : request.stop]

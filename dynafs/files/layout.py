@@ -17,15 +17,30 @@ from typing import NamedTuple
 Run = tuple[int, int]
 #: Maximum number of runs of a file: as many as an upload has parts.
 RUNS_MAX = 10_000
+#: A request holds memory for one slice of a chunk at a time, so that larger chunks leave room for as many clients.
+SLICE_SIZE_BYTES = 1 << 20
+#: A chunk with more slices is downloaded in one piece: a copy that 0.2.0 has compressed is read whole for each slice.
+SLICES_MAX = 4
+
+
+def read_size_bytes(chunk_size_bytes: int) -> int:
+    """Return how much of a chunk a download reads at once."""
+    is_sliced = SLICE_SIZE_BYTES < chunk_size_bytes <= SLICES_MAX * SLICE_SIZE_BYTES
+    return SLICE_SIZE_BYTES if is_sliced else chunk_size_bytes
 
 
 class Span(NamedTuple):
-    """A slice of one chunk: bytes start to stop (exclusive) of chunk `number`. size_bytes: size of the whole chunk."""
+    """A part of one chunk: bytes start to stop (exclusive) of chunk `number`. size_bytes: size of the whole chunk."""
 
     number: int
     start: int
     stop: int
     size_bytes: int
+
+    @property
+    def read(self) -> tuple[int, int]:
+        """The read of a download in which it begins: the numbers of the chunk and of its slice."""
+        return self.number, self.start // read_size_bytes(self.size_bytes)
 
     @property
     def is_whole(self) -> bool:
@@ -71,9 +86,10 @@ class Layout:
         index = (number - self._numbers[run]) % self._chunks_in(part_size)
         return min(self.chunk_size_bytes, part_size - index * self.chunk_size_bytes)
 
-    def spans(self, start: int, stop: int) -> Iterator[Span]:
+    def spans(self, start: int, stop: int, *, is_sliced: bool = False) -> Iterator[Span]:
         """Yield the spans that make up bytes start to stop (exclusive), in order.
 
+        is_sliced: one for each read of a download, instead of one for each chunk.
         Requires 0 <= start <= stop <= size_bytes.
         """
         position = start
@@ -84,16 +100,21 @@ class Layout:
             index, skipped = divmod(place, self.chunk_size_bytes)
             size = min(self.chunk_size_bytes, part_size - index * self.chunk_size_bytes)
             taken = min(size - skipped, stop - position)
+            if is_sliced and size > SLICE_SIZE_BYTES:
+                read_bytes = read_size_bytes(size)
+                taken = min(taken, read_bytes - skipped % read_bytes)
             yield Span(self._numbers[run] + part * self._chunks_in(part_size) + index, skipped, skipped + taken, size)
             position += taken
 
     def shared_spans(self, ranges: Sequence[tuple[int, int]]) -> Iterator[list[tuple[int, Span]]]:
-        """Yield the spans of several ranges grouped by chunk, as (index of the range, span).
+        """Yield the spans of several ranges grouped by read, as (index of the range, span).
 
-        Consecutive ranges that touch the same chunk share a group. Each range must meet the requirements of `spans`.
+        Consecutive ranges that touch the same slice share a group. Each range must meet the requirements of `spans`.
         """
-        spans = ((i, span) for i, (start, stop) in enumerate(ranges) for span in self.spans(start, stop))
-        for _, found in itertools.groupby(spans, key=lambda one: one[1].number):
+        spans = (
+            (i, span) for i, (start, stop) in enumerate(ranges) for span in self.spans(start, stop, is_sliced=True)
+        )
+        for _, found in itertools.groupby(spans, key=lambda one: one[1].read):
             yield list(found)
 
     def of_chunks(self, spans: Sequence[Span]) -> "Layout":

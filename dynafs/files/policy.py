@@ -18,6 +18,7 @@ class BucketPolicy(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
 
     r: int
     w: int
+    # What a stored policy without this field means. New buckets get cluster.chunk_size_bytes.
     chunk_size_bytes: int = MIB
     consistency: Literal["strong", "available"] = "strong"
     conflict: Literal["last-writer-wins", "keep-both"] = "last-writer-wins"

@@ -137,8 +137,7 @@ class Joiner:
         files = self._services.files
         with await files.take(span.size_bytes):
             (chunk_id,) = await files.chunk_ids(name, version, span.number, span.number + 1)
-            body = await files.read_chunk(name, version, chunk_id)
-            await self.add_bytes(memoryview(body)[span.start : span.stop])
+            await self.add_bytes(await files.read_span(name, version, chunk_id, span))
 
     async def _refer(self) -> None:
         sources, self._sources, self._waiting = self._sources, [], 0

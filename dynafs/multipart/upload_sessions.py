@@ -161,7 +161,9 @@ class UploadSessions:
         await self._services.quotas.check(session.name, stop - start, self._policy)
         target = Target(FileName.of_part(upload_id, number), self._policy, recheck=recheck)
         async with Assembly(self._services, target) as assembly:
-            joiner = Joiner(self._services, assembly, session.chunk_size_bytes)
+            # With larger chunks than the source has, each part would need more runs.
+            chunk_size_bytes = min(session.chunk_size_bytes, (version.manifest or session).chunk_size_bytes)
+            joiner = Joiner(self._services, assembly, chunk_size_bytes)
             await joiner.add_range(source, version, start, stop)
             contents = await joiner.finish()
             etag, metadata = contents.digest, dict(metadata or {})

@@ -17,6 +17,7 @@ from dynafs.ports.rows import (
     StoredChunk,
     Usage,
 )
+from dynafs.ports.spool import Spool
 from dynafs.wire.messages.listings import PathRange
 from dynafs.wire.messages.ring import DiskSpace
 
@@ -138,10 +139,10 @@ class Chunks(Protocol):
 
     def put_chunk(
         self, chunk_id: bytes, upload_id: bytes, key: bytes, body: Body, *,
-        is_verified: bool = False, hint: Hint | None = None, keeps_release: bool = False,
+        is_verified: bool = False, hint: Hint | None = None, keeps_release: bool = False, checksum: int | None = None,
     ) -> Future[None]:  # fmt: skip
         """Store a chunk unless an intact copy is here, a reference as `confirm_reference` does, and an optional hint.
-        Fails with ChunkMismatch if the body does not match the id."""
+        Fails with ChunkMismatch if the body matches neither the checksum (see StoreChunk) nor the id."""
         ...
 
     def load_chunks(self, chunk_ids: Sequence[bytes], upload_id: bytes = b"") -> Future[None] | None:
@@ -154,7 +155,12 @@ class Chunks(Protocol):
 
     def read_range_now(self, chunk_id: bytes, start: int, stop: int) -> memoryview | None:
         """Return a chunk's verified bytes from start to stop (exclusive) without reading all of it. None if that is not
-        possible, or if they are damaged: then read the whole chunk."""
+        possible, or if they are damaged: then await `read_range`."""
+        ...
+
+    async def read_range(self, chunk_id: bytes, start: int, stop: int) -> bytearray:
+        """Return a chunk's verified bytes from start to stop (exclusive), as far as it has them. The whole chunk is
+        read only if nothing less can verify them. Raises like `read_chunk`."""
         ...
 
     async def read_chunk(self, chunk_id: bytes) -> bytearray:
@@ -323,6 +329,11 @@ class Store(Records, Hints, Facts, Chunks, References, Segments, Trees, Protocol
     @property
     def progress(self) -> Progress:
         """How far this disk has got."""
+        ...
+
+    @property
+    def spool(self) -> Spool:
+        """Temporary space on this disk."""
         ...
 
     def reached_mark(self) -> str:

@@ -9,6 +9,7 @@ from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Hint, Store, Storing
 from dynafs.replica.fence import Fence
 from dynafs.replica.hints import HintBook
+from dynafs.wire.buffers import own_buffer
 from dynafs.wire.messages import ChunkReply, ChunkStates, ReadChunk, StatChunks, StoreChunk
 from dynafs.wire.messages.bulk import checked_ids
 
@@ -32,39 +33,46 @@ class ChunkService:
         body: bytes | bytearray,  # noqa: ARG002  a handler's signature
     ) -> Answer[ChunkReply] | Awaitable[Answer[ChunkReply]]:
         """Return a verified chunk, or a range of it. Raises ChunkMissing, ChunkCorrupt, StoreFailed."""
-        if request.stop and (part := self._store.read_range_now(request.chunk_id, request.start, request.stop)):
-            return _range_answer(request, part)
+        if request.start < request.stop:
+            part = self._store.read_range_now(request.chunk_id, request.start, request.stop)
+            # A reply that waits to be sent must keep no more memory than it counts for.
+            return self._read_slowly(request) if part is None else _range_answer(request, own_buffer(part))
         found = self._store.read_chunk_now(request.chunk_id)
-        return self._read_slowly(request) if found is None else _answer(request, found)
+        return self._read_slowly(request) if found is None else Answer(ChunkReply(), found)
 
     async def _read_slowly(self, request: ReadChunk) -> Answer[ChunkReply]:
-        return _answer(request, await self._store.read_chunk(request.chunk_id))
+        """Return the range that a request asks for, the whole chunk if it has no such range."""
+        if request.start < request.stop:
+            part = await self._store.read_range(request.chunk_id, request.start, request.stop)
+            if len(part) == request.stop - request.start:
+                return _range_answer(request, part)
+        return Answer(ChunkReply(), await self._store.read_chunk(request.chunk_id))
 
     def store(self, _: str, request: StoreChunk, body: bytes | bytearray) -> Storing:
         """Store a chunk for a peer. Raises like `put`."""
         return Storing(self.put(request, body))
 
-    def put(self, request: StoreChunk, body: bytes | bytearray, *, is_verified: bool = False) -> "asyncio.Future[None]":
+    def put(self, request: StoreChunk, body: bytes | bytearray) -> "asyncio.Future[None]":
         """Store a chunk with its reference and the hint of the request; the future resolves when they are durable.
 
-        is_verified: the caller computed the chunk id from this body, so it is not hashed again. Raises RingOutdated,
-        RingBehind, HintsFull, StoreFull, RequestInvalid; the future fails with ChunkMismatch or StoreError.
+        Raises RingOutdated, RingBehind, HintsFull, StoreFull, RequestInvalid; the future fails with ChunkMismatch or
+        StoreError.
         """
         self._fence.check(request.ring_version)
-        return self._fence.track(self._put(request, body, is_verified=is_verified))
+        return self._fence.track(self._put(request, body))
 
-    def _put(self, request: StoreChunk, body: bytes | bytearray, *, is_verified: bool) -> "asyncio.Future[None]":
+    def _put(self, request: StoreChunk, body: bytes | bytearray) -> "asyncio.Future[None]":
         chunk_id, upload_id, key = request.chunk_id, request.upload_id, request.key
         check_key(key)
         if not request.hint_for:
             return self._store.put_chunk(
-                chunk_id, upload_id, key, body, is_verified=is_verified, keeps_release=request.keeps_release
+                chunk_id, upload_id, key, body, checksum=request.checksum, keeps_release=request.keeps_release
             )
         requested = Hint(
             request.hint_for, key, chunk_id, upload_id, size_bytes=len(body), is_counted=request.is_counted
         )
         hint = self._hints.admit(requested)
-        stored = self._store.put_chunk(chunk_id, upload_id, key, body, is_verified=is_verified, hint=hint)
+        stored = self._store.put_chunk(chunk_id, upload_id, key, body, checksum=request.checksum, hint=hint)
         return self._hints.track(hint, stored)
 
     def _stat(self, request: StatChunks) -> Answer[ChunkStates] | Awaitable[Answer[ChunkStates]]:
@@ -93,13 +101,5 @@ class ChunkService:
         )
 
 
-def _answer(request: ReadChunk, chunk: bytearray) -> Answer[ChunkReply]:
-    """Return the range that a request asks for, the whole chunk if it has no such range."""
-    if request.start < request.stop <= len(chunk):
-        return _range_answer(request, memoryview(chunk)[request.start : request.stop])
-    return Answer(ChunkReply(), chunk)
-
-
-def _range_answer(request: ReadChunk, part: memoryview) -> Answer[ChunkReply]:
-    # A copy, so that a reply that waits to be sent keeps no more memory than it counts for.
-    return Answer(ChunkReply(request.checksum_of(part)), bytes(part))
+def _range_answer(request: ReadChunk, part: bytearray) -> Answer[ChunkReply]:
+    return Answer(ChunkReply(request.checksum_of(part)), part)

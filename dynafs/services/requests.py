@@ -79,7 +79,7 @@ class RequestServices(GroundServices):
         lease_terms = LeaseTerms.of(settings)
         chunker = ChunkerServices(
             self.chunks, self.references, clock, self.sending,
-            cluster.inline_limit_bytes, limits.upload_chunks_in_flight, lease_terms,
+            cluster.inline_limit_bytes, limits.upload_chunks_in_flight, lease_terms, self.seats, store.spool,
         )  # fmt: skip
         #: quorum of the cluster's own records
         self.own_quorum = self.buckets.own_quorum
@@ -90,7 +90,7 @@ class RequestServices(GroundServices):
         self.bucket_settings = BucketSettings(self.buckets, self.records, self.committer, clock, self.own_quorum)
         self.quotas = Quotas(self.cluster, self.records, self.bucket_settings, self.usage, self.buckets)
         publisher = Publisher(self.committer, self.files, self.outcomes, self.quotas, clock)
-        self.uploader = Uploader(self.committer, publisher, self.seats, chunker)
+        self.uploader = Uploader(self.committer, publisher, chunker)
         self.versions = VersionLister(self.lister)
         self._compose_access()
         self.assembly = AssemblyServices(

@@ -7,9 +7,16 @@ from itertools import chain
 from typing import NamedTuple
 
 import msgspec
+from crc32c import crc32c
 
 from dynafs.errors import ChunkMismatch, ChunkMissing, DynafsError
 from dynafs.ports import Body, Hint, QueueEntry, Reference
+from dynafs.storage.chunk_checksums import (
+    BlockSums,
+    remove_sums,
+    store_sums,
+    sums_to_store,
+)
 from dynafs.storage.disk import ChunkPlace, Index
 from dynafs.storage.index.cached_rows import CachedRows
 from dynafs.storage.index.merkle import CHUNKS, TreeWrites
@@ -18,7 +25,7 @@ from dynafs.storage.index.row_codecs import decode_reference, encode_hint, encod
 from dynafs.storage.recovery import indexed_key
 from dynafs.storage.segment_ledger import PlaceChange
 from dynafs.storage.segment_samples import Sample, write_sample
-from dynafs.wire.segments import chunk_id_of
+from dynafs.wire.segments import chunk_id_of, transfer_checksum
 
 
 @dataclass(slots=True)
@@ -38,7 +45,7 @@ class ChunkWrite:
 @dataclass(slots=True)
 class PutChunk(ChunkWrite):
     """Store a chunk and a reference to it. keeps_release: as in Confirm. duplicate_of: set to the place of the copy
-    that was stored already, unverified; the body was not appended then."""
+    that was stored already, unverified; the body was not appended then. checksum: as in StoreChunk."""
 
     upload_id: bytes
     key: bytes
@@ -46,6 +53,7 @@ class PutChunk(ChunkWrite):
     is_verified: bool
     hint: Hint | None = None
     keeps_release: bool = False
+    checksum: int | None = None
     duplicate_of: ChunkPlace | None = field(default=None, init=False)
 
     @property
@@ -61,6 +69,7 @@ class Move(NamedTuple):
     place: ChunkPlace
     body: Body
     plain_size_bytes: int | None = None
+    sums: BlockSums | None = None
 
 
 @dataclass(slots=True)
@@ -173,6 +182,7 @@ class Entry(NamedTuple):
     body: Body
     is_moved: bool = False
     plain_size_bytes: int | None = None
+    sums: BlockSums | None = None
 
 
 class ChunkBatch:
@@ -194,11 +204,15 @@ class ChunkBatch:
         self.truncated: list[TruncateSegment] = []
         self.sealed: list[int] = []
         self._gone: set[bytes] = set()
+        #: {chunk id: its place in the index}, as far as it was looked up
+        self._stored: dict[bytes, ChunkPlace | None] = {}
         #: {chunk id: {upload id: value, None if removed}}
         self._references: dict[bytes, dict[bytes, bytes | None]] = {}
 
     def load(self, writes: Sequence[ChunkWrite]) -> None:
         """Read the rows that these writes need into the index's cache, all at once."""
+        if len(writes) == 1:
+            return
         self._index.load("chunks", [one.chunk_id for one in writes if one.chunk_id])
         rows = [
             one.chunk_id + one.upload_id
@@ -251,45 +265,61 @@ class ChunkBatch:
 
     def changed_places(self) -> list[PlaceChange]:
         """Return (chunk id, former place, new place) of each change. Call it just before the batch is applied."""
-        return [(one, self._index.chunk(one), self.places.get(one)) for one in self.entries.keys() | self._gone]
+        return [(one, self._stored_place(one), self.places.get(one)) for one in self.entries.keys() | self._gone]
 
-    def settle_trees(self) -> None:
-        """Add the changes of the chunk tree. Call it after the last `fold`."""
+    def settle(self) -> None:
+        """Add the changes of the chunk tree and of checksums. Call it after the last `fold`."""
         for chunk_id in self.entries.keys() | self._gone:
-            self.trees.set_chunk(chunk_id, is_here=chunk_id in self.entries)
+            before, entry = self._stored_place(chunk_id), self.entries.get(chunk_id)
+            if (before is None) != (entry is None):
+                self.trees.toggle_chunk(chunk_id)
+            if entry is not None and entry.sums is not None:
+                store_sums(self.writes, chunk_id, entry.sums)
+            elif entry is None and before is not None:
+                remove_sums(self.writes, chunk_id, before)
         self.trees.write_to(self.writes)
 
+    def _stored_place(self, chunk_id: bytes) -> ChunkPlace | None:
+        if chunk_id not in self._stored:
+            self._stored[chunk_id] = self._index.chunk(chunk_id)
+        return self._stored[chunk_id]
+
     def _has(self, chunk_id: bytes) -> bool:
-        return chunk_id in self.entries or (chunk_id not in self._gone and self._index.chunk(chunk_id) is not None)
+        return chunk_id in self.entries or (chunk_id not in self._gone and self._stored_place(chunk_id) is not None)
 
     def _put(self, write: PutChunk) -> None:
-        if not write.is_verified and (actual := chunk_id_of(write.body)) != write.chunk_id:
+        sums = sums_to_store(write.body)
+        if (
+            not (write.is_verified or _has_checksum(write, sums))
+            and (actual := chunk_id_of(write.body)) != write.chunk_id
+        ):
             write.error = ChunkMismatch(write.chunk_id.hex(), actual.hex())
             return
         if self._has(write.chunk_id):
             # The chunk is already stored; only the reference is new.
             self.must_sync = True
             if write.chunk_id not in self.entries:
-                write.duplicate_of = self._index.chunk(write.chunk_id)
+                write.duplicate_of = self._stored_place(write.chunk_id)
         else:
-            self.entries[write.chunk_id] = Entry(write.upload_id, write.key, write.body)
+            self.entries[write.chunk_id] = Entry(write.upload_id, write.key, write.body, sums=sums)
         self._renew(write)
         if write.hint is not None:
             self.writes.put("hints", hint_row(write.hint), encode_hint(write.hint))
             self.must_sync = True
 
     def _move(self, move: Move) -> None:
-        place = self._index.chunk(move.chunk_id) or self._index.quarantined(move.chunk_id)
+        place = self._stored_place(move.chunk_id) or self._index.quarantined(move.chunk_id)
         is_here = move.chunk_id not in self._gone and place == move.place
         if is_here and move.chunk_id not in self.entries:
             unused = Reference(move.chunk_id, bytes(16), b"", 0)
             reference = next(self._references_to(move.chunk_id), unused)
             self.entries[move.chunk_id] = Entry(
-                reference.upload_id, reference.key, move.body, is_moved=True, plain_size_bytes=move.plain_size_bytes
-            )
+                reference.upload_id, reference.key, move.body, is_moved=True,
+                plain_size_bytes=move.plain_size_bytes, sums=move.sums,
+            )  # fmt: skip
 
     def _quarantine(self, write: Quarantine) -> None:
-        if write.chunk_id in self.entries or self._index.chunk(write.chunk_id) != write.place:
+        if write.chunk_id in self.entries or self._stored_place(write.chunk_id) != write.place:
             return
         self.writes.delete("chunks", write.chunk_id)
         entry = {"place": write.place.row, "found_unix_ms": self._wall_ms()}
@@ -358,3 +388,11 @@ class ChunkBatch:
                 return
             if row[len(chunk_id) :] not in changed:
                 yield decode_reference(row, value)
+
+
+def _has_checksum(write: PutChunk, sums: BlockSums | None) -> bool:
+    """Return whether a body has the checksum that its sender computed. If not, the hash decides."""
+    if write.checksum is None:
+        return False
+    crc = crc32c(write.body, gil_release_mode=0) if sums is None else sums.crc
+    return transfer_checksum(write.chunk_id, crc) == write.checksum

@@ -1,76 +1,128 @@
-"""Checksums of chunks that are read often, so that a read neither hashes a chunk again nor needs all of it.
+"""Checksums of the blocks of chunks, so that a read neither hashes a chunk again nor needs all of it.
 
 Problem: hashing a chunk takes a third of the time in which a node reads it from the page cache and sends it, and the
 hash can only verify the whole chunk, however little of it a client asks for.
 
-Rule: a chunk is first compared with its id, which is its BLAKE3 hash. The running CRC-32C of the bytes that matched is
-kept in memory for the end of each block, so that one computation verifies any run of blocks. Later reads from the page
-cache are compared with that. Whatever comes from the disk is hashed, so a scrub never relies on a checksum.
+Rule: the running CRC-32C of a verified chunk is kept for the end of each block, so that one computation verifies any
+run of blocks. A chunk that is larger than a slice gets its checksums when it is stored, in a row of the index. Others
+get them when they are read, in memory. Without checksums, or if one differs, the hash decides. A scrub always hashes.
 
-Alternatives: checksums in the segments would help the first read too, but change the format, and leave existing data
-out.
+Alternatives: checksums in the segments or in the rows of places would change formats that earlier versions read. Those
+ignore these rows, and cannot outdate them, because an id always stands for the same bytes.
 """
 
-from array import array
+import struct
 from collections import OrderedDict
 from collections.abc import Callable
+from typing import NamedTuple, Self
 
 from crc32c import crc32c
 
+from dynafs.files.layout import SLICE_SIZE_BYTES
+from dynafs.ports import Body
+from dynafs.storage.disk import Batch, ChunkPlace, Index, NotCached
+
 #: Chunks with checksums in memory, about 450 bytes each; the least recently used one is dropped.
 KNOWN_MAX = 16_384
-#: Blocks of a chunk, whatever its size: a fixed block size would let large chunks take more memory.
+#: Blocks of a slice. In memory, those of a chunk whatever its size, or large chunks would take more of it.
 BLOCK_COUNT = 32
+#: In `node`, before the id of a chunk.
+BLOCKS = b"blocks:"
+_SIZES, _SUM = struct.Struct(">II"), struct.Struct(">I")
 
-#: Returns the stored bytes of a chunk from start to stop (exclusive), unverified; None if they are not at hand.
+#: Returns the plain bytes of a chunk from start to stop (exclusive), unverified; None if they are not at hand.
 ReadBlocks = Callable[[int, int], bytearray | None]
 
 
-class ChunkChecksums:
-    """Checksums of chunks that matched their ids."""
+class BlockSums(NamedTuple):
+    """The checksums of one chunk. sums: the packed CRC-32C of its first 0, 1, 2, ... blocks."""
 
-    def __init__(self) -> None:
-        #: {chunk id: (size of the chunk, CRC-32C of its first 0, 1, 2, ... blocks)}, least recently used first
-        self._known: OrderedDict[bytes, tuple[int, array[int]]] = OrderedDict()
+    size_bytes: int
+    block_bytes: int
+    sums: bytes
 
-    def has(self, chunk_id: bytes, body: bytearray) -> bool:
-        """Return whether the body is known to match the id. If not, it has to be hashed."""
-        known = self._known.get(chunk_id)
-        if known is None or len(body) != known[0] or crc32c(body) != known[1][-1]:
-            return False
-        self._known.move_to_end(chunk_id)
-        return True
+    @classmethod
+    def of(cls, body: Body, block_bytes: int) -> Self:
+        """Return the checksums of a body."""
+        view, sums = memoryview(body), [0]
+        for start in range(0, len(body), block_bytes):
+            # Getting the interpreter lock back can take longer than a block.
+            sums.append(crc32c(view[start : start + block_bytes], sums[-1], gil_release_mode=0))
+        return cls(len(body), block_bytes, struct.pack(f">{len(sums)}I", *sums))
 
-    def read_range(self, chunk_id: bytes, start: int, stop: int, read: ReadBlocks) -> memoryview | None:
-        """Return a chunk's bytes from start to stop (exclusive), after reading and verifying the blocks that have them.
-        None unless they are known to match the id: then the whole chunk has to be read."""
-        known = self._known.get(chunk_id)
-        if known is None or not 0 <= start < stop <= known[0]:
+    @property
+    def crc(self) -> int:
+        """The CRC-32C of the whole chunk."""
+        return int.from_bytes(self.sums[-_SUM.size :])
+
+    def matches(self, body: Body) -> bool:
+        """Return whether a body is the chunk."""
+        return len(body) == self.size_bytes and crc32c(body) == self.crc
+
+    def read_range(self, start: int, stop: int, read: ReadBlocks) -> memoryview | None:
+        """Return the chunk's bytes from start to stop (exclusive), after reading the blocks that have them. None unless
+        these match."""
+        size_bytes, block_bytes, sums = self
+        if not 0 <= start < stop <= size_bytes:
             return None
-        size_bytes, sums = known
-        block_bytes = _block_size_bytes(size_bytes)
         first, after = start // block_bytes, -(-stop // block_bytes)
         begin, end = first * block_bytes, min(after * block_bytes, size_bytes)
+        (before,), (expected,) = _SUM.unpack_from(sums, first * _SUM.size), _SUM.unpack_from(sums, after * _SUM.size)
         blocks = read(begin, end)
-        if blocks is None or len(blocks) != end - begin or _checksum(blocks, sums[first]) != sums[after]:
+        if blocks is None or len(blocks) != end - begin or crc32c(blocks, before, gil_release_mode=0) != expected:
             return None
-        self._known.move_to_end(chunk_id)
         return memoryview(blocks)[start - begin : stop - begin]
+
+
+def is_large(place: ChunkPlace) -> bool:
+    """Return whether a chunk is of the size that has its checksums in the index."""
+    return place.chunk_size_bytes > SLICE_SIZE_BYTES
+
+
+def sums_to_store(body: Body) -> BlockSums | None:
+    """Return the checksums of a plain chunk for the index, None if it is too small for that."""
+    return BlockSums.of(body, SLICE_SIZE_BYTES // BLOCK_COUNT) if len(body) > SLICE_SIZE_BYTES else None
+
+
+def store_sums(batch: Batch, chunk_id: bytes, sums: BlockSums) -> None:
+    """Add the checksums of a chunk to the index."""
+    batch.put("node", BLOCKS + chunk_id, _SIZES.pack(sums.size_bytes, sums.block_bytes) + sums.sums)
+
+
+def remove_sums(batch: Batch, chunk_id: bytes, place: ChunkPlace) -> None:
+    """Remove the checksums of a chunk from the index."""
+    if is_large(place):
+        batch.delete("node", BLOCKS + chunk_id)
+
+
+def stored_sums(index: Index, chunk_id: bytes, *, cached_only: bool = False) -> BlockSums | None:
+    """Return the checksums in the index; None without a well-formed row. Raises StoreError."""
+    try:
+        row = (index.get_cached if cached_only else index.get)("node", BLOCKS + chunk_id)
+    except NotCached:
+        return None
+    if row is None or len(row) < _SIZES.size:
+        return None
+    (size_bytes, block_bytes), sums = _SIZES.unpack_from(row), row[_SIZES.size :]
+    is_whole = block_bytes and len(sums) == _SUM.size * (1 + -(-size_bytes // block_bytes))
+    return BlockSums(size_bytes, block_bytes, sums) if is_whole else None
+
+
+class ChunkChecksums:
+    """Checksums of chunks that were read lately and matched their ids."""
+
+    def __init__(self) -> None:
+        #: least recently used first
+        self._known: OrderedDict[bytes, BlockSums] = OrderedDict()
+
+    def find(self, chunk_id: bytes) -> BlockSums | None:
+        """Return the checksums of a chunk, None if it has to be hashed."""
+        if (known := self._known.get(chunk_id)) is not None:
+            self._known.move_to_end(chunk_id)
+        return known
 
     def add(self, chunk_id: bytes, body: bytearray) -> None:
         """Keep the checksums of a body that matches the id."""
-        view, block_bytes, sums = memoryview(body), _block_size_bytes(len(body)), array("I", [0])
-        for start in range(0, len(body), block_bytes):
-            sums.append(_checksum(view[start : start + block_bytes], sums[-1]))
-        self._known[chunk_id] = len(body), sums
+        self._known[chunk_id] = BlockSums.of(body, max(-(-len(body) // BLOCK_COUNT), 1))
         if len(self._known) > KNOWN_MAX:
             self._known.popitem(last=False)
-
-
-def _block_size_bytes(chunk_size_bytes: int) -> int:
-    return max(-(-chunk_size_bytes // BLOCK_COUNT), 1)
-
-
-def _checksum(blocks: bytearray | memoryview, before: int) -> int:
-    """Continue a checksum. It keeps the interpreter lock, since getting that back can take longer than a block."""
-    return int(crc32c(blocks, before, gil_release_mode=0))

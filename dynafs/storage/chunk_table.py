@@ -2,12 +2,10 @@
 
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from itertools import islice
 
-from dynafs.errors import ChunkCorrupt, ChunkMissing, DynafsError, StoreError, StoreFailed, StoreFull
-from dynafs.observe import metrics
-from dynafs.observe.events import get_logger
+from dynafs.errors import DynafsError, StoreFailed, StoreFull
 from dynafs.ports import Body, Hint, QueueEntry, Reference, StoredChunk
 from dynafs.storage.chunk_batch import (
     Chore,
@@ -17,7 +15,6 @@ from dynafs.storage.chunk_batch import (
     DropReference,
     EditQueue,
     FreeSegment,
-    Move,
     MoveChunks,
     PutChunk,
     Quarantine,
@@ -26,7 +23,7 @@ from dynafs.storage.chunk_batch import (
     RemoveSegment,
     TruncateSegment,
 )
-from dynafs.storage.chunk_checksums import ChunkChecksums
+from dynafs.storage.chunk_reader import ChunkReader
 from dynafs.storage.commit_lane import CommitLane
 from dynafs.storage.disk import ChunkPlace, Disk
 from dynafs.storage.duplicates import DuplicateChecks
@@ -43,12 +40,8 @@ from dynafs.storage.segment_table import SegmentTable
 from dynafs.storage.segment_writer import SegmentWriter
 from dynafs.storage.segments import SegmentFiles
 from dynafs.storage.watermarks import Watermarks
-from dynafs.wire.segments import chunk_id_of, encode_entry_header
+from dynafs.wire.segments import encode_entry_header
 
-log = get_logger()
-
-#: A bad sector can block a thread for many seconds. After a slow read, a quarantined copy is left alone for a while.
-REREAD_SLOW_S, REREAD_PAUSE_S = 1.0, 10.0
 #: In `node`: the highest segment number as of the last removal. Numbers are not used twice, because an index that is
 #: restored from before the removal would take the start of the new segment for indexed.
 LAST_SEGMENT_KEY = b"last_segment"
@@ -75,13 +68,11 @@ class ChunkTable:
         last_number = decode_stored("last segment", int, disk.index.get("node", LAST_SEGMENT_KEY) or b"0")
         self._segments = SegmentFiles(disk.segments, segment_size_bytes_max, last_number)
         self._sums = CachedRows[int](disk.index, SUMS_MAX)
-        self._checksums = ChunkChecksums()
-        #: quarantined chunks that are not to be read now
-        self._slow: set[bytes] = set()
+        self.reader = ChunkReader(disk, self._segments, marks, self._submit)
         self.segments = SegmentTable(
-            disk, self._segments, progress, self._submit, self._quarantine, is_compressing=is_compressing
+            disk, self._segments, progress, self._submit, self.reader.quarantine, is_compressing=is_compressing
         )
-        self._duplicates = DuplicateChecks(disk, self._segments, self._submit, self._quarantine)
+        self._duplicates = DuplicateChecks(disk, self._segments, self._submit, self.reader.quarantine)
         self._chunks = CommitLane[ChunkWrite](
             "chunks", disk.worker("chunks"), self._commit, take_over=self._duplicates.take_over
         )
@@ -100,10 +91,13 @@ class ChunkTable:
         is_verified: bool = False,
         hint: Hint | None = None,
         keeps_release: bool = False,
+        checksum: int | None = None,
     ) -> asyncio.Future[None]:
         """Store a chunk unless an intact copy is here, a reference as `confirm_reference` does, and an optional hint.
-        Fails with ChunkMismatch if the body does not match the id."""
-        write = PutChunk(chunk_id, self._loop.create_future(), upload_id, key, body, is_verified, hint, keeps_release)
+        Fails with ChunkMismatch if the body matches neither the checksum (see StoreChunk) nor the id."""
+        write = PutChunk(
+            chunk_id, self._loop.create_future(), upload_id, key, body, is_verified, hint, keeps_release, checksum
+        )
         try:
             self._marks.check(is_for_others=hint is not None)
         except StoreFull as error:
@@ -170,13 +164,14 @@ class ChunkTable:
             self._disk.make_room(sum(moved))
         try:
             self._append(batch, self._segments.new, is_synced=self._is_synced)
-            self._append(batch, self._segments.moved, is_synced=True)
+            if moved:
+                self._append(batch, self._segments.moved, is_synced=True)
         except StoreFull:
             self._disk.make_room(sum(moved), was_refused=True)
             raise
         if batch.removed:
             batch.writes.put("node", LAST_SEGMENT_KEY, b"%d" % self._segments.last_number)
-        batch.settle_trees()
+        batch.settle()
         changed = batch.changed_places()
         self._index.apply(batch.writes)
         self.segments.follow(changed, batch.samples)
@@ -218,7 +213,7 @@ class ChunkTable:
             return
         places = writer.append([
             (encode_entry_header(chunk_id, upload_id, key, len(body), is_compressed=plain_bytes is not None), body)
-            for chunk_id, (upload_id, key, body, _, plain_bytes) in entries.items()
+            for chunk_id, (upload_id, key, body, _, plain_bytes, _) in entries.items()
         ])  # fmt: skip
         if is_synced:
             writer.sync()
@@ -233,85 +228,6 @@ class ChunkTable:
         if is_moved and self.segments.is_compressing:
             # These chunks have had their chance, whatever a sample would make of their headers.
             batch.note_sample(writer.number, Sample(writer.offset, 0))
-
-    def read_chunk_now(self, chunk_id: bytes) -> bytearray | None:
-        """Return the verified chunk if it is plain and in the page cache, otherwise None. Raises ChunkMissing,
-        ChunkCorrupt."""
-        place = self._index.chunk(chunk_id)
-        if place is None:
-            self._quarantined_place(chunk_id)
-            return None
-        body = self._read_cached(place)
-        if body is None or self._checksums.has(chunk_id, body):
-            return body
-        self._checksums.add(chunk_id, self._verified(chunk_id, place, body))
-        return body
-
-    def read_range_now(self, chunk_id: bytes, start: int, stop: int) -> memoryview | None:
-        """Return verified bytes of a chunk without reading all of it; None if that is not possible."""
-        place = self._index.chunk(chunk_id)
-        if place is None or place.is_compressed:
-            return None
-
-        def read(begin: int, end: int) -> bytearray | None:
-            return self._segments.read(ChunkPlace(place.segment, place.offset + begin, end - begin), cached_only=True)
-
-        return self._checksums.read_range(chunk_id, start, stop, read)
-
-    async def read_chunk(self, chunk_id: bytes) -> bytearray:
-        """Return the verified chunk. Raises ChunkMissing, ChunkCorrupt, StoreFailed."""
-        while (place := self._index.chunk(chunk_id)) is not None:
-            body = self._read_cached(place)
-            if body is None:
-                body = await self._disk.read(self._segments.read_plain, place)
-            if len(body) == place.chunk_size_bytes or self._index.chunk(chunk_id) == place:
-                return self._verified(chunk_id, place, body)
-            # Compaction has moved the chunk and removed its old segment in the meantime.
-        return await self._read_quarantined(chunk_id)
-
-    def _read_cached(self, place: ChunkPlace) -> bytearray | None:
-        # Decompression takes too long for the event loop.
-        return None if place.is_compressed else self._segments.read(place, cached_only=True)
-
-    async def _read_quarantined(self, chunk_id: bytes) -> bytearray:
-        """Try a quarantined copy again: the error may have been transient, and this may be the only copy."""
-        place, began_s, body = self._quarantined_place(chunk_id), self._loop.time(), None
-        try:
-            body = await self._disk.read(self._segments.read_plain, place)
-        finally:
-            # Without a body, the read was cancelled because a peer was faster, or has failed.
-            if body is None or self._loop.time() - began_s > REREAD_SLOW_S:
-                self._slow.add(chunk_id)
-                self._loop.call_later(REREAD_PAUSE_S, self._slow.discard, chunk_id)
-        if chunk_id_of(body) != chunk_id:
-            raise _missing(chunk_id)
-        with suppress(StoreError):  # A full disk still serves the chunk.
-            self._marks.check_reserve()
-            await self._submit(MoveChunks(b"", self._loop.create_future(), [Move(chunk_id, place, body)]))
-            log.info("chunk.restored", chunk=chunk_id.hex(), segment=place.segment)
-        return body
-
-    def _quarantined_place(self, chunk_id: bytes) -> ChunkPlace:
-        # Another reader may just have restored the chunk.
-        place = self._index.quarantined(chunk_id) or self._index.chunk(chunk_id)
-        if place is None or chunk_id in self._slow:
-            raise _missing(chunk_id)
-        return place
-
-    def _verified(self, chunk_id: bytes, place: ChunkPlace, body: bytearray) -> bytearray:
-        if len(body) == place.chunk_size_bytes and chunk_id_of(body) == chunk_id:
-            return body
-        raise self._quarantine(chunk_id, place)
-
-    def _quarantine(self, chunk_id: bytes, place: ChunkPlace) -> ChunkCorrupt:
-        metrics.chunks_quarantined.inc()
-        log.warning("chunk.quarantined", chunk=chunk_id.hex(), segment=place.segment, offset_bytes=place.offset)
-        # If the disk rejects this write, the next read of the copy detects the damage again.
-        quarantined = self._submit(Quarantine(chunk_id, self._loop.create_future(), place))
-        quarantined.add_done_callback(lambda done: done.cancelled() or done.exception())
-        return ChunkCorrupt(
-            f"this node's copy of chunk {chunk_id.hex()} is damaged and was quarantined", chunk=chunk_id.hex()
-        )
 
     def chunk_state(self, chunk_id: bytes) -> str:
         """Return "present", "missing" or "quarantined", according to the index."""
@@ -360,7 +276,3 @@ class ChunkTable:
         await self._duplicates.close()
         self.segments.close()
         self._segments.close()
-
-
-def _missing(chunk_id: bytes) -> ChunkMissing:
-    return ChunkMissing(f"this node has no copy of chunk {chunk_id.hex()}", chunk=chunk_id.hex())

@@ -57,8 +57,10 @@ KEY_SIZE_BYTES = 32
 #: A directory gets format 2 with the first feature that 0.1.0 would misread, and this one with its first compressed
 #: chunk; until then its node can be downgraded.
 COMPRESSED_CHUNKS_FORMAT = 3
+#: With the first chunk that is compressed in several frames, which 0.2.0 would take for damaged.
+FRAME_TABLES_FORMAT = 4
 #: The format of a new directory, and the highest one that this version reads.
-FIRST_FORMAT, DIRECTORY_FORMAT = 1, COMPRESSED_CHUNKS_FORMAT
+FIRST_FORMAT, DIRECTORY_FORMAT = 1, FRAME_TABLES_FORMAT
 GENERATION_SIZE_BYTES = 4
 PRIVATE_DIRECTORY, OTHERS = 0o700, 0o077
 #: Entries that a data directory can contain, besides old indexes; lost+found appears on a file system of its own.

@@ -6,6 +6,7 @@
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Generator, Sequence
 from contextlib import AbstractContextManager, nullcontext
+from io import BytesIO, RawIOBase
 from pathlib import Path
 from typing import NamedTuple, Protocol, TypeVar
 
@@ -36,7 +37,7 @@ class ChunkPlace(NamedTuple):
 
     @property
     def is_compressed(self) -> bool:
-        """Whether the stored bytes are a zstd frame, of which no part can be read alone."""
+        """Whether the stored bytes are zstd frames."""
         return self.plain_size_bytes is not None
 
     @property
@@ -372,6 +373,10 @@ class Disk(Protocol):
 
     def file_system(self) -> str:
         """Return an id that is equal for all nodes whose segments share a file system, empty if unknown."""
+        ...
+
+    def temporary_file(self) -> RawIOBase | BytesIO:
+        """Return an empty file without a name, which goes when it is closed or the node ends. Raises OSError."""
         ...
 
     def worker(self, name: str) -> Worker:

@@ -3,10 +3,12 @@
 import asyncio
 import ctypes
 import os
+import tempfile
 import threading
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from io import RawIOBase
 from pathlib import Path
 from typing import TypeVar
 
@@ -293,6 +295,10 @@ class PosixDisk:
             return f"{BOOT_ID.read_text().strip()}:{self._path.stat().st_dev}"
         except OSError:
             return ""
+
+    def temporary_file(self) -> RawIOBase:
+        """Return an empty file without a name, on the device of the segments."""
+        return tempfile.TemporaryFile(buffering=0, dir=self._path / self._directory.segments_path.name)
 
     def worker(self, name: str) -> ThreadWorker:
         """Return a new worker that has not been started."""

@@ -10,6 +10,13 @@ from typing import NamedTuple
 
 from dynafs.errors import RemoteProtocolError
 from dynafs.observe.events import get_logger
+from dynafs.storage.chunk_checksums import (
+    BLOCKS,
+    BlockSums,
+    remove_sums,
+    store_sums,
+    sums_to_store,
+)
 from dynafs.storage.disk import ChunkPlace, Index, SegmentFile, SegmentMedium, decode_place
 from dynafs.storage.index.merkle import TreeWrites
 from dynafs.storage.index.reference_queue import enqueue
@@ -44,6 +51,7 @@ class FoundEntry(NamedTuple):
     header: EntryHeader
     key: bytes
     place: ChunkPlace
+    sums: BlockSums | None = None
 
 
 def indexed_key(segment: int) -> bytes:
@@ -80,6 +88,7 @@ def drop_lost_entries(index: Index, segments: SegmentMedium) -> bool:
         place = decode_place(packed)
         if place.segment in short and place.offset + place.size_bytes > short[place.segment]:
             batch.delete("chunks", chunk_id)
+            remove_sums(batch, chunk_id, place)
             trees.set_chunk(chunk_id, is_here=False)
             is_lost = True
     for number, size_bytes in short.items():
@@ -95,8 +104,9 @@ def forget_places(index: Index) -> None:
     """Remove all that an old index says about segments. Chunks have moved since, and segment numbers are reused."""
     ends = takewhile(lambda row: row[0].startswith(_INDEXED), index.scan("node", _INDEXED))
     samples = takewhile(lambda row: row[0].startswith(SAMPLED), index.scan("node", SAMPLED))
+    sums = takewhile(lambda row: row[0].startswith(BLOCKS), index.scan("node", BLOCKS))
     stale: dict[str, Iterator[tuple[bytes, bytes]]] = {
-        "node": chain(ends, samples),
+        "node": chain(ends, samples, sums),
         "quarantine": index.scan("quarantine", b""),
         "chunks": index.scan("chunks", b""),
     }
@@ -136,6 +146,8 @@ def _index_entries(index: Index, number: int, entries: Iterator[FoundEntry], end
     for entry in entries:
         chunk_id = entry.header.chunk_id
         batch.put_chunk(chunk_id, entry.place)
+        if entry.sums is not None:
+            store_sums(batch, chunk_id, entry.sums)
         batch.delete("quarantine", chunk_id)
         trees.set_chunk(chunk_id, is_here=True)
         batch.put("references", chunk_id + entry.header.upload_id, encode_reference(entry.key, 0))
@@ -169,7 +181,9 @@ def scan_segment(file: SegmentFile, number: int, start: int) -> Iterator[FoundEn
 
 def _entry_at(file: SegmentFile, number: int, offset: int) -> FoundEntry | None:
     entry = unverified_entry_at(file, number, offset)
-    return None if entry is None or read_chunk_at(file, entry.header.chunk_id, entry.place) is None else entry
+    if entry is None or (body := read_chunk_at(file, entry.header.chunk_id, entry.place)) is None:
+        return None
+    return entry._replace(sums=sums_to_store(body))
 
 
 def unverified_entry_at(file: SegmentFile, number: int, offset: int) -> FoundEntry | None:

@@ -5,6 +5,9 @@ from contextlib import closing
 
 from dynafs.ports import LiveChunks
 from dynafs.storage.chunk_batch import Move
+from dynafs.storage.chunk_checksums import (
+    sums_to_store,
+)
 from dynafs.storage.disk import ChunkPlace, Index, SegmentMedium
 from dynafs.storage.index.scans import stored_chunk
 from dynafs.storage.os_errors import translate
@@ -48,12 +51,14 @@ def prepare_moves(
             continue
         stored = files.read(place)
         assert stored is not None
-        if chunk_id_of(decompress(stored, place.chunk_size_bytes) if place.is_compressed else stored) != chunk_id:
+        plain = decompress(stored, place.chunk_size_bytes) if place.is_compressed else stored
+        sums = sums_to_store(plain)
+        if chunk_id_of(plain) != chunk_id:
             damaged.append((chunk_id, place))
         elif is_compressing and not place.is_compressed and (frame := _proven_frame(stored)):
-            moves.append(Move(chunk_id, place, frame, len(stored)))
+            moves.append(Move(chunk_id, place, frame, len(stored), sums))
         else:
-            moves.append(Move(chunk_id, place, stored, place.plain_size_bytes))
+            moves.append(Move(chunk_id, place, stored, place.plain_size_bytes, sums))
     return moves, damaged
 
 

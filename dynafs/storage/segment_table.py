@@ -16,13 +16,14 @@ from dynafs.storage.chunk_batch import (
     SealSegment,
     TruncateSegment,
 )
-from dynafs.storage.directory import COMPRESSED_CHUNKS_FORMAT
+from dynafs.storage.directory import COMPRESSED_CHUNKS_FORMAT, FRAME_TABLES_FORMAT
 from dynafs.storage.disk import ChunkPlace, Disk, decode_quarantined
 from dynafs.storage.progress import DiskProgress
 from dynafs.storage.segment_ledger import NOTHING, Live, PlaceChange, SegmentLedger
 from dynafs.storage.segment_rewrite import follow_headers, prepare_moves
 from dynafs.storage.segment_samples import Sample, extend_sample, stored_samples
 from dynafs.storage.segments import SegmentFiles
+from dynafs.wire.compression import has_table
 
 T = TypeVar("T")
 
@@ -181,9 +182,10 @@ class SegmentTable:
         prepare = partial(prepare_moves, is_compressing=self.is_compressing)
         moves, damaged = await self._disk.read(prepare, self._index, self._files, segment, chunk_ids)
         errors = [self._quarantine(*one) for one in damaged]
-        if any(move.plain_size_bytes for move in moves):
+        if compressed := [move.body for move in moves if move.plain_size_bytes]:
             # Earlier versions would skip these entries, and then remove them as dead space.
-            await self._progress.raise_format(COMPRESSED_CHUNKS_FORMAT)
+            needed = FRAME_TABLES_FORMAT if any(map(has_table, compressed)) else COMPRESSED_CHUNKS_FORMAT
+            await self._progress.raise_format(needed)
         if moves:
             await self._submit(MoveChunks(b"", self._loop.create_future(), moves))
         if errors:

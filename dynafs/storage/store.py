@@ -16,6 +16,7 @@ from dynafs.storage.record_table import RecordTable
 from dynafs.storage.recovery import drop_lost_entries, recover
 from dynafs.storage.row_loader import RowLoader
 from dynafs.storage.segment_table import SegmentTable
+from dynafs.storage.spool import DiskSpool
 from dynafs.storage.watermarks import Watermarks
 from dynafs.wire.messages.ring import DiskSpace
 
@@ -35,6 +36,7 @@ class LocalStore:
         self.snapshot_index = disk.index.checkpoint
         self.marks = Watermarks(disk, settings)
         self.progress = DiskProgress(disk)
+        self.spool = DiskSpool(disk, self.marks)
         if drop_lost_entries(disk.index, disk.segments) and settings.index_dir:
             self.progress.doubt = Doubt.CHUNKS_BEHIND
         recovered = recover(disk.index, disk.segments)
@@ -88,6 +90,7 @@ class LocalStore:
     def _bind_chunks(self, chunks: ChunkTable) -> None:
         """Bind the table's methods for the ports Chunks and References."""
         self.put_chunk = chunks.put_chunk
+        self._reader = chunks.reader
         self.chunk_state = chunks.chunk_state
         self.chunk_size_bytes = chunks.chunk_size_bytes
         self.scan_chunks = chunks.scan_chunks
@@ -128,17 +131,23 @@ class LocalStore:
 
     def read_chunk_now(self, chunk_id: bytes) -> bytearray | None:
         """Return the verified chunk if it and its place are cached, otherwise None. Raises like `read_chunk`."""
-        return self.chunks.read_chunk_now(chunk_id) if self._index.is_cached("chunks", chunk_id) else None
+        return self._reader.read_chunk_now(chunk_id) if self._index.is_cached("chunks", chunk_id) else None
 
     def read_range_now(self, chunk_id: bytes, start: int, stop: int) -> memoryview | None:
         """Return verified bytes of a chunk without reading all of it; None if that is not possible."""
-        return self.chunks.read_range_now(chunk_id, start, stop) if self._index.is_cached("chunks", chunk_id) else None
+        return self._reader.read_range_now(chunk_id, start, stop) if self._index.is_cached("chunks", chunk_id) else None
 
     async def read_chunk(self, chunk_id: bytes) -> bytearray:
         """Return the verified chunk. Raises ChunkMissing, ChunkCorrupt, StoreFailed."""
         if (loading := self.load_chunks([chunk_id])) is not None:
             await loading
-        return await self.chunks.read_chunk(chunk_id)
+        return await self._reader.read_chunk(chunk_id)
+
+    async def read_range(self, chunk_id: bytes, start: int, stop: int) -> bytearray:
+        """Return a chunk's verified bytes from start to stop (exclusive). Raises like `read_chunk`."""
+        if (loading := self.load_chunks([chunk_id])) is not None:
+            await loading
+        return await self._reader.read_range(chunk_id, start, stop)
 
     def check_room(self, *, is_for_others: bool = False) -> None:
         """Raise StoreFull if there is no room for new contents, or with is_for_others, for hints."""

@@ -3,7 +3,7 @@
     0       4        6          8            12          44        60
     | magic | format | key size | body bytes | chunk id  | upload  | crc32c | key … | body …
 
-In format 1 the body is the chunk itself, in format 2 its zstd frame (`compression`). The crc covers the preceding 60
+In format 1 the body is the chunk itself, in format 2 its zstd frames (`compression`). The crc covers the preceding 60
 bytes and the key. The chunk id is the BLAKE3 hash of the plain chunk. Key and upload id are those of the first
 reference to the chunk.
 """
@@ -93,3 +93,8 @@ def chunk_id_of(body: bytes | bytearray | memoryview) -> bytes:
     hasher = blake3()
     feed(hasher, body)
     return hasher.digest()
+
+
+def transfer_checksum(chunk_id: bytes, body_crc: int) -> int:
+    """Return the checksum that ties a body to its id on the way to a disk. body_crc: the CRC-32C of the body."""
+    return int(crc32c(chunk_id, body_crc))

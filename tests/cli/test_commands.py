@@ -41,7 +41,7 @@ async def wait_for_all_chunks(url: str, bucket: str, path: str) -> None:
 async def test_files_go_in_and_out(cluster, tmp_path: Path) -> None:
     """put, ls, stat, get and rm, also with names that need quoting."""
     source, target = tmp_path / "a file [1].bin", tmp_path / "back"
-    source.write_bytes(os.urandom(3_000_000))
+    source.write_bytes(os.urandom(9_000_000))
     url = cluster.url("n2")
     assert (await dynafs("put", source, "demo/dir/", url=url))[0] == 0
     assert (await dynafs("put", "-", "demo/..", url=url, data=b"from stdin"))[0] == 0
@@ -51,10 +51,10 @@ async def test_files_go_in_and_out(cluster, tmp_path: Path) -> None:
     assert "dir/a file [1].bin" in out
     _, out, _ = await dynafs("stat", f"demo/dir/{source.name}", "--json", url=url)
     found = json.loads(out)
-    assert (found["size_bytes"], len(found["chunks"])) == (3_000_000, 3)
+    assert (found["size_bytes"], len(found["chunks"])) == (9_000_000, 3)
     await wait_for_all_chunks(url, "demo", f"dir/{source.name}")
     _, out, _ = await dynafs("stat", f"demo/dir/{source.name}", url=url)
-    assert "2.9 MiB (3000000 bytes)" in out
+    assert "8.6 MiB (9000000 bytes)" in out
     assert "n1 present" in out
     assert (await dynafs("get", f"demo/dir/{source.name}", target, url=url))[0] == 0
     assert target.read_bytes() == source.read_bytes()
@@ -151,7 +151,7 @@ async def test_client_never_sends_a_request_twice(action: str) -> None:
 
 async def test_rebuild_index_command_restores_a_lost_index(cluster, tmp_path: Path) -> None:
     """A node without an index rebuilds it from its segments."""
-    contents = os.urandom(3_000_000)
+    contents = os.urandom(9_000_000)
     async with DynafsClient(cluster.url()) as client:
         await client.put("demo", "f", contents)
     await wait_for_all_chunks(cluster.url(), "demo", "f")
@@ -196,7 +196,7 @@ async def test_jobs_and_scrub_commands(cluster) -> None:
 async def test_census_explain_and_hints_commands(cluster, tmp_path: Path) -> None:
     """Exit code 0 when all data has its copies; else they print what is missing, and what happens next."""
     url, source = cluster.url(), tmp_path / "f"
-    source.write_bytes(os.urandom(2_500_000))
+    source.write_bytes(os.urandom(8_500_000))
     assert (await dynafs("put", source, "demo/f", url=url))[0] == 0
     code, out, _ = await dynafs("census", "--deep", url=url)
     assert (code, "all data has all its copies" in out) == (0, True)

@@ -19,9 +19,9 @@ KIB = 1 << 10
 
 @pytest.fixture
 def small_parts(monkeypatch: pytest.MonkeyPatch) -> int:
-    """Let parts have 1 MiB, so that small files have several; return that size."""
-    monkeypatch.setattr(part_upload, "PART_SIZE_BYTES", 1 << 20)
-    return 1 << 20
+    """Let parts have one chunk, so that small files have several; return that size."""
+    monkeypatch.setattr(part_upload, "PART_SIZE_BYTES", 4 << 20)
+    return 4 << 20
 
 
 @pytest.mark.parametrize(

@@ -29,7 +29,7 @@ async def copies_at(cluster, session: ClientSession, node: str) -> list[str]:
 
 
 async def test_byte_flipped_on_the_way_to_a_replica_is_refused_and_not_counted(make_cluster, session) -> None:
-    """The replica verifies the chunk's hash, also on unsealed connections.
+    """The replica verifies the chunk's checksum, also on unsealed connections.
 
     The write succeeds on the other nodes, or fails if there are too few.
     """
@@ -67,11 +67,11 @@ async def test_byte_flipped_on_the_way_to_a_replica_is_refused_and_not_counted(m
 async def test_byte_flipped_on_disk_is_never_served_and_heals(cluster, session: ClientSession, tmp_path: Path) -> None:
     """A GET through the node with the corrupt copy returns the right bytes, and a good copy replaces the corrupt
     one."""
-    contents = os.urandom(3 * MIB)
+    contents = os.urandom(9 * MIB)
     assert await put(session, cluster.file_url("demo/a?w=3"), contents) == 201
     (segment,) = (tmp_path / "cluster0/n1/segments").iterdir()
     damaged = bytearray(segment.read_bytes())
-    for position in (500_000, 1_500_000, 2_500_000):
+    for position in (500_000, 6_500_000, 9_000_000):
         damaged[position] ^= 0x40
     segment.write_bytes(damaged)
     assert await get(session, cluster.file_url("demo/a", "n2")) == (200, contents)
@@ -81,7 +81,7 @@ async def test_byte_flipped_on_disk_is_never_served_and_heals(cluster, session: 
 
 async def test_owner_that_lost_a_chunk_gets_it_back_from_a_read(cluster, session: ClientSession) -> None:
     """A read through an owner without its copy fetches the chunk from another owner and stores it."""
-    contents = os.urandom(2 * MIB)
+    contents = os.urandom(5 * MIB)
     await cluster.stop("n3")
     assert await put(session, cluster.file_url("demo/a"), contents) == 201
     await cluster.start("n3")
@@ -91,7 +91,7 @@ async def test_owner_that_lost_a_chunk_gets_it_back_from_a_read(cluster, session
 
 async def test_chunk_that_cannot_be_had_mid_stream_cuts_the_connection(cluster, session: ClientSession) -> None:
     """A download that cannot continue breaks the connection; one that cannot begin gets 503."""
-    contents = os.urandom(4 * MIB)
+    contents = os.urandom(13 * MIB)
     assert await put(session, cluster.file_url("demo/a"), contents) == 201
     async with session.get(f"{cluster.url()}/v1/metadata/demo/a") as response:
         ids = [bytes.fromhex(chunk["id"]) for chunk in (await response.json())["chunks"]]

@@ -25,7 +25,7 @@ async def write(session: ClientSession, method: str, url: str, data: bytes | Non
 
 
 @shares_cluster
-@pytest.mark.parametrize("size_bytes", [5, 200_000, (1 << 20) + 5], ids=["inline", "one chunk", "chunks"])
+@pytest.mark.parametrize("size_bytes", [5, 200_000, (4 << 20) + 5], ids=["inline", "one chunk", "chunks"])
 async def test_write_happens_only_if_the_condition_holds(
     cluster, own_bucket, session: ClientSession, size_bytes: int
 ) -> None:

@@ -18,7 +18,7 @@ from tests.support.local_cluster import LocalCluster, shares_cluster
 from tests.support.waiting import until_equal
 
 MIB = 1 << 20
-SIZES = [0, 1, 64 << 10, (64 << 10) + 1, MIB - 1, MIB, MIB + 1, 5 * MIB]
+SIZES = [0, 1, 64 << 10, (64 << 10) + 1, MIB - 1, MIB, MIB + 1, 4 * MIB, 4 * MIB + 1, 5 * MIB]
 NAMES = [
     "plain.txt", "with%20spaces", "%E6%97%A5%E6%9C%AC", "a/../b", "..", "%2e%2e/x", "a%2Fb", "a//b", "/lead", "trail/",
     "quote%22%27", "percent%25", "plus+plus", "x" * 1024,
@@ -141,7 +141,7 @@ async def test_headers_and_conditions(cluster, own_bucket, session: ClientSessio
 
 
 @shares_cluster
-@pytest.mark.parametrize("size", [1000, 3 * MIB + 17])
+@pytest.mark.parametrize("size", [1000, 5 * MIB + 17])
 async def test_ranges(cluster, own_bucket, session: ClientSession, size: int, rng: random.Random) -> None:
     """Single, suffix and several ranges give exactly their bytes; impossible ones say the size."""
     contents = rng.randbytes(size)

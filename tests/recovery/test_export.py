@@ -21,7 +21,7 @@ from tests.support.processes import PatientCluster
 from tests.support.releases import release
 from tests.support.stored_files import command, flip, running, store
 
-FILES = {"empty": b"", "small": os.urandom(5000), "folder/large": os.urandom(2_500_000)}
+FILES = {"empty": b"", "small": os.urandom(5000), "folder/large": os.urandom(4_500_000)}
 
 
 def files_in(folder):
@@ -163,7 +163,7 @@ async def test_unindexed_chunks_and_tables_without_a_manifest_are_found(single, 
     data = single.path / "n1"
     with closing(RocksIndex(data / "index", 1 << 20, 1 << 20)) as index:
         batch = index.batch()
-        batch.delete("chunks", chunk_id_of(FILES["folder/large"][: 1 << 20]))
+        batch.delete("chunks", chunk_id_of(FILES["folder/large"][: 4 << 20]))
         batch.delete("node", indexed_key(1))
         index.apply(batch)
     for pattern, code in (("CURRENT", 0), ("MANIFEST-*", 1)):

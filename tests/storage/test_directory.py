@@ -46,8 +46,8 @@ async def test_directory_in_use_or_of_another_node_is_refused(posix_box) -> None
         with pytest.raises(StoreRefused, match="belongs to node n1 of cluster c"):
             DataDirectory(posix_box.path, cluster, node, "x")
     identity = posix_box.path / "dynafs.json"
-    identity.write_text(identity.read_text().replace('"format": 1', '"format": 4'))
-    with pytest.raises(StoreRefused, match="format 4"):
+    identity.write_text(identity.read_text().replace('"format": 1', '"format": 99'))
+    with pytest.raises(StoreRefused, match="format 99"):
         DataDirectory(posix_box.path, "c", "n1", "x")
 
 

@@ -4,6 +4,7 @@ import os
 
 import pytest
 
+from dynafs.storage.cached_read import read_cached
 from tests.support.file_requests import put
 
 
@@ -25,3 +26,15 @@ async def test_files_are_stored_and_read_without_optional_system_calls(cluster, 
     async with session.get(cluster.file_url("demo/a")) as response:
         assert response.status == 200
         assert await response.read() == body
+
+
+def test_page_cache_is_read_through_the_c_library(tmp_path, monkeypatch) -> None:
+    def refuse(*_):
+        raise NotImplementedError
+
+    monkeypatch.setattr(os, "preadv", refuse)
+    with (tmp_path / "file").open("w+b", buffering=0) as file:
+        file.write(b"abcdef")
+        room = bytearray(b"......")
+        assert read_cached(file.fileno(), memoryview(room)[1:4], 2) == 3
+    assert room == b".cde.."

@@ -4,13 +4,13 @@ import random
 
 import pytest
 
-from dynafs.wire.compression import compress, decompress, stated_size_bytes
+from dynafs.wire.compression import compress, decompress, decompress_range, stated_size_bytes
 from dynafs.wire.frames import BODY_SIZE_BYTES_MAX
 
 TEXT = b"".join(b"line %d\n" % number for number in range(60))
 
 
-@pytest.mark.parametrize("size_bytes", [100, 256 << 10, (256 << 10) + 1, 16 << 20])
+@pytest.mark.parametrize("size_bytes", [100, 256 << 10, (256 << 10) + 1, (1 << 20) + 1, 16 << 20])
 def test_chunk_comes_back(size_bytes: int) -> None:
     body = (b"abc" * size_bytes)[:size_bytes]
     frame = compress(body)
@@ -38,7 +38,16 @@ def test_frame_with_other_contents_yields_nothing() -> None:
     assert stated_size_bytes(compress(bytes(BODY_SIZE_BYTES_MAX + 1))) is None
 
 
-def test_no_flipped_bit_raises_or_changes_the_size() -> None:
+@pytest.mark.parametrize(("start", "stop"), [(0, 1), (262_143, 262_145), (262_144, 524_288), (1_299_990, 1_300_000)])
+def test_range_of_a_large_chunk_comes_back(start: int, stop: int) -> None:
+    body = random.randbytes(650_000).hex().encode()
+    stored = compress(body)
+    assert decompress_range(lambda begin, end: stored[begin:end], len(body), start, stop) == body[start:stop]
+
+
+@pytest.mark.parametrize("slice_bytes", [1 << 20, 468], ids=["one frame", "several"])
+def test_no_flipped_bit_raises_or_changes_the_size(monkeypatch, slice_bytes: int) -> None:
+    monkeypatch.setattr("dynafs.wire.compression.SLICE_SIZE_BYTES", slice_bytes)
     frame = compress(TEXT)
     for bit in range(8 * len(frame)):
         damaged = bytearray(frame)

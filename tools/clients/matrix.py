@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from tools.clients.shell import PAGES, ClientFailed, Shell
 
-#: Around what clients and nodes treat differently: chunks of 64 KiB and 1 MiB, uploads in parts above some MiB.
+#: Around what clients and nodes treat differently: records of 64 KiB, slices of 1 MiB, chunks, uploads in parts.
 SIZES = (0, 1, 65535, 65537, 1048575, 1048577, 20_000_001)
 ODD_NAME = "a b+c%2Fd ü.txt"
 #: {column of the table of names in the documentation: key}

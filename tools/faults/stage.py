@@ -101,7 +101,7 @@ async def load(client: Client, nodes: list[str], stop: asyncio.Event, names: str
     async def work(worker: int) -> None:
         number = 0
         while not stop.is_set():
-            size = client.rng.choice([100, 4_000, 60_000, 300_000, 3 * MIB])
+            size = client.rng.choice([100, 4_000, 60_000, 300_000, 5 * MIB])
             await client.put(f"demo/{names}{worker}.{number % 40}", size, nodes)
             number += 1
 

@@ -17,7 +17,7 @@ import msgspec
 
 from tools.faults.client import contents
 
-SIZES_BYTES = (0, 100, 4_000, 70_000, 400_000, 3 << 20)
+SIZES_BYTES = (0, 100, 4_000, 70_000, 400_000, 5 << 20)
 #: Of SIZES_BYTES: most files are small.
 SIZE_WEIGHTS = (1, 6, 6, 4, 3, 1)
 #: Most files of a client; all of them fit into one page of a listing.

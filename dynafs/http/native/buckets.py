@@ -58,11 +58,14 @@ class BucketRoutes:
     async def make(self, call: Call[str, NoQuery, NewBucket]) -> web.StreamResponse:
         """Make a bucket with a policy of its own."""
         buckets, caller = self._services.buckets, call.caller
+        default = buckets.default
         with suppress(NotFound):
-            await buckets.find(call.target)
+            # The request that made a bucket can be repeated after the default has changed.
+            existing = await buckets.find(call.target)
+            default = msgspec.structs.replace(default, chunk_size_bytes=existing.chunk_size_bytes)
             await call.access.require(Action.RECREATE_BUCKET, call.target)
         given = {name: value for name, value in msgspec.structs.asdict(call.body).items() if value is not UNSET}
-        await buckets.make(call.target, msgspec.structs.replace(buckets.default, **given), made_by(caller, call.target))
+        await buckets.make(call.target, msgspec.structs.replace(default, **given), made_by(caller, call.target))
         await call.access.require(Action.RECREATE_BUCKET, call.target)
         return json_response(await _visible(call.access, await self._describe_one(call.target)), 201)
 

@@ -18,6 +18,7 @@ def leftovers(world: World, name: str) -> str:
         "calls": node.peers.open_count,
         "unwritten records": node.store.records.unwritten_count,
         "bytes of uploads": node.services.seats.held_bytes + node.services.sending.held_bytes,
+        "bytes in the spool": node.store.spool.held_bytes,
         "bytes of downloads": node.services.downloads.held_bytes,
     }
     return ", ".join(f"{what}: {value}" for what, value in found.items() if value)

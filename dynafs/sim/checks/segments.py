@@ -6,7 +6,8 @@ from dynafs.sim.checks.history import History
 from dynafs.sim.environment.medium import Platter
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken
-from dynafs.storage.directory import COMPRESSED_CHUNKS_FORMAT
+from dynafs.storage.chunk_checksums import is_large
+from dynafs.storage.directory import COMPRESSED_CHUNKS_FORMAT, FRAME_TABLES_FORMAT
 from dynafs.storage.disk import ChunkPlace, decode_place
 
 
@@ -32,5 +33,8 @@ class CompressionDeclared:
             saved_bytes = saved_bytes_on(node.platter)
             if saved_bytes and node.platter.format < COMPRESSED_CHUNKS_FORMAT:
                 raise PromiseBroken(self.name, f"{name} has compressed chunks in format {node.platter.format}")
+            has_tables = any(place.is_compressed and is_large(place) for place in places_on(node.platter).values())
+            if has_tables and node.platter.format < FRAME_TABLES_FORMAT:
+                raise PromiseBroken(self.name, f"{name} has chunks of several frames in format {node.platter.format}")
             if node.is_running and node.store.saved_bytes() not in (None, saved_bytes):
                 raise PromiseBroken(self.name, f"{name} saves {saved_bytes} bytes, not {node.store.saved_bytes()}")

@@ -15,6 +15,10 @@ PACKAGES = tuple(
     f"dynafs.{name}." for name in ("catalog", "expiry", "healing", "jobs", "operations", "rebalance", "replica")
 )
 PACKAGES += ("dynafs.coordinator.batch_delete", "dynafs.coordinator.blind_write")
+PACKAGES += (
+    "dynafs.contents.chunker", "dynafs.contents.open_chunk", "dynafs.files.layout", "dynafs.storage.chunk_checksums",
+    "dynafs.storage.spool", "dynafs.wire.compression",
+)  # fmt: skip
 CAPS = (
     "DEAD_MAX", "LEAVES_MAX", "PAGE_BUCKETS", "PAGE_CHUNKS", "PAGE_FILES", "PAGE_HINTS", "PAGE_KEYS", "PAGE_RECORDS",
     "PAGE_REFERENCES", "PAGE_ROWS", "REFERENCES_MAX", "ROWS_MAX", "TURN_UPLOADS", "UNSETTLED_MAX", "UPLOADS_MAX",
@@ -24,12 +28,14 @@ CAPS = (
 )  # fmt: skip
 #: No file counts as busy, even by a wrong clock, so that writes in one round meet each other.
 NEVER_BUSY = {"BUSY_FILE_MS": -(10**10)}
+#: Chunks have four slices, like those of a new bucket, and the seats have room for two earlier ones.
+SLICED = {"SLICE_SIZE_BYTES": 256, "FRAMES_PER_SLICE": 1, "KEPT_PERCENT_MAX": 5}
 
 
 def draw_caps(rng: random.Random) -> dict[str, int]:
     """Draw {cap: 1 to 3} for none, half or all of the caps. Mostly none: such runs take longer."""
     share = rng.choice([0.0, 0.0, 0.0, 0.0, 0.5, 1.0])
-    return {name: rng.randint(1, 3) for name in CAPS if rng.random() < share}
+    return {name: rng.randint(1, 3) for name in CAPS if rng.random() < share} | (SLICED if share else {})
 
 
 def namespaces_with(cap: str) -> list[dict[str, object]]:

@@ -5,6 +5,7 @@ so that other work of the node runs in the meantime, and a crash can fall betwee
 """
 
 import asyncio
+import io
 import random
 from collections.abc import Callable, Generator, Sequence
 from contextlib import AbstractContextManager, nullcontext
@@ -72,6 +73,10 @@ class SimDisk:
 
     def make_room(self, size_bytes: int, *, was_refused: bool = False) -> None:
         """Do nothing."""
+
+    def temporary_file(self) -> io.BytesIO:
+        """Return a file that ends with this life."""
+        return io.BytesIO()
 
     def worker(self, name: str) -> "SimWorker":  # noqa: ARG002
         """Return a worker that is not started yet."""

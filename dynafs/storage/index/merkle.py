@@ -63,7 +63,11 @@ class TreeWrites:
             before = self._index.get("chunks", chunk_id) is not None
         self._present[chunk_id] = is_here
         if before != is_here:
-            self._change(CHUNKS, leaf_of(chunk_id), _item(CHUNKS, chunk_id))
+            self.toggle_chunk(chunk_id)
+
+    def toggle_chunk(self, chunk_id: bytes) -> None:
+        """Update the tree for a chunk that the caller knows to come or go. Use either this or `set_chunk`."""
+        self._change(CHUNKS, leaf_of(chunk_id), _item(CHUNKS, chunk_id))
 
     def recount(self, kind: str, branch: int) -> None:
         """Recompute a branch and its leaves from the index, without the changes of this batch."""

@@ -11,6 +11,9 @@ class StoreChunk(Question[Stored], frozen=True):
     hint_for: the owner that failed; keep the chunk until it is handed off. is_counted: the ack counts for the writer's
     quorum, so there may be no other copy. ring_version: as in ReadRecord. keeps_release: this is a repair, so a
     released reference stays released; nodes up to 0.2.0 ignore it.
+
+    checksum: a `transfer_checksum`, which the receiver verifies instead of the hash. Only for a sender that has
+    computed the id from this body, after its CRC. Nodes up to 0.2.0 ignore it, and hash the body.
     """
 
     chunk_id: ChunkId
@@ -20,6 +23,7 @@ class StoreChunk(Question[Stored], frozen=True):
     is_counted: bool = False
     ring_version: int = 0
     keeps_release: bool = False
+    checksum: int | None = None
 
 
 class ChunkReply(Message, frozen=True):

@@ -32,6 +32,7 @@ from dynafs.replica.stamps import StampSource
 from dynafs.ring.paxos import Acceptor, Proposal
 from dynafs.ring.view import RingView
 from dynafs.storage.chunk_batch import ChunkBatch, ChunkWrite, MoveChunks
+from dynafs.storage.chunk_reader import ChunkReader
 from dynafs.storage.chunk_table import ChunkTable
 from dynafs.storage.disk import ChunkPlace
 from dynafs.storage.index.merkle import TreeWrites
@@ -92,7 +93,7 @@ async def _delete_without_context(self: Committer, key: bytes, policy: QuorumPol
     return record, {}
 
 
-def _skip_disk_check(self: ChunkTable, chunk_id: bytes, place: ChunkPlace, body: bytearray) -> bytearray:
+def _skip_disk_check(self: ChunkReader, chunk_id: bytes, place: ChunkPlace, body: bytearray) -> bytearray:
     """Return a chunk from disk without verifying it."""
     return body
 
@@ -289,7 +290,10 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     "sibling-replaced-unseen": [(Record, "with_sibling", _replace_unseen)],
     "client-context-trusted": [(ContextTokens, "read", _accept_any_context)],
     "listed-by-one-owner": [(_Agreement, "of_some", _list_single_copy)],
-    "hash-not-verified": [(ChunkTable, "_verified", _skip_disk_check), (HedgedChunkRead, "_read_at", _skip_peer_check)],
+    "hash-not-verified": [
+        (ChunkReader, "_verified", _skip_disk_check),
+        (HedgedChunkRead, "_read_at", _skip_peer_check),
+    ],
     **AGING_PLANTS,
     **UPKEEP_PLANTS,
     **ASSEMBLING_PLANTS,

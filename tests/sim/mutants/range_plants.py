@@ -1,14 +1,27 @@
-"""Bugs in reading ranges of chunks."""
+"""Bugs in the checksums of chunks, and in reading ranges of them."""
 
-from dynafs.storage.chunk_checksums import ChunkChecksums, ReadBlocks
+from dynafs.storage import chunk_batch, segment_table
+from dynafs.storage.chunk_checksums import BlockSums
 
 
-def _trust_known_chunks(
-    self: ChunkChecksums, chunk_id: bytes, start: int, stop: int, read: ReadBlocks
-) -> memoryview | None:
+def _trust_known_chunks(self, start, stop, read):
     """Return a range of a chunk that was once verified, without comparing its checksum."""
-    found = read(start, stop) if chunk_id in self._known else None
-    return None if found is None else memoryview(found)
+    found = read(start, stop)
+    return memoryview(found) if found else None
 
 
-RANGE_PLANTS = {"range-not-verified": [(ChunkChecksums, "read_range", _trust_known_chunks)]}
+def _trust_sender(write, sums):
+    """Accept every chunk that comes with a checksum."""
+    return write.checksum is not None
+
+
+def _overlook_table(stored):
+    """Write chunks of several frames into a directory that 0.2.0 opens."""
+    return False
+
+
+RANGE_PLANTS = {
+    "range-not-verified": [(BlockSums, "read_range", _trust_known_chunks)],
+    "checksum-not-compared": [(chunk_batch, "_has_checksum", _trust_sender)],
+    "frames-in-old-format": [(segment_table, "has_table", _overlook_table)],
+}

@@ -1,0 +1,25 @@
+"""Temporary disk space for uploads."""
+
+from collections.abc import Sequence
+from typing import Protocol
+
+
+class Spool(Protocol):
+    """Holds whole slices of chunks in numbered slots. Nothing in it is durable or verified."""
+
+    @property
+    def held_bytes(self) -> int:
+        """The size of the slots in use."""
+        ...
+
+    async def write(self, pieces: Sequence[bytes | bytearray | memoryview]) -> int:
+        """Store the pieces of one slice, and return its slot. Raises StoreError."""
+        ...
+
+    async def read(self, slots: Sequence[int], room: memoryview) -> None:
+        """Fill the start of `room` with slices. Raises StoreError."""
+        ...
+
+    def release(self, slots: Sequence[int]) -> None:
+        """Give slots back."""
+        ...

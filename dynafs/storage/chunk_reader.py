@@ -1,0 +1,173 @@
+"""Verified reads of the chunks of one node, and the quarantine of copies that fail them."""
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from weakref import WeakValueDictionary
+
+from dynafs.errors import ChunkCorrupt, ChunkMissing, StoreError
+from dynafs.observe import metrics
+from dynafs.observe.events import get_logger
+from dynafs.storage.chunk_batch import ChunkWrite, Move, MoveChunks, Quarantine
+from dynafs.storage.chunk_checksums import (
+    BlockSums,
+    ChunkChecksums,
+    is_large,
+    stored_sums,
+    sums_to_store,
+)
+from dynafs.storage.disk import ChunkPlace, Disk
+from dynafs.storage.segments import SegmentFiles
+from dynafs.storage.watermarks import Watermarks
+from dynafs.wire.buffers import own_buffer
+from dynafs.wire.segments import chunk_id_of
+
+log = get_logger()
+
+#: A bad sector can block a thread for many seconds. After a slow read, a quarantined copy is left alone for a while.
+REREAD_SLOW_S, REREAD_PAUSE_S = 1.0, 10.0
+
+
+class ChunkReader:
+    """Reads chunks and ranges of them."""
+
+    def __init__(
+        self,
+        disk: Disk,
+        segments: SegmentFiles,
+        marks: Watermarks,
+        submit: Callable[[ChunkWrite], asyncio.Future[None]],
+    ) -> None:
+        """submit: queues a write in the lane."""
+        self._disk, self._index, self._segments, self._marks, self._submit = disk, disk.index, segments, marks, submit
+        self._loop = asyncio.get_running_loop()
+        self._checksums = ChunkChecksums()
+        #: quarantined chunks that are not to be read now
+        self._slow: set[bytes] = set()
+        #: {chunk id: a lock that is held while it is read whole for a range}
+        self._hashing = WeakValueDictionary[bytes, asyncio.Lock]()
+
+    def read_chunk_now(self, chunk_id: bytes) -> bytearray | None:
+        """Return the verified chunk if it is plain and in the page cache, otherwise None. Raises ChunkMissing,
+        ChunkCorrupt."""
+        place = self._index.chunk(chunk_id)
+        if place is None:
+            self._quarantined_place(chunk_id)
+            return None
+        body = self._read_cached(place)
+        if body is None or ((sums := self._sums_now(chunk_id, place)) and sums.matches(body)):
+            return body
+        self._checksums.add(chunk_id, self._verified(chunk_id, place, body))
+        return body
+
+    def read_range_now(self, chunk_id: bytes, start: int, stop: int) -> memoryview | None:
+        """Return verified bytes of a chunk without reading all of it; None if that is not possible."""
+        place = self._index.chunk(chunk_id)
+        if place is None or place.is_compressed or (sums := self._sums_now(chunk_id, place)) is None:
+            return None
+
+        def read(begin: int, end: int) -> bytearray | None:
+            return self._segments.read(ChunkPlace(place.segment, place.offset + begin, end - begin), cached_only=True)
+
+        return sums.read_range(start, stop, read)
+
+    def _sums_now(self, chunk_id: bytes, place: ChunkPlace) -> BlockSums | None:
+        known = self._checksums.find(chunk_id)
+        return stored_sums(self._index, chunk_id, cached_only=True) if known is None and is_large(place) else known
+
+    async def read_range(self, chunk_id: bytes, start: int, stop: int) -> bytearray:
+        """Return a chunk's verified bytes from start to stop (exclusive). Raises like `read_chunk`."""
+        place, known = self._index.chunk(chunk_id), self._checksums.find(chunk_id)
+        if place is not None and (part := await self._read_blocks(chunk_id, place, start, stop)):
+            return part
+        if place is None or place.is_compressed:
+            return (await self.read_chunk(chunk_id))[start:stop]
+        # A download asks for several slices at once. One of them hashes the chunk, and leaves checksums for the others.
+        async with self._hashing.setdefault(chunk_id, asyncio.Lock()):
+            has_news = self._checksums.find(chunk_id) is not known
+            if has_news and (part := await self._read_blocks(chunk_id, place, start, stop)):
+                return part
+            body = await self.read_chunk(chunk_id)
+            self._checksums.add(chunk_id, body)
+            return body[start:stop]
+
+    async def _read_blocks(self, chunk_id: bytes, place: ChunkPlace, start: int, stop: int) -> bytearray | None:
+        """Return a range if checksums can verify it."""
+        known = self._checksums.find(chunk_id)
+
+        def read() -> bytearray | None:
+            sums = known or stored_sums(self._index, chunk_id)
+            part = sums.read_range(start, stop, partial(self._segments.read_part, place)) if sums else None
+            return None if part is None else own_buffer(part)
+
+        return await self._disk.read(read) if known or is_large(place) else None
+
+    async def read_chunk(self, chunk_id: bytes) -> bytearray:
+        """Return the verified chunk. Raises ChunkMissing, ChunkCorrupt, StoreFailed."""
+        while (place := self._index.chunk(chunk_id)) is not None:
+            # Hashing a large chunk takes too long for the event loop.
+            body = None if is_large(place) else self._read_cached(place)
+            if body is None:
+                hashed = await self._disk.read(self._read_and_hash, place)
+                body, actual_id = hashed
+                if actual_id == chunk_id:
+                    return body
+            if len(body) == place.chunk_size_bytes or self._index.chunk(chunk_id) == place:
+                return self._verified(chunk_id, place, body)
+            # Compaction has moved the chunk and removed its old segment in the meantime.
+        return await self._read_quarantined(chunk_id)
+
+    def _read_and_hash(self, place: ChunkPlace) -> tuple[bytearray, bytes]:
+        body = self._segments.read_plain(place)
+        return body, chunk_id_of(body)
+
+    def _read_cached(self, place: ChunkPlace) -> bytearray | None:
+        # Decompression takes too long for the event loop.
+        return None if place.is_compressed else self._segments.read(place, cached_only=True)
+
+    async def _read_quarantined(self, chunk_id: bytes) -> bytearray:
+        """Try a quarantined copy again: the error may have been transient, and this may be the only copy."""
+        place, began_s, body = self._quarantined_place(chunk_id), self._loop.time(), None
+        try:
+            body = await self._disk.read(self._segments.read_plain, place)
+        finally:
+            # Without a body, the read was cancelled because a peer was faster, or has failed.
+            if body is None or self._loop.time() - began_s > REREAD_SLOW_S:
+                self._slow.add(chunk_id)
+                self._loop.call_later(REREAD_PAUSE_S, self._slow.discard, chunk_id)
+        if chunk_id_of(body) != chunk_id:
+            raise _missing(chunk_id)
+        with suppress(StoreError):  # A full disk still serves the chunk.
+            self._marks.check_reserve()
+            move = Move(chunk_id, place, body, sums=sums_to_store(body))
+            await self._submit(MoveChunks(b"", self._loop.create_future(), [move]))
+            log.info("chunk.restored", chunk=chunk_id.hex(), segment=place.segment)
+        return body
+
+    def _quarantined_place(self, chunk_id: bytes) -> ChunkPlace:
+        # Another reader may just have restored the chunk.
+        place = self._index.quarantined(chunk_id) or self._index.chunk(chunk_id)
+        if place is None or chunk_id in self._slow:
+            raise _missing(chunk_id)
+        return place
+
+    def _verified(self, chunk_id: bytes, place: ChunkPlace, body: bytearray) -> bytearray:
+        if len(body) == place.chunk_size_bytes and chunk_id_of(body) == chunk_id:
+            return body
+        raise self.quarantine(chunk_id, place)
+
+    def quarantine(self, chunk_id: bytes, place: ChunkPlace) -> ChunkCorrupt:
+        """Stop serving a damaged copy, and return the error to raise."""
+        metrics.chunks_quarantined.inc()
+        log.warning("chunk.quarantined", chunk=chunk_id.hex(), segment=place.segment, offset_bytes=place.offset)
+        # If the disk rejects this write, the next read of the copy detects the damage again.
+        quarantined = self._submit(Quarantine(chunk_id, self._loop.create_future(), place))
+        quarantined.add_done_callback(lambda done: done.cancelled() or done.exception())
+        return ChunkCorrupt(
+            f"this node's copy of chunk {chunk_id.hex()} is damaged and was quarantined", chunk=chunk_id.hex()
+        )
+
+
+def _missing(chunk_id: bytes) -> ChunkMissing:
+    return ChunkMissing(f"this node has no copy of chunk {chunk_id.hex()}", chunk=chunk_id.hex())

@@ -1,0 +1,66 @@
+"""Buckets with chunks of 1 and 4 MiB, on nodes of a release and of this checkout."""
+
+import os
+
+import pytest
+
+from dynafs.client import DynafsClient
+from dynafs.files.policy import MIB
+from tests.support.compression import text
+from tests.support.file_requests import get, put
+from tests.support.processes import NodeEnded, PatientCluster
+from tests.support.releases import release
+from tests.support.stored_files import compact, read_back
+
+
+async def chunks_of(client, bucket, path):
+    return [chunk.id for chunk in (await client.stat(bucket, path)).chunks]
+
+
+@pytest.mark.parametrize("commit", ["0b0fedb", "9cba1069"])
+async def test_old_and_new_nodes_share_both_kinds_of_bucket(tmp_path, session, commit) -> None:
+    if commit == "0b0fedb" and not hasattr(os, "RWF_NOWAIT"):
+        pytest.skip("this release reads no chunk on a portable build of Python")
+    source, cluster = release(commit, tmp_path), PatientCluster(tmp_path / "cluster", 2)
+    try:
+        await cluster.launch("n1", source=source)
+        await cluster.launch("n2")
+        await cluster.wait_ready()
+        for node, bucket in (("n1", "old"), ("n2", "new"), ("n2", "old")):
+            assert await put(session, f"{cluster.url(node)}/v1/buckets/{bucket}", b"") == 201
+        async with DynafsClient(cluster.url("n2")) as client:
+            for bucket, other, chunk_count in (("old", "new", 5), ("new", "old", 2)):
+                for node in cluster.names:
+                    body = os.urandom(5 * MIB)
+                    assert await put(session, f"{cluster.url(node)}/v1/files/{bucket}/a", body) == 201
+                    await client.copy(bucket, "a", other, "copy")
+                    assert len(chunks := await chunks_of(client, bucket, "a")) == chunk_count
+                    assert await chunks_of(client, other, "copy") == chunks
+                    for reader in cluster.names:
+                        assert await get(session, f"{cluster.url(reader)}/v1/files/{other}/copy") == (200, body)
+    finally:
+        await cluster.stop()
+
+
+async def test_large_chunk_in_one_frame_stays_readable_and_one_in_several_keeps_0_2_0_out(tmp_path, session) -> None:
+    old, cluster = release("9cba1069", tmp_path), PatientCluster(tmp_path / "cluster", 1)
+    url, files = f"{cluster.url('n1')}/v1", {"a": text(4 * MIB), "b": text(4 * MIB)}
+    try:
+        await cluster.start(source=old)
+        assert await put(session, f"{url}/buckets/demo", b'{"chunk_size_bytes": 4194304}') == 201
+        assert await put(session, f"{url}/files/demo/a", files["a"]) == 201
+        await cluster.stop()
+        await cluster.start(source=old)
+        assert await compact(cluster) > 2 * MIB
+        await cluster.stop()
+        await cluster.start()
+        assert await put(session, f"{url}/files/demo/b", files["b"]) == 201
+        await cluster.stop()
+        await cluster.start()
+        assert await compact(cluster) > 4 * MIB
+        await read_back(cluster, files)
+        await cluster.stop()
+        with pytest.raises(NodeEnded, match="format 4"):
+            await cluster.start(source=old)
+    finally:
+        await cluster.stop()
