@@ -1,19 +1,21 @@
 #!/usr/bin/env python3
 """Build the unmodified Dockerfile and run the compose cluster, with TLS and secrets in files: PUT, GET, what containers
-may not do, kill -9 of a container's process, `docker stop`, two more containers that join, and one that is recreated at
-another address.
+may not do, kill -9 of a container's process, `docker stop`, two more containers that join, and come back at each
+other's address.
 
     tools/dev stress containers [--keep] [--local-base]
 
 Needs root on Debian. Runs a private docker daemon, with its own data and in its own namespaces: the host's firewall,
 forwarding and any other daemon stay as they are. If the image registry cannot be reached, a base image made from Debian
-packages replaces the original (mkbase.sh). --local-base does not ask a registry.
+packages and conda-forge's Python replaces the original (mkbase.sh, which needs micromamba). --local-base does not ask
+a registry.
 """
 
 import argparse
 import hashlib
 import json
 import os
+import re
 import shutil
 import signal
 import ssl
@@ -23,6 +25,7 @@ import time
 import urllib.error
 import urllib.request
 from collections.abc import Callable
+from ipaddress import IPv4Address
 from pathlib import Path
 
 from tools.faults.private_network import RUN, run_in_private_network
@@ -37,7 +40,7 @@ PACKAGES = {
     "iptables": "iptables",
     "slirp4netns": "slirp4netns",
 }
-BASE = "python:3.11-slim-bookworm"
+[BASE] = re.findall(r"^ARG BASE=(\S+)", (ROOT / "Dockerfile").read_text(), re.MULTILINE)
 SECRETS = WORK / "secrets"
 PROJECT = "dynafs-test"
 NODES = {"n1": 8081, "n2": 8082, "n3": 8083}
@@ -103,7 +106,7 @@ def check_requirements() -> None:
 
 
 def import_base(docker: Docker, *, is_local: bool) -> None:
-    """Get the Dockerfile's base image: from the registry unless is_local, else from Debian packages."""
+    """Get the Dockerfile's base image: from the registry unless is_local, else a stand-in."""
     if docker.run("docker", "images", "-q", BASE).strip():
         return
     if (
@@ -116,13 +119,13 @@ def import_base(docker: Docker, *, is_local: bool) -> None:
         print_step("base image pulled")
         return
     tar = WORK / "base.tar"
-    if not tar.exists():
-        subprocess.run([ROOT / "tools/faults/mkbase.sh", tar], check=True)
+    docker.run(str(ROOT / "tools/faults/mkbase.sh"), BASE, str(tar))
     path = "PATH=/usr/local/bin:/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin"
     docker.run(
         "docker", "import", "-c", f"ENV {path}", "-c", "ENV LANG=C.UTF-8", "-c", 'CMD ["python3"]', str(tar), BASE
     )
-    print_step("base image made from Debian packages")
+    tar.unlink()
+    print_step(f"made a stand-in for {BASE}")
 
 
 def request(method: str, node: str, path: str, data: bytes | None = None) -> tuple[int, bytes]:
@@ -159,7 +162,8 @@ def wait_healthy(docker: Docker) -> None:
 def exercise(docker: Docker) -> None:
     wait_ready(docker, *NODES)
     wait_healthy(docker)
-    print_step("ok: three containers ready and healthy")
+    python = docker.compose("exec", "-T", "n1", "python", "--version").strip()
+    print_step(f"ok: three containers ready and healthy, on {python}")
     files = {f"f{i}": os.urandom(size) for i, size in enumerate((0, 1, 70_000, 5 << 20, 40 << 20))}
     for i, (name, contents) in enumerate(files.items()):
         status, reply = request("PUT", f"n{i % 3 + 1}", f"/v1/files/demo/{name}", contents)
@@ -212,7 +216,7 @@ def wait_for(docker: Docker, what: str, is_so: Callable[[], bool], seconds: floa
 
 
 def grow(docker: Docker) -> None:
-    """Add two containers; recreate one with the same volume and another address, and wait until its peers find it."""
+    """Add two containers; restart them at other addresses, and wait until their peers find them."""
     docker.compose("--profile", "more", "up", "-d", "--no-build", "--scale", "more=2")
     wait_for(docker, "two more wait", lambda: len(command(docker, "ring", "status")["waiting"]) == 2)
     newcomers = sorted(command(docker, "ring", "status")["waiting"])
@@ -227,18 +231,18 @@ def grow(docker: Docker) -> None:
     before = addresses(docker)
     docker.compose("--profile", "more", "stop", "more")
     # Docker assigns addresses in order of start, so the two get each other's.
-    for container in reversed(docker.compose("--profile", "more", "ps", "-q", "more").split()):
+    for container in sorted(before, key=before.__getitem__, reverse=True):
         docker.run("docker", "start", container)
     wait_for(docker, "all are up again", lambda: command(docker, "ring", "check", ok=False)["problems"] == [])
-    print_step(f"addresses before {before}, now {addresses(docker)}")
+    check("both have another address", not before.items() & addresses(docker).items())
     check("GET with five nodes", request("GET", "n2", "/v1/files/demo/five") == (200, contents))
     check("the census is whole", command(docker, "census")["is_whole"])
 
 
-def addresses(docker: Docker) -> list[str]:
+def addresses(docker: Docker) -> dict[str, IPv4Address]:
     containers = docker.compose("--profile", "more", "ps", "-q", "more").split()
-    template = "{{.Config.Hostname}} {{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}"
-    return sorted(docker.run("docker", "inspect", "-f", template, one).strip() for one in containers)
+    template = "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}"
+    return {one: IPv4Address(docker.run("docker", "inspect", "-f", template, one).strip()) for one in containers}
 
 
 def check_confinement(docker: Docker) -> None:
@@ -310,7 +314,7 @@ def build_and_exercise(*, is_local: bool) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--keep", action="store_true", help="keep the daemon's data for a faster next run")
-    parser.add_argument("--local-base", action="store_true", help="make the base image from Debian packages")
+    parser.add_argument("--local-base", action="store_true", help="make a stand-in for the base image")
     parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
     arguments = parser.parse_args()
     if arguments.inside:
