@@ -4,6 +4,7 @@ import json
 import os
 import signal
 from contextlib import suppress
+from pathlib import Path
 
 from dynafs.client import DynafsClient
 from dynafs.errors import DynafsError
@@ -17,7 +18,7 @@ TOKEN = "token-of-the-machines"
 
 
 class Machine:
-    def __init__(self, folder, name):
+    def __init__(self, folder: Path, name: str) -> None:
         self.name, self.log, self.process = name, folder / f"{name}.log", None
         self.port, self.s3_port = free_port(NODES_MAX + 1), free_port()
         self.peer_port = free_port(NODES_MAX, also=range(100, 100 + NODES_MAX))
@@ -29,7 +30,7 @@ class Machine:
             "DYNAFS_TIMEOUTS_PING_TIMEOUT_S": "20",
         }  # fmt: skip
 
-    async def start(self, disks, *options, event="machine.started"):
+    async def start(self, disks, *options, event="machine.started") -> None:
         """Start with an empty log, and wait for an event."""
         with self.log.open("w") as file:
             self.process = await start_command(
@@ -54,7 +55,7 @@ class Machine:
         assert code == 0, text
         return text
 
-    def events(self, event, **fields):
+    def events(self, event: str, **fields):
         lines = [json.loads(line) for line in self.log.read_text().split("\n")[:-1] if line.startswith("{")]
         return [line for line in lines if line.items() >= {"event": event, **fields}.items()]
 
@@ -70,14 +71,14 @@ class Machine:
     def kill(self, node):
         os.kill(self.events("node.started", node=node)[-1]["pid"], signal.SIGKILL)
 
-    def client(self):
+    def client(self) -> DynafsClient:
         return DynafsClient(self.url, self.token, is_ring_aware=False)
 
     async def status(self):
         async with self.client() as client:
             return await client.ring_status()
 
-    async def settled(self, count):
+    async def settled(self, count: int):
         """Wait for a healthy ring of so many nodes, each of which has seen the others; return its status."""
 
         async def state():
