@@ -3,10 +3,10 @@
 Problem: no node has a list of everything, and a listing must neither miss a confirmed file nor show a deleted one.
 
 Rule: buckets and access keys are records like those of files, in buckets of their own (`buckets`, `access_keys`); every
-node remembers them for a while. A listing asks all nodes for their rows and decides about each name by a quorum of its
-owners (`listing`, `row_pages`). What can change about a bucket is in its record, too (`bucket_settings`); what everyone
-may do in it is a grant of the anonymous key (`public_access`). The size of a bucket is added up from counts that nodes
-keep (`usage`), and limited by a quota (`quotas`).
+node remembers them for a while. A listing asks each node for its share of the rows and decides about each name by a
+quorum of its owners (`listing`, `row_pages`, `page_shares`). What can change about a bucket is in its record, too
+(`bucket_settings`); what everyone may do in it is a grant of the anonymous key (`public_access`). The size of a bucket
+is added up from counts that nodes keep (`usage`), and limited by a quota (`quotas`).
 
 Tested against a model of random files, deletes and silent nodes, and through HTTP.
 """

@@ -10,8 +10,9 @@ have the newest version, the file is read with repair. Only rows from owners of 
 
 While every node owns every file, all usually send the same bytes. Such a round is decided without a merge.
 
-Each node's page is complete up to its horizon: its last row, or the end of a common prefix that it skipped. A name is
-decided when every page reaches it; later names wait for the next round. After a round without results the next one is
+Each node is asked for its share of the names (`page_shares`). Its page is complete up to its horizon: its last row, or
+the end of a common prefix that it skipped. A name is decided when every page reaches it; later names wait for the next
+round, which asks more of the nodes that had more than their share. After a round without results the next one is
 larger, and after one that ends inside a prefix the next one skips nothing.
 
 Paths are compared as text, because code points sort like their UTF-8. Positions are bytes, because `BEHIND` is not
@@ -20,10 +21,10 @@ text.
 
 from bisect import bisect_right
 from collections.abc import Mapping, Sequence
-from functools import lru_cache, partial
+from functools import partial
 from typing import NamedTuple
 
-from dynafs.catalog.row_pages import BEHIND, Page, Replies, RowSource
+from dynafs.catalog.row_pages import BEHIND, Page, Replies, RowSource, Wanted, fewest_owners
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.coordinator.ring_retry import with_current_ring
 from dynafs.errors import RemoteProtocolError
@@ -69,6 +70,19 @@ class _Round(NamedTuple):
         """The numbers of the ring that is read."""
         return self.policy.at(self.view.reading_ring.n)
 
+    def horizon(self) -> bytes | None:
+        """Return the position up to which all pages are complete, None for the end."""
+        return min((page.horizon for page in self.pages if page.horizon is not None), default=None)
+
+    def gaps(self) -> dict[str, str]:
+        """Return {folded prefix: the first path after which any node skipped the rest of it}."""
+        first: dict[str, str] = {}
+        for page in self.pages:
+            for folded, path in page.gaps.items():
+                if folded not in first or path < first[folded]:
+                    first[folded] = path
+        return first
+
     def listed(self, newest: Version | None) -> Version | None:
         """Return a record's newest version if this listing shows it, else None."""
         if newest is None or newest.is_file:
@@ -87,10 +101,10 @@ class _Candidate(NamedTuple):
 
 
 class ListingReader:
-    """Lists buckets and files."""
+    """Lists buckets and files. rows_max: names that one round can decide in a range."""
 
     def __init__(self, cluster: Cluster, records: ReplicatedRecords, rows_max: int) -> None:
-        self._cluster, self._records, self._rows_max = cluster, records, rows_max
+        self._cluster, self._records, self.rows_max = cluster, records, rows_max
         self._source = RowSource(cluster)
 
     async def page(
@@ -108,10 +122,10 @@ class ListingReader:
         marker or a note count as files. Raises ReadQuorumLost if fewer than R owners of any partition reply."""
         draft = _Draft(bucket, PathRange(prefix, delimiter, after, limit), limit + 1, with_markers=with_markers)
         while not draft.is_done:
-            request = draft.request(self._rows_max)
-            replies = await with_current_ring(self._cluster, partial(self._source.replies, request, policy))
+            wanted = draft.wanted(self.rows_max)
+            replies = await with_current_ring(self._cluster, partial(self._source.replies, wanted, policy))
             if not _take_same_rows(replies, draft):
-                await self._advance(_Round(request, replies.pages(request), replies.view, policy), draft)
+                await self._advance(_Round(wanted.request, replies.pages(wanted.request), replies.view, policy), draft)
         return draft.listing()
 
     async def pages(
@@ -120,11 +134,11 @@ class ListingReader:
         """Return a `page` for each range; they share their round trips. Needs wire version 5."""
         drafts = [_Draft(bucket, paths, paths.limit, with_markers=with_markers) for paths in ranges]
         while pending := [draft for draft in drafts if not draft.is_done][:ROWS_MAX]:
-            requests = [draft.request(self._rows_max) for draft in pending]
-            found, view = await with_current_ring(self._cluster, partial(self._source.pages_of_each, requests, policy))
+            wanted = [draft.wanted(self.rows_max) for draft in pending]
+            found, view = await with_current_ring(self._cluster, partial(self._source.pages_of_each, wanted, policy))
             merges = (
-                self._advance(_Round(request, pages, view, policy), draft)
-                for request, pages, draft in zip(requests, found, pending, strict=True)
+                self._advance(_Round(one.request, pages, view, policy), draft)
+                for one, pages, draft in zip(wanted, found, pending, strict=True)
             )
             await gather_bounded(merges, min(len(pending), MERGES_AT_ONCE))
         return [draft.listing() for draft in drafts]
@@ -133,6 +147,11 @@ class ListingReader:
         room = draft.room
         draft.position, draft.is_skipping = await self._merge(of, draft)
         draft.rows = draft.room + 1 if draft.room < room else of.request.limit * GROWTH
+        if draft.position is not None and not draft.is_full:
+            names = max(room - draft.room, 1)
+            draft.seen_shares = {
+                page.node: bisect_right(list(page.records), draft.position, key=str.encode) / names for page in of.pages
+            }
 
     async def next_row(self, row: FileName, policy: QuorumPolicy) -> FileName | None:
         """Return the name of the next older row of the same file, None if there is none. Raises like `page`."""
@@ -145,30 +164,30 @@ class ListingReader:
         Returns the position of the next round, None at the end, and whether nodes may skip common prefixes there:
         not inside a prefix without any file so far.
         """
-        horizon = min((page.horizon for page in of.pages if page.horizon is not None), default=None)
+        horizon, gaps = of.horizon(), of.gaps()
         paths = sorted(set().union(*(page.records for page in of.pages)))
         if horizon is not None:
             del paths[bisect_right(paths, horizon, key=str.encode) :]
+        if gaps:
+            paths = [path for path in paths if path <= gaps.get(draft.fold(path), path)]
         decided, group, is_shown = of.request.after, "", False
         for one in await self._candidates(of, paths):
             folded = draft.fold(one.path)
             if folded != group:
-                if not is_shown and _has_gap(of.pages, group):
+                if not is_shown and group in gaps:
                     return decided, False
                 group, is_shown = folded, False
             if is_shown:
                 continue
             if draft.is_full:
                 return decided, True
-            if folded and any(page.gaps.get(folded, one.path) < one.path for page in of.pages):
-                return decided, False
             files = await self._decide(of, one) if one.agreed is None else (one.agreed,)
             decided = one.path.encode()
             if files:
                 is_shown = bool(folded)
                 draft.show(one.path, folded, files)
                 decided = folded.encode() + BEHIND if folded else decided
-        if not is_shown and _has_gap(of.pages, group):
+        if not is_shown and group in gaps:
             return decided, False
         return None if horizon is None else max(horizon, decided), True
 
@@ -177,18 +196,17 @@ class ListingReader:
         that do not reply are left out."""
         found: list[_Candidate] = []
         missing: dict[str, list[_Candidate]] = {}
-        agreement = _Agreement(of)
+        agreement, tables = _Agreement(of), {page.node: page.records for page in of.pages}
         for path in paths:
             agreed = agreement.of_all(path)
             if agreed is not None:
                 found.append(_Candidate(path, b"", {}, agreed))
                 continue
             place = file_hash(FileName(of.request.bucket, path).key)
-            owners = of.view.owners(place)
             known = {
-                page.node: record
-                for page in of.pages
-                if (page.node in owners or of.policy.is_available) and (record := page.records.get(path)) is not None
+                node: tables[node][path]
+                for node in (tables if of.policy.is_available else of.view.owners(place))
+                if path in tables.get(node, ())
             }
             found.append(_Candidate(path, place, known, agreement.of_some(known)))
             for node in _nodes_to_ask(of, found[-1]) if found[-1].agreed is None else ():
@@ -226,6 +244,7 @@ class _Draft:
         self._prefix, self._delimiter, _, self._limit = paths
         self.position: bytes | None = paths.after
         self.rows, self.is_skipping = rows, True
+        self.seen_shares: dict[str, float] = {}
         self.files: list[tuple[str, Version]] = []
         self.prefixes: list[str] = []
         self.siblings: dict[str, int] = {}
@@ -242,12 +261,13 @@ class _Draft:
     def is_done(self) -> bool:
         return self.position is None or self.is_full
 
-    def request(self, rows_max: int) -> ListRecords:
+    def wanted(self, rows_max: int) -> Wanted:
         delimiter, after = self._delimiter if self.is_skipping else "", self.position or b""
         rows = min(self.rows, rows_max)
-        return ListRecords(
+        request = ListRecords(
             self._bucket, self._prefix, delimiter, after, rows, is_live=True, with_markers=self._with_markers
         )
+        return Wanted(request, self.seen_shares)
 
     def listing(self) -> Listing:
         return Listing(self.files, self.prefixes, self.position, self.siblings)
@@ -338,13 +358,7 @@ def _may_agree(view: RingView, policy: QuorumPolicy) -> bool:
 def _is_everywhere(view: RingView, policy: QuorumPolicy, nodes: frozenset[str]) -> bool:
     """Return whether a row that all these nodes return comes from enough owners in every partition."""
     ring = view.reading_ring
-    return _may_agree(view, policy) and _fewest_owners(ring.owner_sets, nodes) >= policy.at(ring.n).needed
-
-
-@lru_cache(maxsize=4)
-def _fewest_owners(owner_sets: frozenset[frozenset[str]], nodes: frozenset[str]) -> int:
-    """Return the fewest owners of any partition among these nodes. Cached, because each range of a round needs it."""
-    return min(len(owners & nodes) for owners in owner_sets)
+    return _may_agree(view, policy) and fewest_owners(ring.owner_sets, nodes) >= policy.at(ring.n).needed
 
 
 def _nodes_to_ask(of: _Round, one: _Candidate) -> list[str]:
@@ -354,7 +368,7 @@ def _nodes_to_ask(of: _Round, one: _Candidate) -> list[str]:
     if merged is EMPTY:
         return []
     nodes = [page.node for page in of.pages]
-    owners = [node for node in nodes if node in of.view.owners(one.place)]
+    owners = [node for node in of.view.owners(one.place) if node in nodes]
     if not of.policy.is_available:
         unknown = [node for node in owners if node not in one.known]
         return unknown if unknown and not _is_settled(of, one, merged.newest) else []
@@ -385,7 +399,3 @@ def _merged(known: dict[str, Record]) -> Record:
         if record is not merged:
             merged = record if merged is EMPTY else merged.merge(record)
     return merged
-
-
-def _has_gap(pages: list[Page], group: str) -> bool:
-    return bool(group) and any(group in page.gaps for page in pages)

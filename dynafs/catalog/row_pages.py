@@ -2,10 +2,12 @@
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
+from functools import lru_cache
 from typing import NamedTuple, TypeVar
 
 import msgspec
 
+from dynafs.catalog.page_shares import ring_share, rows_for
 from dynafs.errors import DynafsError, ReadQuorumLost, RemoteProtocolError, failure_code
 from dynafs.files import Record
 from dynafs.files.name import common_prefix
@@ -27,6 +29,18 @@ _pages_decoder = msgspec.msgpack.Decoder(list[tuple[list[tuple[str, bytes]], boo
 _rows_decoder = msgspec.msgpack.Decoder(list[bytes])
 #: {encoded row: record}: most owners return equal rows, which are decoded once
 _Known = dict[bytes, Record]
+
+
+class Wanted(NamedTuple):
+    """What one round asks for. The limit of the request counts names in the whole cluster. seen_shares: {node: rows per
+    name in the round before}, which large folders and copies for other nodes raise above its share of the ring."""
+
+    request: ListRecords
+    seen_shares: Mapping[str, float]
+
+    def rows_of(self, node: str, view: RingView) -> int:
+        """Return the size of a node's page."""
+        return rows_for(self.request.limit, max(ring_share(view, node), self.seen_shares.get(node, 0.0)))
 
 
 class Page(NamedTuple):
@@ -54,7 +68,7 @@ class Replies(NamedTuple):
         """Raise ReadQuorumLost if fewer than r owners of any partition have replied."""
         ring, replied = self.view.reading_ring, self.answers.keys() - self.failures.keys()
         r = self.policy.at(ring.n).r
-        if min(len(owners & replied) for owners in ring.owner_sets) < r:
+        if fewest_owners(ring.owner_sets, frozenset(replied)) < r:
             metrics.quorum_lost.labels("list").inc()
             raise ReadQuorumLost(r, sorted(replied), self.failures)
 
@@ -95,18 +109,29 @@ class RowSource:
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
 
-    async def replies(self, listing: ListRecords, policy: QuorumPolicy, view: RingView) -> Replies:
-        """Ask all nodes in a ring view for a page. Raises like `Replies.check`."""
-        return await self._ask_all(msgspec.structs.replace(listing, ring_version=view.version), b"", policy, view)
+    async def replies(self, wanted: Wanted, policy: QuorumPolicy, view: RingView) -> Replies:
+        """Ask all nodes in a ring view for their share of a page. Raises like `Replies.check`."""
+
+        def request_to(node: str) -> tuple[ListRecords, bytes]:
+            rows = wanted.rows_of(node, view)
+            return msgspec.structs.replace(wanted.request, limit=rows, ring_version=view.version), b""
+
+        return await self._ask_all(request_to, policy, view)
 
     async def pages_of_each(
-        self, listings: Sequence[ListRecords], policy: QuorumPolicy, view: RingView
+        self, wanted: Sequence[Wanted], policy: QuorumPolicy, view: RingView
     ) -> tuple[list[list[Page]], RingView]:
         """Return the pages of all nodes for each of up to ROWS_MAX listings that differ only in their ranges, and the
         view. They share one request per node. Raises like `Replies.check`."""
-        request = ListRanges(listings[0].bucket, view.version, listings[0].with_markers)
-        ranges = [PathRange(one.prefix, one.delimiter, one.after, one.limit) for one in listings]
-        known = _Known()
+        listings, known = [one.request for one in wanted], _Known()
+
+        def request_to(node: str) -> tuple[ListRanges, bytes]:
+            ranges = [
+                PathRange(one.request.prefix, one.request.delimiter, one.request.after, one.rows_of(node, view))
+                for one in wanted
+            ]
+            request = ListRanges(listings[0].bucket, view.version, listings[0].with_markers)
+            return request, msgspec.msgpack.encode(ranges)
 
         def read(node: str, _: Message, body: bytes) -> list[Page]:
             pages = _decoded(_pages_decoder, body)
@@ -117,11 +142,13 @@ class RowSource:
                 for listing, (rows, is_end) in zip(listings, pages, strict=True)
             ]
 
-        of_nodes = (await self._ask_all(request, msgspec.msgpack.encode(ranges), policy, view)).read(read)
+        of_nodes = (await self._ask_all(request_to, policy, view)).read(read)
         return [list(pages) for pages in zip(*of_nodes, strict=True)], view
 
-    async def _ask_all(self, request: Question[Message], body: bytes, policy: QuorumPolicy, view: RingView) -> Replies:
-        futures = [self._cluster.call(node, request, body, is_bulk=True) for node in view.nodes]
+    async def _ask_all(
+        self, request_to: Callable[[str], tuple[Question[Message], bytes]], policy: QuorumPolicy, view: RingView
+    ) -> Replies:
+        futures = [self._cluster.call(node, *request_to(node), is_bulk=True) for node in view.nodes]
         replies = Replies({}, {}, policy, view)
         for node, answer in zip(view.nodes, await asyncio.gather(*futures, return_exceptions=True), strict=True):
             if isinstance(answer, DynafsError):
@@ -157,6 +184,12 @@ class RowSource:
                 raise RemoteProtocolError(f"{node} sent {len(rows)} rows for {len(some)} paths")
             found |= {path: decode_record(row) for path, row in zip(some, rows, strict=True)}
         return found
+
+
+@lru_cache(maxsize=4)
+def fewest_owners(owner_sets: frozenset[frozenset[str]], nodes: frozenset[str]) -> int:
+    """Return the fewest owners of any partition among these nodes. Cached, because every round needs it."""
+    return min(len(owners & nodes) for owners in owner_sets)
 
 
 def _read_page(node: str, request: ListRecords, reply: ListReply, rows: list[tuple[str, bytes]], known: _Known) -> Page:

@@ -3,9 +3,14 @@
 Heads give the order of paths, the common prefixes and the latest versions. Their counts of noncurrent versions tell
 whose rows are needed, so the cost of a page does not depend on how many versions lie outside it. A listing is no
 snapshot, but it shows every version that exists throughout exactly once.
+
+A row can be on any node, so every node has to look into every range. Files that follow each other therefore share one
+range, of which a node reads only its share.
 """
 
-from collections.abc import Sequence
+from bisect import bisect_right
+from collections.abc import Iterable, Sequence
+from os.path import commonprefix
 from typing import NamedTuple
 
 from dynafs.catalog.listing import Listing, ListingReader
@@ -74,11 +79,22 @@ class Seek(NamedTuple):
         """The number of the file's noncurrent versions."""
         return 0 if self.head.history is None else self.head.history.older
 
+    @property
+    def row_count(self) -> int:
+        """The number of the file's rows: a current version that was noncurrent once has kept its own."""
+        return self.older + (self.head.history is not None and self.head.history.has_row)
+
     def rows(self, limit: int) -> PathRange:
         """Return the range of rows that holds `limit` of them, even if the head's note removes one."""
         has_note = self.head.history is not None and self.head.history.note is not None
         prefix = f"{self.path}\0"
         return PathRange(prefix, "", (prefix + max(self.after_id, self.head.internal_id)).encode(), limit + has_note)
+
+    def versions(self, rows: Iterable[Version] = ()) -> list[ListedVersion]:
+        """Return the current version if it is one of them, and those in some rows of their range."""
+        latest = [ListedVersion.of(self.path, self.head, is_latest=True)] if self.has_head else []
+        older = (version_in(row, self.head) for row in rows)
+        return latest + [ListedVersion.of(self.path, version, is_latest=False) for version in older if version]
 
 
 class VersionLister:
@@ -97,7 +113,7 @@ class VersionLister:
         start = start_after(after.path, prefix, delimiter, is_included=is_inside)
         heads = await self._lister.page(bucket, prefix, delimiter, start, limit + is_inside, quorum, with_markers=True)
         seeks = [_seek(path, head, after) for path, head in heads.files]
-        versions = await self._first_versions(bucket, seeks, limit + 1, quorum)
+        versions = await self._first_versions(bucket, seeks, limit + 1, quorum, heads.prefixes)
         if len(versions) + len(heads.prefixes) > limit:
             return _truncated(versions, heads.prefixes, limit)
         end = _end_of(heads)
@@ -132,20 +148,16 @@ class VersionLister:
         self, bucket: str, seeks: Sequence[Seek], limit: int, quorum: QuorumPolicy
     ) -> list[list[ListedVersion]]:
         """Return up to `limit` versions for each seek, newest first."""
-        found = [[ListedVersion.of(one.path, one.head, is_latest=True)] if one.has_head else [] for one in seeks]
-        short = [(one, some) for one, some in zip(seeks, found, strict=True) if one.older and len(some) < limit]
-        ranges = [one.rows(limit - len(some)) for one, some in short]
-        pages = await self._lister.pages(rows_bucket(bucket), ranges, quorum)
-        for (one, some), page in zip(short, pages, strict=True):
-            older = (version_in(row, one.head) for _, row in page.files)
-            some.extend(ListedVersion.of(one.path, version, is_latest=False) for version in older if version)
-            del some[limit:]
-        return found
+        short = [one for one in seeks if one.older and one.has_head < limit]
+        pages = await self._lister.pages(rows_bucket(bucket), [one.rows(limit - one.has_head) for one in short], quorum)
+        rows = {one.path: [row for _, row in page.files] for one, page in zip(short, pages, strict=True)}
+        return [one.versions(rows.get(one.path, ()))[:limit] for one in seeks]
 
     async def _first_versions(
-        self, bucket: str, seeks: Sequence[Seek], wanted: int, quorum: QuorumPolicy
+        self, bucket: str, seeks: Sequence[Seek], wanted: int, quorum: QuorumPolicy, folders: Sequence[str] = ()
     ) -> list[ListedVersion]:
-        """Return the versions of these files in order; all of them, or at least the first `wanted`."""
+        """Return the versions of consecutive files in order; all of them, or at least the first `wanted`. folders: the
+        common prefixes between the files."""
         found: list[ListedVersion] = []
         end = 0
         while end < len(seeks) and len(found) < wanted:
@@ -153,9 +165,59 @@ class VersionLister:
             while end < len(seeks) and expected < wanted:
                 expected += 1 + seeks[end].older
                 end += 1
-            for some in await self.find(bucket, seeks[start:end], wanted - len(found), quorum):
-                found += some
+            found += await self._read_runs(bucket, seeks[start:end], wanted - len(found), quorum, folders)
         return found
+
+    async def _read_runs(
+        self, bucket: str, seeks: Sequence[Seek], wanted: int, quorum: QuorumPolicy, folders: Sequence[str]
+    ) -> list[ListedVersion]:
+        """Do one step of `_first_versions`, with a range for each run of files."""
+        runs = _runs(seeks, folders, self._lister.rows_max)
+        pages = await self._lister.pages(rows_bucket(bucket), [_range_of(run, wanted) for run in runs], quorum)
+        page_of = {one.path: page for run, page in zip(runs, pages, strict=True) for one in run}
+        found: dict[str, list[ListedVersion]] = {}
+        count, unfinished = 0, list[Seek]()
+        for one in seeks:
+            rows, is_all = _rows_in(page_of[one.path], one) if one.older else ([], True)
+            found[one.path] = one.versions(rows)
+            count += len(found[one.path])
+            if not is_all and (unfinished or count < wanted):
+                # Rows that were written after the heads were read have taken the room.
+                unfinished.append(one)
+        for one, versions in zip(unfinished, await self.find(bucket, unfinished, wanted, quorum), strict=True):
+            found[one.path] = versions
+        return [version for versions in found.values() for version in versions][:wanted]
+
+
+def _runs(seeks: Sequence[Seek], folders: Sequence[str], rows_max: int) -> list[list[Seek]]:
+    """Group consecutive files that have rows. A run fits into one round, and spans no folder and its rows."""
+    runs: list[list[Seek]] = []
+    rows = place = 0
+    for one in (one for one in seeks if one.row_count):
+        before, place = place, bisect_right(folders, one.path)
+        rows += one.row_count
+        if not runs or place != before or rows >= rows_max:
+            runs.append([])
+            rows = one.row_count
+        runs[-1].append(one)
+    return [run for run in runs if any(one.older for one in run)]
+
+
+def _range_of(run: Sequence[Seek], wanted: int) -> PathRange:
+    """Return the range with the rows that the heads of a run count, and one more to show their end."""
+    first = run[0].rows(wanted)
+    if len(run) == 1:
+        return first
+    prefix = commonprefix([run[0].path, run[-1].path])  # noqa: RUF071  of text, not of folders
+    return PathRange(prefix, "", first.after, sum(one.row_count for one in run) + 1)
+
+
+def _rows_in(page: Listing, seek: Seek) -> tuple[list[Version], bool]:
+    """Return the rows of a page that are in the range of a seek, and whether the page reaches the end of that range."""
+    paths = seek.rows(0)
+    last = paths.prefix.encode() + BEHIND
+    start, stop = (bisect_right(page.files, one, key=lambda row: row[0].encode()) for one in (paths.after, last))
+    return [row for _, row in page.files[start:stop]], page.after is None or page.after >= last
 
 
 def start_after(path: str, prefix: str, delimiter: str, *, is_included: bool = False) -> bytes:

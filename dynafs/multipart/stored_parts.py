@@ -3,12 +3,14 @@
 import asyncio
 from collections.abc import Sequence
 
+from dynafs.catalog.page_shares import ring_share, rows_for
 from dynafs.contents.files import FileReader
 from dynafs.errors import DynafsError, PartsIncomplete
 from dynafs.files import FileName, Version
 from dynafs.membership.cluster import Cluster
 from dynafs.multipart.part_choice import ListedPart
 from dynafs.quorum import QuorumPolicy
+from dynafs.ring import file_hash
 from dynafs.wire.messages import ScanRecords
 from dynafs.wire.messages.bulk import reply_rows
 from dynafs.wire.records import decode_record
@@ -30,15 +32,14 @@ class PartReader:
         """Return the names and the versions of up to PARTS_AT_ONCE parts, in order. Raises NotFound, QuorumError, and
         PartsIncomplete for one that was replaced."""
         found: dict[int, Version] = {}
+        large_at: dict[str, list[ListedPart]] = {}
+        for number, version in listed:
+            if version.size_bytes > self._inline_limit_bytes:
+                for node in self._cluster.view.readers(file_hash(FileName.of_part(upload_id, number).key)):
+                    large_at.setdefault(node, []).append((number, version))
         for node in self._cluster.by_read_preference(tuple(self._cluster.view.nodes)):
-            large = [
-                (number, version)
-                for number, version in listed
-                if version.size_bytes > self._inline_limit_bytes and number not in found
-            ]
-            if not large:
-                break
-            found |= await self._scan(node, upload_id, large)
+            if large := [part for part in large_at.get(node, ()) if part[0] not in found]:
+                found |= await self._scan(node, upload_id, large)
         missing = [(number, version) for number, version in listed if number not in found]
         for start in range(0, len(missing), READS_AT_ONCE):
             some = missing[start : start + READS_AT_ONCE]
@@ -50,7 +51,8 @@ class PartReader:
         """Return those of some parts that a node holds in these versions. Scans leave out inline contents."""
         numbers = {FileName.of_part(upload_id, number).key: number for number, _ in wanted}
         stamps = {number: version.stamp for number, version in wanted}
-        request = ScanRecords(FileName.of_part(upload_id, wanted[0][0] - 1).key, PARTS_AT_ONCE)
+        rows_max = rows_for(PARTS_AT_ONCE, ring_share(self._cluster.view, node))
+        request = ScanRecords(FileName.of_part(upload_id, wanted[0][0] - 1).key, rows_max)
         try:
             rows = reply_rows((await self._cluster.call(node, request, is_bulk=True)).body, "key and record")
             records = [(numbers[key], decode_record(data)) for key, data in rows if key in numbers]

@@ -12,6 +12,7 @@ from dynafs.files import FileName, Record, Version, VersionKind
 from dynafs.files.name import common_prefix
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring import file_hash
+from dynafs.sim.environment.caps import capped
 from dynafs.sim.environment.loop import run_virtually
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.trace import Trace
@@ -157,4 +158,6 @@ def test_listing_of_differing_replicas_equals_the_model(case) -> None:
         for name in world.running:
             world.nodes[name].stop(is_dark=True)
 
-    run_virtually(main())
+    # Without a margin, the share of a node is often too short.
+    with capped({"SPARE_DEVIATIONS": 0, "SPARE_ROWS": 0}):
+        run_virtually(main())
