@@ -2,47 +2,41 @@
 
 Problem: a repair job that reports "nothing left to do" describes its own work, not the disks.
 
-Rule: one node scans the records of all nodes in key order, merges them, and asks the owners of every chunk for its
+Rule: the records of all nodes are scanned in key order and merged, and the owners of every chunk are asked for its
 state. It uses nothing that repair jobs have stored, and repairs nothing. An owner counts if it has the newest version
 of a file, or a copy of a chunk; a node that does not reply has no copies. A deep census also reads and verifies every
 chunk. A write during the census reaches the owners one after another, so anything with missing copies is checked again,
 a few times, before it is reported.
 
+The node that takes the census divides the keys into ranges, and hands each to the next member that is free, so a node
+counts about as many copies as it stores. Members keep no state: what one fails to count, this node counts itself.
+
 Alternatives: counting while repairing would trust the repair that may be wrong. Adding up counters that each node keeps
-would miss the drift of those counters.
+would miss the drift of those counters. Dividing by partitions would rely on the trees, and overlook records that are
+only on nodes that do not own them.
 
 Tested in the simulator against the contents of its disks, and with real nodes.
 """
 
 import asyncio
-from bisect import bisect_right
-from collections.abc import AsyncIterator
-from operator import itemgetter
+from contextlib import suppress
 
-from dynafs.contents.files import FileReader
-from dynafs.errors import DynafsError, failure_code
-from dynafs.files.version import Record
+from dynafs.errors import DynafsError
 from dynafs.jobs.job import Job, JobRegistry
-from dynafs.jobs.tasks import note_failure
+from dynafs.jobs.tasks import gather_bounded
 from dynafs.membership.cluster import Cluster
 from dynafs.operations.census_report import CensusReport, add
-from dynafs.operations.copy_count import CopyCount, Held
-from dynafs.ports import Answer, Clock
-from dynafs.wire.messages import ScannedRecords, ScanRecords
-from dynafs.wire.messages.bulk import reply_rows
-from dynafs.wire.records import decode_record
-
-#: Records per request.
-PAGE_RECORDS = 512
-#: Records counted before the event loop serves other tasks.
-TURN_RECORDS = 64
+from dynafs.operations.range_count import Counted, RangeCounter
+from dynafs.operations.record_scans import KeyRange, key_ranges
+from dynafs.ports import Clock
+from dynafs.wire.messages.operations import CountCopies
 
 
 class Census:
     """Counts copies on request."""
 
-    def __init__(self, cluster: Cluster, files: FileReader, clock: Clock, jobs: JobRegistry) -> None:
-        self._cluster, self._files, self._clock = cluster, files, clock
+    def __init__(self, cluster: Cluster, counter: RangeCounter, clock: Clock, jobs: JobRegistry) -> None:
+        self._cluster, self._counter, self._clock = cluster, counter, clock
         self.job = jobs.add("census", self._count, None)
         self.report: CensusReport | None = None
         self._is_next_deep = False
@@ -56,81 +50,64 @@ class Census:
         n = self._cluster.ring.n
         is_deep, self._is_next_deep = self._is_next_deep, False
         report = CensusReport(n, is_deep=is_deep, started_unix_ms=self._clock.wall_ms())
-        count = CopyCount(self._cluster, self._files, report)
-        async for files in self._all_records(report):
-            for start in range(0, len(files), TURN_RECORDS):
-                turn = files[start : start + TURN_RECORDS]
-                await job.step()
-                await count.count_files(turn)
-                job.status.items += len(turn)
-                await asyncio.sleep(0)
-        await count.settle()
+        run = _Run(self._cluster, self._counter, job, report)
+        await run.count_all()
         for partition, owners in enumerate(self._cluster.ring.owners):
-            bad = count.imperfect.get(partition, set()).union(node for node in owners if node in report.silent)
+            bad = run.imperfect.get(partition, set()).union(node for node in owners if node in report.silent)
             add(report.partitions, n - len(bad))
         report.finished_unix_ms = self._clock.wall_ms()
         self.report = report
 
-    async def _all_records(self, report: CensusReport) -> AsyncIterator[list[Held]]:
-        """Yield pages of keys with {node: its record}, in key order. Equal records are the same object."""
-        scans = {node: _Scan(self._cluster, node) for node in [self._cluster.me, *self._cluster.others]}
-        while True:
-            await asyncio.gather(*(scan.fill() for scan in scans.values() if scan.is_empty))
-            # Every node has sent all its records up to this key.
-            last = min((scan.rows[-1][0] for scan in scans.values() if scan.rows), default=None)
-            found: dict[bytes, dict[str, Record]] = {}
-            decoded: dict[bytes, Record] = {}
-            for node, scan in scans.items():
-                for key, record in scan.take(last or b"", decoded):
-                    found.setdefault(key, {})[node] = record
-            report.silent = {node: scan.problem for node, scan in scans.items() if scan.problem}
-            if last is None:
+
+class _Run:
+    """Adds the counts of all ranges to a report. imperfect: {partition: owners with missing copies}."""
+
+    def __init__(self, cluster: Cluster, counter: RangeCounter, job: Job, report: CensusReport) -> None:
+        self._cluster, self._counter, self._job, self._report = cluster, counter, job, report
+        self._ranges = key_ranges(cluster)
+        self._taking, self._counting_here = asyncio.Lock(), asyncio.Lock()
+        self._paused_s = 0.0
+        self.imperfect: dict[int, set[str]] = {}
+
+    async def count_all(self) -> None:
+        me, version_of = self._cluster.me, self._cluster.membership.wire_version
+        # The first range shows which nodes are silent, so that not every member waits for them.
+        await self._count_range(me, await anext(self._ranges))
+        nodes = [*(node for node in self._cluster.others if version_of(node) >= CountCopies.since), me]
+        await gather_bounded(map(self._keep_busy, nodes), len(nodes))
+
+    async def _keep_busy(self, node: str) -> None:
+        while node == self._cluster.me or node not in self._report.silent:
+            async with self._taking:
+                keys = await anext(self._ranges, None)
+            if keys is None:
                 return
-            yield sorted(found.items(), key=itemgetter(0))
+            await self._count_range(node, keys)
 
+    async def _count_range(self, node: str, keys: KeyRange) -> None:
+        after: bytes | None = keys.after
+        while after is not None:
+            counted = await self._step(node, KeyRange(after, keys.last))
+            self._report.include(counted.report)
+            for partition, owners in counted.imperfect.items():
+                self.imperfect.setdefault(partition, set()).update(owners)
+            if counted.report.lacking:
+                # Pauses that ended with all copies in place are free, or a long census beside writes would run out.
+                self._paused_s += counted.paused_s
+            self._job.status.items += counted.records
+            after = counted.after
 
-class _Scan:
-    """Reads all records of one node, a page at a time. problem: the error code that ended the scan, empty if none
-    did."""
+    async def _step(self, node: str, keys: KeyRange) -> Counted:
+        if node != self._cluster.me and node not in self._report.silent:
+            await self._job.admit(0)  # waits while the job is paused
+            with suppress(DynafsError):
+                counted = await self._counter.count_at(node, self._request(keys))
+                # A broken link between two other nodes loses no copy.
+                if counted.report.silent.keys() <= self._report.silent.keys():
+                    return counted
+        async with self._counting_here:
+            return await self._counter.count(self._request(keys), self._job.step)
 
-    def __init__(self, cluster: Cluster, node: str) -> None:
-        self._cluster, self._node = cluster, node
-        #: the next page, None after the last one. The node reads it while the current one is counted.
-        self._next: asyncio.Future[Answer[ScannedRecords]] | None = self._request(b"")
-        self.rows: list[tuple[bytes, bytes]] = []
-        self.problem = ""
-
-    @property
-    def is_empty(self) -> bool:
-        """Whether all rows are used up and another page may follow."""
-        return not self.rows and self._next is not None and not self.problem
-
-    def _request(self, after: bytes) -> "asyncio.Future[Answer[ScannedRecords]]":
-        page = self._cluster.call(self._node, ScanRecords(after, PAGE_RECORDS), is_bulk=True)
-        # A scan that ends early never awaits it.
-        page.add_done_callback(note_failure)
-        return page
-
-    async def fill(self) -> None:
-        """Read the next page that has rows, if there is one."""
-        while self.is_empty:
-            assert self._next is not None
-            try:
-                answer = await self._next
-                self.rows = reply_rows(answer.body, "key and record")
-            except DynafsError as error:
-                self.problem = failure_code(error)
-                return
-            self._next = None if answer.message.after is None else self._request(answer.message.after)
-
-    def take(self, last: bytes, decoded: dict[bytes, Record]) -> list[tuple[bytes, Record]]:
-        """Remove and return the rows up to a key. decoded: {bytes: record}, shared among the nodes, whose copies are
-        nearly always equal."""
-        count = bisect_right(self.rows, last, key=itemgetter(0))
-        rows, self.rows = self.rows[:count], self.rows[count:]
-        try:
-            decoded.update((data, decode_record(data)) for _, data in rows if data not in decoded)
-        except DynafsError as error:
-            self.rows, self.problem = [], failure_code(error)
-            return []
-        return [(key, decoded[data]) for key, data in rows]
+    def _request(self, keys: KeyRange) -> CountCopies:
+        report = self._report
+        return CountCopies(*keys, self._cluster.view.version, report.is_deep, report.silent, self._paused_s)

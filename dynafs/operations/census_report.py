@@ -42,15 +42,28 @@ class CensusReport(msgspec.Struct):
         """Whether every partition, file and chunk has all its copies."""
         return all(set(counts) <= {self.n} for counts in (self.partitions, self.files, self.chunks))
 
+    def include(self, part: "CensusReport") -> None:
+        """Add the counts of a range of keys."""
+        for counts, more in ((self.files, part.files), (self.chunks, part.chunks)):
+            for copies, number in more.items():
+                add(counts, copies, number)
+        for node, number in part.missing_references.items():
+            self.missing_references[node] = self.missing_references.get(node, 0) + number
+        self.deleted += part.deleted
+        self.noncurrent += part.noncurrent
+        self.silent |= part.silent
+        for lack in part.lacking:
+            self.name(lack)
+
     def name(self, lack: MissingCopy) -> None:
         """List an entry, if it is among those with the fewest copies."""
         if len(self.lacking) < NAMED_MAX or lack.copies < self.lacking[-1].copies:
             self.lacking = sorted([*self.lacking, lack], key=lambda one: one.copies)[:NAMED_MAX]
 
 
-def add(counts: Counts, copies: int) -> None:
-    """Count one more entry with this number of good copies."""
-    counts[copies] = counts.get(copies, 0) + 1
+def add(counts: Counts, copies: int, entries: int = 1) -> None:
+    """Count more entries with this number of good copies."""
+    counts[copies] = counts.get(copies, 0) + entries
 
 
 def shown(key: bytes) -> str:

@@ -59,13 +59,14 @@ class _Unsettled:
 
 
 class CopyCount:
-    """Counts copies for one census. imperfect: {partition: owners with missing copies}."""
+    """Counts copies for one step of a census. imperfect: {partition: owners with missing copies}."""
 
-    def __init__(self, cluster: Cluster, files: FileReader, report: CensusReport) -> None:
+    def __init__(self, cluster: Cluster, files: FileReader, report: CensusReport, paused_s: float = 0.0) -> None:
+        """paused_s: how much of PAUSES_MAX_S the census has used up."""
         self._cluster, self._files, self._report = cluster, files, report
         self._unsettled: list[_Unsettled] = []
         self._reads = asyncio.Semaphore(READS_MAX)
-        self._paused_s = 0.0
+        self.paused_s = paused_s
         self.imperfect: dict[int, set[str]] = {}
 
     async def count_files(self, files: Sequence[Held]) -> None:
@@ -111,9 +112,9 @@ class CopyCount:
     async def settle(self) -> None:
         """Check missing copies again, with pauses, and count the final state."""
         for pause_s in PAUSES_S:
-            if not self._unsettled or (pause_s and self._paused_s + pause_s > PAUSES_MAX_S):
+            if not self._unsettled or (pause_s and self.paused_s + pause_s > PAUSES_MAX_S):
                 break
-            self._paused_s += pause_s
+            self.paused_s += pause_s
             await asyncio.sleep(pause_s)
             entries, self._unsettled = self._unsettled, []
             await self._check_again(entries)

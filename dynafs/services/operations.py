@@ -17,6 +17,7 @@ from dynafs.operations.newcomers import Newcomers
 from dynafs.operations.node_reports import ActivitySurvey, AuditSurvey, KeyUsage, NodeJobs
 from dynafs.operations.node_status import StatusSurvey
 from dynafs.operations.node_trust import NodeTrust
+from dynafs.operations.range_count import RangeCounter
 from dynafs.operations.restart_check import RestartChecks
 from dynafs.operations.ring_changes import RingChanges
 from dynafs.operations.ring_recovery import RingRecovery
@@ -38,7 +39,7 @@ class OperationServices(HealingServices):
         self._compose_operations()
         self._serve(
             self.rebalancer, self.surveyor, self.maintenance, self.activity, self.node_jobs, self.audit, self.key_usage,
-            self.restart_checks,
+            self.restart_checks, self._range_counter,
         )  # fmt: skip
         self.register.observe(self._on_ring_learned)
 
@@ -47,7 +48,8 @@ class OperationServices(HealingServices):
         store, clock, jobs = self._store, self.clock, self.jobs
         self.inspector = CopyInspector(self.cluster)
         self.explainer = Explainer(self.cluster, self.buckets, self.files, self.inspector)
-        self.census = Census(self.cluster, self.files, clock, jobs)
+        self._range_counter = RangeCounter(self.cluster, self.files, self.throttle)
+        self.census = Census(self.cluster, self._range_counter, clock, jobs)
         policies = self.policies = PolicySurvey(self.lister, self.buckets)
         puller = PartitionPull(jobs, self.cluster, store, self._merge, self._transfers)
         promises = PromiseSettlement(self.cluster, store, self._promises, self._decider, self.buckets.quorum_of)

@@ -138,7 +138,7 @@ async def test_census_counts_alike_whatever_the_pages_of_the_nodes(
     cluster, session: ClientSession, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The pages of a node that lacks some records end at other keys than those of the rest."""
-    monkeypatch.setattr("dynafs.operations.census.PAGE_RECORDS", 3)
+    monkeypatch.setattr("dynafs.operations.record_scans.PAGE_RECORDS", 3)
     monkeypatch.setattr("dynafs.operations.copy_count.PAUSES_S", [0.0])
     monkeypatch.setattr("dynafs.operations.copy_count.READS_MAX", 2)
 

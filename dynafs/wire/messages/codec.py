@@ -17,7 +17,15 @@ from dynafs.wire.messages.listings import (
     RowsReply,
 )
 from dynafs.wire.messages.message import Message, Stored
-from dynafs.wire.messages.operations import CloseBucket, DrainCommits, Drained, OperatorRequest, Report, ReportRequest
+from dynafs.wire.messages.operations import (
+    CloseBucket,
+    CountCopies,
+    DrainCommits,
+    Drained,
+    OperatorRequest,
+    Report,
+    ReportRequest,
+)
 from dynafs.wire.messages.positions import KnownPosition, ReportPosition
 from dynafs.wire.messages.records import (
     ClockReply,
@@ -82,6 +90,7 @@ Request = (
     | AskIntroduction
     | OperatorRequest
     | ReportRequest
+    | CountCopies
     | CloseBucket
     | DrainCommits
 )

@@ -73,6 +73,23 @@ class CheckRestart(Question[Report], frozen=True):
     since: ClassVar[int] = 5
 
 
+class CountCopies(Question[Report], frozen=True):
+    """Take a step of the sender's census, over the keys after one and up to `last`, None for all; return it as
+    `range_count.Counted`. Rejected under another ring version.
+
+    silent: {node that is not to be asked: error code}. paused_s: how long the census has waited for missing copies.
+    """
+
+    since: ClassVar[int] = 6
+
+    after: bytes
+    last: bytes | None
+    ring_version: int
+    is_deep: bool
+    silent: dict[str, str]
+    paused_s: float
+
+
 class CloseBucket(Question[Stored], frozen=True):
     """Drop the cached policy of a bucket that is being deleted, and reply when no request writes files to it any more.
     Rejected with `bucket_in_use` if that takes long."""
