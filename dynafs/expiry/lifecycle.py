@@ -6,8 +6,8 @@ lack its newest version.
 Rule: each node goes through its own records a page at a time, and judges the files of which it is the first owner that
 is up. It deletes exactly the version that it has judged, so a newer one stays, whichever node has it. A file stays
 `GRACE_MS` longer than its rule says, so that clocks may be apart by minutes. A node whose clock is far ahead deletes
-nothing, because other nodes check it first. In a versioned bucket this adds a delete marker; the first owner of the
-bucket's record removes its noncurrent versions (`versions`).
+nothing, because other nodes check it first. In a versioned bucket this adds a delete marker; the nodes divide its
+noncurrent versions among them by ranges of names (`versions`).
 
 Alternatives: listing a bucket at a quorum finds the same files, but each node would ask all others for all rows.
 
@@ -25,7 +25,8 @@ from dynafs.catalog.versions import VersionLister
 from dynafs.contents.files import FileReader
 from dynafs.coordinator.commit import Committer
 from dynafs.errors import DynafsError, NotFound, PreconditionFailed, VersionLocked
-from dynafs.expiry.versions import Candidate, candidates
+from dynafs.expiry.own_files import OwnFiles
+from dynafs.expiry.versions import Candidate, candidates, own_ranges
 from dynafs.files import FileName, Version
 from dynafs.files.lifecycle import SETTING, Due, Lifecycle
 from dynafs.files.name import UPLOADS_BUCKET
@@ -38,15 +39,12 @@ from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.ports import Store
 from dynafs.quorum import QuorumPolicy
-from dynafs.ring import file_hash
-from dynafs.storage.index.stored import stored_record
 
 log = get_logger()
 
 INTERVAL_S = 3600.0
 GRACE_MS = 3_600_000
-#: Of a listing of buckets, and of a node's own records, between which it serves clients.
-PAGE_BUCKETS, PAGE_FILES = 256, 64
+PAGE_BUCKETS = 256
 #: Pause after each deletion of a node.
 PAUSE_S = 0.005
 #: The owners of this record check the clock.
@@ -71,10 +69,11 @@ class LifecycleKeeper:
         versions: VersionLister,
     ) -> None:
         """policy: quorum of the records of buckets."""
-        self._cluster, self._store, self._lister, self._policy = cluster, store, lister, policy
+        self._cluster, self._lister, self._policy = cluster, lister, policy
         self._buckets, self._settings, self._versions = buckets, settings, versions
         self._files, self._uploads, self._committer = files, uploads, committer
         self.job = jobs.add("lifecycle", self._apply, INTERVAL_S)
+        self._own = OwnFiles(cluster, store, self.job)
 
     async def find(self, bucket: str) -> Lifecycle:
         """Return the rules of a bucket for what is only shown: a few seconds old, older while they cannot be read."""
@@ -102,11 +101,11 @@ class LifecycleKeeper:
         deleted = Counter[str]()
         try:
             for prefix in rules.file_prefixes():
-                async for path, version in self._own(bucket, prefix, job):
+                async for path, version in self._own.under(bucket, prefix):
                     if await self._has_passed(rules.file_due(path, version.modified_ms)):
                         await self._try(self._delete(FileName(bucket, path), version), "files", job, deleted)
             for prefix in rules.upload_prefixes():
-                async for name, _ in self._own(UPLOADS_BUCKET, f"{bucket}\0{prefix}", job):
+                async for name, _ in self._own.under(UPLOADS_BUCKET, f"{bucket}\0{prefix}"):
                     one = OpenUpload(*name.split("\0")[1:])
                     if await self._has_passed(rules.upload_due(one.path, one.began_unix_ms)):
                         await self._try(self._abort(bucket, one), "uploads", job, deleted)
@@ -120,36 +119,18 @@ class LifecycleKeeper:
             log.info("lifecycle.applied", bucket=bucket, **counts)
 
     async def _candidates(self, bucket: str, rules: Lifecycle, job: Job) -> AsyncIterator[Candidate]:
-        if self._is_first(FileName.of_bucket(bucket)) and (await self._buckets.versioning(bucket)).is_versioned:
+        if rules.history_prefixes() and (await self._buckets.versioning(bucket)).is_versioned:
             policy = self._buckets.quorum(await self._buckets.find(bucket))
             for prefix in rules.history_prefixes():
-                async for candidate in candidates(self._versions, bucket, prefix, policy, job):
-                    yield candidate
+                async for start in own_ranges(self._own, bucket, prefix):
+                    async for candidate in candidates(self._versions, bucket, prefix, start, policy, job):
+                        yield candidate
 
     async def _has_passed(self, due: Due | None) -> bool:
         """Return whether something is due for long enough. Raises ReadQuorumLost if this node's clock is far ahead."""
         if due is None:
             return False
         return due.unix_ms + GRACE_MS <= await self._committer.checked_wall_ms(_CLOCK_KEY, self._policy)
-
-    async def _own(self, bucket: str, prefix: str, job: Job) -> AsyncIterator[tuple[str, Version]]:
-        """Yield the paths and newest versions of the files under a prefix of which this node is the first owner that is
-        up."""
-        after, is_end = b"", False
-        while not is_end:
-            page = await self._store.list_records(bucket, prefix, "", after, PAGE_FILES, is_live=True)
-            for path, data in page.records:
-                after = path.encode()
-                if not self._is_first(FileName(bucket, path)):
-                    continue
-                newest = stored_record(data).newest
-                if newest is not None and newest.is_file:
-                    yield path, newest
-            is_end = page.is_end
-            await job.step()
-
-    def _is_first(self, name: FileName) -> bool:
-        return self._cluster.first_live_owner(file_hash(name.key)) == self._cluster.me
 
     async def _try(self, deletion: Awaitable[None], what: str, job: Job, deleted: Counter[str]) -> None:
         """Wait for a deletion, and count it if it took place."""

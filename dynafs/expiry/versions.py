@@ -3,19 +3,31 @@
 A version's time starts when its successor was created, and a rule may keep a number of newer versions, so versions are
 judged in the order of a quorum listing. The listing may be outdated by the time of the removal. The owner of the file
 therefore checks the locks, and that the version has not been current since.
+
+The nodes share this listing without coordination. The hash of a name makes about one file in `SLICE_RECORDS` a
+boundary. Its first owner finds it in its own index, and lists from there up to the next boundary. The first owner of
+the bucket's record takes the files before the first one. If a boundary comes or goes meanwhile, a range is judged
+twice, or in the next run.
 """
 
 from collections.abc import AsyncIterator
 from typing import NamedTuple
 
 from dynafs.catalog.versions import START, Position, VersionLister
+from dynafs.expiry.own_files import OwnFiles
 from dynafs.files import FileName, Version
 from dynafs.files.history.changes import Guard, Purge
+from dynafs.files.history.ids import NUMBER_MAX, internal_id
 from dynafs.files.lifecycle import Due, Lifecycle
 from dynafs.jobs.job import Job
 from dynafs.quorum import QuorumPolicy
+from dynafs.ring import file_hash
 
-PAGE_VERSIONS = 256
+PAGE_VERSIONS = 512
+#: Mean number of files in a range. Several pages, because the last page of a range reads beyond its end.
+SLICE_RECORDS = 1024
+#: A listing that continues after this id starts with the current version of its path.
+BEFORE_ALL_IDS = internal_id(NUMBER_MAX, b"")
 
 
 class Candidate(NamedTuple):
@@ -49,17 +61,33 @@ class Candidate(NamedTuple):
         return Purge(version.internal_id, guard=Guard.NONCURRENT, revision=version.history.revision)
 
 
+def _is_boundary(name: FileName) -> bool:
+    # The start of the hash selects the owners.
+    return int.from_bytes(file_hash(name.key)[-4:], "big") % SLICE_RECORDS == 0
+
+
+async def own_ranges(own: OwnFiles, bucket: str, prefix: str) -> AsyncIterator[Position]:
+    """Yield the starts of the ranges under a prefix that fall to this node. Raises StoreError."""
+    if own.is_own(FileName.of_bucket(bucket)):
+        yield START
+    async for path, _ in own.under(bucket, prefix, with_markers=True):
+        if _is_boundary(FileName(bucket, path)):
+            yield Position(path, BEFORE_ALL_IDS)
+
+
 async def candidates(
-    lister: VersionLister, bucket: str, prefix: str, policy: QuorumPolicy, job: Job
+    lister: VersionLister, bucket: str, prefix: str, start: Position, policy: QuorumPolicy, job: Job
 ) -> AsyncIterator[Candidate]:
-    """Yield the candidates under a prefix. Raises ReadQuorumLost."""
-    after: Position | None = START
+    """Yield the candidates of one range. Raises ReadQuorumLost."""
+    after: Position | None = start
     replaced_ms = newer = 0
     while after is not None:
         await job.step()
         page = await lister.page(bucket, prefix, "", after, PAGE_VERSIONS, policy)
         for one in page.versions:
             name, history = FileName(bucket, one.path), one.version.history
+            if one.is_latest and one.path != start.path and _is_boundary(name):
+                return
             if not one.is_latest:
                 yield Candidate(name, one.version, replaced_ms, newer)
             elif history is not None and history.is_marker and not history.older:

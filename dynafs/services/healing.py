@@ -72,7 +72,7 @@ class HealingServices(GatewayServices):
         """Create the background repair and cleaning jobs."""
         healing, clock, store, jobs = self.settings.healing, self.clock, self._store, self.jobs
         self.handoff = Handoff(self.cluster, store, self._hints, self._rescue, self.window, clock, jobs, healing)
-        self.expiry = LeftoverKeeper(self.cluster, self.lister, self.files, self.committer, jobs, self.own_quorum)
+        self.expiry = LeftoverKeeper(self.cluster, store, self.files, self.committer, jobs, self.own_quorum)
         self.lifecycle = LifecycleKeeper(
             self.cluster, store, self.lister, self.buckets, self.bucket_settings, self.files, self.uploads,
             self.committer, jobs, self.own_quorum, self.versions,
