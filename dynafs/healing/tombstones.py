@@ -8,19 +8,23 @@ older than `tombstone_grace_s` by its own clock, and no other node may hold any 
 can be under way. If one of them does not answer, the tombstone stays. An owner that missed the removal brings the
 tombstone back to the others, which is harmless: a missing record never counts as newer than an existing one.
 
+Members that hold nothing of the file's partition are not asked about each file (`stray_survey`).
+
 Nothing is reaped while the ring changes. A head with a delete marker or a note is never reaped.
 
 Tested in the simulator with nodes that are down for long, delayed messages, and clocks that jump.
 """
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 import msgspec
 
 from dynafs.coordinator.backdated_delete import written_by_ms
 from dynafs.errors import DynafsError, StoreCorrupt
 from dynafs.files.history.upkeep import is_reapable
+from dynafs.healing.stray_survey import NODES_AT_ONCE, StraySurvey
+from dynafs.jobs.tasks import gather_bounded
 from dynafs.membership import DiskHistory
 from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
@@ -37,6 +41,9 @@ from dynafs.wire.records import record_digest
 
 log = get_logger()
 
+#: Part of the grace for which a survey of strays counts.
+SURVEY_SHARE = 0.01
+
 
 class TombstoneReaper:
     """Proposes tombstones for removal, and removes those that its peers propose."""
@@ -46,6 +53,7 @@ class TombstoneReaper:
     ) -> None:
         self._cluster, self._store, self._disk, self._promises = cluster, store, disk, promises
         self._clock, self._grace_ms = clock, 1000 * grace_s
+        self._strays = StraySurvey(cluster, SURVEY_SHARE * grace_s)
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that propose tombstones for removal."""
@@ -53,7 +61,8 @@ class TombstoneReaper:
 
     async def reap(self, keys: Sequence[bytes]) -> int:
         """Remove those of the given records that are tombstones and may go; return how many. Raises DynafsError."""
-        if self._cluster.view.state.step is not Step.STABLE:
+        view = self._cluster.view
+        if view.state.step is not Step.STABLE:
             return 0
         digests = {
             key: record_digest(data)
@@ -61,14 +70,23 @@ class TombstoneReaper:
             if self._cluster.owners(file_hash(key))[0] == self._cluster.me
             and self._is_due(key, data := self._settled(key))
         }
-        for node in [self._cluster.me, *self._cluster.others]:
-            if digests:
-                for key in await self._objections(node, digests):
-                    del digests[key]
-        for node in [self._cluster.me, *self._cluster.others]:
-            rows = [(key, digest) for key, digest in digests.items() if node in self._cluster.owners(file_hash(key))]
-            if rows:
-                await self._cluster.call(node, ReapRecords(), msgspec.msgpack.encode(rows))
+        if not digests:
+            return 0
+        try:
+            holders = await self._strays.holders(view)
+        except DynafsError:
+            return 0
+        asked = _by_node(digests, lambda place: holders[view.partition_of(place)])
+        for objections in await gather_bounded((self._objections(*one) for one in asked.items()), NODES_AT_ONCE):
+            for key in objections:
+                digests.pop(key, None)
+        if self._cluster.view is not view:
+            return 0
+        removals = (
+            self._cluster.call(node, ReapRecords(), msgspec.msgpack.encode(list(some.items())))
+            for node, some in _by_node(digests, view.owners).items()
+        )
+        await gather_bounded(removals, NODES_AT_ONCE)
         metrics.tombstones_reaped.inc(len(digests))
         return len(digests)
 
@@ -123,3 +141,12 @@ class TombstoneReaper:
             and record_digest(data := self._settled(key)) == digest
             and self._is_due(key, data)
         }  # fmt: skip
+
+
+def _by_node(digests: dict[bytes, bytes], nodes_of: Callable[[bytes], Sequence[str]]) -> dict[str, dict[bytes, bytes]]:
+    """Return {node: {key: digest}}. nodes_of: returns the nodes for the hash of a key."""
+    found: dict[str, dict[bytes, bytes]] = {}
+    for key, digest in digests.items():
+        for node in nodes_of(file_hash(key)):
+            found.setdefault(node, {})[key] = digest
+    return found

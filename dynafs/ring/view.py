@@ -75,7 +75,10 @@ class RingView:
 
     def possible_holders(self, hash_bytes: bytes) -> tuple[str, ...]:
         """Return all nodes that may store copies: the owners and as many fallbacks."""
-        partition = self.partition_of(hash_bytes)
+        return self.possible_holders_of(self.partition_of(hash_bytes))
+
+    def possible_holders_of(self, partition: int) -> tuple[str, ...]:
+        """Return the `possible_holders` of a partition."""
         found = self._possible_holders.get(partition)
         if found is None:
             rings = (self.state.ring,) if self.state.next_ring is None else (self.state.ring, self.state.next_ring)

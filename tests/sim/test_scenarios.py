@@ -21,6 +21,7 @@ SLOW = LONG | {
     "distant-hints-and-walks-share-round-trips", "distant-nodes-settle-promises", "former-member-brings-nothing-back",
     "former-member-has-files-that-nobody-saw", "gateway-freezes-before-parts-are-committed",
     "hints-bring-back-what-was-missed", "more-deletes-than-every-cap", "moves-that-cross",
+    "names-crowd-on-a-few-nodes", "stray-outlasts-the-grace-of-a-tombstone",
     "new-node-dies-during-recovery", "node-away-for-a-while", "nodes-join-while-clients-write",
     "old-files-replaced-while-deleted", "old-machine-is-started-to-rescue-files",
     "only-copy-is-at-a-fallback-below-promises", "operator-limits-a-pull-below-its-least-share",

@@ -52,6 +52,7 @@ from tests.sim.mutants.condition_plants import CONDITION_PLANTS
 from tests.sim.mutants.copies_plants import COPIES_PLANTS
 from tests.sim.mutants.disk_plants import DISK_PLANTS
 from tests.sim.mutants.former_plants import FORMER_PLANTS
+from tests.sim.mutants.large_cluster_plants import LARGE_CLUSTER_PLANTS
 from tests.sim.mutants.move_plants import MOVE_PLANTS
 from tests.sim.mutants.range_plants import RANGE_PLANTS
 from tests.sim.mutants.restart_plants import RESTART_PLANTS
@@ -305,6 +306,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     **CONDITION_PLANTS,
     **COPIES_PLANTS,
     **DISK_PLANTS,
+    **LARGE_CLUSTER_PLANTS,
     **MOVE_PLANTS,
     **FORMER_PLANTS,
     **RANGE_PLANTS,

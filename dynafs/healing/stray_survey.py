@@ -1,0 +1,73 @@
+"""Which members hold records of this node's partitions although the ring sends them none?
+
+Problem: a tombstone may go only if no node but the owners has a record of its file. An earlier ring may have left one
+on any member, but asking all of them about each tombstone makes every node look up every delete in the cluster.
+
+Rule: once all members have the same stable ring, only the owners and fallbacks of a partition receive its records. Any
+other member whose tree then shows the partition empty stays without them, and need not be asked about single keys. A
+survey needs the answers of all members. It counts until the ring changes, and for a limited time.
+"""
+
+import math
+
+import msgspec
+
+from dynafs.errors import PeerUnreachable, RingChanged
+from dynafs.jobs.tasks import gather_bounded
+from dynafs.membership.cluster import Cluster
+from dynafs.ring import leaves_per_partition
+from dynafs.ring.view import RingView
+from dynafs.storage.index.merkle import RECORDS, SUM_SIZE_BYTES
+from dynafs.wire.messages import CompareTrees, ReadRing
+from dynafs.wire.messages.bulk import ROWS_MAX
+
+#: Members that are asked at the same time.
+NODES_AT_ONCE = 16
+
+
+class StraySurvey:
+    """Knows who may hold records of the partitions that one node owns first."""
+
+    def __init__(self, cluster: Cluster, lifetime_s: float) -> None:
+        self._cluster, self._lifetime_s = cluster, lifetime_s
+        self._view: RingView | None = None
+        self._until_s = -math.inf
+        self._holders: dict[int, list[str]] = {}
+
+    async def holders(self, view: RingView) -> dict[int, list[str]]:
+        """Return {partition: its owners, fallbacks, and the members that may have strays} for a stable ring. Raises
+        DynafsError if a member does not answer or has another ring."""
+        now_s = self._cluster.loop.time()
+        if view is not self._view or now_s >= self._until_s:
+            self._holders = await self._survey(view)
+            self._view, self._until_s = view, now_s + self._lifetime_s
+        return self._holders
+
+    async def _survey(self, view: RingView) -> dict[int, list[str]]:
+        first = [one for one, owners in enumerate(view.ring.owners) if owners[0] == self._cluster.me]
+        holders = {one: list(view.possible_holders_of(one)) for one in first}
+
+        async def ask(node: str) -> None:
+            foreign = [one for one in first if node not in holders[one]]
+            for start in range(0, len(foreign), ROWS_MAX):
+                for partition in await self._not_empty(node, foreign[start : start + ROWS_MAX], view):
+                    holders[partition].append(node)
+
+        if any(len(nodes) < len(view.nodes) for nodes in holders.values()):
+            await self._check_rings(view)
+            await gather_bounded(map(ask, view.nodes), NODES_AT_ONCE)
+        return holders
+
+    async def _check_rings(self, view: RingView) -> None:
+        others = self._cluster.others
+        if down := [node for node in others if not self._cluster.is_up(node)]:
+            raise PeerUnreachable(down[0], "it is down")
+        for answer in await gather_bounded((self._cluster.call(node, ReadRing()) for node in others), NODES_AT_ONCE):
+            if answer.message.version != view.version:
+                raise RingChanged(answer.message.version)
+
+    async def _not_empty(self, node: str, partitions: list[int], view: RingView) -> list[int]:
+        span = leaves_per_partition(view.partition_count)
+        empty = msgspec.msgpack.encode([((one * span).to_bytes(2, "big"), bytes(SUM_SIZE_BYTES)) for one in partitions])
+        answer = await self._cluster.call(node, CompareTrees(RECORDS, span), empty)
+        return [partitions[row] for row in answer.message.rows if 0 <= row < len(partitions)]
