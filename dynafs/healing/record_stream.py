@@ -1,4 +1,8 @@
-"""Record streams: a node with a new disk copies a peer's records in key order, which is how both indexes store them."""
+"""Record streams: a node with a new disk copies a peer's records in key order, which is how both indexes store them.
+
+In a large cluster, two nodes share few of their partitions. The peer then looks the records up through its tree, or a
+single new disk would make every node read all that it has.
+"""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
@@ -13,8 +17,8 @@ from dynafs.jobs.tasks import note_failure
 from dynafs.jobs.window import Window
 from dynafs.membership import DiskHistory
 from dynafs.membership.cluster import Cluster
-from dynafs.ports import Answer, Store
-from dynafs.ring import LEAF_COUNT, file_hash, leaf_of
+from dynafs.ports import Answer, RecordScan, Store
+from dynafs.ring import LEAF_COUNT, file_hash, leaf_of, leaves_per_partition
 from dynafs.storage.index.scans import PAGE_SIZE_BYTES_MAX
 from dynafs.wire.messages import PulledRecords, PullRecords
 from dynafs.wire.messages.bulk import reply_rows
@@ -23,6 +27,11 @@ from dynafs.wire.messages.bulk import reply_rows
 PAGE_RECORDS = 2048
 #: Records merged before client requests get their turn.
 SLICE_RECORDS = 64
+#: If two nodes share less than this part of a node's partitions, its records are looked up rather than scanned.
+SCANNED_SHARE_MIN = 1 / 3
+#: Before the key in a position in the order of the tree. It sorts before all keys, so a node that does not know it
+#: starts again.
+_IN_TREE = b"\0\0"
 
 _Writes = list["asyncio.Future[None]"]
 
@@ -33,6 +42,10 @@ def leaf_bits(leaves: Iterable[int]) -> bytes:
     for leaf in leaves:
         bits[leaf >> 3] |= 1 << (leaf & 7)
     return bytes(bits)
+
+
+def _is_wanted(bits: bytes, leaf: int) -> bool:
+    return not bits or bool(bits[leaf >> 3] >> (leaf & 7) & 1)
 
 
 class RecordStream:
@@ -117,11 +130,44 @@ class RecordStream:
         if peer not in self._cluster.view.nodes or (leaves and not any(leaves)):
             # A node that has yet to join owns nothing.
             return Answer(PulledRecords(None, knows_other, self._disk.generation), msgspec.msgpack.encode([]))
-        page = await self._store.scan_records(request.after, min(request.limit, PAGE_RECORDS))
+        page = await self._page(peer, request)
         rows, owners = [], self._cluster.view.owners
         for row in page.rows:
             place = file_hash(row[0])
-            leaf = leaf_of(place)
-            if (not leaves or leaves[leaf >> 3] >> (leaf & 7) & 1) and peer in owners(place):
+            if _is_wanted(leaves, leaf_of(place)) and peer in owners(place):
                 rows.append(row)
         return Answer(PulledRecords(page.after, knows_other, self._disk.generation), msgspec.msgpack.encode(rows))
+
+    async def _page(self, peer: str, request: PullRecords) -> RecordScan:
+        """Return the next records that the peer may want. A stream keeps the order in which it began."""
+        view, after, limit = self._cluster.view, request.after, min(request.limit, PAGE_RECORDS)
+        if not limit or not (after.startswith(_IN_TREE) if after else request.leaves and self._shares_little(peer)):
+            return await self._store.scan_records(after, limit)
+        after, span = after.removeprefix(_IN_TREE), leaves_per_partition(view.partition_count)
+        first = leaf_of(file_hash(after)) if after else 0
+        # All its partitions, because this node may hold records for their owners.
+        owned = [one * span for one in range(first // span, view.partition_count) if peer in view.owners_of(one)]
+        sums = zip(owned, await self._store.tree_sums("records", owned, span), strict=True)
+        leaves = (leaf for start, total in sums if any(total) for leaf in range(start, start + span))
+        later = [leaf for leaf in leaves if leaf > first and _is_wanted(request.leaves, leaf)]
+        keys = [key for key, _ in await self._store.scan_leaves("records", [first, *later], after, limit)]
+        rows = await self._look_up(keys)
+        is_end = len(rows) == len(keys) < limit
+        return RecordScan([row for row in rows if row[1]], None if is_end else _IN_TREE + rows[-1][0])
+
+    def _shares_little(self, peer: str) -> bool:
+        own = [owners for owners in self._cluster.ring.owners if self._cluster.me in owners]
+        return sum(peer in owners for owners in own) < SCANNED_SHARE_MIN * len(own)
+
+    async def _look_up(self, keys: Sequence[bytes]) -> list[tuple[bytes, bytes]]:
+        """Return the first keys with their records, as many as fit into a page."""
+        rows, size_bytes = list[tuple[bytes, bytes]](), 0
+        for start in range(0, len(keys), SLICE_RECORDS):
+            some = keys[start : start + SLICE_RECORDS]
+            await (self._store.load_records(some) or asyncio.sleep(0))
+            for key in some:
+                rows.append((key, self._store.read_record(key)))
+                size_bytes += len(rows[-1][1])
+                if size_bytes >= PAGE_SIZE_BYTES_MAX:
+                    return rows
+        return rows

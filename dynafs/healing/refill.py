@@ -38,6 +38,7 @@ from dynafs.membership.founding import Founding
 from dynafs.observe.events import get_logger
 from dynafs.observe.supervision import supervised
 from dynafs.peers.dispatcher import Dispatcher
+from dynafs.ring import leaves_per_partition
 from dynafs.wire.messages import PulledRecords, PullRecords
 
 log = get_logger()
@@ -169,14 +170,20 @@ class Refill:
         await self._disk.complete()
 
     async def _pull(self, node: str) -> None:
-        leaves = b""
-        if self._disk.is_lost:
-            # All partitions: the peer decides which ones this node owns, and may hold records for other owners.
-            everything = range(self._cluster.view.partition_count)
-            leaves = leaf_bits(await self._trees.differing("records", node, everything))
+        leaves = await self._wanted_leaves(node) if self._disk.is_lost else b""
         await self._bulk.records.copy(node, leaves, on_reply=self._on_reply)
         # This commit also makes the records durable that the trees have shown before their sync.
         await self._disk.note_pulled(node)
+
+    async def _wanted_leaves(self, node: str) -> bytes:
+        """Return the leaves that differ in the partitions that both nodes own, and all leaves of the others: the peer
+        decides which ones this node owns, and may hold records for other owners."""
+        view, both = self._cluster.view, {self._cluster.me, node}
+        shared = [one for one in range(view.partition_count) if both.issubset(view.owners_of(one))]
+        span = leaves_per_partition(view.partition_count)
+        equal = {leaf for one in shared for leaf in range(one * span, (one + 1) * span)}
+        equal.difference_update(await self._trees.differing("records", node, shared))
+        return bytes(byte ^ 0xFF for byte in leaf_bits(equal))
 
     async def _on_reply(self, node: str, reply: PulledRecords) -> None:
         await self._note_generations(node, reply)

@@ -186,7 +186,7 @@ class PulledRecords(Message, frozen=True):
 
 
 class PullRecords(Question[PulledRecords], frozen=True):
-    """Return local records after a key, of partitions that the caller owns. generation: of its data directory.
+    """Return local records of the caller's partitions, after a reply's position. generation: of its data directory.
 
     leaves: a bit for each leaf of the tree whose records are wanted, empty for all. Nodes before wire version 5 return
     all.
