@@ -3,26 +3,28 @@
 Problem: a file's head and rows lie in different partitions, so losing a quorum can take one and leave the other. Rows
 that their head does not count are invisible, and can be neither read nor removed.
 
-Rule: the job `recount` lists the rows of every versioned file and corrects the head, if that has not changed meanwhile.
-The newest surviving version becomes current, and none is removed. It runs after a ring recovery, and on request.
+Rule: the job `recount` lists heads and rows side by side. Where they disagree, it reads that file again, which takes a
+request to every node, and corrects the head if that has not changed meanwhile. The newest surviving version becomes
+current, and none is removed. It runs after a ring recovery, and on request.
 """
 
 from collections.abc import AsyncIterator
 from contextlib import suppress
 
 from dynafs.catalog.buckets import Buckets
-from dynafs.catalog.listing import Listing, ListingReader
+from dynafs.catalog.listing import ListingReader
 from dynafs.coordinator.commit import Committer
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import DynafsError, NotFound, Overloaded, PreconditionFailed
 from dynafs.files import FileName, Version
+from dynafs.files.history.fields import History
 from dynafs.files.history.recount import Tally
 from dynafs.files.name import rows_bucket
 from dynafs.files.versioning import versioning_of
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.ports import Store
 
-PAGE_ROWS = 256
+PAGE_ROWS = 1000
 #: Counts of a file that clients keep changing.
 ATTEMPTS_MAX = 5
 #: Pause before a run that missed some files is repeated.
@@ -66,9 +68,9 @@ class HistoryRepair:
     async def _recount_all(self, job: Job) -> None:
         requests, is_complete = self._requests, True
         try:
-            async for name in self._files():
+            async for name, is_suspect in self._files():
                 await job.step()
-                if not await self._recount(name):
+                if is_suspect and not await self._recount(name):
                     job.note(Overloaded(f"{name} changes faster than its versions can be counted"))
                     job.run_soon(RETRY_S)
                     is_complete = False
@@ -79,17 +81,23 @@ class HistoryRepair:
             job.run_soon(RETRY_S)
             raise
 
-    async def _files(self) -> AsyncIterator[FileName]:
-        """Yield the files that have rows, and those whose heads say so."""
-        async for buckets in self._pages(""):
-            for bucket in [name for name, one in buckets.files if versioning_of(one.metadata).is_versioned]:
-                async for page in self._pages(rows_bucket(bucket), delimiter="\0"):
-                    for prefix in page.prefixes:
-                        yield FileName(bucket, prefix.removesuffix("\0"))
-                async for page in self._pages(bucket):
-                    for path, head in page.files:
-                        if head.history is not None and (head.history.older or head.history.has_row):
-                            yield FileName(bucket, path)
+    async def _files(self) -> AsyncIterator[tuple[FileName, bool]]:
+        """Yield the files that have rows or whose heads say so, and whether the listings show a note or a mismatch."""
+        async for bucket, record in self._listed(""):
+            if not versioning_of(record.metadata).is_versioned:
+                continue
+            heads, rows = self._listed(bucket), self._listed(rows_bucket(bucket))
+            next_head, next_row = await anext(heads, None), await anext(rows, None)
+            while next_head or next_row:
+                path, head = min(one[0].partition("\0")[0] for one in (next_head, next_row) if one), None
+                if next_head and next_head[0] == path:
+                    head, next_head = next_head[1], await anext(heads, None)
+                tally, history, has_rows = Tally(head), (head and head.history) or History(), False
+                while next_row and next_row[0].startswith(f"{path}\0"):
+                    tally.add(next_row[1])
+                    has_rows, next_row = True, await anext(rows, None)
+                if has_rows or history.older or history.has_row:
+                    yield FileName(bucket, path), history.note is not None or tally.correction() is not None
 
     async def _recount(self, name: FileName) -> bool:
         """Correct a head; return whether it agrees with its rows now."""
@@ -98,9 +106,8 @@ class HistoryRepair:
             head = (await self._records.read(name.key, policy)).newest
             await self.finish_note(name.key, head)
             tally = Tally(head)
-            async for page in self._pages(rows_bucket(name.bucket), f"{name.path}\0"):
-                for _path, row in page.files:
-                    tally.add(row)
+            async for _, row in self._listed(rows_bucket(name.bucket), f"{name.path}\0"):
+                tally.add(row)
             if (correction := tally.correction()) is None:
                 return True
             with suppress(PreconditionFailed):
@@ -109,12 +116,11 @@ class HistoryRepair:
                 return True
         return False
 
-    async def _pages(self, bucket: str, prefix: str = "", delimiter: str = "") -> AsyncIterator[Listing]:
+    async def _listed(self, bucket: str, prefix: str = "") -> AsyncIterator[tuple[str, Version]]:
         policy = await self._buckets.quorum_of(FileName(bucket, ""))
         after: bytes | None = b""
         while after is not None:
-            page = await self._lister.page(
-                bucket, prefix, delimiter, after, PAGE_ROWS, policy, with_markers=bool(bucket)
-            )
-            yield page
+            page = await self._lister.page(bucket, prefix, "", after, PAGE_ROWS, policy, with_markers=bool(bucket))
+            for one in page.files:
+                yield one
             after = page.after
