@@ -27,6 +27,8 @@ from dynafs.wire.ring import encode_ring_state
 
 #: Pause between checks of the ring state, and between runs while the ring moves.
 INTERVAL_S, MOVING_INTERVAL_S = 60.0, 1.0
+#: Peers that one run asks for their ring state. A reply holds the whole ring, so in a larger cluster they take turns.
+ASKED_MAX = 8
 
 
 class Rebalancer:
@@ -49,6 +51,7 @@ class Rebalancer:
         self.job = jobs.add("ring", self._work, INTERVAL_S, UNLIMITED)
         #: whether a peer has sent its ring state since this node started
         self.has_asked = not cluster.others
+        self._last_asked = cluster.me
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that ask how far the pull is."""
@@ -65,10 +68,11 @@ class Rebalancer:
 
     async def _work(self, job: Job) -> None:
         nodes = [node for node in self._cluster.others if self._cluster.is_up(node)]
-        self.has_asked |= await self._consensus.catch_up(nodes) > 0
+        asked = self._in_turn(nodes) if self.has_asked else nodes
+        self.has_asked |= await self._consensus.catch_up(asked) > 0
         if not self.has_asked:
             job.run_soon(MOVING_INTERVAL_S)
-        job.status.items += len(nodes)
+        job.status.items += len(asked)
         if (pending := self._register.pending) is not None:
             # The node that proposed it may have crashed before it announced the result.
             job.run_soon(MOVING_INTERVAL_S)
@@ -94,6 +98,14 @@ class Rebalancer:
             await self._puller.pull(view)
         if next((node for node in view.nodes if self._cluster.is_up(node)), None) == self._cluster.me:
             await self._drive(view)
+
+    def _in_turn(self, nodes: list[str]) -> list[str]:
+        """Return the peers for this run. Each node starts after its own name, so that all are asked equally often."""
+        if len(nodes) <= ASKED_MAX:
+            return nodes
+        asked = sorted(nodes, key=lambda node: (node <= self._last_asked, node))[:ASKED_MAX]
+        self._last_asked = asked[-1]
+        return asked
 
     async def _drive(self, view: RingView) -> None:
         """Propose the next step if its conditions hold. Raises DynafsError."""
