@@ -134,11 +134,13 @@ async def test_census_under_way_is_not_taken_for_the_one_asked_for(
     assert all(report.result().is_whole for report in reports)
 
 
+@pytest.mark.parametrize("range_records", [2, 4096], ids=["shared with peers", "alone"])
 async def test_census_counts_alike_whatever_the_pages_of_the_nodes(
-    cluster, session: ClientSession, monkeypatch: pytest.MonkeyPatch
+    cluster, session: ClientSession, monkeypatch: pytest.MonkeyPatch, range_records: int
 ) -> None:
     """The pages of a node that lacks some records end at other keys than those of the rest."""
     monkeypatch.setattr("dynafs.operations.record_scans.PAGE_RECORDS", 3)
+    monkeypatch.setattr("dynafs.operations.record_scans.SLICE_RECORDS", range_records)
     monkeypatch.setattr("dynafs.operations.copy_count.PAUSES_S", [0.0])
     monkeypatch.setattr("dynafs.operations.copy_count.READS_MAX", 2)
 
