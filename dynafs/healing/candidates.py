@@ -5,6 +5,7 @@ from bisect import bisect_left, bisect_right
 
 from dynafs.files.manifest import CHUNK_ID_SIZE_BYTES
 from dynafs.ports import Reference
+from dynafs.ring.keyspace import partition_of
 
 _PREFIX_SIZE_BYTES = 8
 
@@ -32,6 +33,10 @@ class Candidates:
         self._uploads.append(_prefix(reference.upload_id))
         self._is_used.append(False)
         self._heads.add((reference.chunk_id[0], reference.chunk_id[1]))
+
+    def partitions(self, partition_count: int) -> set[int]:
+        """Return the partitions of the chunks. Two bytes decide that, since there are at most 65,536."""
+        return {partition_of(bytes((*head, 0, 0)), partition_count) for head in self._heads}
 
     def may_be_among(self, ids: bytes) -> bool:
         """Return False if these concatenated ids certainly include no candidate. With few candidates, this rules out

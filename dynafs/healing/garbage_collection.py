@@ -29,14 +29,15 @@ import struct
 from collections.abc import AsyncIterator, Awaitable, Iterable, Sequence
 
 from dynafs.config import HealingSettings
-from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.errors import DynafsError, PeerUnreachable
 from dynafs.healing.candidates import Candidates
 from dynafs.healing.handoff import Handoff
 from dynafs.healing.manifest_scan import ManifestScan
 from dynafs.healing.reference_sweep import ReferenceSweep
 from dynafs.healing.rescue import RescueGuard
+from dynafs.healing.scan_schedule import ScanSchedule
 from dynafs.healing.upload_lookup import Found, UploadLookup
+from dynafs.healing.use_reader import UseReader
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
@@ -51,9 +52,6 @@ log = get_logger()
 PAGE_REFERENCES = 512
 #: Chunks that one manifest scan is asked about. For more, the next scan follows at once.
 DEAD_MAX = 1_000_000
-#: The pause after the scans of a run is this many times as long as they took, but at most the grace. The shorter one
-#: applies above the soft mark.
-SCAN_PAUSE_FACTOR, SCAN_PAUSE_FACTOR_URGENT = 100, 10
 
 #: The note of a first check: the token of the process, the reference's time, and the monotonic seconds of the check.
 _TOKEN_SIZE_BYTES = 8
@@ -67,7 +65,8 @@ class GarbageCollector:
         self,
         cluster: Cluster,
         store: Store,
-        chunks: ReplicatedChunks,
+        reader: UseReader,
+        schedule: ScanSchedule,
         handoff: Handoff,
         rescue: RescueGuard,
         clock: Clock,
@@ -76,14 +75,14 @@ class GarbageCollector:
     ) -> None:
         self._cluster, self._store, self._handoff, self._clock = cluster, store, handoff, clock
         self._age_ms, self._grace_s = 1000 * settings.reference_age_s, settings.collection_grace_s
-        self._rescue, self._jobs = rescue, jobs
+        self._rescue, self._jobs, self._schedule = rescue, jobs, schedule
         self.job = jobs.add("collection", self._collect, settings.collection_interval_s)
+        # A start begins all graces anew. As after a release, they must begin soon to end in time for the same scan.
+        self.job.run_soon(self._grace_s / 10)
         self._uploads = UploadLookup(cluster, self.job.note)
-        self._scan = ManifestScan(cluster, store, chunks, self.job)
+        self._scan = ManifestScan(cluster, store, reader, self.job)
         self._sweep = ReferenceSweep(cluster, store, clock, self.job, settings.reference_age_s)
         self._token = clock.random_bytes(_TOKEN_SIZE_BYTES)
-        #: monotonic seconds at which the last manifest scan ended, and the duration of all scans in its run
-        self._scanned_s, self._scans_took_s = clock.monotonic_s(), 0.0
 
     async def _collect(self, job: Job) -> None:
         dropped_before = job.status.mended
@@ -92,28 +91,28 @@ class GarbageCollector:
                 await self._sweep.run()
             except DynafsError as error:
                 job.note(error)
-        # A second check frees nothing without a scan, so both wait for the end of the pause.
-        may_expire = job.is_requested or self._is_rested()
-        candidates, start, end, scans_took_s = Candidates(), b"", b"", 0.0
+        # A second check frees nothing without a scan, so both wait for their turn.
+        has_turn = may_expire = self._schedule.take_turn() or job.is_requested
+        candidates, start, end, needs_turn = Candidates(), b"", b"", False
         async for page in self._queue(b""):
-            expired = await self._check(await self._triage(page), may_expire=may_expire)
+            due = await self._triage(page)
+            needs_turn = needs_turn or (not has_turn and any(map(self._is_past_grace, self._answerable(due).values())))
+            expired = await self._check(due, may_expire=may_expire)
             for one in await self._drop_all(expired, keeps_last=True):
                 candidates.add(one)
             job.status.items += len(page)
             end = page[-1].row
             if len(candidates) >= DEAD_MAX:
-                may_expire = await self._remove_unused(candidates, start, end, scans_took_s)
-                candidates, start, scans_took_s = Candidates(), end, self._scans_took_s
+                may_expire = await self._remove_unused(candidates, start, end)
+                candidates, start = Candidates(), end
         if candidates:
-            await self._remove_unused(candidates, start, end, scans_took_s)
+            await self._remove_unused(candidates, start, end)
+        if needs_turn:
+            await self._schedule.ask_for_turn()
         if job.status.mended > dropped_before:
             self._jobs.run_soon("compaction", self._grace_s / 10)
         if end:
             job.run_soon(self._grace_s)
-
-    def _is_rested(self) -> bool:
-        factor = SCAN_PAUSE_FACTOR_URGENT if self._store.reached_mark() else SCAN_PAUSE_FACTOR
-        return self._clock.monotonic_s() - self._scanned_s >= min(factor * self._scans_took_s, self._grace_s)
 
     async def _queue(self, after: bytes) -> AsyncIterator[list[QueueEntry]]:
         while page := await self._store.scan_queue(after, PAGE_REFERENCES):
@@ -201,11 +200,13 @@ class GarbageCollector:
             self.job.note(PeerUnreachable(min(awaited), "collection waits for it"))
         return {one: at_s for one, at_s in due.items() if not needed[one]}
 
-    async def _remove_unused(self, candidates: Candidates, start: bytes, end: bytes, scans_took_s: float) -> bool:
+    async def _remove_unused(self, candidates: Candidates, start: bytes, end: bytes) -> bool:
         """Remove the candidates' chunks, unless a version lists them; return whether the scan was complete.
 
-        start, end: their part of the queue. scans_took_s: duration of the earlier scans of this run.
+        start, end: their part of the queue.
         """
+        if not self.job.is_requested:
+            await self._schedule.wait_to_ask()
         if not await self._rescue.may_collect():
             return False
         began_s = self._clock.monotonic_s()
@@ -214,8 +215,7 @@ class GarbageCollector:
         except DynafsError as error:
             self.job.note(error)
             return False
-        self._scanned_s = self._clock.monotonic_s()
-        self._scans_took_s = scans_took_s + self._scanned_s - began_s
+        self._schedule.note_work("collector", began_s)
         async for page in self._queue(start):
             # A reference that was confirmed or released again in the meantime has no valid note.
             noted = (one.reference for one in page if one.reference and self._is_past_grace(self._first_check_s(one)))

@@ -4,8 +4,11 @@ Problem: a copy of a chunk may lack references. Read repair and handoff bring on
 rebuilt index has one per chunk, a disk may be rolled back, and an owner may have been down while an upload reused the
 chunk. After a few such events no owner has the reference of a live file.
 
-Rule: the collector removes a chunk only after it has read the manifests of all records on all members, and none lists
-the chunk. A version that is committed behind the scan has just stored references at W owners, which keep their copies.
+Rule: the collector removes a chunk only after all members have read all their records, and no manifest lists the chunk.
+Every such read happens after the collector has chosen its candidates, also if it serves other collectors too
+(`shared_pass`). A version that is committed behind the scan has just stored references at W owners, which keep their
+copies. The collector asks for the partitions of its candidates, whether it owns them or not.
+
 A record that is handed off could slip past the scan, so a handoff or a restart invalidates it. The scan needs no writes
 and keeps nothing on disk that a crash, a rollback or a downgrade could make wrong.
 
@@ -16,66 +19,66 @@ The scan restores the missing references of the chunks in question. The first on
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import suppress
-from functools import partial
-from itertools import product
-from typing import TypeVar
 
-from dynafs.coordinator.chunks import HedgedChunkRead, ReplicatedChunks
-from dynafs.errors import ChunkCorrupt, ChunkUnavailable, DynafsError, PeerError
+import msgspec
+
+from dynafs.errors import DynafsError, PeerError, RingOutdated
 from dynafs.files.manifest import split_ids
 from dynafs.files.name import ROWS_PREFIX
 from dynafs.healing.candidates import Candidates
 from dynafs.healing.transfer import add_references
+from dynafs.healing.use_reader import ATTEMPTS_MAX, PAGE_RECORDS, UseReader
 from dynafs.jobs.job import Job
+from dynafs.jobs.tasks import gather_bounded
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Answer, Reference, Store
-from dynafs.wire.messages import StatChunks
-from dynafs.wire.messages.references import ManifestRow, ScanManifests, ScannedManifests, manifest_rows
+from dynafs.ports.peers import R
+from dynafs.ring.view import RingView
+from dynafs.wire.messages import Question
+from dynafs.wire.messages.references import ScanManifests, manifest_rows
+from dynafs.wire.messages.scans import END_KEY, Cursor, ScanUses, Use, checked_uses
 
-T = TypeVar("T")
-
-#: Records per request.
-PAGE_RECORDS = 256
 #: References restored with one sync.
 PAGE_REFERENCES = 512
-#: Chunk ids examined before client requests get their turn.
+#: Chunk ids or uses examined before client requests get their turn.
 IDS_PER_TURN = 256
-#: Attempts at each read, so that one lost message does not waste a long scan.
-ATTEMPTS_MAX = 3
-#: Ranges of keys, each of which is read on all members before the next. Rows sort last, and no key begins with 0xFF.
-ALL_KEYS = b"", b"\xff"
-PASSES = (b"", ROWS_PREFIX.encode()), (ROWS_PREFIX.encode(), b"\xff")
+#: Ranges of keys, each of which is read on all members before the next. Rows sort last.
+ALL_KEYS = b"", END_KEY
+PASSES = (b"", ROWS_PREFIX.encode()), (ROWS_PREFIX.encode(), END_KEY)
 
 
 class ManifestScan:
     """Finds out which of one node's chunks are in use, on behalf of a job."""
 
-    def __init__(self, cluster: Cluster, store: Store, chunks: ReplicatedChunks, job: Job) -> None:
-        self._cluster, self._store, self._chunks, self._job = cluster, store, chunks, job
+    def __init__(self, cluster: Cluster, store: Store, reader: UseReader, job: Job) -> None:
+        self._cluster, self._store, self._reader, self._job = cluster, store, reader, job
         self._is_first = True
 
     async def note_uses(self, candidates: Candidates) -> None:
         """Note the candidates that a version on any member lists. Raises DynafsError if the scan is incomplete."""
-        missing, count = list[Reference](), 0
-        async for row, ids in self._all_chunk_ids():
-            if not (self._is_first or candidates.may_be_among(ids)):
-                continue
-            for chunk_id in split_ids(ids):
-                is_of_interest = candidates.note_use(chunk_id) or (
-                    self._is_first and self._cluster.me in self._cluster.owners(chunk_id)
-                )
-                if is_of_interest and self._lacks_reference(chunk_id, row.upload_id):
-                    # Due at once, because the version may be deleted and its release sent before this is stored.
-                    missing.append(Reference(chunk_id, row.upload_id, row.key, since_ms=0))
+        view, missing, count = self._cluster.view, list[Reference](), 0
+        repaired = self._owned_partitions(view) if self._is_first else set()
+        async for uses in self._all_uses(view, candidates.partitions(view.partition_count) | repaired):
+            for use in uses:
+                for chunk_id in split_ids(use.ids) if repaired or candidates.may_be_among(use.ids) else ():
+                    is_of_interest = candidates.note_use(chunk_id) or view.partition_of(chunk_id) in repaired
+                    if is_of_interest and self._lacks_reference(chunk_id, use.upload_id):
+                        # Due at once, because the version may be deleted and its release sent before this is stored.
+                        missing.append(Reference(chunk_id, use.upload_id, use.key, since_ms=0))
+                    if (count := count + 1) % IDS_PER_TURN == 0:
+                        await asyncio.sleep(0)
                 if (count := count + 1) % IDS_PER_TURN == 0:
                     await asyncio.sleep(0)
-            if len(missing) >= PAGE_REFERENCES:
-                await self._restore(missing)
-                missing = []
+                if len(missing) >= PAGE_REFERENCES:
+                    await self._restore(missing)
+                    missing = []
         await self._restore(missing)
         self._is_first = False
+
+    def _owned_partitions(self, view: RingView) -> set[int]:
+        return {one for one in range(view.partition_count) if self._cluster.me in view.owners_of(one)}
 
     def _lacks_reference(self, chunk_id: bytes, upload_id: bytes) -> bool:
         return self._store.reference(chunk_id, upload_id) is None and self._store.chunk_state(chunk_id) == "present"
@@ -87,59 +90,70 @@ class ManifestScan:
             # A disk that is too full for them must still collect.
             self._job.note(error)
 
-    async def _all_manifests(self) -> AsyncIterator[list[ManifestRow]]:
-        view = self._cluster.view
-        probe = ScanManifests(b"", 0, view.version)
-        tokens = {node: (await self._ask(node, probe)).message.handoff_token for node in view.nodes}
+    async def _all_uses(self, view: RingView, partitions: set[int]) -> AsyncIterator[list[Use]]:
+        """Yield at least the uses of all chunks in these partitions."""
+        # No member reads before all have named their tokens.
+        probes = await self._ask_all(dict.fromkeys(view.nodes, ScanManifests(b"", 0, view.version)))
+        tokens = {node: answer.message.handoff_token for node, answer in probes.items()}
+        older = [node for node in tokens if self._cluster.membership.wire_version(node) < ScanUses.since]
+        sharing = {node: token for node, token in tokens.items() if node not in older}
         # The first switch to versioning changes the ring's version, which fails a scan that is under way.
-        passes = PASSES if view.state.has_history else [ALL_KEYS]
-        for (start, stop), (node, token) in product(passes, tokens.items()):
-            after: bytes | None = start
-            while after is not None and after < stop:
+        for start, stop in PASSES if view.state.has_history else [ALL_KEYS]:
+            async for uses in self._shared_uses(sharing, partitions, start, stop, view.version):
+                yield uses
+            for node in older:
+                async for uses in self._uses_at_older(node, tokens[node], start, stop, view.version):
+                    yield uses
+        self._check_ring(view)
+
+    def _check_ring(self, view: RingView) -> None:
+        if (current := self._cluster.view.version) != view.version:
+            raise RingOutdated("the ring has changed; the scan will be repeated", version=current)
+
+    async def _shared_uses(
+        self, tokens: Mapping[str, bytes], partitions: set[int], start: bytes, stop: bytes, ring_version: int
+    ) -> AsyncIterator[list[Use]]:
+        """Read a range of keys on all these members at once, since other collectors do so too."""
+        cursors, body = dict.fromkeys(tokens, Cursor(start)), msgspec.msgpack.encode(sorted(partitions))
+        while requests := {node: ScanUses(at, stop, ring_version) for node, at in cursors.items() if at.key < stop}:
+            for node, answer in (await self._ask_all(requests, body)).items():
+                _check_token(node, answer.message.handoff_token, tokens[node])
+                yield checked_uses(answer.body)
+                cursors[node] = answer.message.after
+            # A member that has not advanced is waiting for all collectors to ask at once.
+            if any(cursors[node] != request.after for node, request in requests.items()):
                 await self._job.step()
-                answer = await self._ask(node, ScanManifests(after, PAGE_RECORDS, view.version))
-                if answer.message.handoff_token != token:
-                    raise PeerError(f"node {node} restarted or handed off a record; the scan will be repeated", node)
-                yield manifest_rows(answer.body)
-                after = answer.message.after
 
-    async def _ask(self, node: str, request: ScanManifests) -> Answer[ScannedManifests]:
-        return await _retried(partial(self._cluster.call, node, request, is_bulk=True))
+    async def _uses_at_older(
+        self, node: str, token: bytes, start: bytes, stop: bytes, ring_version: int
+    ) -> AsyncIterator[list[Use]]:
+        """Read a range of keys on a member of wire version 5, which sends all its manifests to each collector."""
+        after: bytes | None = start
+        while after is not None and after < stop:
+            await self._job.step()
+            answer = await self._ask(node, ScanManifests(after, PAGE_RECORDS, ring_version))
+            _check_token(node, answer.message.handoff_token, token)
+            for key, upload_id, manifest in manifest_rows(answer.body):
+                yield [Use(key, upload_id, manifest.ids)]
+                for page_id in manifest.listed() if manifest.paged else ():
+                    await self._job.step()
+                    yield [Use(key, upload_id, await self._reader.read_page(key, page_id))]
+            after = answer.message.after
 
-    async def _all_chunk_ids(self) -> AsyncIterator[tuple[ManifestRow, bytes]]:
-        """Yield each version with the concatenated ids in its manifest, and again with those in each of its pages."""
-        async for rows in self._all_manifests():
-            for row in rows:
-                yield row, row.manifest.ids
-                for page_id in row.manifest.listed() if row.manifest.paged else ():
-                    yield row, await self._read_page(row.key, page_id)
+    async def _ask_all(self, requests: Mapping[str, Question[R]], body: bytes = b"") -> dict[str, Answer[R]]:
+        calls = (self._ask(node, request, body) for node, request in requests.items())
+        return dict(zip(requests, await gather_bounded(calls, len(requests)), strict=True))
 
-    async def _read_page(self, key: bytes, page_id: bytes) -> bytes:
-        """Return the ids in a manifest page of a file. A page of which no copy is left has none: one lost file must not
-        stop collection for ever. Raises DynafsError if a node that may have it does not answer, and ChunkCorrupt if one
-        has it in quarantine: the read error may pass."""
-        await self._job.step()
-        try:
-            return bytes(await _retried(partial(self._chunks.read_without_repair, page_id)))
-        except ChunkUnavailable as error:
-            holders = self._cluster.possible_holders(page_id)
-            if not all(error.failures.get(node) in HedgedChunkRead.LACKING for node in holders):
-                raise
-        for node in holders:
-            # To a read, a quarantined copy is missing too.
-            answer = await _retried(partial(self._cluster.call, node, StatChunks(page_id)))
-            if answer.message.states != ["missing"]:
-                name = key.replace(b"\0", b"/").decode(errors="replace")
-                raise ChunkCorrupt(
-                    f"collection waits until {node} can read the list of chunks of {name!r}; if the damage lasts, "
-                    "upload the same contents again, or delete the version that `dynafs census` lists",
-                    chunk=page_id.hex(),
-                )
-        return b""
+    async def _ask(self, node: str, request: Question[R], body: bytes = b"") -> Answer[R]:
+        timeout_s = self._cluster.timeout_s
+        for _ in range(ATTEMPTS_MAX - 1):
+            with suppress(DynafsError):
+                return await self._cluster.call(node, request, body, is_bulk=True, timeout_s=timeout_s)
+            # The member may itself be waiting for a slow read of a manifest page.
+            timeout_s *= 2
+        return await self._cluster.call(node, request, body, is_bulk=True, timeout_s=timeout_s)
 
 
-async def _retried(read: Callable[[], Awaitable[T]]) -> T:
-    for _ in range(ATTEMPTS_MAX - 1):
-        with suppress(DynafsError):
-            return await read()
-    return await read()
+def _check_token(node: str, token: bytes, first: bytes) -> None:
+    if token != first:
+        raise PeerError(f"node {node} restarted or handed off a record; the scan will be repeated", node)

@@ -1,7 +1,5 @@
 """Manifests on one node: the handler for peers that must know which chunks are in use before they remove any."""
 
-from contextlib import suppress
-
 import msgspec
 
 from dynafs.errors import StoreCorrupt
@@ -13,6 +11,16 @@ from dynafs.replica.hints import HintBook
 from dynafs.storage.index.stored import stored_record
 from dynafs.wire.messages.bulk import ROWS_MAX
 from dynafs.wire.messages.references import ManifestRow, ScanManifests, ScannedManifests
+
+
+def manifests_in(key: bytes, data: bytes) -> list[ManifestRow]:
+    """Return the manifests in a stored record."""
+    try:
+        versions = stored_record(data).versions
+    except StoreCorrupt:
+        # No reader can reach a chunk through a damaged record, and the other owners list their copies of it.
+        return []
+    return [ManifestRow(file_key(key), one.upload_id, one.manifest) for one in versions if one.manifest]
 
 
 class ManifestService:
@@ -30,10 +38,5 @@ class ManifestService:
         self._fence.check_all_held()
         self._fence.check(request.ring_version)
         page = await self._store.scan_records(request.after, min(request.limit, ROWS_MAX))
-        rows: list[ManifestRow] = []
-        for key, data in page.rows:
-            # No reader can reach a chunk through a damaged record, and the other owners list their copies of it.
-            with suppress(StoreCorrupt):
-                file, versions = file_key(key), stored_record(data).versions
-                rows += [ManifestRow(file, one.upload_id, one.manifest) for one in versions if one.manifest]
+        rows = [row for key, data in page.rows for row in manifests_in(key, data)]
         return Answer(ScannedManifests(page.after, self._hints.handoff_token), msgspec.msgpack.encode(rows))

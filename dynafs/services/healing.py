@@ -14,10 +14,13 @@ from dynafs.healing.handoff import Handoff
 from dynafs.healing.histories import HistoryRepair
 from dynafs.healing.record_walk import RecordWalk
 from dynafs.healing.refill import Refill
+from dynafs.healing.scan_schedule import ScanSchedule
 from dynafs.healing.scrub import Scrubber
+from dynafs.healing.shared_pass import SharedPass
 from dynafs.healing.tombstones import TombstoneReaper
 from dynafs.healing.transfer import Transfers
 from dynafs.healing.tree_comparison import TreeReader
+from dynafs.healing.use_reader import UseReader
 from dynafs.healing.zombies import ZombieSweep
 from dynafs.membership.founding import Founding
 from dynafs.replica.manifests import ManifestService
@@ -38,7 +41,7 @@ class HealingServices(GatewayServices):
         self._compose_healing()
         self._serve(
             self.record_service, self._rows, self._manifests, self._reference_service, self._trees, self.refill,
-            self.reaper,
+            self.reaper, self._scan_schedule, self.shared_pass,
         )  # fmt: skip
 
     def _compose_replica(self) -> None:
@@ -88,7 +91,12 @@ class HealingServices(GatewayServices):
             self.histories, self._check_window,
         )  # fmt: skip
         self.scrubber = Scrubber(store, self.chunks, jobs, healing.scrub_period_s)
+        reader = UseReader(self.cluster, store, self.chunks)
+        schedule = self._scan_schedule = ScanSchedule(
+            self.cluster, store, clock, healing.collection_grace_s, partial(jobs.run_soon, "collection")
+        )
+        self.shared_pass = SharedPass(self.cluster, reader, self.fence, self._hints, schedule, self.throttle, clock)
         self.collector = GarbageCollector(
-            self.cluster, store, self.chunks, self.handoff, self._rescue, clock, jobs, healing
+            self.cluster, store, reader, schedule, self.handoff, self._rescue, clock, jobs, healing
         )
         self.compactor = Compactor(store, jobs, healing.compaction_interval_s)

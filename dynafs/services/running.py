@@ -70,6 +70,7 @@ class Services(OperationServices):
         await self.secret_change.close()
         await self.watch.close()
         await self.jobs.close()
+        await self.shared_pass.close()
         await self.refill.close()
         await self._promised.tasks.cancel()
         await self.records.repairs.close()

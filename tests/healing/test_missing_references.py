@@ -113,7 +113,7 @@ async def test_file_survives_pages_of_dead_references(make_cluster, session) -> 
 
 
 async def test_record_that_is_handed_off_does_not_slip_past_the_scan(make_cluster, session, monkeypatch) -> None:
-    """The only record is on the node that is scanned last, and moves to its owner just before."""
+    """The only record is on a fallback, and moves to its owner just before the fallback reads it."""
     cluster = make_cluster(healing=QUICK, count=2, n=1, r=1, w=1)
     await cluster.start()
     owner, fallback = cluster.nodes.values()

@@ -17,6 +17,7 @@ from dynafs.files.versioning import VersioningMode
 from dynafs.gateway import BodyInfo, Write
 from dynafs.healing.candidates import Candidates
 from dynafs.healing.manifest_scan import ManifestScan
+from dynafs.healing.use_reader import UseReader
 from dynafs.ports import Reference
 from dynafs.sim.client import pieces_of
 from dynafs.wire.segments import chunk_id_of
@@ -204,12 +205,25 @@ async def test_scan_finds_versions_that_move_to_a_node_it_has_read(make_cluster,
     paths, steps = [f"f{number}" for number in range(32)], count()
     await asyncio.gather(*(bucket.put(path.encode(), path) for path in paths))
 
-    async def delete_after_the_first_node():
-        if next(steps) == 1:
-            await asyncio.gather(*map(bucket.delete, paths))
+    slow, store = cluster.nodes["n2"].store, cluster.nodes["n1"].store
+    scan_slowly, scan_quickly, is_read = slow.scan_records, store.scan_records, asyncio.Event()
 
-    monkeypatch.setattr(services.collector.job, "step", delete_after_the_first_node)
-    scan = ManifestScan(services.cluster, cluster.nodes["n1"].store, services.chunks, services.collector.job)
+    async def note_the_first_node(after, limit):
+        page = await scan_quickly(after, limit)
+        if limit:
+            is_read.set()
+        return page
+
+    async def delete_after_the_first_node(after, limit):
+        if limit and next(steps) == 0:
+            await is_read.wait()
+            await asyncio.gather(*map(bucket.delete, paths))
+        return await scan_slowly(after, limit)
+
+    monkeypatch.setattr(store, "scan_records", note_the_first_node)
+    monkeypatch.setattr(slow, "scan_records", delete_after_the_first_node)
+    reader = UseReader(services.cluster, store, services.chunks)
+    scan = ManifestScan(services.cluster, store, reader, services.collector.job)
     references, candidates = sorted(Reference(chunk_id_of(path.encode()), b"", b"", 0) for path in paths), Candidates()
     for one in references:
         candidates.add(one)

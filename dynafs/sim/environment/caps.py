@@ -24,7 +24,7 @@ CAPS = (
     "PAGE_REFERENCES", "PAGE_ROWS", "REFERENCES_MAX", "ROWS_MAX", "TURN_UPLOADS", "UNSETTLED_MAX", "UPLOADS_MAX",
     "SEAL_SIZE_BYTES_MIN", "BATCHES_MAX", "FILES_AT_ONCE", "MOVES_MAX", "SOURCES_MAX", "SLICE_RECORDS",
     "BATCH_BYTES_MAX", "PAGE_SEGMENTS",
-    "BATCH_FILES_MAX", "BATCH_ROWS",
+    "BATCH_FILES_MAX", "BATCH_ROWS", "REPLIES_SIZE_BYTES_MAX",
 )  # fmt: skip
 #: No file counts as busy, even by a wrong clock, so that writes in one round meet each other.
 NEVER_BUSY = {"BUSY_FILE_MS": -(10**10)}

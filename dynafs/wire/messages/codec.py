@@ -60,11 +60,12 @@ from dynafs.wire.messages.ring import (
     RingRequest,
     RingVote,
 )
+from dynafs.wire.messages.scans import PlannedScan, PlanScan, ScannedUses, ScanUses
 from dynafs.wire.messages.trees import AskLoad, CompareRecords, CompareTrees, Differing, LeafRows, Load, ReadLeaves
 
 #: Requests by which replicas converge and unused data is found.
 ComparingRequest = CompareRecords | CompareTrees | ReadLeaves | PullRecords | ScanRecords
-HealingRequest = ComparingRequest | ReferenceRequest | ReapRecords | CountHints | AskLoad
+HealingRequest = ComparingRequest | ReferenceRequest | ReapRecords | CountHints | AskLoad | ScanUses | PlanScan
 Request = (
     ReadRecord
     | StoreRecord
@@ -118,6 +119,8 @@ Reply = (
     | Standing
     | FoundReferences
     | ScannedManifests
+    | ScannedUses
+    | PlannedScan
     | HintCounts
     | ScannedRecords
     | Report

@@ -58,6 +58,7 @@ from tests.sim.mutants.range_plants import RANGE_PLANTS
 from tests.sim.mutants.restart_plants import RESTART_PLANTS
 from tests.sim.mutants.ring_plants import RING_PLANTS
 from tests.sim.mutants.rollback_plants import ROLLBACK_PLANTS
+from tests.sim.mutants.scan_plants import SCAN_PLANTS
 from tests.sim.mutants.transfer_plants import TRANSFER_PLANTS
 from tests.sim.mutants.upkeep_plants import UPKEEP_PLANTS
 from tests.sim.mutants.version_plants import VERSION_PLANTS
@@ -313,6 +314,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     **RESTART_PLANTS,
     **RING_PLANTS,
     **ROLLBACK_PLANTS,
+    **SCAN_PLANTS,
     **TRANSFER_PLANTS,
     **VERSION_PLANTS,
 }

@@ -1,0 +1,107 @@
+"""The schedule of manifest scans: makes collectors scan at the same time, so that they share each member's pass.
+
+Problem: every collector has its own timer, and the graces for one deleted file end minutes apart on different nodes.
+
+Rule: a collector that has references to expire announces a scan for a quarter of the grace later. Half way there, all
+collectors get a *turn*: a run that makes their second checks. Those that then have chunks to remove wait for the start.
+Of two announced times the earlier one holds. They travel as durations, so clocks need not agree.
+
+Only cost depends on this. A collector that misses an announcement, or is late for the start, causes another pass.
+"""
+
+import asyncio
+import math
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Literal
+
+from dynafs.errors import DynafsError
+from dynafs.membership.cluster import Cluster
+from dynafs.peers.dispatcher import Dispatcher
+from dynafs.ports import Answer, Clock, Store
+from dynafs.wire.messages.scans import PlannedScan, PlanScan
+
+#: The pause after a scan is this many times as long as it took, but at most the grace. The shorter one applies above
+#: the soft mark.
+SCAN_PAUSE_FACTOR, SCAN_PAUSE_FACTOR_URGENT = 100, 10
+
+
+class ScanSchedule:
+    """When one node takes part in scans. All times are monotonic seconds."""
+
+    def __init__(
+        self, cluster: Cluster, store: Store, clock: Clock, grace_s: float, run_collector: Callable[[float], None]
+    ) -> None:
+        """run_collector: starts a run of the collector within some seconds."""
+        self._cluster, self._store, self._now_s, self._run_collector = cluster, store, clock.monotonic_s, run_collector
+        # Half of the notice exceeds the tenth of the grace within which a release leads to a first check.
+        self._grace_s, self._notice_s = grace_s, grace_s / 4
+        #: how far apart requests may arrive that were sent at the same time
+        self.slack_s = min(cluster.timeout_s / 4, self._notice_s / 10)
+        #: the start of the last or next planned scan, and of the turn that the collector has not taken yet
+        self._start_s, self._turn_s = -math.inf, math.inf
+        #: the end of this node's last work for a scan, and {role: how long it worked for that scan}
+        self._worked_s, self._took_s = -math.inf, dict[str, float]()
+
+    def register(self, dispatcher: Dispatcher) -> None:
+        """Register the handler for announcements."""
+        dispatcher.register(PlanScan, lambda _, request, _body: Answer(PlannedScan(self._plan(request.wait_ms))))
+
+    def _plan(self, wait_ms: int) -> int:
+        """Plan a scan, unless an earlier one is planned; return the time left."""
+        now_s = self._now_s()
+        start_s = now_s + min(wait_ms / 1000, self._notice_s)
+        if not now_s < self._start_s <= start_s:
+            self._start_s, self._turn_s = start_s, min(self._turn_s, start_s - self._notice_s / 2)
+            self._run_collector(self._turn_s - now_s)
+        return math.ceil(1000 * (self._start_s - now_s))
+
+    async def ask_for_turn(self) -> None:
+        """Announce a scan, unless a turn is coming or the pause after the last scan is not over."""
+        if self._turn_s < math.inf or not self._is_rested():
+            return
+        request, cluster = PlanScan(self._plan(math.ceil(1000 * self._notice_s))), self._cluster
+        nodes = [node for node in cluster.others if cluster.membership.wire_version(node) >= PlanScan.since]
+        await asyncio.gather(*(self._announce(node, request) for node in nodes))
+
+    async def _announce(self, node: str, request: PlanScan) -> None:
+        with suppress(DynafsError):
+            self._plan((await self._cluster.call(node, request)).message.wait_ms)
+
+    def take_turn(self) -> bool:
+        """Return whether a run that begins now may expire references. A turn does not lapse, or a collector that is
+        always late would never free anything."""
+        now_s = self._now_s()
+        if now_s >= self._turn_s:
+            self._turn_s = math.inf
+            return True
+        # A job forgets earlier requests when a run begins.
+        self._run_collector(self._turn_s - now_s)
+        if not self._cluster.others:
+            return self._is_rested()
+        return self._start_s - self._notice_s / 2 <= now_s < self._start_s
+
+    async def wait_to_ask(self) -> None:
+        """As a collector, wait until just before the planned start, if there is one."""
+        await asyncio.sleep(max(self._start_s - self.slack_s - self._now_s(), 0.0))
+
+    async def wait_to_read(self) -> None:
+        """As a member, wait for the planned start if the requests for it are arriving."""
+        if 0 < (wait_s := self._start_s - self._now_s()) <= 2 * self.slack_s:
+            await asyncio.sleep(wait_s)
+
+    def note_work(self, role: Literal["collector", "member"], began_s: float) -> None:
+        """Count work that has just ended towards the pause."""
+        now_s = self._now_s()
+        if began_s > self._worked_s + min(self._notice_s / 2, self._pause_s()):
+            self._took_s.clear()
+        if 0 < self._start_s - began_s <= 2 * self.slack_s:
+            began_s = min(self._start_s, now_s)
+        self._worked_s, self._took_s[role] = now_s, self._took_s.get(role, 0.0) + now_s - began_s
+
+    def _is_rested(self) -> bool:
+        return self._now_s() - self._worked_s >= self._pause_s()
+
+    def _pause_s(self) -> float:
+        factor = SCAN_PAUSE_FACTOR_URGENT if self._store.reached_mark() else SCAN_PAUSE_FACTOR
+        return min(factor * max(self._took_s.values(), default=0.0), self._grace_s)

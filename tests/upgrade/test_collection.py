@@ -1,0 +1,48 @@
+"""Collection while one member still runs an earlier release."""
+
+import os
+
+import pytest
+
+from tests.healing.test_garbage_collection import delete
+from tests.support.file_requests import get, put
+from tests.support.processes import PatientCluster
+from tests.support.releases import release
+from tests.support.waiting import until
+
+
+@pytest.mark.parametrize(("commit", "can_be_scanned"), [("9cba1069", True), ("0b0fedb", False)])
+async def test_chunks_are_freed_once_every_member_can_be_scanned(tmp_path, session, commit, can_be_scanned):
+    old, body = release(commit, tmp_path), os.urandom(100_000)
+    cluster = PatientCluster(tmp_path / "cluster", healing={"collection_interval_s": 0.2, "collection_grace_s": 1.0})
+    url = f"{cluster.url('n1')}/v1/files/demo"
+
+    async def collection(name):
+        async with session.get(f"{cluster.url(name)}/v1/jobs") as response:
+            return next(job for job in (await response.json())["jobs"] if job["name"] == "collection")
+
+    async def have_freed(count):
+        return [(await collection(name))["mended"] for name in cluster.names] == [count] * 3
+
+    async def is_refused():
+        return "ScanManifests" in (await collection("n1"))["last_error"]
+
+    async def is_stored_everywhere():
+        return await put(session, f"{url}/small?w=3", b"small") == 201
+
+    try:
+        await cluster.launch("n3", source=old)
+        await cluster.start("n1", "n2")
+        await until(is_stored_everywhere)
+        for path in ("kept", "gone"):
+            assert await put(session, f"{url}/{path}?w=3", path.encode() + body) == 201
+        await delete(session, f"{url}/gone?w=3")
+        if not can_be_scanned:
+            await until(is_refused)
+            assert await have_freed(0)
+            await cluster.stop("n3")
+            await cluster.start("n3")
+        await until(lambda: have_freed(1))
+        assert await get(session, f"{url}/kept") == (200, b"kept" + body)
+    finally:
+        await cluster.stop()
