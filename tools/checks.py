@@ -15,6 +15,7 @@ TYPED_TOOLS = (
     "tools/bench/garage_cluster.py",
     "tools/bench/collection.py",
     "tools/bench/cores.py",
+    "tools/bench/freeing.py",
     "tools/bench/job_runs.py",
     "tools/bench/minio_cluster.py",
     "tools/bench/mirror.py",

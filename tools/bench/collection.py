@@ -15,7 +15,7 @@ import shutil
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from blake3 import blake3
@@ -26,6 +26,7 @@ from dynafs.client import DynafsClient
 from dynafs.config import StorageSettings
 from dynafs.files import FileName, Manifest, Record, Version, VersionKind
 from dynafs.files.version import etag_of
+from dynafs.ring import file_hash
 from dynafs.storage import LocalStore, open_store_in
 from dynafs.wire.records import encode_record
 from dynafs.wire.segments import chunk_id_of
@@ -49,14 +50,24 @@ MIB = 1 << 20
 Figures = dict[str, float]
 
 
-def _writes(store: LocalStore, number: int, since_ms: int) -> Iterator["asyncio.Future[None]"]:
+def file_writes(
+    store: LocalStore,
+    number: int,
+    since_ms: int,
+    chunks: int = FILE_CHUNKS,
+    is_owned: Callable[[bytes], bool] = lambda _: True,
+) -> Iterator["asyncio.Future[None]"]:
+    """Store a node's part of a file. is_owned: takes a chunk id or the hash of a key."""
     key, upload_id = FileName(BUCKET, path_of(number)).key, chunk_id_of(b"%d" % number)[:16]
-    bodies = [blake3(b"%d.%d" % (number, part)).digest(CHUNK_SIZE_BYTES) for part in range(FILE_CHUNKS)]
+    bodies = [blake3(b"%d.%d" % (number, part)).digest(CHUNK_SIZE_BYTES) for part in range(chunks)]
     ids = [chunk_id_of(body) for body in bodies]
     for chunk_id, body in zip(ids, bodies, strict=True):
-        yield store.put_chunk(chunk_id, upload_id, key, body, is_verified=True)
+        if is_owned(chunk_id):
+            yield store.put_chunk(chunk_id, upload_id, key, body, is_verified=True)
+    if not is_owned(file_hash(key)):
+        return
     version = Version(
-        Stamp(hybrid_time(since_ms), "fill-00000000"), VersionKind.FILE, upload_id, FILE_CHUNKS * CHUNK_SIZE_BYTES,
+        Stamp(hybrid_time(since_ms), "fill-00000000"), VersionKind.FILE, upload_id, chunks * CHUNK_SIZE_BYTES,
         "text/plain", etag_of(ids), {}, manifest=Manifest(CHUNK_SIZE_BYTES, b"".join(ids)),
     )  # fmt: skip
     yield store.put_record(key, encode_record(Record.of({}, [version])))
@@ -69,7 +80,7 @@ async def fill(folder: Path, files: int) -> None:
     try:
         for first in range(0, files, FILL_FILES):
             numbers = range(first, min(first + FILL_FILES, files))
-            await asyncio.gather(*(write for number in numbers for write in _writes(store, number, since_ms)))
+            await asyncio.gather(*(write for number in numbers for write in file_writes(store, number, since_ms)))
     finally:
         await store.close()
 
