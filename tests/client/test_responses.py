@@ -153,14 +153,14 @@ async def test_any_bytes_are_an_error_of_the_tree() -> None:
 async def test_whole_files_are_compared_with_their_etag(cluster) -> None:
     """A byte that changes on the way is an error, in small and large files."""
     async with DynafsClient(cluster.url()) as client:
-        for size in (0, 1, 70_000, 2_500_000):
+        for size in (0, 1, 70_000, 4_500_000):
             contents = bytes(size)
             await client.put("demo", f"f{size}", contents)
             assert await client.get("demo", f"f{size}") == contents
             async with client.open("demo", f"f{size}") as file:
                 etag = file.etag
             head = (
-                b'HTTP/1.1 200 OK\r\nX-Dynafs-Version: 1-n1-0\r\nX-Dynafs-Chunk-Size: 1048576\r\nETag: "%s"\r\n'
+                b'HTTP/1.1 200 OK\r\nX-Dynafs-Version: 1-n1-0\r\nX-Dynafs-Chunk-Size: 4194304\r\nETag: "%s"\r\n'
                 b"Content-Length: %d\r\n\r\n"
             )
             for change in (b"", b"x"):
