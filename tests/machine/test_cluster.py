@@ -1,5 +1,6 @@
 """Machines among other nodes: joining, draining, restarting, being replaced and leaving."""
 
+import asyncio
 import re
 
 import pytest
@@ -107,3 +108,32 @@ async def test_old_nodes_work_with_a_machine_unless_its_nodes_share_a_disk(box, 
     await box.stop()
     await box.start([*disks, mounts.disk("a", at="again") / "more"])
     assert "upgrade n2, n3 first" in (await box.logged("machine.growth_delayed"))["reason"]
+
+
+async def test_clients_notice_nothing_of_a_rolling_restart_of_three_machines(machines, tmp_path):
+    first, *later = (machines(name) for name in "abc")
+    await first.start([tmp_path / "a"], "--nodes-per-disk=2")
+    await first.settled(2)
+    for one in later:
+        token = (await first.ok("join-token")).split()[0]
+        await one.start([tmp_path / one.name], "--nodes-per-disk=2", "--join", token)
+
+    async def waiting():
+        return (await first.status()).waiting_machines
+
+    first.url = f"http://127.0.0.1:{first.port + 1}"
+    await until_equal({"b": ["b-1", "b-2"], "c": ["c-1", "c-2"]}, waiting)
+    for change in (("join", "b"), ("join", "c"), ("copies", "3")):
+        await first.ok("ring", "stage", *change)
+    await first.ok("ring", "commit", "--yes")
+    await first.settled(6)
+    restart, count = asyncio.create_task(later[0].ok("cluster", "restart", "--rolling", "--yes")), 0
+    async with DynafsClient(first.url, TOKEN) as client:
+        while not restart.done():
+            count += 1
+            await client.put("bucket", f"file-{count}", b"%d" % count)
+            assert await client.get("bucket", f"file-{count}") == b"%d" % count
+            await asyncio.sleep(0.1)
+    assert re.findall(r"restarting (\S+)", await restart) == ["a", "b", "c"]
+    assert "in turn" not in await restart
+    assert [len(one.events("node.started")) for one in (first, *later)] == [4, 4, 4]

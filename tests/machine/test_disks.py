@@ -1,6 +1,7 @@
 """Disks that are added, unmounted, swapped and replaced."""
 
-from tests.support.machines import check_files, write_files
+from tests.support.machines import FILES, check_files, write_files
+from tests.support.waiting import until
 
 
 async def test_a_missing_disk_stops_only_its_node_and_is_replaced_only_when_confirmed(box, mounts):
@@ -50,3 +51,30 @@ async def test_a_new_disk_waits_for_an_operators_changes_and_gets_the_second_cop
     await box.ok("ring", "stage", "copies", "2")
     await box.ok("ring", "commit", "--yes")
     assert (await box.settled(3)).nodes[2].partitions == 32
+
+
+async def test_with_one_copy_the_other_disk_keeps_its_files_through_a_replacement(box, mounts):
+    a, b = mounts.disk("a"), mounts.disk("b")
+    await box.start([a, b])
+    await box.settled(2)
+    await write_files(box)
+    async with box.client() as client:
+        kept = [path for path in FILES if (await client.locate("bucket", path)).nodes[0].node == "box-1"]
+    mounts.unmount(b)
+    await box.logged("machine.disk_unusable")
+    mounts.disk("new", at="b")
+    await box.ok("machine", "init-disk", b)
+
+    async def is_back():
+        return "all 2 nodes are up" in (text := (await box.run("ring", "check"))[1]) or "no other node has" in text
+
+    # The node reports its loss until it restarts.
+    await until(is_back, 180)
+    await box.stop()
+    await box.start([a, b])
+    await box.settled(2)
+    async with box.client() as client:
+        await client.put("bucket", "new", b"")
+        small = {path: FILES[path] for path in kept if len(FILES[path]) < 100}
+        assert small
+        assert {path: await client.get("bucket", path) for path in small} == small

@@ -108,3 +108,28 @@ async def test_crashed_nodes_restart_with_growing_pauses_and_end_with_their_supe
     await box.start([data])
     await box.settled(2)
     await check_files(box)
+
+
+async def test_a_machine_starts_again_on_other_ports(box, machines, tmp_path):
+    await box.start([tmp_path / "data"], "--nodes-per-disk=3")
+    await box.settled(3)
+    await box.stop()
+    moved = machines("box")
+    await moved.start([tmp_path / "data"])
+    await moved.settled(3)
+
+
+async def test_the_directory_of_an_expelled_node_gets_a_new_one(box, tmp_path):
+    a, b = disks = [tmp_path / "a", tmp_path / "b"]
+    await box.start(disks)
+    await box.settled(2)
+    await box.ok("ring", "stage", "leave", "box-2")
+    await box.ok("ring", "commit", "--yes")
+    await box.settled(1)
+    await box.ok("--data", a, "ring", "expel", "box-2", "--yes")
+    await box.stop()
+    shutil.rmtree(b)
+    b.mkdir()
+    await box.ok("machine", "init-disk", b)
+    await box.start(disks)
+    assert (await box.settled(2)).machines[0].nodes == ["box-1", "box-3"]
