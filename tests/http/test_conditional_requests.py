@@ -139,11 +139,11 @@ async def test_conditions_of_siblings_and_of_a_version(cluster, session) -> None
 
 async def test_chunks_are_conditional_and_have_ranges(cluster, session) -> None:
     """A chunk's ETag is its id, however it is written; it has no date."""
-    port, contents = cluster.http_ports["n3"], os.urandom(2 * MIB)
+    port, contents = cluster.http_ports["n3"], os.urandom(5 * MIB)
     await put(cluster, contents)
     async with session.get(f"{cluster.url()}/v1/metadata/demo/f") as response:
         chunk_id = (await response.json())["chunks"][0]["id"]
-    etag, chunk = f'"{chunk_id}"', contents[:MIB]
+    etag, chunk = f'"{chunk_id}"', contents[: 4 * MIB]
     cases: list[tuple[list[Field], int, bytes]] = [
         ([], 200, chunk),
         ([("If-Match", etag)], 200, chunk),
@@ -155,7 +155,7 @@ async def test_chunks_are_conditional_and_have_ranges(cluster, session) -> None:
         ([("Range", "bytes=5-6"), ("If-Range", etag)], 206, chunk[5:7]),
         ([("Range", "bytes=5-6"), ("If-Range", '"nope"')], 200, chunk),
         ([("Range", "bytes=0-1,5-6")], 200, chunk),
-        ([("Range", f"bytes={MIB}-")], 416, b""),
+        ([("Range", f"bytes={4 * MIB}-")], 416, b""),
     ]
     for fields, status, body in cases:
         for text in (chunk_id, chunk_id.upper()):
@@ -164,7 +164,7 @@ async def test_chunks_are_conditional_and_have_ranges(cluster, session) -> None:
             if status < 400:
                 assert (answer.body, answer.value("ETag")) == (body, etag)
     head = await ask(port, "HEAD", f"/v1/chunks/{chunk_id}", ("Range", "bytes=5-6"))
-    assert (head.status, head.value("Content-Length")) == (200, str(MIB))
+    assert (head.status, head.value("Content-Length")) == (200, str(4 * MIB))
 
 
 async def test_conditions_that_a_write_cannot_keep_are_refused(cluster, session) -> None:
