@@ -136,7 +136,11 @@ class ReplicatedChunks:
 
     async def read_range(self, chunk_id: bytes, upload_id: bytes, key: bytes, start: int, stop: int) -> memoryview:
         """Return a chunk's verified bytes from start to stop (exclusive); otherwise like `read`."""
-        if (part := self._store.read_range_now(chunk_id, start, stop)) is not None:
+        try:
+            part = self._store.read_range_now(chunk_id, start, stop)
+        except DynafsError:
+            part = None  # other owners can stand in for a store that fails
+        if part is not None:
             return part
         read = HedgedRangeRead(self._cluster, self._store, ReadChunk(chunk_id, start, stop), self._latency.hedge_s)
         started_s = self._cluster.loop.time()

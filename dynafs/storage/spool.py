@@ -52,7 +52,8 @@ class DiskSpool:
     def _new_slot(self) -> int:
         if self._slot_count >= SLOTS_MAX:
             raise StoreFull(f"the spool holds {self.held_bytes} bytes, which is its limit")
-        self._marks.check()
+        # A full node stays at its hard mark, and still receives uploads for other owners.
+        self._marks.check_reserve()
         self._marks.add(SLICE_SIZE_BYTES)
         self._slot_count += 1
         return self._slot_count - 1

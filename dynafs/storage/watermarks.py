@@ -2,7 +2,7 @@
 
     below soft        everything
     soft to hard      no hints for other nodes
-    hard to reserve   no new contents; only deletes, index repairs and compaction
+    hard to reserve   no new contents; only deletes, index repairs, compaction and the spool
     above reserve     only writes that free space; also while the node uses its `ballast`
 
 The file system is asked for its free space at intervals; written bytes are subtracted in between. So the level falls

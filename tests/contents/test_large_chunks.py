@@ -186,3 +186,30 @@ async def test_usual_parts_keep_their_chunks(single, session, part_mib, chunks_m
 
 def test_stored_policy_without_a_chunk_size_means_1_mib():
     assert msgspec.json.decode(b'{"r": 2, "w": 2}', type=StoredPolicy).chunk_size_bytes == MIB
+
+
+async def test_node_whose_index_is_closed_downloads_from_its_peers(make_cluster, session, monkeypatch):
+    """As while it is reopened after a failed write."""
+    cluster, body = make_cluster(count=3), os.urandom(5 * MIB)
+    await cluster.start()
+    assert await put(session, url := cluster.file_url("demo/a"), body) == 201
+    with monkeypatch.context() as closed:
+        closed.setattr(cluster.rows("n1").index, "_tables", {})
+        assert await get(session, url) == (200, body)
+
+
+async def test_node_at_its_hard_mark_receives_as_many_uploads_for_its_peers(make_cluster, session, monkeypatch):
+    marks = {"soft_mark": 0.9, "hard_mark": 0.95, "reserve_mark": 0.98}
+    monkeypatch.setattr(PosixDisk, "room_bytes", lambda _: (100 << 30, 50 << 30))
+    cluster, resume = make_cluster(count=3, storage=marks, limits={"upload_seat_bytes": 4 * MIB}), asyncio.Event()
+    await cluster.start()
+    store, seats = cluster.nodes["n1"].store, cluster.nodes["n1"].services.seats
+    monkeypatch.setattr(store._disk, "room_bytes", lambda: (100 << 30, 4 << 30))
+    await until(lambda: store.reached_mark() == "hard")
+    bodies = {cluster.file_url(f"demo/{number}"): os.urandom(4 * MIB) for number in range(4)}
+    uploads = [asyncio.create_task(put(session, url, paused(body, resume))) for url, body in bodies.items()]
+    await until(lambda: seats.held_bytes + store.spool.held_bytes == 14 * MIB or any(one.done() for one in uploads))
+    resume.set()
+    assert await asyncio.gather(*uploads) == [201] * 4
+    for url, body in bodies.items():
+        assert await get(session, url) == (200, body)
