@@ -86,7 +86,8 @@ class TombstoneReaper:
             self._cluster.call(node, ReapRecords(), msgspec.msgpack.encode(list(some.items())))
             for node, some in _by_node(digests, view.owners).items()
         )
-        await gather_bounded(removals, NODES_AT_ONCE)
+        # An owner that fails must not cancel the removals at the others.
+        await asyncio.gather(*removals)
         metrics.tombstones_reaped.inc(len(digests))
         return len(digests)
 
