@@ -117,9 +117,12 @@ class Joiner:
             if self._waiting >= REFERRED_AT_ONCE:
                 await self._refer()
 
-    async def add_range(self, name: FileName, version: Version, start: int, stop: int) -> None:
+    async def add_range(self, name: FileName, version: Version, start: int, stop: int, *, may_add_run: bool) -> None:
         """Add bytes start to stop (exclusive) of a stored version. Only the first and the last chunk are read, and only
-        if the range has a part of them. Raises QuorumError, ChunkUnavailable, Overloaded."""
+        if the range has a part of them. Raises QuorumError, ChunkUnavailable, Overloaded.
+
+        may_add_run: the rest of a first chunk may become a run of its own. Otherwise such a range is rewritten whole.
+        """
         if version.manifest is None:
             await self.add_bytes((version.inline or b"")[start:stop])
             return
@@ -127,6 +130,8 @@ class Joiner:
         spans = deque(layout.spans(start, stop))
         if spans and not spans[0].is_whole:
             await self._add_slice(name, version, spans.popleft())
+            while spans and not may_add_run:
+                await self._add_slice(name, version, spans.popleft())
         last = spans.pop() if spans and not spans[-1].is_whole else None
         if spans:
             await self.add_chunks(name, version, layout.of_chunks(spans), spans[0].number)

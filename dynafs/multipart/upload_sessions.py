@@ -30,6 +30,7 @@ from dynafs.coordinator.commit import UNSTAMPED
 from dynafs.errors import DynafsError, NotFound, RequestInvalid, RequestUnderWay
 from dynafs.files import FileName, Version, VersionKind
 from dynafs.files.history.locks import Lock
+from dynafs.files.layout import RUNS_MAX
 from dynafs.files.name import UPLOADS_BUCKET
 from dynafs.files.version import ETAG_DIGEST
 from dynafs.jobs.tasks import BoundedTasks
@@ -42,6 +43,9 @@ from dynafs.quorum import QuorumPolicy
 #: Seconds after which what is left of an upload is deleted.
 LIFETIME_S = 7 * 24 * 3600
 PARTS_MAX = 10_000
+#: A copied part that begins inside a chunk takes two of a file's runs. Those with higher numbers are rewritten, so that
+#: parts of equal size share one of the few runs that are left.
+UNALIGNED_PARTS_MAX = RUNS_MAX // 2 - 100
 #: An id is the time at which the upload began, in milliseconds, and random bytes.
 ID_TIME_SIZE_BYTES, ID_RANDOM_SIZE_BYTES = 6, 6
 #: Completed uploads whose parts are being deleted; further ones are deleted when they expire.
@@ -164,7 +168,7 @@ class UploadSessions:
             # With larger chunks than the source has, each part would need more runs.
             chunk_size_bytes = min(session.chunk_size_bytes, (version.manifest or session).chunk_size_bytes)
             joiner = Joiner(self._services, assembly, chunk_size_bytes)
-            await joiner.add_range(source, version, start, stop)
+            await joiner.add_range(source, version, start, stop, may_add_run=number <= UNALIGNED_PARTS_MAX)
             contents = await joiner.finish()
             etag, metadata = contents.digest, dict(metadata or {})
             if contents.inline is not None and session.has_md5_etags:
