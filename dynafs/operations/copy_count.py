@@ -29,6 +29,8 @@ PAUSES_S = (0.0, 0.1, 0.3, 0.6, 1.0, 2.0)
 PAUSES_MAX_S = 12.0
 #: Entries checked together, and files that nodes are asked about at the same time.
 UNSETTLED_MAX, READS_MAX = 1000, 16
+#: A node that verifies chunks gets at least this much time, and enough for a disk of this speed.
+DEEP_TIMEOUT_S_MIN, DEEP_BYTES_PER_S_MIN = 60.0, 16 << 20
 
 GOOD = ("current", "present")
 #: A key, and {node: its record}.
@@ -185,8 +187,10 @@ class CopyCount:
             return [self._report.silent[node]] * len(ids)
         is_deep = self._report.is_deep
         request = StatChunks(b"".join(ids), verify=is_deep, upload_id=version.upload_id)
+        size_bytes = len(ids) * version.manifest.chunk_size_bytes if version.manifest else 0
+        timeout_s = max(DEEP_TIMEOUT_S_MIN, size_bytes / DEEP_BYTES_PER_S_MIN) if is_deep else None
         try:
-            answer = await self._cluster.call(node, request, timeout_s=60.0 if is_deep else None)
+            answer = await self._cluster.call(node, request, timeout_s=timeout_s)
         except DynafsError as error:
             return [failure_code(error)] * len(ids)
         if count := answer.message.unreferenced:

@@ -88,8 +88,10 @@ class DiskSpool:
         """Give slots back."""
         self._free += slots
         self._gauge.set(self.held_bytes)
-        if not self.held_bytes:
-            with self._lock, suppress(OSError):
-                file, self._file, self._slot_count, self._free = self._file, None, 0, []
-                if file is not None:
+        # A cancelled read may still wait for the disk. The event loop must not, so the next upload closes the file.
+        if not self.held_bytes and self._lock.acquire(blocking=False):
+            file, self._file, self._slot_count, self._free = self._file, None, 0, []
+            self._lock.release()
+            if file is not None:
+                with suppress(OSError):
                     file.close()
