@@ -5,7 +5,8 @@ on any member, but asking all of them about each tombstone makes every node look
 
 Rule: once all members have the same stable ring, only the owners and fallbacks of a partition receive its records. Any
 other member whose tree then shows the partition empty stays without them, and need not be asked about single keys. A
-survey needs the answers of all members. It counts until the ring changes, and for a limited time.
+survey needs the answers of all members. It counts for one request timeout, because a restored disk can bring strays
+back: its node waits longer than that before it asks which tombstones are gone (`zombies`).
 """
 
 import math
@@ -28,8 +29,8 @@ NODES_AT_ONCE = 16
 class StraySurvey:
     """Knows who may hold records of the partitions that one node owns first."""
 
-    def __init__(self, cluster: Cluster, lifetime_s: float) -> None:
-        self._cluster, self._lifetime_s = cluster, lifetime_s
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
         self._view: RingView | None = None
         self._until_s = -math.inf
         self._holders: dict[int, list[str]] = {}
@@ -40,7 +41,7 @@ class StraySurvey:
         now_s = self._cluster.loop.time()
         if view is not self._view or now_s >= self._until_s:
             self._holders = await self._survey(view)
-            self._view, self._until_s = view, now_s + self._lifetime_s
+            self._view, self._until_s = view, now_s + self._cluster.timeout_s
         return self._holders
 
     async def _survey(self, view: RingView) -> dict[int, list[str]]:
@@ -62,6 +63,8 @@ class StraySurvey:
         others = self._cluster.others
         if down := [node for node in others if not self._cluster.is_up(node)]:
             raise PeerUnreachable(down[0], "it is down")
+        if view is self._view:
+            return  # an earlier survey has seen this ring at all members
         for answer in await gather_bounded((self._cluster.call(node, ReadRing()) for node in others), NODES_AT_ONCE):
             if answer.message.version != view.version:
                 raise RingChanged(answer.message.version)

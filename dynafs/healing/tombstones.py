@@ -41,9 +41,6 @@ from dynafs.wire.records import record_digest
 
 log = get_logger()
 
-#: Part of the grace for which a survey of strays counts.
-SURVEY_SHARE = 0.01
-
 
 class TombstoneReaper:
     """Proposes tombstones for removal, and removes those that its peers propose."""
@@ -53,7 +50,7 @@ class TombstoneReaper:
     ) -> None:
         self._cluster, self._store, self._disk, self._promises = cluster, store, disk, promises
         self._clock, self._grace_ms = clock, 1000 * grace_s
-        self._strays = StraySurvey(cluster, SURVEY_SHARE * grace_s)
+        self._strays = StraySurvey(cluster)
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that propose tombstones for removal."""

@@ -7,11 +7,13 @@ from itertools import count, islice
 import pytest
 
 from dynafs.catalog.versions import START
+from dynafs.errors import NotFound
 from dynafs.files import FileName, VersionKind
 from dynafs.files.lifecycle import Lifecycle, LifecycleRule
 from dynafs.files.name import OUTCOMES_BUCKET
 from dynafs.ring import file_hash
 from dynafs.sim.environment.caps import capped
+from dynafs.sim.scenarios.stage import until
 from dynafs.wire.messages import CompareRecords
 from dynafs.wire.messages.operations import CountCopies
 from tests.support.versioned_world import Bucket
@@ -174,6 +176,36 @@ async def test_tombstone_is_compared_at_owners_and_fallbacks_but_needs_all_membe
         watch(node, CompareRecords, asked.add)
     assert await first.services.reaper.reap([name.key]) == 1
     assert {first.name, *asked} == set(holders)
+
+
+@on_cluster
+async def test_stray_on_a_disk_that_is_restored_during_a_walk_revives_no_file(cluster):
+    name, world = FileName("demo", "f"), cluster.world
+    first, holders = owners(cluster, name)[0], cluster.services.cluster.possible_holders(file_hash(name.key))
+    stranger = next(node for node in world.nodes.values() if node.name not in (*holders, "n1"))
+    earlier = next(one for path in paths(200) if owners(cluster, one := FileName("demo", path))[0] is first)
+    await cluster.fill("demo", [earlier.path], VersionKind.TOMBSTONE)
+    await asyncio.sleep(1.0)
+    await cluster.fill("demo", ["f"])
+    await stranger.store.put_record(name.key, first.store.read_record(name.key))
+    snapshot = stranger.platter.snapshot()
+    del snapshot.index.scan  # the counting wrapper would read the original
+    await stranger.store.put_record(name.key, b"")
+    await cluster.services.files.delete(name, cluster.services.own_quorum)
+    await asyncio.sleep(3.0)
+    world.sleep(days=8)
+    assert await first.services.reaper.reap([earlier.key]) == 1
+    world.kill(stranger.name)
+    stranger.platter = snapshot
+    world.start(stranger.name)
+    stranger.services.walker.job.pause()
+    await until(lambda: stranger.services.disk.is_lost, poll_s=0.1)
+    await world.wait_connected()
+    await first.services.reaper.reap([name.key])
+    stranger.services.walker.job.run_now()
+    await until(lambda: not stranger.store.read_record(name.key), poll_s=0.1)
+    with pytest.raises(NotFound):
+        await cluster.services.files.newest(name, cluster.services.own_quorum)
 
 
 @pytest.mark.parametrize("caps", [{}, {"PAGE_RECORDS": 7, "SLICE_RECORDS": 2}, {"PAGE_SIZE_BYTES_MAX": 500}])
