@@ -199,6 +199,8 @@ async def test_stray_on_a_disk_that_is_restored_during_a_walk_revives_no_file(cl
     stranger.platter = snapshot
     world.start(stranger.name)
     stranger.services.walker.job.pause()
+    # Else it soon renews the ring state, which also ends a survey.
+    stranger.services.rebalancer.job.pause()
     await until(lambda: stranger.services.disk.is_lost, poll_s=0.1)
     await world.wait_connected()
     await first.services.reaper.reap([name.key])
