@@ -109,10 +109,10 @@ def _check_disks(root: Path) -> None:
 
 
 def check(work: Path) -> None:
-    """Analyze and run the unit."""
+    """Analyze the unit and the template, and run the unit."""
     _install(work)
-    unit = work / "dynafs.service"
-    run("systemd-analyze", "verify", unit, is_silent=True)
-    print(run("systemd-analyze", "security", "--offline=yes", f"--threshold={EXPOSURE_MAX}", unit).splitlines()[-1])
+    for unit in (work / "dynafs.service", work / "dynafs@1.service"):
+        run("systemd-analyze", "verify", unit, is_silent=True)
+        print(run("systemd-analyze", "security", "--offline=yes", f"--threshold={EXPOSURE_MAX}", unit).splitlines()[-1])
     _check_one_node(work)
     _check_disks(work)
