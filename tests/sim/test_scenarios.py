@@ -30,7 +30,7 @@ SLOW = LONG | {
     "same-contents-many-times", "shared-chunk-comes-back-by-read-repair", "shared-chunk-moves-to-new-owners",
     "snapshots-older-than-tombstones", "steady-load", "trees-find-what-was-missed", "upload-aborted-while-completed",
     "uploads-span-raising-copies", "versions-expire-on-time", "wiped-node-keeps-up-with-writes",
-    "work-of-collection-follows-deletes", "zone-loses-power", "collectors-share-one-pass",
+    "work-of-collection-follows-deletes", "zone-loses-power", "shared-disk-is-lost", "collectors-share-one-pass",
 }  # fmt: skip
 
 

@@ -21,7 +21,7 @@ from dynafs.wire.context_token import ContextTokens
 from dynafs.wire.records import decode_record
 
 
-async def _make(stage: Stage, bucket: str, conflict: Literal["last-writer-wins", "keep-both"]) -> None:
+async def make_available(stage: Stage, bucket: str, conflict: Literal["last-writer-wins", "keep-both"]) -> None:
     """Create an available bucket, and read it through every node so that each caches its policy."""
     stage.history.available[bucket] = conflict
     policy = BucketPolicy(r=1, w=2, consistency="available", conflict=conflict)
@@ -39,8 +39,8 @@ async def both_sides_of_a_partition_write(stage: Stage) -> None:
 
     Afterwards the file has all versions in a bucket that keeps both, and the last one where the last writer wins.
     """
-    await _make(stage, "both", "keep-both")
-    await _make(stage, "loose", "last-writer-wins")
+    await make_available(stage, "both", "keep-both")
+    await make_available(stage, "loose", "last-writer-wins")
     await change(stage, Change("weight", "n2", weight=2.0))
     await settled(stage)
     left, right = stage.world.names[:3], stage.world.names[3:]
@@ -67,7 +67,7 @@ async def both_sides_of_a_partition_write(stage: Stage) -> None:
 @scenario(WorldOptions(nodes=6))
 async def both_sides_of_a_partition_delete(stage: Stage) -> None:
     """Clients of both halves delete the same file. Its two tombstones go like a single one."""
-    await _make(stage, "both", "keep-both")
+    await make_available(stage, "both", "keep-both")
     left, right = stage.world.names[:3], stage.world.names[3:]
     target, client = Target("both", "f"), SimClient(stage.world, stage.history, "client")
     expect(await client.put(left[0], target, "old", 200), "a write fails")
@@ -85,7 +85,7 @@ async def both_sides_of_a_partition_delete(stage: Stage) -> None:
 async def only_fallbacks_are_left(stage: Stage) -> None:
     """All owners of a file are down for longer than hints are usually kept. Fallbacks take a write, restart, and
     deliver it when the owners are back."""
-    await _make(stage, "loose", "last-writer-wins")
+    await make_available(stage, "loose", "last-writer-wins")
     owners = stage.world.owners(file_hash(FileName("loose", "f").key))
     others = [name for name in stage.world.names if name not in owners]
     stage.world.cut_power(*owners)
@@ -114,7 +114,7 @@ async def client_claims_what_it_never_read(stage: Stage) -> None:
     The contexts would replace versions that the client never read, move the clocks of nodes, or fill a record with
     actors.
     """
-    await _make(stage, "both", "keep-both")
+    await make_available(stage, "both", "keep-both")
     target, other = Target("both", "f"), Target("both", "other")
     for node in ("n1", "n2"):
         writer = SimClient(stage.world, stage.history, f"writer at {node}")
@@ -144,7 +144,7 @@ async def fallback_stands_in_again_and_again(stage: Stage) -> None:
 
     It keeps the actor name of the first time, so that the record does not grow without limit.
     """
-    await _make(stage, "both", "keep-both")
+    await make_available(stage, "both", "keep-both")
     target = Target("both", "f")
     place = file_hash(FileName(target.bucket, target.path).key)
     away = stage.world.owners(place)[0]
@@ -172,7 +172,7 @@ async def fallback_stands_in_again_and_again(stage: Stage) -> None:
 async def overwrite_without_a_context(stage: Stage) -> None:
     """In a keep-both bucket, a client overwrites a file as S3 does, and changes the attributes of another. Each
     replaces the version that was there, and keeps one that a second client stores meanwhile."""
-    await _make(stage, "both", "keep-both")
+    await make_available(stage, "both", "keep-both")
     other = SimClient(stage.world, stage.history, "other client")
 
     async def overwrite(services: Services) -> Receipt:

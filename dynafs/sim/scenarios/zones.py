@@ -3,11 +3,14 @@
 import asyncio
 
 from dynafs.ring.change import Change
+from dynafs.sim.client import Target
 from dynafs.sim.environment.options import WorldOptions
+from dynafs.sim.scenarios.availability import make_available
 from dynafs.sim.scenarios.ring import change, see_all, settled
 from dynafs.sim.scenarios.stage import LARGE, SMALL, Stage, expect, scenario
 
 MACHINES = {"a": ("n1", "n2"), "b": ("n3", "n4"), "c": ("n5", "n6")}
+ON_ONE_DISK = ("n4", "n5", "n6")
 
 
 @scenario(WorldOptions(nodes=6))
@@ -32,6 +35,45 @@ async def zone_loses_power(stage: Stage) -> None:
                 world.nodes[name].replace_disk()
         world.start(*dark)
         await world.wait_connected()
+
+
+@scenario(WorldOptions(nodes=6, founders=3))
+async def shared_disk_is_lost(stage: Stage) -> None:
+    """Three nodes on one disk join three others in their zone. The disk is lost: every file can still be read and
+    written, and the nodes refill on its replacement."""
+    world, expected = stage.world, dict[str, str]()
+    await _join_shared_disk(stage)
+    for prefix in "abcd":
+        await _write(stage, world.names, prefix, expected)
+    world.cut_power(*ON_ONE_DISK)
+    await asyncio.sleep(4.0)
+    await see_all(stage, expected, "without the shared disk")
+    await _write(stage, world.running, "without", expected)
+    for name in ON_ONE_DISK:
+        world.nodes[name].replace_disk()
+    world.start(*ON_ONE_DISK)
+    await world.wait_connected()
+
+
+@scenario(WorldOptions(nodes=6, founders=3))
+async def only_a_shared_disk_is_left(stage: Stage) -> None:
+    """Only the nodes of one disk run. They acknowledge no write that needs two copies, not even as fallbacks."""
+    world = stage.world
+    await _join_shared_disk(stage)
+    await make_available(stage, "loose", "last-writer-wins")
+    others = [name for name in world.names if name not in ON_ONE_DISK]
+    world.kill(*others)
+    await asyncio.sleep(4.0)
+    for number, node in enumerate(ON_ONE_DISK * 4):
+        is_done = await stage.client.put(node, Target("loose", f"f{number}"), f"v{number}", (SMALL, LARGE)[number % 2])
+        expect(not is_done, "a write is acknowledged with all its copies on one disk")
+    world.start(*others)
+    await world.wait_connected()
+
+
+async def _join_shared_disk(stage: Stage) -> None:
+    await change(stage, *(Change("join", node, machine="box", disk="1") for node in ON_ONE_DISK))
+    await settled(stage)
 
 
 async def _write(stage: Stage, nodes: list[str], prefix: str, expected: dict[str, str]) -> None:

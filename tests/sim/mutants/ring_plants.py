@@ -15,6 +15,7 @@ from dynafs.rebalance.promise_settlement import PromiseSettlement
 from dynafs.rebalance.rebalancer import Rebalancer
 from dynafs.replica.fence import Fence
 from dynafs.ring.paxos import Proposal
+from dynafs.ring.placement import _Layout
 from dynafs.ring.transition import RingState
 from dynafs.ring.view import RingView
 
@@ -105,7 +106,20 @@ async def _one_source(self: Rebalancer, state: RingState) -> tuple[int, int]:
 
 
 #: {name: [(class, method, replacement)]}
+def _fits_on_any_disk(self, partition, node, leaving=None):
+    """Keep the owners of a partition apart by node and zone only."""
+    zones = [self.zone_of[other] for other in self.owners[partition] if other != leaving]
+    return partition not in self.held[node] and zones.count(self.zone_of[node]) < self.zone_limit
+
+
+def _fallbacks_on_any_disk(self, hash_bytes):
+    """Let a node stand in although its disk has a copy already."""
+    return self.possible_holders(hash_bytes)[len(self.owners(hash_bytes)) :]
+
+
 RING_PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
+    "owners-share-a-disk": [(_Layout, "fits", _fits_on_any_disk)],
+    "fallbacks-share-a-disk": [(RingView, "fallbacks", _fallbacks_on_any_disk)],
     "own-state-is-a-conflict": [(RingConsensus, "_attempt", _forget_offer)],
     "new-owners-read-early": [(RingView, "readers", _read_early), (RingView, "writers", _write_to_the_new_only)],
     "old-owners-not-written": [(RingView, "writers", _write_to_the_new_only)],
