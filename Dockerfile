@@ -28,7 +28,8 @@ ENV DYNAFS_DATA=/data DYNAFS_LISTEN=0.0.0.0
 # verified: the check stays inside the container.
 HEALTHCHECK --interval=2s --timeout=2s --start-period=10s --retries=5 \
     CMD ["python", "-c", "import json, os, ssl, urllib.request as u; \
-files = [data + '/managed/endpoint.json' for data in os.environ['DYNAFS_DATA'].split(':')]; \
+given = os.environ['DYNAFS_DATA']; \
+files = [data + '/managed/endpoint.json' for data in (given, *given.split(':'))]; \
 found = next((json.load(open(file)) for file in files if os.path.exists(file)), {'url': 'http://127.0.0.1:8080'}); \
 node = found.get('machine_url') or found['url']; \
 u.urlopen(os.environ.get('DYNAFS_HEALTH_URL') or node + '/healthz', timeout=2, context=ssl._create_unverified_context())"]

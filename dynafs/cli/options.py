@@ -60,7 +60,7 @@ def data_directories(context: typer.Context, environment: Mapping[str, str]) -> 
         given = giver.params["data"]
         return [user_path(path) for path in (given if isinstance(given, list | tuple) else [given])]
     text = environment.get("DYNAFS_DATA", "")
-    paths = [text] if os.path.lexists(text) else re.split(":(?=/)", text)
+    paths = [text] if os.path.lexists(user_path(text)) else re.split(":(?=/)", text)
     return [user_path(path) for path in paths if path]
 
 

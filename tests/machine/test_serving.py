@@ -133,3 +133,10 @@ async def test_the_directory_of_an_expelled_node_gets_a_new_one(box, tmp_path):
     await box.ok("machine", "init-disk", b)
     await box.start(disks)
     assert (await box.settled(2)).machines[0].nodes == ["box-1", "box-3"]
+
+
+async def test_an_existing_directory_with_a_colon_stays_one_node(box, tmp_path):
+    name = f"a:{tmp_path}/b"
+    await box.start([tmp_path / name], event="node.login")
+    assert box.url in await box.ok("credentials", "--local", HOME=str(tmp_path), DYNAFS_DATA=f"~/{name}")
+    await until_equal(0, lambda: health_check_of_the_image(str(tmp_path / name)))
