@@ -1,5 +1,12 @@
 """Disks that are added, unmounted, swapped and replaced."""
 
+import asyncio
+import os
+import signal
+
+from aiohttp import ClientSession
+
+from dynafs.cli.nodes.machine import probe
 from tests.support.machines import FILES, check_files, write_files
 from tests.support.waiting import until
 
@@ -78,3 +85,39 @@ async def test_with_one_copy_the_other_disk_keeps_its_files_through_a_replacemen
         small = {path: FILES[path] for path in kept if len(FILES[path]) < 100}
         assert small
         assert {path: await client.get("bucket", path) for path in small} == small
+
+
+async def test_a_mounted_disk_that_rejects_writes_stops_only_its_node_until_it_works_again(box, tmp_path):
+    # The node hangs, too, and is not killed during the test.
+    await box.start([tmp_path / "a", tmp_path / "b"], "--set=timeouts.shutdown_s=300")
+    await box.settled(2)
+    file, unwritable = tmp_path / "a/managed/probe", tmp_path / "link"
+    unwritable.symlink_to(tmp_path)
+    pid = box.events("node.started", node="box-1")[0]["pid"]
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        unwritable.rename(file)
+        assert "rejects writes" in (await box.logged("machine.disk_unusable", path=str(tmp_path / "a")))["reason"]
+        # Without a quorum, the other node serves the port only if none claims to be ready.
+        await box.logged("peer.disconnected", node="box-2", peer="box-1")
+        async with asyncio.timeout(60), ClientSession(headers={"Connection": "close"}) as session:
+            for _ in range(20):
+                async with session.get(f"{box.url}/readyz") as response:
+                    assert (await response.json())["status"] == "no quorum"
+    finally:
+        os.kill(pid, signal.SIGCONT)
+    await box.logged("machine.node_exited", node="box-1")
+    file.unlink()
+    await box.settled(2)
+    assert len(box.events("machine.node_exited")) == 1
+
+
+async def test_a_write_that_hangs_is_reported_until_it_returns(tmp_path, monkeypatch):
+    (tmp_path / "managed").mkdir()
+    os.mkfifo(tmp_path / "managed/probe")
+    monkeypatch.setattr(probe, "HUNG_S", 0.1)
+    disk = probe.DiskProbe(tmp_path)
+    assert "does not respond" in await until(disk.poll)
+    reader = os.open(tmp_path / "managed/probe", os.O_RDONLY | os.O_NONBLOCK)
+    await until(lambda: not disk.poll())
+    os.close(reader)

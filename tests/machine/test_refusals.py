@@ -7,6 +7,7 @@ import pytest
 
 from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.machine import disks
+from dynafs.cli.nodes.machine.directories import Directories
 from dynafs.errors import StoreRefused
 from tests.support.machines import data_options
 
@@ -69,3 +70,24 @@ def test_a_hung_disk_gets_no_further_calls_and_holds_up_no_other(tmp_path, monke
         calls.run(tmp_path / "a", lambda: 1)
     assert calls.run(tmp_path / "b", lambda: 1) == 1
     back.set()
+
+
+@pytest.mark.parametrize("call", ["lstat", "open"])
+def test_a_machine_starts_beside_a_disk_that_hangs(tmp_path, monkeypatch, call):
+    paths, back, real = [tmp_path / "a", tmp_path / "hung"], threading.Event(), getattr(os, call)
+    Directories(Launch(data=paths[0]), paths, 1).establish()
+
+    def hanging(path, *arguments, **options):
+        if str(path).startswith(str(paths[1])):
+            assert threading.current_thread() is not threading.main_thread(), "the supervisor would hang"
+            back.wait()
+        return real(path, *arguments, **options)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(disks, "ANSWER_S_MAX", 3)
+        patch.setattr(os, call, hanging)
+        directories = Directories(Launch(data=paths[0]), paths, 1)
+        directories.check_unused()
+        stock = directories.take_stock()
+    back.set()
+    assert (list(stock.nodes), list(stock.problems)) == (paths[:1], paths[1:])

@@ -13,6 +13,7 @@ from collections.abc import Callable
 from contextlib import ExitStack, suppress
 
 from dynafs.config import split_address
+from dynafs.http.connections.lent_sockets import lend, retire
 from dynafs.http.connections.tls_listener import BACKLOG_COUNT
 
 #: Ready nodes that can announce themselves on one port. Further ones listen all the same.
@@ -43,11 +44,15 @@ class SharedPort:
                 other.close()
                 self._leave()
                 return
-        self._listening = self._listening or self._bind(is_listening=True)
+        if not self._listening:
+            self._listening = self._bind(is_listening=True)
+            lend(self._listening)
         for listening in self._listening:
             self._loop.add_reader(listening.fileno(), self._accept, listening)
         if is_ready and self._beacon is None:
             self._beacon = self._first_beacon(socket.socket.bind)
+            if self._beacon is not None:
+                lend([self._beacon])
 
     def _bind(self, *, is_listening: bool) -> list[socket.socket]:
         sockets = []
@@ -95,9 +100,11 @@ class SharedPort:
                 self._loop.remove_reader(listening.fileno())
                 # Closing resets the connections that are still queued.
                 self._accept(listening)
+                retire(listening)
 
     def _withdraw(self) -> None:
         if self._beacon is not None:
+            retire(self._beacon)
             self._beacon.close()
             self._beacon = None
 

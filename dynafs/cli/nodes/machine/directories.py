@@ -17,6 +17,7 @@ from dynafs.cli.nodes.launch import Launch
 from dynafs.cli.nodes.machine.disks import DiskCalls, Finding, check_distinct, look_at
 from dynafs.cli.nodes.machine.inheritance import Inheritance, public_key_in
 from dynafs.cli.nodes.machine.inventory import Inventory, check_not_on_root, conflicts, init_command
+from dynafs.cli.nodes.machine.probe import DiskProbe
 from dynafs.cli.nodes.managed import KEPT_FILE, MACHINE_FILE, ManagedDirectory
 from dynafs.cli.nodes.seat import Roster, Seat, Volume
 from dynafs.cli.output import message_of
@@ -54,7 +55,9 @@ class Directories:
         self._is_replacement = False
         #: {path: numbers} while the setup of a volume fails; it may have written them already
         self._reserved: dict[str, list[int]] = {}
-        check_distinct(self._paths)
+        self._probes = {path: DiskProbe(path) for path in self._paths}
+        self._failing: dict[Path, str] = {}
+        check_distinct([(path, self._resolved(path)) for path in self._paths])
         if len(paths) * nodes_per_disk > MACHINE_NODES_MAX:
             raise ConfigError([f"a machine runs at most {MACHINE_NODES_MAX} nodes, not {len(paths) * nodes_per_disk}"])
         found, self._problems = self._look()
@@ -70,9 +73,21 @@ class Directories:
         self.first = self._first_usable(found)
         self.settings = self.first.settings()
 
+    def _resolved(self, path: Path) -> Path:
+        with suppress(DynafsError, OSError):  # `_look` reports it
+            return Path(self._calls.run(path, lambda: os.path.realpath(path)))
+        return path
+
+    def probe(self) -> list[Path]:
+        """Return the directories whose disks fail or hang; `take_stock` leaves them out. Never blocks."""
+        self._failing = {path: problem for path, probe in self._probes.items() if (problem := probe.poll())}
+        return list(self._failing)
+
     def _look(self) -> tuple[dict[Path, Finding], dict[Path, str]]:
-        found, problems, storage = {}, {}, self._given.storage
+        found, problems, storage = {}, dict(self._failing), self._given.storage
         for path in self._paths:
+            if path in problems:
+                continue
             try:
                 one = self._calls.run(path, partial(look_at, path, storage))
                 # All records are lost with a common index device.
@@ -143,7 +158,10 @@ class Directories:
     def check_unused(self) -> None:
         """Raise StoreRefused if a node runs in any of the directories."""
         for path in self._found:
-            if is_in_use(path):
+            is_used = False
+            with suppress(StoreRefused):  # `take_stock` reports a disk that hangs
+                is_used = self._calls.run(path, partial(is_in_use, path))
+            if is_used:
                 raise StoreRefused(f"data directory {path} is in use by another process")
 
     def establish(self) -> None:

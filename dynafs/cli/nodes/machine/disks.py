@@ -56,9 +56,9 @@ def whole_disk(device: int) -> str:
     return (entry.resolve().parent / "dev").read_text().strip() if (entry / "partition").exists() else name
 
 
-def check_distinct(paths: Sequence[Path]) -> None:
-    """Raise ConfigError if one directory is, or is inside, another."""
-    for (one, real), (other, other_real) in permutations([(path, Path(os.path.realpath(path))) for path in paths], 2):
+def check_distinct(real_paths: Sequence[tuple[Path, Path]]) -> None:
+    """Raise ConfigError if one directory is, or is inside, another. real_paths: each as given, and resolved."""
+    for (one, real), (other, other_real) in permutations(real_paths, 2):
         if real == other_real:
             raise ConfigError([f"--data {one} and --data {other} are one directory; use --nodes-per-disk for that"])
         if real.is_relative_to(other_real):

@@ -7,6 +7,7 @@ from contextlib import suppress
 
 from dynafs.cli.nodes.interpreter import own_command, own_environment
 from dynafs.cli.nodes.launch import Launch
+from dynafs.http.connections.lent_sockets import is_retired, retire
 from dynafs.observe.service_manager import OPENING, SEEKING, SUPERVISED_VARIABLE
 from dynafs.operations.siblings import Sibling
 
@@ -23,6 +24,7 @@ class NodeProcess:
         #: its readiness, or what it does instead
         self.status = OPENING
         self._kill_at_s: float | None = None
+        self._lent: list[socket.socket] = []
         environment = {name: value for name, value in own_environment().items() if name not in _WITHHELD}
         self._link, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET | socket.SOCK_NONBLOCK)
         with theirs:
@@ -37,17 +39,32 @@ class NodeProcess:
         """Whether the node has finished its start."""
         return self.status not in (OPENING, SEEKING)
 
+    @property
+    def is_stopping(self) -> bool:
+        """Whether it was asked to stop. On a hung disk it may never do so."""
+        return self._kill_at_s is not None
+
     def poll(self) -> int | None:
         """Read the node's status; return its exit code once it has ended."""
         with suppress(OSError):
-            while message := self._link.recv(4096):
+            while (received := socket.recv_fds(self._link, 4096, 1))[0]:
+                message, fds, _, _ = received
+                self._lent += [socket.socket(fileno=fd) for fd in fds]
                 fields = dict(line.partition("=")[::2] for line in message.decode().splitlines())
                 self.status = fields.get("STATUS", self.status)
         if self._kill_at_s is not None and time.monotonic() > self._kill_at_s:
             self.process.kill()
         if (code := self.process.poll()) is not None:
             self._link.close()
+        for one in [one for one in self._lent if code is not None or is_retired(one)]:
+            self._lent.remove(one)
+            one.close()
         return code
+
+    def leave_shared_ports(self) -> None:
+        """Take the node off the shared ports without its help, until it is restarted."""
+        for one in self._lent:
+            retire(one)
 
     def tell(self, message: bytes) -> None:
         """Send a message, unless the node does not read."""

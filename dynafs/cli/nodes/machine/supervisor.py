@@ -36,6 +36,7 @@ class Supervisor:
         self._running: dict[Path, NodeProcess] = {}
         #: {directory: its latest pause, and when that ends}
         self._pauses: dict[Path, tuple[float, float]] = {}
+        self._failing: list[Path] = []
         self._looked_s = self._told_s = 0.0
         self._is_stopping = self._has_started = False
 
@@ -65,12 +66,16 @@ class Supervisor:
                 one.process.send_signal(number)
 
     def _watch(self) -> None:
+        self._failing = self._directories.probe()
         for data, one in list(self._running.items()):
             if (code := one.poll()) is not None:
                 del self._running[data]
                 if time.monotonic() - one.started_s > STABLE_S:
                     self._pauses.pop(data, None)
                 log.error("machine.node_exited", node=one.node.node, code=code, retry_s=self._pause(data))
+            elif any(map(data.is_relative_to, self._failing)):
+                one.leave_shared_ports()
+                one.stop(self._stop_s)
             elif one.status == "no disk":
                 # It confirms nothing until it is restarted, and would keep the disk busy.
                 one.stop(self._stop_s)
@@ -85,10 +90,10 @@ class Supervisor:
         return [data for data in stopped if data not in self._pauses or self._pauses[data][1] <= time.monotonic()]
 
     def _is_look_due(self) -> bool:
-        """A healthy machine leaves its disks alone."""
+        """A healthy machine only probes its disks."""
         if self._startable() or not (self._stock.is_complete or self._has_started):
             return True
-        is_waiting = bool(self._stock.problems) or not self._stock.is_complete
+        is_waiting = bool(self._stock.problems or self._failing) or not self._stock.is_complete
         return is_waiting and time.monotonic() > self._looked_s + LOOK_S
 
     def _start_nodes(self) -> None:
@@ -104,8 +109,8 @@ class Supervisor:
                 log.error("machine.node_exited", node=node, reason=reason, retry_s=pause_s)  # noqa: TRY400
 
     def _first_starts(self) -> list[NodeProcess]:
-        """Return the nodes worth waiting for: those that have not crashed."""
-        return [one for data, one in self._running.items() if data not in self._pauses]
+        """Return the nodes worth waiting for: those that have neither crashed nor lost their disk."""
+        return [one for data, one in self._running.items() if data not in self._pauses and not one.is_stopping]
 
     def _tell_nodes(self) -> None:
         if time.monotonic() < self._told_s + TELL_S:

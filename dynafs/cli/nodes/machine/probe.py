@@ -1,0 +1,51 @@
+"""Detects a disk that fails or hangs while it stays mounted. Its nodes cannot be asked: they may hang with it."""
+
+import errno
+import os
+import threading
+import time
+from pathlib import Path
+
+from dynafs.cli.nodes.managed import PROBE_FILE, ManagedDirectory
+
+INTERVAL_S = 3.0
+#: Far more than a sync takes on a disk that is merely busy.
+HUNG_S = 60.0
+#: Consecutive failed writes that make a disk unusable.
+FAILURES_MIN = 2
+#: Nodes handle a full or unmounted disk themselves, and the other errors are not the disk's.
+_IGNORED = (errno.ENOSPC, errno.EDQUOT, errno.ENOENT, errno.EMFILE, errno.ENFILE, errno.ENOMEM)
+
+
+class DiskProbe:
+    """Regularly writes and syncs one byte in a directory that has a node."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._thread: threading.Thread | None = None
+        self._started_s, self._failures, self._error = 0.0, 0, ""
+
+    def poll(self) -> str:
+        """Start the next write if it is due; return what is wrong with the disk, if anything. Never blocks."""
+        elapsed_s = time.monotonic() - self._started_s
+        if self._thread is not None and self._thread.is_alive():
+            if elapsed_s > HUNG_S:
+                return f"the disk of {self._path} does not respond"
+        elif elapsed_s > INTERVAL_S:
+            self._started_s, self._thread = time.monotonic(), threading.Thread(target=self._write, daemon=True)
+            self._thread.start()
+        return f"the disk of {self._path} rejects writes: {self._error}" if self._failures >= FAILURES_MIN else ""
+
+    def _write(self) -> None:
+        try:
+            # A bare mount point lacks the folder, so nothing is written there.
+            fd = os.open(ManagedDirectory(self._path).path / PROBE_FILE, os.O_WRONLY | os.O_CREAT | os.O_DSYNC, 0o600)
+            try:
+                os.write(fd, b"\n")
+            finally:
+                os.close(fd)
+        except OSError as error:
+            if error.errno not in _IGNORED:
+                self._error, self._failures = str(error), self._failures + 1
+                return
+        self._failures = 0
