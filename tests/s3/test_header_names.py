@@ -25,3 +25,9 @@ def test_options_include_unknown_repeated_and_hoisted_headers() -> None:
     headers = CIMultiDict([("Host", "h"), ("X-New", "1"), ("Cache-Control", "a"), ("cache-control", "b")])
     options = parse_request("PUT", "/bucket/file?X-Amz-Meta-A=c", headers, ()).options
     assert [*options.items()] == [("x-new", "1"), ("cache-control", "a"), ("cache-control", "b"), ("x-amz-meta-a", "c")]
+
+
+def test_lines_of_one_header_are_joined_as_the_signature_joins_them() -> None:
+    for lines in (["a/k,2"], ["a/k", "2"]):
+        headers = CIMultiDict([("x-amz-copy-source", line) for line in lines])
+        assert parse_request("PUT", "/bucket/file", headers, ()).headers["X-Amz-Copy-Source"] == "a/k,2"

@@ -23,19 +23,19 @@ CACHED_MAX = 64
 
 
 class HeaderNames(NamedTuple):
-    """Names in lower case, each once. amazon: those that begin with x-amz-."""
+    """Names in lower case, each once. amazon: those that begin with x-amz-. total: number of distinct names."""
 
     options: tuple[str, ...]
     amazon: frozenset[str]
-    has_repeats: bool
+    total: int
 
 
 @lru_cache(maxsize=CACHED_MAX)
 def sort_names(names: tuple[str, ...]) -> HeaderNames:
-    """Return the kinds of headers that a request has. names: one for each line."""
+    """Return the kinds of headers that a request has."""
     lower = dict.fromkeys(map(str.lower, names))
     return HeaderNames(
         tuple(name for name in lower if name not in ROUTINE),
         frozenset(name for name in lower if name.startswith("x-amz-")),
-        len(lower) < len(names),
+        len(lower),
     )

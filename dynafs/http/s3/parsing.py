@@ -95,7 +95,8 @@ class S3Request(NamedTuple):
 def parse_request(method: str, target: str, headers: Headers, domains: tuple[str, ...]) -> S3Request:
     """Return what a request says. domains: whose subdomains are buckets. Raises S3Error, RequestInvalid."""
     names = sort_names(tuple(headers))
-    if names.has_repeats:
+    # Only the length counts every line: newer versions of multidict yield a repeated name once.
+    if names.total < len(headers):
         headers = _folded(headers, names)
     hosts = [headers.get("Host", "")]
     if not target.startswith("/"):
