@@ -20,7 +20,7 @@ from tests.support.lost_nodes import change_ring, request, run, wait_for
 from tests.support.waiting import until
 
 OFF, ENABLED, SUSPENDED = VersioningMode
-NAME, STRONG = FileName("demo", "f"), BucketPolicy(r=2, w=2)
+NAME, STRONG = FileName("demo", "f"), BucketPolicy(r=2, w=2, chunk_size_bytes=4 << 20)
 
 
 def services_of(cluster):

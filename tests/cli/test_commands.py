@@ -223,7 +223,7 @@ async def test_census_and_jobs_show_a_bug(cluster, session, monkeypatch: pytest.
     def fail(*_: object) -> None:
         raise KeyError("a bug")
 
-    monkeypatch.setattr(cluster.nodes["n1"].services.census, "_all_records", fail)
+    monkeypatch.setattr(cluster.nodes["n1"].store, "scan_records", fail)
     code, _, err = await dynafs("census", url=url)
     assert (code, "KeyError" in err) == (1, True), err
     code, out, _ = await dynafs("jobs", url=url)

@@ -17,6 +17,7 @@ from dynafs.storage.recovery import forget_places, rebuild
 from dynafs.wire.segments import chunk_id_of, transfer_checksum
 from tests.support.compression import text
 from tests.support.file_requests import get, put
+from tests.support.store_rows import StoreRows
 from tests.support.waiting import until
 
 START, STOP = 3 * MIB - 5000, 3 * MIB + 5000
@@ -64,7 +65,7 @@ async def test_first_range_reads_a_small_part(
         await store.move_chunks([chunk_id_of(body)], 1)
     if is_rebuilt:
         forget_places(index)
-        rebuild(index, store._disk.segments)
+        rebuild(index, single.rows("n1").disk.segments)
     assert index.chunk(chunk_id_of(body)).is_compressed == is_compressed
     disk_reads.clear()
     async with session.get(single.file_url("demo/a"), headers={"Range": f"bytes={START}-{STOP - 1}"}) as response:
@@ -204,7 +205,7 @@ async def test_node_at_its_hard_mark_receives_as_many_uploads_for_its_peers(make
     cluster, resume = make_cluster(count=3, storage=marks, limits={"upload_seat_bytes": 4 * MIB}), asyncio.Event()
     await cluster.start()
     store, seats = cluster.nodes["n1"].store, cluster.nodes["n1"].services.seats
-    monkeypatch.setattr(store._disk, "room_bytes", lambda: (100 << 30, 4 << 30))
+    monkeypatch.setattr(StoreRows(store).disk, "room_bytes", lambda: (100 << 30, 4 << 30))
     await until(lambda: store.reached_mark() == "hard")
     bodies = {cluster.file_url(f"demo/{number}"): os.urandom(4 * MIB) for number in range(4)}
     uploads = [asyncio.create_task(put(session, url, paused(body, resume))) for url, body in bodies.items()]

@@ -39,6 +39,7 @@ class StoreRows:
 
     def __init__(self, store: LocalStore) -> None:
         self.index: Index = store._index
+        self.disk = store._disk
         self._recent = store.records._found
 
     def read(self, family: str) -> dict[bytes, bytes]:
