@@ -25,8 +25,10 @@ PENDING_SIZE_BYTES_MAX = 16 << 20
 class AuditFile:
     """One log file and its predecessors: `audit.log`, `audit.log.1` and so on."""
 
-    def __init__(self, path: Path, size_bytes_max: int, files_max: int) -> None:
-        """size_bytes_max: of one file. files_max: files kept, with the current one."""
+    def __init__(self, path: Path, size_bytes_max: int, files_max: int, witness: Path | None = None) -> None:
+        """size_bytes_max: of one file. files_max: files kept, with the current one. witness: a file on the same disk.
+        Nothing is written while it is missing, so that the mount point of an unmounted disk stays empty."""
+        self._witness = witness
         self._path, self._size_bytes_max, self._files_max = path, size_bytes_max, files_max
         self._pending: list[bytes] = []
         self._pending_size_bytes = 0
@@ -74,6 +76,8 @@ class AuditFile:
 
     def _append(self, data: bytes) -> None:
         """Append to the file, or to a new one when it is full. Raises OSError, and then has written nothing."""
+        if self._witness is not None:
+            self._witness.stat()
         size_bytes = self._path.stat().st_size if self._path.exists() else 0
         if size_bytes and size_bytes + len(data) > self._size_bytes_max:
             self._rotate()

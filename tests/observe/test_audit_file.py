@@ -77,3 +77,14 @@ async def test_full_disk_leaves_no_part_of_a_line(tmp_path: Path, events: list, 
         resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
     await file.close()
     assert path.read_bytes() == b"first\nsecond\n"
+
+
+async def test_audit_log_leaves_the_place_of_a_lost_data_directory_empty(make_cluster, session) -> None:
+    cluster = make_cluster(count=1, n=1, r=1, w=1)
+    await cluster.start()
+    (data := cluster.path / "n1").rename(cluster.path / "unmounted")
+    data.mkdir()
+    async with session.put(cluster.file_url("demo/a"), data=b"a") as response:
+        assert response.status >= 500
+    await cluster.stop()
+    assert list(data.iterdir()) == []

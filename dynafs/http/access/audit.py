@@ -26,6 +26,7 @@ from dynafs.observe import metrics
 from dynafs.observe.audit_file import AuditFile
 from dynafs.observe.pace import EventPace
 from dynafs.observe.recent_entries import RecentEntries
+from dynafs.storage.directory import IDENTITY_FILE
 
 #: What a request changes besides its path: a JSON body, or the files of a form.
 DETAILS = web.RequestKey[Any]("details", object)
@@ -89,7 +90,8 @@ class AuditLog:
         self._latest = latest
         audit = settings.audit
         path = Path(audit.path or Path(settings.node.data_dir) / "audit.log")
-        self._file = AuditFile(path, audit.size_bytes_max, audit.files_max) if audit.enabled else None
+        witness = None if audit.path else path.with_name(IDENTITY_FILE)
+        self._file = AuditFile(path, audit.size_bytes_max, audit.files_max, witness) if audit.enabled else None
         self._refusals, self._wrong_keys, self._pace = RefusalCount(), RefusalCount(), EventPace()
         self._encoder = msgspec.json.Encoder()
 
