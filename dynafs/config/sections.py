@@ -277,8 +277,8 @@ class LimitSettings(Section, frozen=True):
     admission_timeout_s: Seconds = 10.0
     """Maximum time that a request waits for memory before it gets 503 with Retry-After."""
     upload_chunks_in_flight: Annotated[int, Meta(ge=1, le=1024)] = 8
-    """Chunks of one upload that can be in flight at the same time. A chunk above 1 MiB counts once per MiB, unless
-    that leaves fewer than two."""
+    """Chunks of one upload that can be in flight at the same time. Larger chunks than 1 MiB get the same memory: one
+    of 4 MiB by default, two from 11 on. Raise it if a single upload waits for slow disks or distant nodes."""
     download_chunks_ahead: Annotated[int, Meta(ge=1, le=1024)] = 2
     """Chunks that a download fetches ahead of the client. Those of 2 or 4 MiB are fetched, and count, by the MiB."""
     listing_rows_max: Count = 1000

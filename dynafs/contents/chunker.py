@@ -113,9 +113,9 @@ class Chunker:
         self._buffer = ChunkBuffer()
         self._chunk = OpenChunk(services.seats, services.spool, plan.body.client)
         self._slice_bytes = min(plan.chunk_size_bytes, SLICE_SIZE_BYTES)
-        fitting = services.chunks_in_flight * self._slice_bytes // plan.chunk_size_bytes
-        # With two, one is on its way while the other is synced.
-        self._sends_max = min(services.chunks_in_flight, max(fitting, 2))
+        # The chunk that is arriving counts too, so that larger chunks take no more memory.
+        fitting = (services.chunks_in_flight + 1) * self._slice_bytes // plan.chunk_size_bytes
+        self._sends_max = max(fitting - 1, 1)
         self._size_bytes = 0
         self._ids: list[bytes] = []
         #: ids of all chunks offered to owners, manifest pages included
