@@ -90,12 +90,15 @@ class Download:
         #: the client's `waited_s` when the current chunk started
         self._waited_before_s = 0.0
         self._is_slow = False
+        #: whether any read so far had to wait for a disk or a peer
+        self._has_waited = False
 
     async def begin(self) -> None:
         """Read the first chunk. Raises ChunkUnavailable, Overloaded."""
         if self._next_spans is not None:
             await self._fetch_next(await self._source.take(_size_bytes(self._next_spans), self._client))
             try:
+                await self._note_wait()
                 await asyncio.shield(self._fetches[0].body)
             except BaseException:
                 self.close()
@@ -109,7 +112,10 @@ class Download:
                     yield Piece(index, memoryview(inline)[start:stop])
                 return
             while self._fetches:
-                await self._fetch_ahead()
+                await self._note_wait()
+                # Bytes from the page cache are best sent at once, while they are still in the processor's cache.
+                if self._has_waited:
+                    await self._fetch_ahead()
                 fetch = self._fetches[0]
                 body = await asyncio.shield(fetch.body)
                 self._waited_before_s = self._client.waited_s() if self._client is not None else 0.0
@@ -121,6 +127,11 @@ class Download:
                 await self._keep_one(fetch.reservation)
         finally:
             self.close()
+
+    async def _note_wait(self) -> None:
+        if not self._has_waited:
+            await asyncio.sleep(0)  # a read from the page cache ends in its first step
+            self._has_waited = not self._fetches[0].body.done()
 
     async def _fetch_ahead(self) -> None:
         while not self._is_slow and self._next_spans is not None and len(self._fetches) <= self._source.chunks_ahead:

@@ -126,6 +126,15 @@ class FileReader:
         manifest, (start, stop) = version.manifest, wanted or (0, version.size_bytes)
         if manifest is None or not 0 < stop - start <= read_size_bytes(manifest.chunk_size_bytes):
             return None
+        if stop - start == version.size_bytes and not manifest.runs and not manifest.paged:
+            # Fast path: all of a file that is one chunk.
+            if (reservation := self.try_take(stop, client)) is None:
+                return None
+            try:
+                return [memoryview(await self.read_chunk(name, version, manifest.ids))], reservation
+            except BaseException:
+                reservation.release()
+                raise
         spans = list(
             islice(manifest.layout(version.size_bytes).spans(start, stop, is_sliced=True), WHOLE_CHUNKS_MAX + 1)
         )

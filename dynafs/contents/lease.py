@@ -51,7 +51,8 @@ class Lease:
         return self._clock.monotonic_s(), self._clock.wall_ms() / 1000
 
     def _age_s(self) -> float:
-        return max(now_s - since_s for now_s, since_s in zip(self._now(), self._since, strict=True))
+        now, since = self._now(), self._since
+        return max(now[0] - since[0], now[1] - since[1])
 
     @property
     def is_due(self) -> bool:

@@ -17,7 +17,7 @@ from dynafs.storage.chunk_checksums import (
     stored_sums,
     sums_to_store,
 )
-from dynafs.storage.disk import ChunkPlace, Disk
+from dynafs.storage.disk import ChunkPlace, Disk, NotCached
 from dynafs.storage.segments import SegmentFiles
 from dynafs.storage.watermarks import Watermarks
 from dynafs.wire.buffers import own_buffer
@@ -51,7 +51,10 @@ class ChunkReader:
     def read_chunk_now(self, chunk_id: bytes) -> bytearray | None:
         """Return the verified chunk if it is plain and in the page cache, otherwise None. Raises ChunkMissing,
         ChunkCorrupt."""
-        place = self._index.chunk(chunk_id)
+        try:
+            place = self._index.chunk(chunk_id, cached_only=True)
+        except NotCached:
+            return None
         if place is None:
             self._quarantined_place(chunk_id)
             return None
@@ -63,7 +66,10 @@ class ChunkReader:
 
     def read_range_now(self, chunk_id: bytes, start: int, stop: int) -> memoryview | None:
         """Return verified bytes of a chunk without reading all of it; None if that is not possible."""
-        place = self._index.chunk(chunk_id)
+        try:
+            place = self._index.chunk(chunk_id, cached_only=True)
+        except NotCached:
+            return None
         if place is None or place.is_compressed or (sums := self._sums_now(chunk_id, place)) is None:
             return None
 

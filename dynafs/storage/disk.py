@@ -239,9 +239,9 @@ class Index(ABC):
         """Return a record's bytes, empty if there is none."""
         return self.get("records", key) or b""
 
-    def chunk(self, chunk_id: bytes) -> ChunkPlace | None:
-        """Return a chunk's location, None if it is not stored here."""
-        packed = self.get("chunks", chunk_id)
+    def chunk(self, chunk_id: bytes, *, cached_only: bool = False) -> ChunkPlace | None:
+        """Return a chunk's location, None if it is not stored here. With cached_only, raises NotCached."""
+        packed = (self.get_cached if cached_only else self.get)("chunks", chunk_id)
         return None if packed is None else decode_place(packed)
 
     def quarantined(self, chunk_id: bytes) -> ChunkPlace | None:

@@ -90,6 +90,7 @@ class LocalStore:
     def _bind_chunks(self, chunks: ChunkTable) -> None:
         """Bind the table's methods for the ports Chunks and References."""
         self.put_chunk = chunks.put_chunk
+        self.read_chunk_now, self.read_range_now = chunks.reader.read_chunk_now, chunks.reader.read_range_now
         self._reader = chunks.reader
         self.chunk_state = chunks.chunk_state
         self.chunk_size_bytes = chunks.chunk_size_bytes
@@ -128,14 +129,6 @@ class LocalStore:
         if upload_id:
             rows += [("references", chunk_id + upload_id) for chunk_id in chunk_ids]
         return self._loader.load(rows)
-
-    def read_chunk_now(self, chunk_id: bytes) -> bytearray | None:
-        """Return the verified chunk if it and its place are cached, otherwise None. Raises like `read_chunk`."""
-        return self._reader.read_chunk_now(chunk_id) if self._index.is_cached("chunks", chunk_id) else None
-
-    def read_range_now(self, chunk_id: bytes, start: int, stop: int) -> memoryview | None:
-        """Return verified bytes of a chunk without reading all of it; None if that is not possible."""
-        return self._reader.read_range_now(chunk_id, start, stop) if self._index.is_cached("chunks", chunk_id) else None
 
     async def read_chunk(self, chunk_id: bytes) -> bytearray:
         """Return the verified chunk. Raises ChunkMissing, ChunkCorrupt, StoreFailed."""

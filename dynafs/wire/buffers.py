@@ -3,7 +3,7 @@
 import ctypes
 
 #: Clearing a smaller buffer costs less than a call through ctypes.
-UNCLEARED_SIZE_BYTES_MIN = 96 << 10
+UNCLEARED_SIZE_BYTES_MIN = 256 << 10
 
 _new_bytearray = ctypes.PYFUNCTYPE(ctypes.py_object, ctypes.c_void_p, ctypes.c_ssize_t)(
     ("PyByteArray_FromStringAndSize", ctypes.pythonapi)

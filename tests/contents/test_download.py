@@ -23,7 +23,7 @@ NAME = FileName("demo", "f")
 class Chunks:
     """A source that records its reads. A chunk's id is its number."""
 
-    chunks_ahead = 2
+    chunks_ahead, cached_chunks = 2, 0
 
     def __init__(self, contents: bytes, budget_bytes: int = 1000) -> None:
         self.contents, self.reads = contents, list[int]()
@@ -38,6 +38,8 @@ class Chunks:
     async def read_span(self, name: FileName, version: Version, chunk_id: bytes, span: Span) -> memoryview:
         number = int.from_bytes(chunk_id, "big")
         self.reads.append(number)
+        if number >= self.cached_chunks:
+            await asyncio.sleep(0)
         return memoryview(self.contents)[number * CHUNK : (number + 1) * CHUNK][span.start : span.stop]
 
     async def take(self, size_bytes: int, client: Client | None = None, *, has_begun: bool = False) -> Reservation:
@@ -83,6 +85,17 @@ def test_ranges_read_every_chunk_once(size: int, marks: list[tuple[int, int]]) -
         assert list(got.values()) == [contents[start:stop] for start, stop in ranges]
         assert source.reads == sorted({byte // CHUNK for start, stop in ranges for byte in range(start, stop)})
         assert source.budget.held_bytes == 0
+
+    run_virtually(main())
+
+
+def test_chunks_are_fetched_ahead_once_a_read_has_had_to_wait() -> None:
+    async def main() -> None:
+        source = Chunks(bytes(8 * CHUNK))
+        source.cached_chunks = 3
+        download = Download(source, NAME, source.version, [(0, 8 * CHUNK)])
+        await download.begin()
+        assert [source.budget.held_bytes // CHUNK async for _ in download.pieces()] == [1, 1, 1, 3, 3, 3, 2, 1]
 
     run_virtually(main())
 
