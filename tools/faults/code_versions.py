@@ -49,6 +49,10 @@ class CodeVersions(msgspec.Struct, frozen=True):
     formats: dict[str, int]
     announced: int = 0
 
+    def wire_seen_by(self, other: "CodeVersions") -> int:
+        """Return the wire version that nodes of another checkout take these nodes to have."""
+        return self.announced if self.announced and not other.announced else self.wire
+
 
 def versions_of(source: Path) -> CodeVersions:
     """Return the versions of a checkout's code. Raises Incompatible if it cannot be imported here."""
@@ -67,8 +71,7 @@ def versions_of(source: Path) -> CodeVersions:
 def check_compatible(old: CodeVersions, new: CodeVersions) -> None:
     """Raise Incompatible unless nodes can go from the old code to the new one, one by one, and keep their data."""
     apart_max = min(old.apart_max, new.apart_max)
-    seen_by_old = new.announced if new.announced and not old.announced else new.wire
-    if abs(seen_by_old - old.wire) > old.apart_max or abs(new.wire - old.wire) > new.apart_max:
+    if abs(new.wire_seen_by(old) - old.wire) > old.apart_max or abs(new.wire - old.wire) > new.apart_max:
         raise Incompatible(
             f"the old code uses wire version {old.wire}, this checkout {new.wire}, and nodes work together up to "
             f"{apart_max} apart: choose a commit closer to this one"

@@ -33,7 +33,7 @@ from tests.support.one_shot import one_shot_session
 from tests.support.processes import ROOT, NodeEnded, ProcessCluster
 from tools.checkout import UnknownRevision, checked_out, default_revision, git
 from tools.faults.client import CLIENT_TIMEOUT, Client
-from tools.faults.code_versions import Incompatible, check_compatible, versions_of
+from tools.faults.code_versions import CodeVersions, Incompatible, check_compatible, versions_of
 from tools.faults.progress import check, print_step
 from tools.faults.stage import drain, until, until_whole
 from tools.faults.upgrade_history import check_history, enable_versioning
@@ -91,9 +91,9 @@ async def _start(cluster: ProcessCluster, source: Path, *names: str) -> None:
     await cluster.start(*names)
 
 
-def _check_key_changes(cluster: ProcessCluster, old_wire: int, new_wire: int) -> None:
+def _check_key_changes(cluster: ProcessCluster, old: CodeVersions, new: CodeVersions) -> None:
     logs = "".join(cluster.log(name).read_text() for name in cluster.names)
-    for sender, receiver in ((old_wire, new_wire), (new_wire, old_wire), (new_wire, new_wire)):
+    for sender, receiver in ((old.wire, new.wire), (new.wire_seen_by(old), old.wire), (new.wire, new.wire)):
         line = f"crossed a key change from wire {sender} to {receiver}"
         check(f"{logs.count(line)} connections {line}", line in logs)
     check("no record failed its authentication", "fails its authentication" not in logs)
@@ -160,7 +160,7 @@ def main() -> int:
         print_step(f"wire version {old.wire} to {new.wire}")
         cluster = ProcessCluster(path / "cluster", storage={"durability": '"fsync"'}, peers={"seal": '"always"'})
         asyncio.run(test(cluster, source, old.wire, chosen))
-        _check_key_changes(cluster, old.wire, new.wire)
+        _check_key_changes(cluster, old, new)
     except (Incompatible, UnknownRevision) as error:
         print(f"stress upgrade: {error}", file=sys.stderr)
         return 2
