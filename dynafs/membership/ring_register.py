@@ -31,6 +31,8 @@ SILENCE_FACT = "ring_silence"
 REFUSAL_FACT = "ring_refusal"
 #: Directory format that keeps out versions which take the number of copies from their settings, or drop history.
 RAISED_N_FORMAT = 2
+#: Keeps out versions that would put two copies on nodes that share a disk.
+SHARED_DISKS_FORMAT = 4
 
 #: Called with the previous and the new ring state.
 OnLearned = Callable[[RingState, RingState], None]
@@ -237,6 +239,8 @@ async def store_ring_state(store: Store, state: RingState) -> None:
     """Make a ring state durable. Raises StoreError."""
     if state.is_upgrade_final:
         await store.progress.raise_format(RAISED_N_FORMAT)
+    if state.ring.has_shared_disks or state.newest.has_shared_disks:
+        await store.progress.raise_format(SHARED_DISKS_FORMAT)
     await store.put_fact(STATE_FACT, encode_ring_state(state))
 
 
