@@ -14,7 +14,9 @@ from tests.support.waiting import until
 @pytest.mark.parametrize(("commit", "can_be_scanned"), [("9cba1069", True), ("0b0fedb", False)])
 async def test_chunks_are_freed_once_every_member_can_be_scanned(tmp_path, session, commit, can_be_scanned):
     old, body = release(commit, tmp_path), os.urandom(100_000)
-    cluster = PatientCluster(tmp_path / "cluster", healing={"collection_interval_s": 0.2, "collection_grace_s": 1.0})
+    # An earlier release can renew a reference while its file is being deleted. The chunk then waits for this age.
+    healing = {"collection_interval_s": 0.2, "collection_grace_s": 1.0, "reference_age_s": 10.0}
+    cluster = PatientCluster(tmp_path / "cluster", healing=healing)
     url = f"{cluster.url('n1')}/v1/files/demo"
 
     async def collection(name):
