@@ -6,6 +6,7 @@ import shutil
 import signal
 import sys
 
+from dynafs.cli.operating.census import take_census
 from dynafs.storage.directory import is_in_use
 from tests.s3.conftest import S3Client
 from tests.support.commands import ROOT
@@ -119,6 +120,17 @@ async def test_a_machine_starts_again_on_other_ports(box, machines, tmp_path):
     moved = machines("box")
     await moved.start([tmp_path / "data"])
     await moved.settled(3)
+
+
+async def test_a_census_stays_with_one_node_of_the_shared_port(box, tmp_path):
+    await box.start([tmp_path / "data"], "--nodes-per-disk=2")
+    await box.settled(2)
+
+    async with box.client() as client:
+        # Fills the client's pool with connections, which the kernel spreads over the nodes.
+        await asyncio.gather(*(client.jobs() for _ in range(16)))
+        for _ in range(4):
+            assert (await take_census(client, lambda _: None)).is_whole
 
 
 async def test_the_directory_of_an_expelled_node_gets_a_new_one(box, tmp_path):

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable
+from copy import copy
 from typing import Annotated
 
 import typer
@@ -48,6 +49,12 @@ async def take_census(client: DynafsClient, on_progress: Callable[[int], None], 
 
     on_progress: called with the number of files and deletes counted so far. Raises CensusFailed, DynafsError.
     """
+    # Behind a shared port, pooled connections lead to different nodes. A new session reuses its only connection.
+    async with copy(client) as pinned:
+        return await _count_at_one_node(pinned, on_progress, deep=deep)
+
+
+async def _count_at_one_node(client: DynafsClient, on_progress: Callable[[int], None], *, deep: bool) -> Census:
     last = await client.start_census(deep=deep)
     # A census that was already running ends first. Nodes of the first release report only `runs`.
     runs_before = max(last.begun, last.runs)
