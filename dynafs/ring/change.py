@@ -9,21 +9,24 @@ from dataclasses import dataclass, field, replace
 from typing import Literal
 
 from dynafs.errors import ChangeRefused, RequestInvalid
+from dynafs.ring.fragments import CODE
 from dynafs.ring.names import COPIES_MAX, checked_address, checked_label, checked_node, checked_weight
 from dynafs.ring.ring import Member
 
-Kind = Literal["join", "leave", "replace", "weight", "zone", "copies"]
+Kind = Literal["join", "leave", "replace", "weight", "zone", "copies", "code"]
+#: The value of a change that turns the erasure code off.
+CODE_OFF = "off"
 
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """One requested change of the members or of the number of copies.
+    """One requested change of the members, the number of copies or the erasure code.
 
     node: the node to join, leave, be replaced, or get a new weight or zone. by: its replacement.
     weight, zone: new values; None keeps the current one, and for a joining node means 1.0 and "default".
     address: HOST:PORT where peers reach the new node; empty if their settings contain it.
     key: of the new node, as it presented it when the change was staged. copies: the new number; no node then.
-    machine, disk: of the new node; see `Member`.
+    machine, disk: of the new node; see `Member`. code: the new one or CODE_OFF; no node then.
     """
 
     kind: Kind
@@ -37,6 +40,7 @@ class Change:
     copies: int = field(default=0, repr=False)
     machine: str = field(default="", repr=False, compare=False)
     disk: str = field(default="", repr=False, compare=False)
+    code: str = field(default="", repr=False)
 
     def __str__(self) -> str:
         """Return the change in an operator's words."""
@@ -49,6 +53,8 @@ class Change:
                 return f"zone of {self.node} to {'nothing' if self.zone is None else self.zone}"
             case "copies":
                 return f"copies to {self.copies}"
+            case "code":
+                return f"code {self.code}"
             case _:
                 return f"{self.kind} {self.node}"
 
@@ -66,6 +72,8 @@ class Change:
             checked_node(self.node)
         elif self.kind == "replace":
             checked_node(self.by, "by")
+        elif self.kind == "code" and self.code not in (CODE, CODE_OFF):
+            raise RequestInvalid("code", f"must be {CODE} or {CODE_OFF}")
         for name, value in (("weight", self.weight), ("zone", self.zone)):
             if self.kind == name and value is None:
                 raise RequestInvalid(name, f"specify the new {name} of the node")
@@ -81,7 +89,7 @@ def changed(members: tuple[Member, ...], changes: Iterable[Change]) -> tuple[Mem
     """Return the members after all changes, sorted by name. Raises RequestInvalid, ChangeRefused."""
     found = {member.node: member for member in members}
     for change in changes:
-        if change.kind != "copies":
+        if change.kind not in ("copies", "code"):
             _apply(found, change)
     return tuple(found[node] for node in sorted(found))
 
@@ -104,6 +112,17 @@ def copies_after(n: int, changes: Iterable[Change]) -> int:
             raise ChangeRefused(str(change), f"a ring keeps at most {COPIES_MAX} copies")
         after = change.copies
     return after
+
+
+def code_after(code: str, changes: Iterable[Change]) -> str:
+    """Return the erasure code after all changes, empty for none. Raises RequestInvalid, ChangeRefused."""
+    for change in changes:
+        if change.kind == "code":
+            change.check()
+            if change.code == (code or CODE_OFF):
+                raise ChangeRefused(str(change), f"the code is {change.code} already, or staged to be")
+            code = "" if change.code == CODE_OFF else change.code
+    return code
 
 
 def replacements(changes: Iterable[Change]) -> dict[str, str]:

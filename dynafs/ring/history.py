@@ -55,6 +55,10 @@ def differences(before: Ring, after: Ring) -> tuple[str, ...]:
             found += _changes(node, old[node], new[node])
     if before.n != after.n:
         found.append(f"copies from {before.n} to {after.n}")
+    if before.code != after.code:
+        found.append(f"code {after.code or 'off'}")
+    if before.holders and not after.holders:
+        found.append("all fragments converted to copies")
     return tuple(found)
 
 

@@ -7,7 +7,8 @@ from functools import cached_property
 
 from blake3 import blake3
 
-from dynafs.ring.change import Change, changed, copies_after, replacements
+from dynafs.ring.change import Change, changed, code_after, copies_after, replacements
+from dynafs.ring.holders import place_holders
 from dynafs.ring.placement import place
 from dynafs.ring.ring import Ring
 from dynafs.ring.shares import fair_shares
@@ -92,8 +93,11 @@ def make_plan(ring: Ring, changes: Sequence[Change], epoch: int) -> Plan:
         ring,
         members=tuple(replace(member, node=successors.get(member.node, member.node)) for member in ring.members),
         owners=tuple(tuple(successors.get(node, node) for node in nodes) for nodes in ring.owners),
+        holders=tuple(tuple(successors.get(node, node) for node in nodes) for nodes in ring.holders),
     )
     after = place(members, ring.partition_count, copies_after(ring.n, changes), inherited, epoch)
+    if (code := code_after(ring.code, changes)) or ring.holders:
+        after = replace(after, holders=place_holders(members, ring.partition_count, inherited.holders), code=code)
     return Plan(ring, after, tuple(changes))
 
 

@@ -1,17 +1,23 @@
 """The ring: an immutable, numbered list of the owners of every partition."""
 
+from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from functools import cached_property, lru_cache
+from itertools import chain
 
 from blake3 import blake3
 from uhashring import HashRing
 
 from dynafs.errors import RingError
+from dynafs.ring.fragments import CODE, SLOTS
 
 #: Points per node of average weight on the consistent-hash continuum. It only has to order the nodes, because placement
 #: bounds the loads; with 40 points, 200 nodes take less than a second.
 CONTINUUM_POINTS_MEAN = 40
+
+#: Node names for each partition.
+Table = tuple[tuple[str, ...], ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,12 +61,16 @@ class Ring:
     """The owners of every partition at one epoch.
 
     owners: n node names per partition, the preferred coordinator first.
+    code: the erasure code of large chunks, empty for none. holders: per partition, the node for each slot of a stripe;
+    empty if no fragment is stored. They outlast the code until all fragments are whole copies again.
     """
 
     epoch: int
     n: int
     members: tuple[Member, ...]
     owners: tuple[tuple[str, ...], ...]
+    holders: Table = ()
+    code: str = ""
 
     def __post_init__(self) -> None:
         known = {m.node for m in self.members}
@@ -70,6 +80,11 @@ class Ring:
         for partition, nodes in enumerate(self.owners):
             if len(nodes) != self.n or len(set(nodes)) != self.n or not known.issuperset(nodes):
                 raise RingError(f"partition {partition} needs {self.n} distinct known owners, has {list(nodes)}")
+        if self.code not in ("", CODE):
+            raise RingError(f"the code {self.code[:20]!r} is unknown")
+        is_valid = all(len(nodes) == SLOTS and known.issuperset(nodes) for nodes in self.holders)
+        if (self.code or self.holders) and not (is_valid and len(self.holders) == count):
+            raise RingError(f"every partition needs {SLOTS} known holders")
 
     @property
     def partition_count(self) -> int:
@@ -80,6 +95,8 @@ class Ring:
     def digest(self) -> bytes:
         """16 bytes that identify the contents of this ring."""
         text = repr((self.epoch, self.n, self.members, self.owners))
+        if self.holders:
+            text += repr((self.holders, self.code))
         return blake3(text.encode()).digest(16)
 
     @cached_property
@@ -110,6 +127,11 @@ class Ring:
             for node in nodes:
                 loads[node] += 1
         return loads
+
+    @cached_property
+    def slot_loads(self) -> Counter[str]:
+        """{node: number of slots that it holds}."""
+        return Counter(chain.from_iterable(self.holders))
 
     def preference_list(self, partition: int) -> tuple[str, ...]:
         """Return all nodes in order of preference for keys of this partition: owners, then fallbacks.

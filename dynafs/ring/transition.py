@@ -21,6 +21,8 @@ apart overlap:
 
 The next ring may have more copies. Every r and w above is then that of the ring whose owners are counted.
 
+Fragments follow the same steps. Each has only one holder, so the switch waits for every node that gains a slot.
+
 The approach follows joint consensus (Ongaro, "Consensus: bridging theory and practice", 2014, section 4.3) and RAMBO
 (Lynch, Shvartsman 2002), with a quorum per partition.
 """
@@ -28,10 +30,12 @@ The approach follows joint consensus (Ongaro, "Consensus: bridging theory and pr
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
+from functools import cached_property
 from types import MappingProxyType
 
 from dynafs.errors import ChangeRefused, RequestInvalid, RingError, StagedUnusable
 from dynafs.ring.change import Change, changed, copies_after
+from dynafs.ring.holders import check_code
 from dynafs.ring.node_keys import NO_KEY, NodeKeys
 from dynafs.ring.ring import Ring
 
@@ -56,7 +60,7 @@ class RingState:
     keys: of nodes, and of those that were expelled. is_recovery: the transition is a `ring.recovery`.
     has_raised_n: a transition to more copies has begun at some time, so n may differ from the nodes' settings.
     has_history: versioning was enabled in some bucket at some time, or is about to be.
-    has_policies: likewise, a bucket or key got an access policy.
+    has_policies: likewise, a bucket or key got an access policy. has_used_code: likewise, a ring had holders.
 
     Invariant: `next_ring` is set exactly if the step is not STABLE.
     """
@@ -72,6 +76,7 @@ class RingState:
     has_raised_n: bool = False
     has_history: bool = False
     has_policies: bool = False
+    has_used_code: bool = False
 
     def __post_init__(self) -> None:
         if (self.next_ring is None) != (self.step is Step.STABLE):
@@ -83,6 +88,8 @@ class RingState:
             raise RingError("the number of partitions is fixed when the cluster is created")
         if self.newest.n < self.ring.n:
             raise RingError("the number of copies cannot be lowered")
+        if self.ring.holders and not self.newest.holders:
+            raise RingError("a ring change cannot remove the holders of fragments")
 
     @staticmethod
     def first(ring: Ring) -> "RingState":
@@ -121,9 +128,14 @@ class RingState:
         return self.has_raised_n or any(change.kind == "copies" for change in self.staged)
 
     @property
+    def knows_code(self) -> bool:
+        """Whether an erasure code is staged or was committed, which nodes before wire version 6 would misread."""
+        return self.has_used_code or any(change.kind == "code" for change in self.staged)
+
+    @property
     def is_upgrade_final(self) -> bool:
         """Whether the cluster has used a feature that nodes before wire version 5 would lose or expose data over."""
-        return self.has_raised_n or self.has_history or self.has_policies
+        return self.has_raised_n or self.has_history or self.has_policies or self.has_used_code
 
     def with_history(self) -> "RingState":
         """Return the state in which buckets may be versioned."""
@@ -132,6 +144,11 @@ class RingState:
     def with_policies(self) -> "RingState":
         """Return the state in which buckets and keys may have access policies."""
         return replace(self, version=self.version + 1, has_policies=True)
+
+    def without_holders(self) -> "RingState":
+        """Return the state after the last fragment is gone. Requires a stable ring without a code."""
+        ring = replace(self.ring, epoch=self.epoch_max + 1, holders=())
+        return replace(self, version=self.version + 1, ring=ring, epoch_max=ring.epoch)
 
     def readers(self, partition: int) -> tuple[str, ...]:
         """Return the owners to read from; a read needs r of them."""
@@ -143,7 +160,23 @@ class RingState:
         return (old,) if set(old) == set(new) else (old, new)
 
     def pulls(self, node: str) -> list[int]:
-        """Return the partitions that a node must pull before the switch."""
+        """Return the partitions that a node must pull before the switch, as an owner or as a holder."""
+        return sorted({*self.copy_pulls(node), *self.fills(node)})
+
+    def fills(self, node: str) -> list[int]:
+        """Return the partitions in which a node gains a slot that may have fragments."""
+        return self._fills.get(node, [])
+
+    @cached_property
+    def _fills(self) -> dict[str, list[int]]:
+        found: dict[str, list[int]] = {}
+        for partition, old in enumerate(self.ring.holders if self.step is Step.MOVING else ()):
+            for node in {new for new, was in zip(self.newest.holders[partition], old, strict=True) if new != was}:
+                found.setdefault(node, []).append(partition)
+        return found
+
+    def copy_pulls(self, node: str) -> list[int]:
+        """Return the partitions whose records and whole copies a node must pull."""
         if self.step is not Step.MOVING:
             return []
         owners = enumerate(self.newest.owners)
@@ -154,8 +187,9 @@ class RingState:
         return self.newest.zones.keys() if self.is_recovery else self.ring.owners[partition]
 
     def gains(self, node: str) -> list[int]:
-        """Return those of its `pulls` that a node does not own yet, so that it fetches all of their data."""
-        return [partition for partition in self.pulls(node) if node not in self.ring.owners[partition]]
+        """Return those of its `pulls` in which a node is a new owner or holder, and so fetches all of its part."""
+        owned = (partition for partition in self.copy_pulls(node) if node not in self.ring.owners[partition])
+        return sorted({*owned, *self.fills(node)})
 
     def staging(self, change: Change) -> "RingState":
         """Return the state with one more change staged.
@@ -180,6 +214,7 @@ class RingState:
         if len(members) < n:
             more = "a node" if n - len(members) == 1 else f"{n - len(members)} more nodes"
             raise ChangeRefused(str(changes[-1]), f"{n} copies need {n} nodes; stage {more} to join first")
+        check_code(self.newest, changes)
 
     def renewed(self) -> "RingState":
         """Return the same state with the next version, on which a node that lost its votes can vote again."""
@@ -203,6 +238,7 @@ class RingState:
         return RingState(
             self.version + 1, self.ring, Step.MOVING, ring, ring.epoch, keys=keys, has_raised_n=is_raised,
             has_history=self.has_history, has_policies=self.has_policies,
+            has_used_code=self.has_used_code or bool(ring.holders),
         )  # fmt: skip
 
     def expelling(self, node: str, presented: Mapping[str, bytes], gossip_salt: bytes) -> "RingState":
@@ -250,11 +286,12 @@ class RingState:
         return all(sum(node not in knowing for node in nodes) < r for nodes in self.ring.owners)
 
     def is_pulled(self, done: Collection[tuple[int, str]], r: int) -> bool:
-        """Return whether every read quorum of new owners contains a node that has pulled the whole partition.
+        """Return whether every read quorum of new owners contains a node that has pulled the whole partition, and
+        every new holder has its fragments.
 
         done: (partition, node) of finished pulls. r: the smallest read quorum of the new ring.
         """
         for partition, new in enumerate(self.newest.owners):
             if len(self.writers(partition)) > 1 and sum((partition, node) not in done for node in new) >= r:
                 return False
-        return True
+        return all((partition, node) in done for node, some in self._fills.items() for partition in some)

@@ -1,5 +1,6 @@
 """An immutable view of one state of the ring. An operation uses the same view from start to end."""
 
+from dynafs.ring.fragments import SLOTS, Place, fragment_id, is_fragment, slot_of
 from dynafs.ring.keyspace import partition_of
 from dynafs.ring.machines import nodes_by_machine
 from dynafs.ring.ring import Ring
@@ -24,6 +25,12 @@ class RingView:
         #: {node: HOST:PORT} of nodes that joined later or are staged to join
         self.addresses = {member.node: member.address for member in members if member.address}
         self.addresses |= {change.by or change.node: change.address for change in state.staged if change.address}
+        rings = (state.ring,) if state.next_ring is None else (state.ring, state.next_ring)
+        self._holders = [ring.holders for ring in rings if ring.holders]
+        self.has_holders = bool(self._holders)
+        #: whether new chunks become fragments; not while the change to a code can be cancelled
+        self.is_coding = all(ring.code for ring in rings)
+        self._has_used_code = state.has_used_code
         #: {partition: nodes}
         self._possible_holders: dict[int, tuple[str, ...]] = {}
         self._owners: dict[int, tuple[str, ...]] = {}
@@ -58,9 +65,20 @@ class RingView:
         return found
 
     def owners(self, hash_bytes: bytes) -> tuple[str, ...]:
-        """Return all nodes that should store a copy."""
+        """Return all nodes that should store a copy; for a fragment, the holders of its slot."""
         partition = partition_of(hash_bytes, self.partition_count)
+        if self._has_used_code and is_fragment(hash_bytes):
+            return tuple(dict.fromkeys([table[partition][slot_of(hash_bytes)] for table in self._holders]))
         return self.state.ring.owners[partition] if self.is_stable else self.owners_of(partition)
+
+    def holders_of(self, partition: int) -> tuple[str, ...]:
+        """Return all nodes with a slot in a partition, in the current or the next ring."""
+        return tuple(dict.fromkeys(node for table in self._holders for node in table[partition]))
+
+    def slots(self, some_id: bytes) -> list[Place]:
+        """Return the places of a chunk's fragments in the current and the next ring; a write needs all of them."""
+        partition, ids = self.partition_of(some_id), [fragment_id(some_id, slot) for slot in range(SLOTS)]
+        return list(dict.fromkeys(place for table in self._holders for place in map(Place, table[partition], ids)))
 
     def readers(self, hash_bytes: bytes) -> tuple[str, ...]:
         """Return the owners to read from; a read needs r of them."""
@@ -88,6 +106,8 @@ class RingView:
 
     def fallbacks(self, hash_bytes: bytes) -> tuple[str, ...]:
         """Return the fallbacks for owners that are down. They may count as copies, so each is on a further disk."""
+        if self._has_used_code and is_fragment(hash_bytes):
+            return ()
         owners = self.owners(hash_bytes)
         taken, found = {self._disks[node] for node in owners}, []
         for node in self.possible_holders(hash_bytes)[len(owners) :]:

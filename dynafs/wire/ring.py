@@ -9,19 +9,24 @@ An owner takes two bytes, its index in the list of members: 200 nodes and 4096 p
 import array
 import math
 import sys
+from dataclasses import astuple
 
 import msgspec
 
 from dynafs.errors import RemoteProtocolError, RingError
 from dynafs.ring import PARTITION_COUNT_MAX, Member, Ring
 from dynafs.ring.change import Change, Kind
+from dynafs.ring.fragments import SLOTS
 from dynafs.ring.node_keys import NodeKeys
+from dynafs.ring.ring import Table
 from dynafs.ring.transition import RingState, Step
 from dynafs.wire.checksummed import unwrap, wrap
 
 STATE_FORMAT = 1
 #: The same layout. Nodes before wire version 5 refuse it; they would misread the number of copies, history or policies.
 VARIABLE_N_FORMAT, VARIABLE_N_SINCE = 2, 5
+#: The same layout again. Nodes before wire version 6 refuse it; they would drop the holders of fragments.
+CODE_FORMAT = 3
 STATE_SIZE_BYTES_MAX = 4 << 20
 MEMBERS_MAX = 4096
 _OWNER_SIZE_BYTES = 2
@@ -47,15 +52,18 @@ class _PackedChange(msgspec.Struct, array_like=True):
     copies: int = 0
     machine: str = ""
     disk: str = ""
+    code: str = ""
 
 
 class _PackedRing(msgspec.Struct, array_like=True):
-    """owners: indexes into `members`, two bytes each, little-endian."""
+    """owners, holders: indexes into `members`, two bytes each, little-endian."""
 
     epoch: int
     n: int
     members: list[_PackedMember]
     owners: bytes
+    holders: bytes = b""
+    code: str = ""
 
 
 class _PackedState(msgspec.Struct, array_like=True):
@@ -71,6 +79,7 @@ class _PackedState(msgspec.Struct, array_like=True):
     has_raised_n: bool = False
     has_history: bool = False
     has_policies: bool = False
+    has_used_code: bool = False
 
 
 _decoder = msgspec.msgpack.Decoder(_PackedState)
@@ -79,24 +88,19 @@ _decoder = msgspec.msgpack.Decoder(_PackedState)
 def encode_ring_state(state: RingState) -> bytes:
     """Return the encoded state."""
     rings = [state.ring] if state.next_ring is None else [state.ring, state.next_ring]
-    staged = [
-        _PackedChange(
-            one.kind, one.node, one.by, one.weight, one.zone, one.address, one.key, one.copies, one.machine, one.disk
-        )
-        for one in state.staged
-    ]
+    staged = [_PackedChange(*astuple(one)) for one in state.staged]
     packed = _PackedState(
         state.version, state.step, state.epoch_max, [_pack(ring) for ring in rings], staged, dict(state.keys.pinned),
         sorted(state.keys.expelled), state.keys.gossip_salt, state.is_recovery, state.has_raised_n, state.has_history,
-        state.has_policies,
+        state.has_policies, state.has_used_code,
     )  # fmt: skip
     number = VARIABLE_N_FORMAT if state.has_variable_n or state.is_upgrade_final else STATE_FORMAT
-    return wrap(number, msgspec.msgpack.encode(packed))
+    return wrap(CODE_FORMAT if state.knows_code else number, msgspec.msgpack.encode(packed))
 
 
 def decode_ring_state(data: bytes | bytearray | memoryview) -> RingState:
     """Return the state. Raises RemoteProtocolError if the bytes are damaged, too long or not a valid state."""
-    number = VARIABLE_N_FORMAT if data and data[0] == VARIABLE_N_FORMAT else STATE_FORMAT
+    number = data[0] if data and data[0] in (VARIABLE_N_FORMAT, CODE_FORMAT) else STATE_FORMAT
     payload = unwrap(data, number, "ring state", STATE_SIZE_BYTES_MAX)
     try:
         packed = _decoder.decode(payload)
@@ -106,33 +110,42 @@ def decode_ring_state(data: bytes | bytearray | memoryview) -> RingState:
         keys = NodeKeys(packed.keys, frozenset(packed.expelled), packed.gossip_salt)
         return RingState(
             packed.version, rings[0], packed.step, next_ring, packed.epoch_max, staged, keys, packed.is_recovery,
-            packed.has_raised_n, packed.has_history, packed.has_policies,
+            packed.has_raised_n, packed.has_history, packed.has_policies, packed.has_used_code,
         )  # fmt: skip
     except (msgspec.DecodeError, UnicodeDecodeError, IndexError, RingError) as error:
         raise RemoteProtocolError(f"a ring state cannot be decoded: {error}") from None
 
 
 def _pack(ring: Ring) -> _PackedRing:
-    places = {member.node: place for place, member in enumerate(ring.members)}
-    owners = array.array("H", (places[node] for nodes in ring.owners for node in nodes))
-    if sys.byteorder == "big":
-        owners.byteswap()
     members = [_PackedMember(m.node, m.zone, m.weight, m.address, m.machine, m.disk) for m in ring.members]
-    return _PackedRing(ring.epoch, ring.n, members, owners.tobytes())
+    owners, holders = (_pack_table(table, ring.members) for table in (ring.owners, ring.holders))
+    return _PackedRing(ring.epoch, ring.n, members, owners, holders, ring.code)
+
+
+def _pack_table(table: Table, members: tuple[Member, ...]) -> bytes:
+    places = {member.node: place for place, member in enumerate(members)}
+    indexes = array.array("H", (places[node] for nodes in table for node in nodes))
+    if sys.byteorder == "big":
+        indexes.byteswap()
+    return indexes.tobytes()
 
 
 def _unpack(packed: _PackedRing) -> Ring:
     if not 1 <= packed.n <= len(packed.members) <= MEMBERS_MAX:
         raise RingError(f"{packed.n} copies on {len(packed.members)} nodes")
-    row_size_bytes = packed.n * _OWNER_SIZE_BYTES
-    if len(packed.owners) % row_size_bytes or len(packed.owners) // row_size_bytes > PARTITION_COUNT_MAX:
-        raise RingError(f"{len(packed.owners)} bytes of owners")
-    owners = array.array("H", packed.owners)
-    if sys.byteorder == "big":
-        owners.byteswap()
     members = tuple(Member(*msgspec.structs.astuple(member)) for member in packed.members)
     if not all(0 < member.weight < math.inf for member in members):
         raise RingError("a member without a weight above 0")
-    names = [members[place].node for place in owners]
-    rows = tuple(tuple(names[start : start + packed.n]) for start in range(0, len(names), packed.n))
-    return Ring(packed.epoch, packed.n, members, rows)
+    owners, holders = _unpack_table(packed.owners, packed.n, members), _unpack_table(packed.holders, SLOTS, members)
+    return Ring(packed.epoch, packed.n, members, owners, holders, packed.code)
+
+
+def _unpack_table(data: bytes, width: int, members: tuple[Member, ...]) -> Table:
+    row_size_bytes = width * _OWNER_SIZE_BYTES
+    if len(data) % row_size_bytes or len(data) // row_size_bytes > PARTITION_COUNT_MAX:
+        raise RingError(f"{len(data)} bytes of owners")
+    indexes = array.array("H", data)
+    if sys.byteorder == "big":
+        indexes.byteswap()
+    names = [members[place].node for place in indexes]
+    return tuple(tuple(names[start : start + width]) for start in range(0, len(names), width))

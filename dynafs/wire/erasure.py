@@ -1,0 +1,89 @@
+"""Reed-Solomon coding of chunks, by pyeclib with ISA-L's Cauchy matrix.
+
+Only the library's payloads are stored: its headers differ between releases. It decodes damaged input to wrong bytes
+without an error, so every result is compared with the chunk's id. It aborts the process on anything but `bytes`.
+"""
+
+from collections.abc import Mapping, Sequence
+from functools import cache, lru_cache
+from itertools import combinations
+from typing import Any, NamedTuple
+
+from crc32c import crc32c
+
+from dynafs.errors import ChunkMismatch
+from dynafs.ring.fragments import DATA_SLOTS, PARITY_SLOTS, SLOTS
+from dynafs.wire.fragments import Buffer, Origin, origin_of, pack_fragment, payload_of, payload_size_bytes
+from dynafs.wire.segments import chunk_id_of, transfer_checksum
+
+
+class Decoded(NamedTuple):
+    """A chunk that matches its id."""
+
+    chunk_id: bytes
+    body: bytes
+
+
+@cache
+def _driver() -> Any:
+    from pyeclib.ec_iface import ECDriver  # noqa: PLC0415  only clusters with a code load the library
+
+    return ECDriver(k=DATA_SLOTS, m=PARITY_SLOTS, ec_type="isa_l_rs_cauchy")
+
+
+@lru_cache(maxsize=64)
+def _headers(payload_bytes: int) -> tuple[bytes, ...]:
+    """Return the library's header for each slot. They depend only on the size."""
+    return tuple(one[:-payload_bytes] for one in _driver().encode(bytes(DATA_SLOTS * payload_bytes)))
+
+
+def encode(chunk_id: bytes, body: Buffer, checksum: int | None = None) -> list[bytes]:
+    """Return the six fragments of a chunk. Raises ChunkMismatch if the body is not the chunk: holders could not tell.
+
+    checksum: a `transfer_checksum` of the body, which saves hashing it.
+    """
+    origin, payload_bytes = Origin(chunk_id, len(body)), payload_size_bytes(len(body))
+    coded = _driver().encode(bytes(body))
+    fragments = [pack_fragment(origin, slot, memoryview(coded.pop(0))[-payload_bytes:]) for slot in range(SLOTS)]
+    # The fragments are checked instead of the body, so that nothing can change between the check and their CRCs.
+    parts, crc = _unpadded([payload_of(one) for one in fragments], len(body)), 0
+    for part in parts:
+        crc = crc32c(part, crc, gil_release_mode=0)
+    if transfer_checksum(chunk_id, crc) != checksum and (actual := chunk_id_of(b"".join(parts))) != chunk_id:
+        raise ChunkMismatch(chunk_id.hex(), actual.hex())
+    return fragments
+
+
+def encode_proven(chunk_id: bytes, body: Buffer) -> list[bytes]:
+    """Like `encode`, after a trial decode with both parities, for fragments that will replace all whole copies."""
+    fragments = encode(chunk_id, body)
+    trial = _assemble(dict(list(enumerate(fragments))[PARITY_SLOTS:]), len(body))
+    if trial != body:
+        raise ChunkMismatch(chunk_id.hex(), chunk_id_of(trial).hex())
+    return fragments
+
+
+def decode(fragments: Mapping[int, Buffer]) -> Decoded | None:
+    """Return the chunk of {slot: verified fragment}; None if no four of them decode to its id."""
+    for slots in combinations(sorted(fragments), DATA_SLOTS):
+        origins = {origin_of(fragments[slot]) for slot in slots}
+        if len(origins) == 1:
+            chunk_id, size_bytes = origins.pop()
+            body = _assemble({slot: fragments[slot] for slot in slots}, size_bytes)
+            if chunk_id_of(body) == chunk_id:
+                return Decoded(chunk_id, body)
+    return None
+
+
+def _assemble(fragments: Mapping[int, Buffer], size_bytes: int) -> bytes:
+    payloads = {slot: payload_of(body) for slot, body in fragments.items()}
+    if missing := [slot for slot in range(DATA_SLOTS) if slot not in payloads]:
+        payload_bytes = payload_size_bytes(size_bytes)
+        known = [_headers(payload_bytes)[slot] + payload for slot, payload in payloads.items()]
+        for slot, rebuilt in zip(missing, _driver().reconstruct(known, list(missing)), strict=True):
+            payloads[slot] = memoryview(rebuilt)[-payload_bytes:]
+    return b"".join(_unpadded([payloads[slot] for slot in range(DATA_SLOTS)], size_bytes))
+
+
+def _unpadded(payloads: Sequence[memoryview], size_bytes: int) -> list[memoryview]:
+    return [one[: max(size_bytes - slot * len(one), 0)] for slot, one in enumerate(payloads[:DATA_SLOTS])]

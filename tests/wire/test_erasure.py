@@ -1,0 +1,65 @@
+"""Fragments: their stored format, and what decodes."""
+
+import random
+from itertools import combinations
+
+import pytest
+from crc32c import crc32c
+
+from dynafs.errors import ChunkMismatch
+from dynafs.ring.fragments import fragment_id, is_fragment
+from dynafs.wire.erasure import decode, encode, encode_proven
+from dynafs.wire.fragments import Origin, checked_id, origin_of, pack_fragment, payload_of, quarters
+from dynafs.wire.segments import chunk_id_of, transfer_checksum
+
+BODY = b"four data, two parity"
+CHUNK_ID = chunk_id_of(BODY)
+
+
+def test_stored_format_does_not_change():
+    """A release of the library with another matrix could not decode the parity that is on disks."""
+    fragments = encode(CHUNK_ID, BODY)
+    assert [bytes(payload_of(one)) for one in fragments[:4]] == [b"four d", b"ata, t", b"wo par", b"ity\0\0\0"]
+    assert [payload_of(one).hex() for one in fragments[4:]] == ["3f63fedf3be1", "cd24a7019429"]
+    assert fragments[5][6:] == CHUNK_ID + bytes.fromhex("00000015f5847e96")
+    assert fragment_id(CHUNK_ID, 5) == CHUNK_ID[:21] + b"\xd7FRAGMT\x9e\x04\x02\x05"
+    assert not is_fragment(CHUNK_ID)
+
+
+@pytest.mark.parametrize("size_bytes", [1, 2, 5, 63, 64, 1001, (512 << 10) + 3])
+def test_any_four_decode_and_no_three(size_bytes):
+    body = random.Random(size_bytes).randbytes(size_bytes)
+    fragments = [(slot, bytearray(one)) for slot, one in enumerate(encode_proven(chunk_id_of(body), bytearray(body)))]
+    assert {decode(dict(some)) for some in combinations(fragments, 4)} == {(chunk_id_of(body), body)}
+    assert {decode(dict(some)) for some in combinations(fragments, 3)} == {None}
+
+
+def test_every_flipped_bit_and_another_slot_fail_the_check():
+    piece_id, body = fragment_id(CHUNK_ID, 1), encode(CHUNK_ID, BODY)[1]
+    assert checked_id(piece_id, body) == piece_id
+    assert checked_id(fragment_id(CHUNK_ID, 2), body) != fragment_id(CHUNK_ID, 2)
+    for bit in range(8 * len(body)):
+        assert checked_id(piece_id, (int.from_bytes(body) ^ 1 << bit).to_bytes(len(body))) != piece_id
+        assert checked_id(piece_id, body[: bit // 8]) != piece_id
+
+
+@pytest.mark.parametrize("wrong", list(combinations(range(6), 2)))
+def test_wrong_fragments_with_valid_checksums_never_decode(wrong):
+    fragments = dict(enumerate(encode(CHUNK_ID, BODY)))
+    fragments |= {slot: pack_fragment(origin_of(fragments[slot]), slot, b"wrong!") for slot in wrong}
+    assert decode(fragments).body == BODY
+    del fragments[min(set(fragments) - set(wrong))]
+    assert decode(fragments) is None
+
+
+@pytest.mark.parametrize("checksum", [None, transfer_checksum(CHUNK_ID, crc32c(BODY))])
+def test_body_that_changed_after_it_was_hashed_is_not_encoded(checksum):
+    with pytest.raises(ChunkMismatch):
+        encode(CHUNK_ID, BODY.upper(), checksum)
+
+
+def test_quarters_make_up_every_range():
+    stored = {fragment_id(CHUNK_ID, slot): body for slot, body in enumerate(encode(CHUNK_ID, BODY))}
+    for start, stop in combinations(range(len(BODY) + 1), 2):
+        parts = quarters(Origin(CHUNK_ID, len(BODY)), start, stop)
+        assert b"".join(stored[one][begin:end] for one, begin, end in parts) == BODY[start:stop]
