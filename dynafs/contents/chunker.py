@@ -12,7 +12,8 @@ from dynafs.contents.lease import Lease, LeaseTerms
 from dynafs.contents.open_chunk import OpenChunk
 from dynafs.contents.publish import Target
 from dynafs.contents.references import ReferenceNotifier
-from dynafs.coordinator.chunks import ChunkBytes, ReplicatedChunks
+from dynafs.coordinator.chunk_reads import ChunkBytes
+from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.coordinator.commit import UNSTAMPED
 from dynafs.errors import BodyIncomplete, RequestInvalid
 from dynafs.files import Manifest, Version, VersionKind

@@ -7,7 +7,8 @@ from dynafs.admission.budget import ByteBudget
 from dynafs.admission.reservation import GROWTH_TIMEOUT_FACTOR, Client, Reservation
 from dynafs.causality import Context
 from dynafs.contents.download import Download
-from dynafs.coordinator.chunks import ChunkBytes, ReplicatedChunks
+from dynafs.coordinator.chunk_reads import ChunkBytes
+from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.coordinator.commit import UNSTAMPED, Committer
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.coordinator.history.rows import read_version
@@ -107,16 +108,18 @@ class FileReader:
             ids += _ids_in(page, max(first - base, 0), stop - base)
         return tuple(ids)
 
-    async def read_chunk(self, name: FileName, version: Version, chunk_id: bytes) -> ChunkBytes:
-        """Return one verified chunk of a version."""
+    async def read_chunk(self, name: FileName, version: Version, chunk_id: bytes, size_bytes: int = 0) -> ChunkBytes:
+        """Return one verified chunk of a version. size_bytes: of the chunk, 0 if unknown."""
         body = self._chunks.read_now(chunk_id)
-        return body if body is not None else await self._chunks.read(chunk_id, version.upload_id, name.key)
+        return body if body is not None else await self._chunks.read(chunk_id, version.upload_id, name.key, size_bytes)
 
     async def read_span(self, name: FileName, version: Version, chunk_id: bytes, span: Span) -> memoryview:
         """Return verified bytes of one chunk of a version."""
         if span.is_whole:
-            return memoryview(await self.read_chunk(name, version, chunk_id))
-        return await self._chunks.read_range(chunk_id, version.upload_id, name.key, span.start, span.stop)
+            return memoryview(await self.read_chunk(name, version, chunk_id, span.size_bytes))
+        return await self._chunks.read_range(
+            chunk_id, version.upload_id, name.key, span.start, span.stop, span.size_bytes
+        )
 
     async def read_whole(
         self, name: FileName, version: Version, client: Client, wanted: ByteRange | None = None
@@ -131,7 +134,7 @@ class FileReader:
             if (reservation := self.try_take(stop, client)) is None:
                 return None
             try:
-                return [memoryview(await self.read_chunk(name, version, manifest.ids))], reservation
+                return [memoryview(await self.read_chunk(name, version, manifest.ids, stop))], reservation
             except BaseException:
                 reservation.release()
                 raise

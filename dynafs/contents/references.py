@@ -8,6 +8,7 @@ import asyncio
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
+from functools import partial
 from itertools import groupby
 from typing import NamedTuple
 
@@ -15,6 +16,7 @@ import msgspec
 
 from dynafs.contents.files import FileReader
 from dynafs.coordinator.chunks import ReplicatedChunks
+from dynafs.coordinator.stripes.presence import ask_places
 from dynafs.errors import ChunkUnavailable, DynafsError, RingOutdated, WriteQuorumLost, failure_code
 from dynafs.files import FileName, Version
 from dynafs.files.manifest import PAGE_CHUNKS
@@ -24,6 +26,7 @@ from dynafs.observe.events import get_logger
 from dynafs.observe.supervision import reporting
 from dynafs.quorum import QuorumPolicy, Verdict, WriteFold
 from dynafs.ring import file_hash
+from dynafs.ring.fragments import SLOTS, fragment_id, is_codable
 from dynafs.ring.view import RingView
 from dynafs.wire.messages import ConfirmReferences, ReleaseReferences
 from dynafs.wire.messages.bulk import ROWS_MAX
@@ -101,14 +104,20 @@ class ReferenceNotifier:
             if release.chunk_ids is None:
                 await self._send_paged(release)
             else:
-                rows += [(chunk_id, release.upload_id) for chunk_id in release.chunk_ids]
+                rows += self._rows(release, release.chunk_ids)
         await self._notify_owners(rows)
+
+    def _rows(self, release: _Release, ids: Sequence[bytes]) -> list[_Row]:
+        """Return the references to chunks, in each form that they may have."""
+        if self._cluster.view.has_holders and (release.version is None or may_be_coded(release.version)):
+            ids = [*ids, *(fragment_id(one, slot) for one in ids for slot in range(SLOTS))]
+        return [(one, release.upload_id) for one in ids]
 
     async def _send_paged(self, release: _Release) -> None:
         assert release.version is not None
         try:
             async for ids in all_chunk_ids(self._files, release.key, release.version):
-                await self._notify_owners([(chunk_id, release.upload_id) for chunk_id in ids])
+                await self._notify_owners(self._rows(release, ids))
         except DynafsError as error:
             log.debug("reference.release_failed", code=failure_code(error))
 
@@ -146,7 +155,8 @@ class ReferenceNotifier:
         self, key: bytes, upload_id: bytes, ids: Sequence[bytes], policy: QuorumPolicy
     ) -> dict[bytes, WriteFold]:
         """Create or renew an upload's references at the owners of chunks. Return {chunk: replies} of those that fewer
-        than W of them confirm. Like any write, this needs W in each ring, and owners reject an outdated ring."""
+        than W of them confirm, and not all holders of their fragments. Like any write, this counts in each ring, and
+        nodes reject an outdated ring."""
         folds = await self._confirm(key, upload_id, ids, policy, self._cluster.view)
         ahead = {node for fold in folds.values() for node, code in fold.failed.items() if code == RingOutdated.code}
         if not ahead:
@@ -176,7 +186,19 @@ class ReferenceNotifier:
                         folds[chunk_id].add_failure(node, state)
 
         await asyncio.gather(*map(confirm, batches))
-        return {chunk_id: fold for chunk_id, fold in folds.items() if fold.verdict is not Verdict.MET}
+        lacking = {chunk_id: fold for chunk_id, fold in folds.items() if fold.verdict is not Verdict.MET}
+        return await self._confirm_stripes(key, upload_id, lacking, view) if lacking and view.has_holders else lacking
+
+    async def _confirm_stripes(
+        self, key: bytes, upload_id: bytes, folds: dict[bytes, WriteFold], view: RingView
+    ) -> dict[bytes, WriteFold]:
+        """Return the folds of those chunks that some slot does not confirm. A holder that is down is not excused:
+        without the reference, it could collect its fragment."""
+        ask = partial(ConfirmReferences, upload_id=upload_id, key=key, is_upload=True, ring_version=view.version)
+        stripes = await ask_places(self._cluster, {one: view.slots(one) for one in folds}, ask)
+        for chunk_id, stripe in stripes.items():
+            folds[chunk_id].failed |= stripe.failures
+        return {chunk_id: fold for chunk_id, fold in folds.items() if not stripes[chunk_id].is_complete}
 
     async def _states(self, node: str, ids: Sequence[bytes], request: ConfirmReferences) -> list[str]:
         try:
@@ -184,6 +206,11 @@ class ReferenceNotifier:
         except DynafsError as error:
             return [failure_code(error)] * len(ids)
         return states_of(answer.message, len(ids))
+
+
+def may_be_coded(version: Version) -> bool:
+    """Return whether a version may have chunks that are large enough for fragments."""
+    return version.manifest is not None and is_codable(min(version.size_bytes, version.manifest.chunk_size_bytes))
 
 
 async def all_chunk_ids(files: FileReader, key: bytes, version: Version) -> AsyncIterator[tuple[bytes, ...]]:

@@ -1,31 +1,31 @@
-"""Replicated chunks: written to W owners, read from the nearest owner with a good copy."""
+"""Replicated chunks: written to W owners or as a stripe of fragments, read in either form, and repaired on the way."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 
-from dynafs.coordinator.copies import repair_chunk
+from dynafs.coordinator.chunk_reads import ChunkBytes
+from dynafs.coordinator.chunk_search import ChunkSearch, Sources, make_fragment
+from dynafs.coordinator.copies import repair_pieces
 from dynafs.coordinator.quorum_write import QuorumWriter, StandIns, sloppy_writer
 from dynafs.coordinator.ring_retry import with_current_ring
-from dynafs.errors import ChunkMismatch, ChunkUnavailable, DynafsError, WriteQuorumLost, failure_code
-from dynafs.jobs.tasks import BoundedTasks, note_failure
+from dynafs.coordinator.stripes.presence import converted_among
+from dynafs.coordinator.stripes.read import StripeReader
+from dynafs.coordinator.stripes.write import StripeWriter
+from dynafs.errors import DynafsError, WriteQuorumLost
+from dynafs.jobs.tasks import BoundedTasks
 from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
-from dynafs.observe.events import get_logger
-from dynafs.ports import Answer, Store
+from dynafs.ports import Store
 from dynafs.quorum import QuorumPolicy, Verdict, WriteFold
 from dynafs.replica.chunks import ChunkService
+from dynafs.ring.fragments import Place, is_codable, is_fragment
 from dynafs.ring.view import RingView
 from dynafs.timing.latency import HedgeDelay
-from dynafs.wire.messages import ChunkReply, ReadChunk, StoreChunk
-from dynafs.wire.segments import chunk_id_of
-
-log = get_logger()
+from dynafs.wire.messages import StoreChunk
 
 #: Concurrent repairs of chunks; further ones wait for the next read that finds a copy missing.
 REPAIRS_MAX = 16
-
-ChunkBytes = bytes | bytearray
 
 
 class _BodyUses:
@@ -48,10 +48,12 @@ class ReplicatedChunks:
 
     def __init__(self, cluster: Cluster, store: Store, local: ChunkService, latency: HedgeDelay) -> None:
         """local: stores the copies of this node."""
-        self._cluster, self._store, self._local, self._latency = cluster, store, local, latency
+        self._cluster, self._store, self._local = cluster, store, local
+        self.stripes, self._stripe_writer = StripeReader(cluster, store, latency), StripeWriter(cluster, store)
+        self._sources = Sources(cluster, store, self.stripes, latency)
         self.repairs = BoundedTasks("repair of chunks", REPAIRS_MAX)
-        #: chunks that are being read for a repair
-        self._fetching: set[bytes] = set()
+        #: chunks that are being repaired
+        self._repairing: set[bytes] = set()
 
     async def store(
         self,
@@ -63,16 +65,20 @@ class ReplicatedChunks:
         on_settled: Callable[[], None] | None = None,
         checksum: int | None = None,
     ) -> WriteFold:
-        """Send a chunk to all its owners, and return when W have stored it. Raises WriteQuorumLost ("not_written").
+        """Return when all fragments of a chunk are stored, or else W copies. Raises WriteQuorumLost ("not_written").
 
         on_settled: called exactly once, when no request uses `body` any more. checksum: see StoreChunk.
         """
         uses = _BodyUses(on_settled)
 
         async def attempt(view: RingView) -> WriteFold:
-            uses.begin()
             version = 0 if policy.is_available else view.version
             request = StoreChunk(chunk_id, upload_id, key, ring_version=version, checksum=checksum)
+            if view.is_coding and is_codable(len(body)):
+                uses.begin()
+                if (coded := await self._stripe_writer.store(view, request, body, uses.end)) is not None:
+                    return coded
+            uses.begin()
             fold = await self._start(request, body, policy, view, uses.end).run()
             if fold.verdict is not Verdict.MET:
                 metrics.quorum_lost.labels("chunk_write").inc()
@@ -120,21 +126,21 @@ class ReplicatedChunks:
         except DynafsError:
             return None
 
-    async def read(self, chunk_id: bytes, upload_id: bytes, key: bytes) -> ChunkBytes:
-        """Return the verified chunk from the nearest owner that has it, and repair owners without a good copy.
+    async def read(self, chunk_id: bytes, upload_id: bytes, key: bytes, size_bytes: int = 0) -> ChunkBytes:
+        """Return the verified chunk from the nearest nodes that have it, and repair those without a good piece.
 
-        upload_id, key: an upload and its file that use the chunk; a repaired copy gets a reference to them. Raises
-        ChunkUnavailable when no node returns a good copy.
+        upload_id, key: an upload and its file that use the chunk; a repaired piece gets a reference to them.
+        size_bytes: of the chunk, 0 if unknown. Raises ChunkUnavailable when neither form can be read.
         """
-        read = HedgedChunkRead(self._cluster, self._store, chunk_id, self._latency.hedge_s)
-        started_s = self._cluster.loop.time()
-        body = await read.run()
-        self._latency.add(self._cluster.loop.time() - started_s)
-        for node in read.lacking:
-            self._repair_later(node, StoreChunk(chunk_id, upload_id, key), body)
+        search = ChunkSearch(self._sources, chunk_id, size_bytes)
+        body = await search.whole()
+        if search.lacking:
+            self._repair_later(search.lacking, StoreChunk(chunk_id, upload_id, key), body)
         return body
 
-    async def read_range(self, chunk_id: bytes, upload_id: bytes, key: bytes, start: int, stop: int) -> memoryview:
+    async def read_range(
+        self, chunk_id: bytes, upload_id: bytes, key: bytes, start: int, stop: int, size_bytes: int = 0
+    ) -> memoryview:
         """Return a chunk's verified bytes from start to stop (exclusive); otherwise like `read`."""
         try:
             part = self._store.read_range_now(chunk_id, start, stop)
@@ -142,137 +148,33 @@ class ReplicatedChunks:
             part = None  # other owners can stand in for a store that fails
         if part is not None:
             return part
-        read = HedgedRangeRead(self._cluster, self._store, ReadChunk(chunk_id, start, stop), self._latency.hedge_s)
-        started_s = self._cluster.loop.time()
-        body = await read.run()
-        self._latency.add(self._cluster.loop.time() - started_s)
-        if (lacking := read.lacking) and chunk_id not in self._fetching and not self.repairs.is_full:
-            self._fetching.add(chunk_id)
-            self.repairs.begin(self._fetch_and_repair(lacking, StoreChunk(chunk_id, upload_id, key)))
-        return memoryview(body)
-
-    async def _fetch_and_repair(self, nodes: list[str], request: StoreChunk) -> None:
-        try:
-            body = await self.read_without_repair(request.chunk_id)
-            for node in nodes:
-                await self._repair(node, request, body)
-        finally:
-            self._fetching.discard(request.chunk_id)
+        search = ChunkSearch(self._sources, chunk_id, size_bytes)
+        part = await search.range(start, stop)
+        if search.lacking:
+            self._repair_later(search.lacking, StoreChunk(chunk_id, upload_id, key), None)
+        return part
 
     async def read_without_repair(self, chunk_id: bytes) -> ChunkBytes:
-        """Return the verified chunk, for callers without a file to refer to. Raises ChunkUnavailable."""
-        return await HedgedChunkRead(self._cluster, self._store, chunk_id, self._latency.hedge_s).run()
+        """Return the verified chunk or fragment, for callers without a file to refer to. Raises ChunkUnavailable."""
+        if is_fragment(chunk_id):
+            return await make_fragment(self._sources, chunk_id)
+        return await ChunkSearch(self._sources, chunk_id, is_timed=False).whole()
 
-    def _repair_later(self, node: str, request: StoreChunk, body: ChunkBytes) -> None:
-        if not self.repairs.is_full:
-            self.repairs.begin(self._repair(node, request, body))
+    def _repair_later(self, places: Sequence[Place], request: StoreChunk, body: ChunkBytes | None) -> None:
+        if request.chunk_id not in self._repairing and not self.repairs.is_full:
+            self._repairing.add(request.chunk_id)
+            self.repairs.begin(self._repair_all(list(dict.fromkeys(places)), request, body))
 
-    async def _repair(self, node: str, request: StoreChunk, body: ChunkBytes) -> None:
+    async def _repair_all(self, places: Sequence[Place], request: StoreChunk, body: ChunkBytes | None) -> None:
+        """places: all of one form. body: None if it has to be read."""
+        chunk_id, is_stripe = request.chunk_id, is_fragment(places[0].piece_id)
         try:
-            await repair_chunk(self._cluster, node, request, body)
-        except DynafsError as error:
-            log.warning("chunk.repair_failed", chunk=request.chunk_id.hex(), node=node, code=failure_code(error))
-
-
-class HedgedChunkRead:
-    """Reads a chunk from one owner, and from the next when that one fails or is slow. The first good copy wins."""
-
-    #: error codes of an owner that replied but has no good copy
-    LACKING = ("chunk_missing", "chunk_corrupt", "chunk_mismatch")
-
-    def __init__(self, cluster: Cluster, store: Store, chunk_id: bytes, hedge_s: float) -> None:
-        self._cluster, self._store, self._chunk_id, self._hedge_s = cluster, store, chunk_id, hedge_s
-        # Fallbacks may have copies, too, and any good copy will do.
-        spare = [node for node in cluster.fallbacks(chunk_id) if cluster.is_up(node)]
-        self._untried = [*cluster.by_read_preference(cluster.owners(chunk_id)), *spare]
-        self._running: dict[asyncio.Task[ChunkBytes], str] = {}
-        #: {node: code}
-        self.failures: dict[str, str] = {}
-
-    @property
-    def lacking(self) -> list[str]:
-        """Owners found without a good copy."""
-        owners = self._cluster.owners(self._chunk_id)
-        return [node for node, code in self.failures.items() if node in owners and code in self.LACKING]
-
-    async def run(self) -> ChunkBytes:
-        """Return the first good copy. Raises ChunkUnavailable."""
-        self._cluster.hedges.count_read()
-        may_send = True
-        try:
-            async with asyncio.timeout(self._cluster.timeout_s):
-                while self._untried or self._running:
-                    if self._untried and may_send:
-                        node = self._untried.pop(0)
-                        self._running[asyncio.create_task(self._read_at(node))] = node
-                    running = len(self._running)
-                    due_s = self._cluster.loop.time() + self._hedge_s
-                    body = await self._wait_one()
-                    if body is not None:
-                        return body
-                    may_send = len(self._running) < running or self._may_hedge(due_s)
-        except TimeoutError:
-            self.failures.update(dict.fromkeys(self._running.values(), "peer_timeout"))
+            # A conversion may have removed the pieces on purpose.
+            if is_stripe and not self._cluster.view.is_coding:
+                return
+            if not is_stripe and await converted_among(self._cluster, [chunk_id]):
+                return
+            body = await self.read_without_repair(chunk_id) if body is None else body
+            await repair_pieces(self._cluster, request, body, places)
         finally:
-            for task in self._running:
-                # A task may have finished together with the winner; its result is not needed.
-                if task.done():
-                    note_failure(task)
-                task.cancel()
-        raise ChunkUnavailable(self._chunk_id.hex(), self.failures)
-
-    async def _wait_one(self) -> ChunkBytes | None:
-        """Wait for a reply, or until it is time for a hedge. Return None when another owner should be tried."""
-        timeout_s = self._hedge_s if self._untried else None
-        await asyncio.wait(self._running, timeout=timeout_s, return_when=asyncio.FIRST_COMPLETED)
-        for task in [one for one in self._running if one.done()]:
-            node = self._running.pop(task)
-            try:
-                return task.result()
-            except DynafsError as error:
-                self.failures[node] = failure_code(error)
-        return None
-
-    def _may_hedge(self, due_s: float) -> bool:
-        """Return whether another owner may be tried because the others are slow."""
-        if not self._cluster.hedges.is_behind(due_s):
-            self._cluster.note_unanswered(self._running.values(), self._hedge_s)
-        return self._cluster.hedges.admit(due_s)
-
-    async def _read_at(self, node: str) -> ChunkBytes:
-        if node == self._cluster.me:
-            return await self._store.read_chunk(self._chunk_id)
-        return self._verified((await self._call(node, ReadChunk(self._chunk_id))).body)
-
-    async def _call(self, node: str, request: ReadChunk) -> Answer[ChunkReply]:
-        sent_s = self._cluster.loop.time()
-        try:
-            return await self._cluster.call(node, request, is_bulk=True)
-        finally:
-            # This also counts a read that was cancelled because another owner was faster.
-            self._cluster.latencies.add(node, self._cluster.loop.time() - sent_s)
-
-    def _verified(self, body: ChunkBytes) -> ChunkBytes:
-        if (actual := chunk_id_of(body)) != self._chunk_id:
-            raise ChunkMismatch(self._chunk_id.hex(), actual.hex())
-        return body
-
-
-class HedgedRangeRead(HedgedChunkRead):
-    """Reads a range of a chunk. The owner verifies its copy, and a checksum covers the way from there."""
-
-    def __init__(self, cluster: Cluster, store: Store, request: ReadChunk, hedge_s: float) -> None:
-        super().__init__(cluster, store, request.chunk_id, hedge_s)
-        self._request = request
-
-    async def _read_at(self, node: str) -> ChunkBytes:
-        request = self._request
-        if node == self._cluster.me:
-            return await self._store.read_range(request.chunk_id, request.start, request.stop)
-        answer = await self._call(node, request)
-        if answer.message.checksum is None:
-            return self._verified(answer.body)[request.start : request.stop]
-        if answer.message.checksum == request.checksum_of(answer.body):
-            return answer.body
-        # The hash of the whole chunk decides whether a copy is damaged.
-        return (await super()._read_at(node))[request.start : request.stop]
+            self._repairing.discard(chunk_id)

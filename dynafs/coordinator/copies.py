@@ -1,14 +1,18 @@
 """Sends copies of records and chunks to other nodes: for a write, a repair or a hint."""
 
 import asyncio
+from collections.abc import Sequence
 from typing import Any
 
 from msgspec.structs import replace
 
+from dynafs.errors import DynafsError, failure_code
 from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.ports import Answer, Body
+from dynafs.ring.fragments import Place, is_fragment, slot_of
+from dynafs.wire.erasure import encode
 from dynafs.wire.messages import StoreChunk, StoreRecord, StoreWrites
 
 log = get_logger()
@@ -31,3 +35,19 @@ async def repair_chunk(cluster: Cluster, node: str, request: StoreChunk, body: B
     await send_copy(cluster, node, replace(request, keeps_release=True), body)
     metrics.chunks_repaired.inc()
     log.info("chunk.repaired", chunk=request.chunk_id.hex(), node=node)
+
+
+async def repair_pieces(cluster: Cluster, request: StoreChunk, body: Body, places: Sequence[Place]) -> int:
+    """Send a chunk, or its fragments, to places without a good piece; return how many took theirs."""
+    fragments = encode(request.chunk_id, body) if any(is_fragment(one.piece_id) for one in places) else []
+
+    async def repair(node: str, piece_id: bytes) -> bool:
+        piece = fragments[slot_of(piece_id)] if is_fragment(piece_id) else body
+        try:
+            await repair_chunk(cluster, node, replace(request, chunk_id=piece_id), piece)
+        except DynafsError as error:
+            log.warning("chunk.repair_failed", chunk=piece_id.hex(), node=node, code=failure_code(error))
+            return False
+        return True
+
+    return sum(await asyncio.gather(*(repair(*place) for place in places)))

@@ -5,6 +5,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import partial
 
 from dynafs.coordinator.copies import send_copy
+from dynafs.coordinator.stripes.presence import converted_among
 from dynafs.errors import DynafsError
 from dynafs.healing.transfer import Merge, MissingCopy, Transfers, pull_record
 from dynafs.healing.tree_comparison import Leaf, TreeReader
@@ -16,6 +17,7 @@ from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
 from dynafs.ports import Reference, Store
 from dynafs.ring import BRANCH_LEAVES, file_hash
+from dynafs.ring.fragments import is_codable
 from dynafs.wire.messages import ConfirmReferences, StoreRecord
 from dynafs.wire.records import record_digest
 
@@ -108,6 +110,9 @@ class LeafExchange:
                 lacking = [node for node, rows in leaf.theirs.items() if chunk_id not in rows]
                 if lacking and self._is_sender(chunk_id, {*lacking, *refilling}):
                     lacks[chunk_id] = lacking
+        large = (one for one in lacks if is_codable(self._store.chunk_size_bytes(one)))
+        for chunk_id in await converted_among(self._cluster, large):
+            del lacks[chunk_id]
         first_pages: dict[bytes, list[Reference]] = {}
         references = await self._store.references_to(list(lacks), PAGE_REFERENCES) if lacks else []
         for one in references:

@@ -35,6 +35,7 @@ from dynafs.jobs.tasks import gather_bounded
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Answer, Reference, Store
 from dynafs.ports.peers import R
+from dynafs.ring.fragments import SLOTS, fragment_id
 from dynafs.ring.view import RingView
 from dynafs.wire.messages import Question
 from dynafs.wire.messages.references import ScanManifests, manifest_rows
@@ -63,10 +64,13 @@ class ManifestScan:
         async for uses in self._all_uses(view, candidates.partitions(view.partition_count) | repaired):
             for use in uses:
                 for chunk_id in split_ids(use.ids) if repaired or candidates.may_be_among(use.ids) else ():
-                    is_of_interest = candidates.note_use(chunk_id) or view.partition_of(chunk_id) in repaired
-                    if is_of_interest and self._lacks_reference(chunk_id, use.upload_id):
+                    if candidates.note_use(chunk_id) or view.partition_of(chunk_id) in repaired:
                         # Due at once, because the version may be deleted and its release sent before this is stored.
-                        missing.append(Reference(chunk_id, use.upload_id, use.key, since_ms=0))
+                        missing += [
+                            Reference(one, use.upload_id, use.key, since_ms=0)
+                            for one in _piece_ids(view, chunk_id)
+                            if self._lacks_reference(one, use.upload_id)
+                        ]
                     if (count := count + 1) % IDS_PER_TURN == 0:
                         await asyncio.sleep(0)
                 if (count := count + 1) % IDS_PER_TURN == 0:
@@ -78,7 +82,8 @@ class ManifestScan:
         self._is_first = False
 
     def _owned_partitions(self, view: RingView) -> set[int]:
-        return {one for one in range(view.partition_count) if self._cluster.me in view.owners_of(one)}
+        me = self._cluster.me
+        return {one for one in range(view.partition_count) if me in view.owners_of(one) or me in view.holders_of(one)}
 
     def _lacks_reference(self, chunk_id: bytes, upload_id: bytes) -> bool:
         return self._store.reference(chunk_id, upload_id) is None and self._store.chunk_state(chunk_id) == "present"
@@ -152,6 +157,11 @@ class ManifestScan:
             # The member may itself be waiting for a slow read of a manifest page.
             timeout_s *= 2
         return await self._cluster.call(node, request, body, is_bulk=True, timeout_s=timeout_s)
+
+
+def _piece_ids(view: RingView, chunk_id: bytes) -> list[bytes]:
+    """Return all ids under which a chunk may be stored here. Candidates compare only what these have in common."""
+    return [chunk_id, *(fragment_id(chunk_id, slot) for slot in range(SLOTS if view.state.has_used_code else 0))]
 
 
 def _check_token(node: str, token: bytes, first: bytes) -> None:

@@ -5,9 +5,9 @@ tombstone may be removed, or whether a record is stored on a node that does not 
 
 Rule: a node walks its records in key order, a page at a time. It creates hints for records that other nodes own and
 proposes old tombstones for removal. For files of which it is the first owner that is up, it confirms the references at
-the owners of their chunks, and sends a verified copy to owners that lack one. It works on many files of a page at once,
-so that they share round trips and syncs. Its position and the end of the last walk are durable, so restarts neither
-repeat a walk nor postpone the next one. It also finishes the notes of versioned files.
+the owners of their chunks, and sends a verified copy to owners that lack one; likewise for fragments. It works on many
+files of a page at once, so that they share round trips and syncs. Its position and the end of the last walk are
+durable, so restarts neither repeat a walk nor postpone the next one. It also finishes the notes of versioned files.
 
 Alternatives: references could have a hash tree of their own. But what matters is that a reference was confirmed
 recently, and a tree would not show that.
@@ -21,7 +21,8 @@ from functools import partial
 import msgspec
 
 from dynafs.contents.files import FileReader
-from dynafs.contents.references import all_chunk_ids, by_owner
+from dynafs.contents.references import all_chunk_ids, by_owner, may_be_coded
+from dynafs.coordinator.stripes.presence import ask_holders
 from dynafs.errors import DynafsError
 from dynafs.files import Version
 from dynafs.files.name import file_key
@@ -36,7 +37,7 @@ from dynafs.membership.cluster import Cluster
 from dynafs.ports import Clock, Store
 from dynafs.ring import file_hash
 from dynafs.storage.index.stored import stored_record
-from dynafs.wire.messages import ConfirmReferences
+from dynafs.wire.messages import ConfirmReferences, StoreChunk
 from dynafs.wire.messages.replies import states_of
 
 #: Records per page.
@@ -142,8 +143,29 @@ class RecordWalk:
         owners = [(node, some) for node, some in by_owner(self._cluster, ids) if self._cluster.is_up(node)]
         await self._check_window.run(self.job, (Move(partial(confirm, *one)) for one in owners))
         size_bytes = version.manifest.chunk_size_bytes if version.manifest else 0
+        if lacks and self._cluster.view.has_holders and may_be_coded(version):
+            coded = await self._repair_stripes(key, version.upload_id, lacks, min(size_bytes, version.size_bytes))
+            lacks = [one for one in lacks if one.chunk_id not in coded]
         sends = (
             Move(partial(self._transfers.send_chunk, self.job, one), min(size_bytes, version.size_bytes))
             for one in lacks
         )
         await self._window.run(self.job, sends)
+
+    async def _repair_stripes(
+        self, key: bytes, upload_id: bytes, lacks: Sequence[MissingCopy], size_bytes: int
+    ) -> set[bytes]:
+        """Confirm the references at the holders of chunks that some owner lacks, and rebuild missing fragments. Return
+        the chunks that need no whole copies from the walk. size_bytes: of a chunk."""
+        confirm = partial(ConfirmReferences, upload_id=upload_id, key=key)
+        ask = partial(ask_holders, self._cluster, [one.chunk_id for one in lacks], confirm)
+        stripes = await self._check_window.call(self.job, ask)
+        coded = {chunk_id: stripe.lacking for chunk_id, stripe in stripes.items() if stripe.is_decodable}
+        send = partial(self._transfers.send_fragments, self.job)
+        sends = (
+            Move(partial(send, StoreChunk(chunk_id, upload_id, key), places), size_bytes, 2 * size_bytes)
+            for chunk_id, places in coded.items()
+            if places
+        )
+        await self._window.run(self.job, sends)
+        return set(coded)

@@ -39,7 +39,7 @@ class Scrubber:
         self.job = jobs.add("scrub", self._scrub, period_s / 100, RATE_BYTES_PER_S_MIN)
 
     async def _scrub(self, job: Job) -> None:
-        await self._retry_quarantined(job)
+        await self.retry_quarantined(job)
         # Plain sizes set the pace: decompressing and hashing take their time, however little is read.
         total_bytes = sum(one.stored_bytes + one.saved_bytes for one in await segment_usage(self._store, job))
         after, unsaved_bytes = self._store.fact(POSITION_FACT) or b"", 0
@@ -58,7 +58,8 @@ class Scrubber:
         if self._store.fact(POSITION_FACT):
             await self._store.put_fact(POSITION_FACT, b"")
 
-    async def _retry_quarantined(self, job: Job) -> None:
+    async def retry_quarantined(self, job: Job) -> None:
+        """Replace the chunks and fragments that are in quarantine, on behalf of a job."""
         after = b""
         while page := self._store.scan_quarantine(after, PAGE_CHUNKS):
             for chunk_id in page:

@@ -5,8 +5,9 @@ from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from dynafs.coordinator.chunks import ChunkBytes, ReplicatedChunks
-from dynafs.coordinator.copies import repair_chunk
+from dynafs.coordinator.chunk_reads import ChunkBytes
+from dynafs.coordinator.chunks import ReplicatedChunks
+from dynafs.coordinator.copies import repair_chunk, repair_pieces
 from dynafs.errors import DynafsError, RemoteProtocolError, RequestInvalid, StoreError
 from dynafs.files.manifest import CHUNK_ID_SIZE_BYTES
 from dynafs.files.policy import CHUNK_SIZE_BYTES_MAX
@@ -17,6 +18,7 @@ from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.ports import Reference, Store
 from dynafs.replica.references import REFERENCES_MAX
+from dynafs.ring.fragments import Place
 from dynafs.ring.names import excerpt
 from dynafs.wire.messages import FindReferences, ReadChunk, ReadRecord, StoreChunk
 from dynafs.wire.messages.bulk import reply_rows
@@ -53,7 +55,7 @@ class Transfers:
     """Copies single chunks between this node and others. window: in which all transfers of the node run."""
 
     def __init__(self, cluster: Cluster, store: Store, chunks: ReplicatedChunks, window: Window) -> None:
-        self._cluster, self._store, self._chunks, self.window = cluster, store, chunks, window
+        self._cluster, self._store, self.chunks, self.window = cluster, store, chunks, window
 
     async def send_chunk(self, job: Job, lack: MissingCopy) -> int:
         """Send a verified chunk; return its size. Raises DynafsError if no good copy is found or the node rejects
@@ -63,10 +65,17 @@ class Transfers:
         job.status.mended += 1
         return len(body)
 
+    async def send_fragments(self, job: Job, request: StoreChunk, places: Sequence[Place]) -> int:
+        """Rebuild some fragments of a chunk; return its size. Raises DynafsError if it cannot be read."""
+        body = await self._good_copy(request.chunk_id)
+        repaired = await repair_pieces(self._cluster, request, body, places)
+        job.status.mended += repaired
+        return len(body)
+
     async def _good_copy(self, chunk_id: bytes) -> ChunkBytes:
         with suppress(StoreError):
             return await self._store.read_chunk(chunk_id)
-        return await self._chunks.read_without_repair(chunk_id)
+        return await self.chunks.read_without_repair(chunk_id)
 
     async def fetch_chunk(self, job: Job, node: str, offered: OfferedChunk) -> int:
         """Copy a chunk and all its references from a node; when they are durable, return the bytes fetched. Raises
@@ -76,11 +85,15 @@ class Transfers:
             size_bytes = await self._fetch_body(node, first)
             job.status.mended += 1
             metrics.chunks_repaired.inc()
-        await add_references(self._store, offered.references)
+        await self.copy_references(node, offered, first.chunk_id)
+        return size_bytes
+
+    async def copy_references(self, node: str, offered: OfferedChunk, piece_id: bytes) -> None:
+        """Give a local chunk or fragment all references of one that a node has offered. Raises DynafsError."""
+        await add_references(self._store, (one._replace(chunk_id=piece_id) for one in offered.references))
         if offered.has_more:
             async for page in _later_references(self._cluster, node, offered.references[-1]):
-                await add_references(self._store, page)
-        return size_bytes
+                await add_references(self._store, (one._replace(chunk_id=piece_id) for one in page))
 
     async def _fetch_body(self, node: str, first: Reference) -> int:
         # A full disk would refuse every chunk only after it has crossed the network.
@@ -89,7 +102,7 @@ class Transfers:
             body = (await self._cluster.call(node, ReadChunk(first.chunk_id), is_bulk=True)).body
         except DynafsError:
             # The source's copy is corrupt or gone; take a good one from any other owner.
-            body = await self._chunks.read_without_repair(first.chunk_id)
+            body = await self.chunks.read_without_repair(first.chunk_id)
         await self._store.put_chunk(first.chunk_id, first.upload_id, first.key, body, keeps_release=True)
         return len(body)
 

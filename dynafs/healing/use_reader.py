@@ -5,7 +5,8 @@ from contextlib import suppress
 from functools import partial
 from typing import TypeVar
 
-from dynafs.coordinator.chunks import HedgedChunkRead, ReplicatedChunks
+from dynafs.coordinator.chunk_reads import HedgedChunkRead
+from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.errors import ChunkCorrupt, ChunkUnavailable, DynafsError
 from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics

@@ -19,6 +19,7 @@ from dynafs.ring.paxos import NO_BALLOT, Acceptor, Ballot
 from dynafs.ring.recovery import can_follow
 from dynafs.ring.transition import RingState
 from dynafs.ring.view import RingView
+from dynafs.storage.directory import FRAGMENTS_FORMAT
 from dynafs.storage.index.stored import decode_stored
 from dynafs.wire.messages import AcceptRing, LearnRing, PrepareRing, ReadRing, RingReply, RingVote, Stored
 from dynafs.wire.ring import decode_ring_state, encode_ring_state
@@ -241,6 +242,8 @@ async def store_ring_state(store: Store, state: RingState) -> None:
         await store.progress.raise_format(RAISED_N_FORMAT)
     if state.ring.has_shared_disks or state.newest.has_shared_disks:
         await store.progress.raise_format(SHARED_DISKS_FORMAT)
+    if state.has_used_code:
+        await store.progress.raise_format(FRAGMENTS_FORMAT)
     await store.put_fact(STATE_FACT, encode_ring_state(state))
 
 

@@ -179,8 +179,8 @@ class Chunks(Protocol):
         """Return up to `limit` ids of quarantined chunks after an id."""
         ...
 
-    async def scan_chunks(self, after: bytes, limit: int) -> list[StoredChunk]:
-        """Return up to `limit` chunks after an id, in id order."""
+    async def scan_chunks(self, after: bytes, limit: int, before: bytes = b"") -> list[StoredChunk]:
+        """Return up to `limit` chunks after an id, and before another if one is given, in id order."""
         ...
 
 

@@ -5,11 +5,13 @@ store quarantines a damaged one, which is then pulled like a missing one.
 """
 
 from collections.abc import AsyncIterator, Sequence
+from dataclasses import replace
 
 from dynafs.errors import ChunkCorrupt, ChunkMissing
 from dynafs.jobs.job import Job
 from dynafs.ports import Store
 from dynafs.ring import leaves_per_partition
+from dynafs.ring.transition import Step
 from dynafs.ring.view import RingView
 
 #: The version of the ring for which the leftovers were found intact. Durable, because after a restart all that was
@@ -25,7 +27,10 @@ async def verify_leftovers(job: Job, store: Store, view: RingView, node: str) ->
     gained, version, is_intact = view.state.gains(node), b"%d" % view.version, True
     if not gained or store.fact(VERIFIED_FACT) == version:
         return True
+    before = RingView(replace(view.state, step=Step.STABLE, next_ring=None))
     async for chunk_id in _chunks_in(store, view, gained):
+        if node in before.owners(chunk_id):
+            continue
         await job.step()
         try:
             await store.read_chunk(chunk_id)

@@ -1,14 +1,17 @@
 """Partition pull: a new owner copies its partitions from their current owners.
 
 Every request to a source carries the version of the moving ring. A source with that version rejects writes from nodes
-with an older one (`replica.fence`), so nothing is added behind the pull. `healing.tree_pull` copies the contents.
+with an older one (`replica.fence`), so nothing is added behind the pull. `healing.tree_pull` copies the contents, and
+`healing.fill` the fragments of the slots that the node gains.
 A source is done when nothing of it is missing here, and a partition when enough of its sources are done. This state is
 not durable: comparing again after a restart costs little.
 """
 
 from collections.abc import Iterable
+from contextlib import suppress
 
 from dynafs.errors import DynafsError, PeerRefused, RingBehind, RingChanged
+from dynafs.healing.fill import Fill
 from dynafs.healing.transfer import Merge, Transfers
 from dynafs.healing.tree_pull import TreePull
 from dynafs.jobs.job import Job, JobRegistry
@@ -31,6 +34,8 @@ class PartitionPull:
         self._epoch = 0
         #: {partition: sources from which nothing is missing}
         self._sources: dict[int, set[str]] = {}
+        #: {partition with new slots: whether they have all their fragments}
+        self._is_filled: dict[int, bool] = {}
 
     @property
     def _job(self) -> Job:
@@ -41,16 +46,19 @@ class PartitionPull:
         """Return the partitions that were pulled for this epoch from at least `needed` sources."""
         if epoch != self._epoch:
             return []
-        return [partition for partition, sources in self._sources.items() if len(sources) >= needed]
+        is_copied = {partition: len(sources) >= needed for partition, sources in self._sources.items()}
+        partitions = is_copied | self._is_filled
+        return [one for one in partitions if is_copied.get(one, True) and self._is_filled.get(one, True)]
 
     async def pull(self, view: RingView) -> None:
         """Pull what is missing from all current owners that are up. Failures are noted and retried."""
         state, me = view.state, self._cluster.me
         if view.ring.epoch != self._epoch:
             self._epoch, self._sources = view.ring.epoch, {}
+            self._is_filled = dict.fromkeys(state.fills(me), False)
         if not await verify_leftovers(self._job, self._store, view, me):
             return
-        partitions = state.pulls(me)
+        partitions = state.copy_pulls(me)
         for partition in partitions:
             mine = self._sources.setdefault(partition, set())
             if me in state.sources(partition):
@@ -68,9 +76,19 @@ class PartitionPull:
         for node, done in complete.items():
             for partition in done:
                 self._sources[partition].add(node)
-        for node, error in pull.errors.items():
+        for node, error in (pull.errors | await self._fill(view)).items():
             if isinstance(error, PeerRefused) and error.remote_code == RingBehind.code:
                 await self._send_ring(node, state)
+
+    async def _fill(self, view: RingView) -> dict[str, DynafsError]:
+        """Make the fragments of new slots; return the errors of sources."""
+        unfilled = {partition for partition, is_filled in self._is_filled.items() if not is_filled}
+        if not unfilled or self._cluster.view is not view:
+            return {}
+        fill = Fill(self._job, self._cluster, self._store, self._transfers, view.version)
+        with suppress(RingChanged):
+            self._is_filled |= dict.fromkeys(unfilled - await fill.run(unfilled), True)
+        return fill.errors
 
     async def _send_ring(self, node: str, state: RingState) -> None:
         try:

@@ -9,6 +9,7 @@ from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Hint, Store, Storing
 from dynafs.replica.fence import Fence
 from dynafs.replica.hints import HintBook
+from dynafs.ring.fragments import is_fragment
 from dynafs.wire.buffers import own_buffer
 from dynafs.wire.messages import ChunkReply, ChunkStates, ReadChunk, StatChunks, StoreChunk
 from dynafs.wire.messages.bulk import checked_ids
@@ -59,6 +60,8 @@ class ChunkService:
         StoreError.
         """
         self._fence.check(request.ring_version)
+        if is_fragment(request.chunk_id):
+            self._fence.check_holders()
         return self._fence.track(self._put(request, body))
 
     def _put(self, request: StoreChunk, body: bytes | bytearray) -> "asyncio.Future[None]":

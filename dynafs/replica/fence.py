@@ -46,6 +46,11 @@ class Fence:
             self._register.note_later_ring(self._me, "another member", ring_version)
             self._register.check_admitted()
 
+    def check_holders(self) -> None:
+        """Raise RingBehind unless this node's ring has holders. Learning such a ring raises the directory format."""
+        if not self._register.view.has_holders:
+            raise RingBehind("this node's ring has no place for fragments", version=self._register.view.version)
+
     def is_member(self, node: str) -> bool:
         """Return whether a node is in the current ring or in the next one."""
         return node in self._register.view.nodes

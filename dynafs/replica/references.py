@@ -29,6 +29,8 @@ from dynafs.wire.messages.references import ReleaseUploads
 PAGE_CHUNKS, REFERENCES_MAX = 64, 16
 #: Uploads looked up before other requests get their turn.
 TURN_UPLOADS = 64
+#: Part of a disk, just below its hard mark, that a conversion leaves to clients.
+CLIENTS_SHARE = 0.01
 
 
 def is_within(reference: Reference, now_ms: int, age_ms: float) -> bool:
@@ -75,7 +77,11 @@ class ReferenceService:
                 states[number] = "missing"
             elif isinstance(outcome, BaseException):
                 raise outcome
-        return Answer(ChunkStates(states))
+        return Answer(ChunkStates(states, is_nearly_full=set(states) != {"present"} and self._is_nearly_full()))
+
+    def _is_nearly_full(self) -> bool:
+        space = self._store.space() if self._store.reached_mark() else None
+        return space is not None and space.writable_bytes < CLIENTS_SHARE * space.total_bytes
 
     def _needs_renewal(self, chunk_id: bytes, upload_id: bytes) -> bool:
         held = self._store.reference(chunk_id, upload_id)

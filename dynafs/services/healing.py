@@ -8,7 +8,10 @@ from dynafs.expiry.lifecycle import LifecycleKeeper
 from dynafs.healing.anti_entropy import AntiEntropy
 from dynafs.healing.bulk_refill import BulkRefill
 from dynafs.healing.compaction import Compactor
+from dynafs.healing.conversion.job import Conversion
+from dynafs.healing.conversion.piece import PieceConverter
 from dynafs.healing.former_records import FormerRecords
+from dynafs.healing.fragment_refill import FragmentRefill
 from dynafs.healing.garbage_collection import GarbageCollector
 from dynafs.healing.handoff import Handoff
 from dynafs.healing.histories import HistoryRepair
@@ -23,6 +26,7 @@ from dynafs.healing.tree_comparison import TreeReader
 from dynafs.healing.use_reader import UseReader
 from dynafs.healing.zombies import ZombieSweep
 from dynafs.membership.founding import Founding
+from dynafs.replica.fragments import FragmentService
 from dynafs.replica.manifests import ManifestService
 from dynafs.replica.records import Origin, RecordService
 from dynafs.replica.references import ReferenceService
@@ -39,9 +43,10 @@ class HealingServices(GatewayServices):
         super().__init__(settings, ground)
         self._compose_replica()
         self._compose_healing()
+        self._compose_fragments()
         self._serve(
             self.record_service, self._rows, self._manifests, self._reference_service, self._trees, self.refill,
-            self.reaper, self._scan_schedule, self.shared_pass,
+            self.reaper, self._scan_schedule, self.shared_pass, self._fragments,
         )  # fmt: skip
 
     def _compose_replica(self) -> None:
@@ -100,3 +105,12 @@ class HealingServices(GatewayServices):
             self.cluster, store, reader, schedule, self.handoff, self._rescue, clock, jobs, healing
         )
         self.compactor = Compactor(store, jobs, healing.compaction_interval_s)
+
+    def _compose_fragments(self) -> None:
+        """Create what lists, rebuilds and converts the fragments of an erasure code."""
+        cluster, healing, store, jobs = self.cluster, self.settings.healing, self._store, self.jobs
+        self.fragment_refill = FragmentRefill(cluster, store, self.disk, self._transfers, self.scrubber, jobs, healing)
+        self._fragments = FragmentService(store, self.fence, self.disk, self.fragment_refill.is_refilling_between)
+        pieces = PieceConverter(cluster, store, self.chunks, self._rescue)
+        # It restores no redundancy, so it gives way to clients like a check, and never holds up a repair.
+        self.conversion = Conversion(cluster, self.consensus, store, pieces, self._check_window, jobs, healing)

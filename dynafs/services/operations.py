@@ -95,10 +95,12 @@ class OperationServices(HealingServices):
             self.usage,
         )  # fmt: skip
         wake = (self.handoff.on_peer_up, self.anti_entropy.on_peer_up, self.rebalancer.on_peer_up)
-        self.watch = PeerWatch(self.cluster, wake)
+        self.watch = PeerWatch(self.cluster, (*wake, self.fragment_refill.wake, self.conversion.wake))
 
     def _on_ring_learned(self, before: RingState, state: RingState) -> None:
         self.rebalancer.job.run_soon()
+        self.fragment_refill.wake()
+        self.conversion.wake()
         is_other_ring = before.step is not Step.STABLE or before.ring.epoch != state.ring.epoch
         if state.step is Step.STABLE and is_other_ring:
             # Send data to its new owners.

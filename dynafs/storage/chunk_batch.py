@@ -25,7 +25,8 @@ from dynafs.storage.index.row_codecs import decode_reference, encode_hint, encod
 from dynafs.storage.recovery import indexed_key
 from dynafs.storage.segment_ledger import PlaceChange
 from dynafs.storage.segment_samples import Sample, write_sample
-from dynafs.wire.segments import chunk_id_of, transfer_checksum
+from dynafs.wire.fragments import checked_id
+from dynafs.wire.segments import transfer_checksum
 
 
 @dataclass(slots=True)
@@ -291,7 +292,7 @@ class ChunkBatch:
         sums = sums_to_store(write.body)
         if (
             not (write.is_verified or _has_checksum(write, sums))
-            and (actual := chunk_id_of(write.body)) != write.chunk_id
+            and (actual := checked_id(write.chunk_id, write.body)) != write.chunk_id
         ):
             write.error = ChunkMismatch(write.chunk_id.hex(), actual.hex())
             return

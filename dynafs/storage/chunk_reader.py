@@ -21,7 +21,7 @@ from dynafs.storage.disk import ChunkPlace, Disk, NotCached
 from dynafs.storage.segments import SegmentFiles
 from dynafs.storage.watermarks import Watermarks
 from dynafs.wire.buffers import own_buffer
-from dynafs.wire.segments import chunk_id_of
+from dynafs.wire.fragments import checked_id
 
 log = get_logger()
 
@@ -115,7 +115,7 @@ class ChunkReader:
             # Hashing a large chunk takes too long for the event loop.
             body = None if is_large(place) else self._read_cached(place)
             if body is None:
-                hashed = await self._disk.read(self._read_and_hash, place)
+                hashed = await self._disk.read(self._read_and_hash, chunk_id, place)
                 body, actual_id = hashed
                 if actual_id == chunk_id:
                     return body
@@ -124,9 +124,9 @@ class ChunkReader:
             # Compaction has moved the chunk and removed its old segment in the meantime.
         return await self._read_quarantined(chunk_id)
 
-    def _read_and_hash(self, place: ChunkPlace) -> tuple[bytearray, bytes]:
+    def _read_and_hash(self, chunk_id: bytes, place: ChunkPlace) -> tuple[bytearray, bytes]:
         body = self._segments.read_plain(place)
-        return body, chunk_id_of(body)
+        return body, checked_id(chunk_id, body)
 
     def _read_cached(self, place: ChunkPlace) -> bytearray | None:
         # Decompression takes too long for the event loop.
@@ -142,7 +142,7 @@ class ChunkReader:
             if body is None or self._loop.time() - began_s > REREAD_SLOW_S:
                 self._slow.add(chunk_id)
                 self._loop.call_later(REREAD_PAUSE_S, self._slow.discard, chunk_id)
-        if chunk_id_of(body) != chunk_id:
+        if checked_id(chunk_id, body) != chunk_id:
             raise _missing(chunk_id)
         with suppress(StoreError):  # A full disk still serves the chunk.
             self._marks.check_reserve()
@@ -159,7 +159,7 @@ class ChunkReader:
         return place
 
     def _verified(self, chunk_id: bytes, place: ChunkPlace, body: bytearray) -> bytearray:
-        if len(body) == place.chunk_size_bytes and chunk_id_of(body) == chunk_id:
+        if len(body) == place.chunk_size_bytes and checked_id(chunk_id, body) == chunk_id:
             return body
         raise self.quarantine(chunk_id, place)
 

@@ -240,9 +240,9 @@ class ChunkTable:
         place = self._index.chunk(chunk_id)
         return 0 if place is None else place.chunk_size_bytes
 
-    async def scan_chunks(self, after: bytes, limit: int) -> list[StoredChunk]:
-        """Return up to `limit` chunks after an id, in id order."""
-        return await self._disk.read(scan_chunks, self._index, after, limit)
+    async def scan_chunks(self, after: bytes, limit: int, before: bytes = b"") -> list[StoredChunk]:
+        """Return up to `limit` chunks after an id, and before another if one is given, in id order."""
+        return await self._disk.read(scan_chunks, self._index, after, limit, before)
 
     async def scan_references(self, after: bytes, limit: int) -> list[Reference]:
         """Return up to `limit` references after a pair of chunk and upload id, in this order."""

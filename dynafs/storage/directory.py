@@ -59,8 +59,10 @@ KEY_SIZE_BYTES = 32
 COMPRESSED_CHUNKS_FORMAT = 3
 #: With the first chunk that is compressed in several frames, which 0.2.0 would take for damaged.
 FRAME_TABLES_FORMAT = 4
+#: Segments may hold fragments, which earlier versions would take for damaged chunks.
+FRAGMENTS_FORMAT = 5
 #: The format of a new directory, and the highest one that this version reads.
-FIRST_FORMAT, DIRECTORY_FORMAT = 1, FRAME_TABLES_FORMAT
+FIRST_FORMAT, DIRECTORY_FORMAT = 1, FRAGMENTS_FORMAT
 GENERATION_SIZE_BYTES = 4
 PRIVATE_DIRECTORY, OTHERS = 0o700, 0o077
 #: Entries that a data directory can contain, besides old indexes; lost+found appears on a file system of its own.

@@ -21,7 +21,8 @@ from dynafs.storage.chunk_batch import ChunkWrite, PutChunk, SealSegment
 from dynafs.storage.commit_lane import resolve
 from dynafs.storage.disk import ChunkPlace, Disk
 from dynafs.storage.segments import SegmentFiles
-from dynafs.wire.segments import ENTRY_HEADER_SIZE_BYTES, KEY_SIZE_BYTES_MAX, chunk_id_of, ends_with_header
+from dynafs.wire.fragments import checked_id
+from dynafs.wire.segments import ENTRY_HEADER_SIZE_BYTES, KEY_SIZE_BYTES_MAX, ends_with_header
 
 
 class DuplicateChecks:
@@ -61,7 +62,7 @@ class DuplicateChecks:
         if await self._disk.read(self._is_intact, write, place):
             return
         # A checksum is not enough to prefer the body to a stored copy.
-        if (actual := chunk_id_of(write.body)) != write.chunk_id:
+        if (actual := checked_id(write.chunk_id, write.body)) != write.chunk_id:
             raise ChunkMismatch(write.chunk_id.hex(), actual.hex())
         # Otherwise the copy was moved or replaced in the meantime.
         if self._disk.index.chunk(write.chunk_id) == place:

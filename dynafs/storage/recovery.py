@@ -25,12 +25,12 @@ from dynafs.storage.index.stored import decode_stored
 from dynafs.storage.os_errors import DAMAGE_ERRNOS, translate
 from dynafs.storage.segment_samples import SAMPLED
 from dynafs.wire.compression import FRAME_HEADER_SIZE_BYTES_MAX, decompress, stated_size_bytes
+from dynafs.wire.fragments import checked_id
 from dynafs.wire.frames import BODY_SIZE_BYTES_MAX
 from dynafs.wire.segments import (
     ENTRY_HEADER_SIZE_BYTES,
     MAGIC,
     EntryHeader,
-    chunk_id_of,
     decode_entry_header,
     is_intact,
 )
@@ -208,7 +208,7 @@ def read_chunk_at(file: SegmentFile, chunk_id: bytes, place: ChunkPlace) -> byte
     body = _read(file, place.size_bytes, place.offset)
     if place.is_compressed:
         body = bytes(decompress(body, place.chunk_size_bytes))
-    return body if chunk_id_of(body) == chunk_id else None
+    return body if checked_id(chunk_id, body) == chunk_id else None
 
 
 def _next_magic(file: SegmentFile, offset: int) -> int | None:

@@ -14,7 +14,7 @@ from dynafs.storage.os_errors import translate
 from dynafs.storage.recovery import unverified_entry_at
 from dynafs.storage.segments import SegmentFiles
 from dynafs.wire.compression import compress, decompress
-from dynafs.wire.segments import chunk_id_of
+from dynafs.wire.fragments import checked_id
 
 #: Chunks whose stored bytes are wrong.
 Damaged = list[tuple[bytes, ChunkPlace]]
@@ -53,7 +53,7 @@ def prepare_moves(
         assert stored is not None
         plain = decompress(stored, place.chunk_size_bytes) if place.is_compressed else stored
         sums = sums_to_store(plain)
-        if chunk_id_of(plain) != chunk_id:
+        if checked_id(chunk_id, plain) != chunk_id:
             damaged.append((chunk_id, place))
         elif is_compressing and not place.is_compressed and (frame := _proven_frame(stored)):
             moves.append(Move(chunk_id, place, frame, len(stored), sums))

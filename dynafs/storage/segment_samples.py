@@ -10,14 +10,11 @@ from typing import NamedTuple
 
 from dynafs.storage.disk import Batch, ChunkPlace, Index
 from dynafs.storage.segments import SegmentFiles
-from dynafs.wire.compression import compress
+from dynafs.wire.compression import compress, sample_windows
 
 SAMPLED = b"sampled:"
-WINDOW_SIZE_BYTES = 16 << 10
 #: One window for so many bytes, within these limits: a full segment costs half a MiB of reads.
 BYTES_PER_WINDOW, WINDOWS_MIN, WINDOWS_MAX = 256 << 10, 4, 32
-#: Multiples of the golden ratio spread evenly, and unlike equal steps they do not hit the same part of each file.
-_SPREAD = 0.6180339887
 
 
 class Sample(NamedTuple):
@@ -31,13 +28,12 @@ def extend_sample(files: SegmentFiles, segment: int, known: Sample, end: int) ->
     """Sample what a segment has gained up to an offset. Blocks, and raises StoreFailed."""
     size_bytes = end - known.end
     count = min(max(size_bytes // BYTES_PER_WINDOW, WINDOWS_MIN), WINDOWS_MAX)
-    stride_bytes = size_bytes // count
-    window_bytes, saved_bytes = min(stride_bytes, WINDOW_SIZE_BYTES), 0
-    for number in range(count):
-        offset = known.end + number * stride_bytes + int((number + 1) * _SPREAD % 1 * (stride_bytes - window_bytes))
-        window = files.read_plain(ChunkPlace(segment, offset, window_bytes))
+    saved_bytes = sampled_bytes = 0
+    for offset, window_bytes in sample_windows(size_bytes, count):
+        window = files.read_plain(ChunkPlace(segment, known.end + offset, window_bytes))
+        sampled_bytes += window_bytes
         saved_bytes += len(window) - len(compress(window) or window)
-    return Sample(end, known.saving_bytes + size_bytes * saved_bytes // max(count * window_bytes, 1))
+    return Sample(end, known.saving_bytes + size_bytes * saved_bytes // max(sampled_bytes, 1))
 
 
 def stored_samples(index: Index) -> dict[int, Sample]:

@@ -30,6 +30,10 @@ FRAME_HEADER_SIZE_BYTES_MAX = 18
 #: Output per call of the decoder, which would otherwise hold a large chunk twice.
 _PIECE_SIZE_BYTES = 256 << 10
 FRAMES_PER_SLICE = 4
+#: Size of a window in a sample, and the number of windows for one chunk.
+WINDOW_SIZE_BYTES, CHUNK_WINDOWS = 16 << 10, 8
+#: Multiples of the golden ratio spread evenly, and unlike equal steps they do not hit the same part of each file.
+_SPREAD = 0.6180339887
 _TABLE_MAGIC = b"\x5d\x2a\x4d\x18"
 _TABLE = struct.Struct("<4sIII")
 #: More than the table of the largest chunk takes.
@@ -43,6 +47,23 @@ def compress(body: bytes | bytearray) -> bytes | None:
     """Return the compressed form of a chunk, None if it saves too little."""
     frame = _frames_with_table(body) if len(body) > SLICE_SIZE_BYTES else zstd.compress(body, LEVEL)
     return frame if len(frame) <= len(body) * (1 - SAVED_SHARE_MIN) else None
+
+
+def sample_windows(size_bytes: int, count: int) -> list[tuple[int, int]]:
+    """Return (offset, size) of windows that show how well this many bytes compress."""
+    stride_bytes = size_bytes // count
+    window_bytes = min(stride_bytes, WINDOW_SIZE_BYTES)
+    return [
+        (number * stride_bytes + int((number + 1) * _SPREAD % 1 * (stride_bytes - window_bytes)), window_bytes)
+        for number in range(count)
+    ]
+
+
+def estimated_size_bytes(body: bytes | bytearray | memoryview) -> int:
+    """Return about how much a chunk would take if it were compressed."""
+    windows = sample_windows(len(body), min(CHUNK_WINDOWS, len(body)))
+    sample = b"".join(body[offset : offset + size_bytes] for offset, size_bytes in windows)
+    return len(body) * len(zstd.compress(sample, LEVEL)) // len(sample)
 
 
 def _frames_with_table(body: bytes | bytearray) -> bytes:

@@ -12,6 +12,7 @@ from itertools import chain, islice, takewhile
 from blake3 import blake3
 
 from dynafs.ring import BRANCH_LEAVES, LEAF_COUNT, file_hash, leaf_of
+from dynafs.ring.fragments import is_fragment
 from dynafs.storage.disk import Batch, Index
 from dynafs.wire.records import record_digest
 
@@ -142,7 +143,7 @@ def leaf_rows(index: Index, kind: str, leaf: int, after: bytes) -> Iterator[tupl
         rows = takewhile(
             lambda row: row[0].startswith(prefix), index.scan("chunks", after + b"\0" if after else prefix)
         )
-        yield from ((chunk_id, b"") for chunk_id, _ in rows)
+        yield from ((chunk_id, b"") for chunk_id, _ in rows if not is_fragment(chunk_id))
         return
     start = _listing_row(after) + b"\0" if after else prefix
     for row, digest in takewhile(lambda row: row[0].startswith(prefix), index.scan("by_partition", start)):
@@ -230,7 +231,7 @@ def _place(kind: str, key: bytes) -> bytes:
 
 def _item(kind: str, place: bytes, digest: bytes = b"") -> int:
     """Return the contribution to the sum. For a record, a hash of key and digest, 0 for an empty digest. For a chunk,
-    the part of its id that does not select the leaf."""
+    the part of its id that does not select the leaf. Fragments count for nothing: no two nodes have the same ones."""
     if kind == CHUNKS:
-        return int.from_bytes(place[-SUM_SIZE_BYTES:], "big")
+        return 0 if is_fragment(place) else int.from_bytes(place[-SUM_SIZE_BYTES:], "big")
     return int.from_bytes(blake3(place + digest).digest(SUM_SIZE_BYTES), "big") if digest else 0

@@ -1,6 +1,6 @@
 """Scans of the index: pages of records, chunks, references and hints."""
 
-from collections.abc import Generator, Sequence
+from collections.abc import Generator, Iterator, Sequence
 from functools import partial
 from itertools import islice, takewhile
 
@@ -122,9 +122,11 @@ def scan_records(index: Index, after: bytes, limit: int) -> RecordScan:
     return RecordScan(rows, None)
 
 
-def scan_chunks(index: Index, after: bytes, limit: int) -> list[StoredChunk]:
-    """Return up to `limit` chunks after an id."""
-    rows = islice(index.scan("chunks", after + b"\0" if after else b""), limit)
+def scan_chunks(index: Index, after: bytes, limit: int, before: bytes = b"") -> list[StoredChunk]:
+    """Return up to `limit` chunks after an id, and before another if one is given."""
+    rows: Iterator[tuple[bytes, bytes]] = islice(index.scan("chunks", after + b"\0" if after else b""), limit)
+    if before:
+        rows = takewhile(lambda row: row[0] < before, rows)
     places = ((chunk_id, decode_place(packed)) for chunk_id, packed in rows)
     return [stored_chunk(chunk_id, place) for chunk_id, place in places]
 

@@ -50,10 +50,12 @@ class ReadChunk(Question[ChunkReply], frozen=True):
 
 class ChunkStates(Message, frozen=True):
     """One of "present", "missing", "quarantined" per chunk, in the order requested; or an error code after verifying
-    it. unreferenced: how many of the present ones lack the reference that StatChunks asked about."""
+    it. unreferenced: how many of the present ones lack the reference that StatChunks asked about.
+    is_nearly_full: the node's remaining space is for clients; only in replies to ConfirmReferences."""
 
     states: list[str]
     unreferenced: int = 0
+    is_nearly_full: bool = False
 
 
 class StatChunks(Question[ChunkStates], frozen=True):

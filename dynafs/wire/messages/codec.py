@@ -6,6 +6,7 @@ import msgspec
 
 from dynafs.errors import LocalProtocolError, RemoteProtocolError
 from dynafs.wire.messages.chunks import ChunkReply, ChunkStates, ReadChunk, StatChunks, StoreChunk
+from dynafs.wire.messages.fragments import ListedFragments, ListFragments
 from dynafs.wire.messages.listings import (
     CountFiles,
     FileCounts,
@@ -65,7 +66,9 @@ from dynafs.wire.messages.trees import AskLoad, CompareRecords, CompareTrees, Di
 
 #: Requests by which replicas converge and unused data is found.
 ComparingRequest = CompareRecords | CompareTrees | ReadLeaves | PullRecords | ScanRecords
-HealingRequest = ComparingRequest | ReferenceRequest | ReapRecords | CountHints | AskLoad | ScanUses | PlanScan
+HealingRequest = (
+    ComparingRequest | ReferenceRequest | ReapRecords | CountHints | AskLoad | ScanUses | PlanScan | ListFragments
+)
 Request = (
     ReadRecord
     | StoreRecord
@@ -121,6 +124,7 @@ Reply = (
     | ScannedManifests
     | ScannedUses
     | PlannedScan
+    | ListedFragments
     | HintCounts
     | ScannedRecords
     | Report

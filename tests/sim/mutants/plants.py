@@ -10,7 +10,7 @@ import msgspec
 from dynafs.catalog.listing import _Agreement
 from dynafs.causality import Context, Stamp
 from dynafs.causality.version_set import join
-from dynafs.coordinator.chunks import ChunkBytes, HedgedChunkRead
+from dynafs.coordinator.chunk_reads import ChunkBytes, HedgedChunkRead
 from dynafs.coordinator.commit import Committer
 from dynafs.coordinator.quorum_write import QuorumWriter
 from dynafs.coordinator.records import ReplicatedRecords

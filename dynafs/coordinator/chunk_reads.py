@@ -1,0 +1,116 @@
+"""Hedged reads of one stored piece, a whole copy or a fragment, from the nodes where it belongs."""
+
+import asyncio
+
+from dynafs.errors import ChunkMismatch, ChunkUnavailable, DynafsError, failure_code
+from dynafs.jobs.tasks import note_failure
+from dynafs.membership.cluster import Cluster
+from dynafs.ports import Answer, Store
+from dynafs.wire.fragments import checked_id
+from dynafs.wire.messages import ChunkReply, ReadChunk
+
+ChunkBytes = bytes | bytearray
+
+
+class HedgedChunkRead:
+    """Reads a chunk from one owner, and from the next when that one fails or is slow. The first good copy wins."""
+
+    #: error codes of an owner that replied but has no good copy
+    LACKING = ("chunk_missing", "chunk_corrupt", "chunk_mismatch")
+
+    def __init__(self, cluster: Cluster, store: Store, chunk_id: bytes, hedge_s: float) -> None:
+        self._cluster, self._store, self._chunk_id, self._hedge_s = cluster, store, chunk_id, hedge_s
+        # Fallbacks may have copies, too, and any good copy will do.
+        spare = [node for node in cluster.fallbacks(chunk_id) if cluster.is_up(node)]
+        self._untried = [*cluster.by_read_preference(cluster.owners(chunk_id)), *spare]
+        self._running: dict[asyncio.Task[ChunkBytes], str] = {}
+        #: {node: code}
+        self.failures: dict[str, str] = {}
+
+    @property
+    def lacking(self) -> list[str]:
+        """Owners found without a good copy."""
+        owners = self._cluster.owners(self._chunk_id)
+        return [node for node, code in self.failures.items() if node in owners and code in self.LACKING]
+
+    async def run(self) -> ChunkBytes:
+        """Return the first good copy. Raises ChunkUnavailable."""
+        self._cluster.hedges.count_read()
+        may_send = True
+        try:
+            async with asyncio.timeout(self._cluster.timeout_s):
+                while self._untried or self._running:
+                    if self._untried and may_send:
+                        node = self._untried.pop(0)
+                        self._running[asyncio.create_task(self._read_at(node))] = node
+                    running = len(self._running)
+                    due_s = self._cluster.loop.time() + self._hedge_s
+                    body = await self._wait_one()
+                    if body is not None:
+                        return body
+                    may_send = len(self._running) < running or self._may_hedge(due_s)
+        except TimeoutError:
+            self.failures.update(dict.fromkeys(self._running.values(), "peer_timeout"))
+        finally:
+            for task in self._running:
+                # A task may have finished together with the winner; its result is not needed.
+                if task.done():
+                    note_failure(task)
+                task.cancel()
+        raise ChunkUnavailable(self._chunk_id.hex(), self.failures)
+
+    async def _wait_one(self) -> ChunkBytes | None:
+        """Wait for a reply, or until it is time for a hedge. Return None when another owner should be tried."""
+        timeout_s = self._hedge_s if self._untried else None
+        await asyncio.wait(self._running, timeout=timeout_s, return_when=asyncio.FIRST_COMPLETED)
+        for task in [one for one in self._running if one.done()]:
+            node = self._running.pop(task)
+            try:
+                return task.result()
+            except DynafsError as error:
+                self.failures[node] = failure_code(error)
+        return None
+
+    def _may_hedge(self, due_s: float) -> bool:
+        """Return whether another owner may be tried because the others are slow."""
+        if not self._cluster.hedges.is_behind(due_s):
+            self._cluster.note_unanswered(self._running.values(), self._hedge_s)
+        return self._cluster.hedges.admit(due_s)
+
+    async def _read_at(self, node: str) -> ChunkBytes:
+        if node == self._cluster.me:
+            return await self._store.read_chunk(self._chunk_id)
+        return self._verified((await self._call(node, ReadChunk(self._chunk_id))).body)
+
+    async def _call(self, node: str, request: ReadChunk) -> Answer[ChunkReply]:
+        sent_s = self._cluster.loop.time()
+        try:
+            return await self._cluster.call(node, request, is_bulk=True)
+        finally:
+            # This also counts a read that was cancelled because another owner was faster.
+            self._cluster.latencies.add(node, self._cluster.loop.time() - sent_s)
+
+    def _verified(self, body: ChunkBytes) -> ChunkBytes:
+        if (actual := checked_id(self._chunk_id, body)) != self._chunk_id:
+            raise ChunkMismatch(self._chunk_id.hex(), actual.hex())
+        return body
+
+
+class HedgedRangeRead(HedgedChunkRead):
+    """Reads a range of a chunk. The owner verifies its copy, and a checksum covers the way from there."""
+
+    def __init__(self, cluster: Cluster, store: Store, request: ReadChunk, hedge_s: float) -> None:
+        super().__init__(cluster, store, request.chunk_id, hedge_s)
+        self._request = request
+
+    async def _read_at(self, node: str) -> ChunkBytes:
+        request = self._request
+        if node == self._cluster.me:
+            return await self._store.read_range(request.chunk_id, request.start, request.stop)
+        answer = await self._call(node, request)
+        if answer.message.checksum is None:
+            return self._verified(answer.body)[request.start : request.stop]
+        if answer.message.checksum == request.checksum_of(answer.body):
+            return answer.body
+        # The hash of the whole chunk decides whether a copy is damaged.
+        return (await super()._read_at(node))[request.start : request.stop]

@@ -1,0 +1,164 @@
+"""Reads of stripes: ranges from the quarters that have them, and whole chunks from any four fragments."""
+
+import asyncio
+from contextlib import suppress
+from weakref import WeakValueDictionary
+
+from dynafs.admission.budget import ByteBudget
+from dynafs.coordinator.chunk_reads import ChunkBytes, HedgedChunkRead, HedgedRangeRead
+from dynafs.coordinator.stripes.suspects import Suspects
+from dynafs.errors import ChunkMismatch, ChunkUnavailable, DynafsError
+from dynafs.jobs.tasks import gather_bounded, note_failure
+from dynafs.membership.cluster import Cluster
+from dynafs.observe import metrics
+from dynafs.ports import Store
+from dynafs.ring.fragments import DATA_SLOTS, SLOTS, Place, fragment_id
+from dynafs.timing.latency import HedgeDelay
+from dynafs.wire.erasure import Decoded, decode, encode
+from dynafs.wire.fragments import Origin, quarters
+from dynafs.wire.messages import ReadChunk
+
+#: A holder is late after this multiple of the usual hedge delay, within these parts of the request timeout. Doing
+#: without it costs a range four fragments, so this is later than for copies.
+LATE_FACTOR, LATE_SHARE_MIN, LATE_SHARE_MAX = 4, 1 / 16, 1 / 2
+#: Chunks that are being decoded for clients, and those kept for the further slices of their downloads.
+DECODING_BYTES_MAX, KEPT_BYTES_MAX = 32 << 20, 32 << 20
+
+
+class StripeReader:
+    """Reads coded chunks for one node. Methods add the places that they find without a good fragment to `lacking`."""
+
+    def __init__(self, cluster: Cluster, store: Store, latency: HedgeDelay) -> None:
+        self._cluster, self._store, self._latency, self._suspects = cluster, store, latency, Suspects(cluster)
+        self._decoding = ByteBudget("decode", DECODING_BYTES_MAX, SLOTS * cluster.timeout_s)
+        #: {chunk id: a lock that is held while it is decoded}, and the results, oldest first
+        self._locks, self._kept = WeakValueDictionary[bytes, asyncio.Lock](), dict[bytes, bytes]()
+
+    @property
+    def _late_s(self) -> float:
+        timeout_s = self._cluster.timeout_s
+        return min(max(LATE_FACTOR * self._latency.hedge_s, LATE_SHARE_MIN * timeout_s), LATE_SHARE_MAX * timeout_s)
+
+    def _is_avoided(self, piece_id: bytes) -> bool:
+        return all(node in self._suspects for node in self._cluster.owners(piece_id))
+
+    async def read_quarters(self, origin: Origin, start: int, stop: int, lacking: list[Place]) -> memoryview | None:
+        """Return a range from the data fragments alone; None if it has to be decoded, or the chunk is not coded."""
+        requests = [ReadChunk(*one) for one in quarters(origin, start, stop)]
+        # A download would decode the chunk for another slice anyway, and so fetch this quarter twice.
+        is_download = (stop - start) * DATA_SLOTS >= origin.size_bytes
+        needed = quarters(origin, 0, origin.size_bytes) if is_download else quarters(origin, start, stop)
+        if any(self._is_avoided(piece_id) for piece_id, _, _ in needed):
+            return None
+        try:
+            if len(requests) == 1:
+                return await self._read_part(requests[0], lacking)
+            parts = await gather_bounded((self._read_part(one, lacking) for one in requests), len(requests))
+        except (ChunkUnavailable, TimeoutError):
+            return None
+        return memoryview(b"".join(parts))
+
+    async def _read_part(self, request: ReadChunk, lacking: list[Place]) -> memoryview:
+        cluster, piece_id = self._cluster, request.chunk_id
+        if cluster.me in cluster.owners(piece_id):
+            with suppress(DynafsError):
+                if (part := self._store.read_range_now(piece_id, request.start, request.stop)) is not None:
+                    return part
+        read, started_s = HedgedRangeRead(cluster, self._store, request, self._latency.hedge_s), cluster.loop.time()
+        try:
+            async with asyncio.timeout(self._late_s):
+                return memoryview(await read.run())
+        except TimeoutError:
+            self._suspects.add(cluster.owners(piece_id))
+            raise
+        except ChunkUnavailable:
+            lacking += [Place(node, piece_id) for node in read.lacking]
+            raise
+        finally:
+            self._latency.add(cluster.loop.time() - started_s)
+
+    async def decode_range(self, origin: Origin, start: int, stop: int, lacking: list[Place]) -> ChunkBytes:
+        """Return a range for a client. The slices of a download share one decoding. Raises ChunkUnavailable,
+        Overloaded."""
+        chunk_id, size_bytes = origin
+        async with self._locks.setdefault(chunk_id, asyncio.Lock()):
+            if (body := self._kept.pop(chunk_id, None)) is None:
+                with await self._decoding.take(size_bytes, may_cut=False):
+                    body = (await self.decode(chunk_id, lacking)).body
+            if stop < size_bytes:
+                self._kept[chunk_id] = body
+                while sum(map(len, self._kept.values())) > KEPT_BYTES_MAX:
+                    del self._kept[next(iter(self._kept))]
+        # A copy: a view would keep more memory than the download has reserved.
+        return body[start:stop]
+
+    async def decode(self, some_id: bytes, lacking: list[Place]) -> Decoded:
+        """Return the chunk with this id, or of this fragment. Raises ChunkUnavailable."""
+        cluster = self._cluster
+        ids = [fragment_id(some_id, slot) for slot in range(SLOTS)]
+        # Decoding a local parity costs less than fetching a quarter.
+        order = sorted(
+            range(SLOTS), key=lambda slot: (self._is_avoided(ids[slot]), cluster.me not in cluster.owners(ids[slot]))
+        )
+        fetch = _Fetch({slot: HedgedChunkRead(cluster, self._store, ids[slot], self._late_s) for slot in order})
+        try:
+            chunk = await fetch.run(self._late_s)
+        finally:
+            fetch.cancel()
+        self._suspects.add(node for slot in fetch.late for node in cluster.owners(ids[slot]))
+        failures = {node: code for read in fetch.reads.values() for node, code in read.failures.items()}
+        if chunk is None or some_id not in (chunk.chunk_id, *ids):
+            wrong = (node for slot in fetch.found for node in cluster.owners(ids[slot]) if fetch.has_mismatch)
+            raise ChunkUnavailable(some_id.hex(), dict.fromkeys(wrong, ChunkMismatch.code) | failures)
+        metrics.chunks_decoded.inc()
+        failed = [slot for slot in order if slot not in fetch.found]
+        lacking += [Place(node, ids[slot]) for slot in failed for node in fetch.reads[slot].lacking]
+        if fetch.has_mismatch:
+            right = encode(*chunk)
+            differing = [ids[slot] for slot, body in fetch.found.items() if body != right[slot]]
+            lacking += [Place(node, piece_id) for piece_id in differing for node in cluster.owners(piece_id)]
+        return chunk
+
+
+class _Fetch:
+    """Fetches four fragments, and another for each that fails, is late, or does not decode to the chunk's id."""
+
+    def __init__(self, reads: dict[int, HedgedChunkRead]) -> None:
+        """reads: {slot: its read}, in the order in which to try them."""
+        self.reads, self._untried = reads, list(reads)
+        self._running: dict[int, asyncio.Task[ChunkBytes]] = {}
+        self.found: dict[int, ChunkBytes] = {}
+        #: slots that are overdue and have not arrived
+        self.late: list[int] = []
+        self._needed = DATA_SLOTS
+
+    @property
+    def has_mismatch(self) -> bool:
+        """Whether a fragment is wrong in spite of its checksum."""
+        return self._needed > DATA_SLOTS
+
+    async def run(self, late_s: float) -> Decoded | None:
+        """Return the chunk, or None as soon as too few fragments are left."""
+        while len(self.found) + len(self._running) + len(self._untried) >= self._needed:
+            while self._untried and len(self.found) + len(self._running) - len(self.late) < self._needed:
+                slot = self._untried.pop(0)
+                self._running[slot] = asyncio.create_task(self.reads[slot].run())
+            await self._wait(late_s)
+            if len(self.found) >= self._needed:
+                if (chunk := decode(self.found)) is not None:
+                    return chunk
+                self._needed = len(self.found) + 1
+        return None
+
+    async def _wait(self, late_s: float) -> None:
+        done, _ = await asyncio.wait(self._running.values(), timeout=late_s, return_when=asyncio.FIRST_COMPLETED)
+        for slot in [one for one, task in self._running.items() if task.done()]:
+            with suppress(ChunkUnavailable):
+                self.found[slot] = self._running.pop(slot).result()
+        self.late = [slot for slot in self._running if slot in self.late or not done]
+
+    def cancel(self) -> None:
+        """End the reads that are no longer needed."""
+        for task in self._running.values():
+            task.add_done_callback(note_failure)
+            task.cancel()

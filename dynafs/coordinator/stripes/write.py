@@ -1,0 +1,106 @@
+"""Writes of stripes: all six fragments, or the write does not count."""
+
+import asyncio
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+from dynafs.coordinator.copies import send_copy
+from dynafs.coordinator.stripes.suspects import Suspects
+from dynafs.errors import PeerTimeout, RingOutdated, WriteQuorumLost, failure_code
+from dynafs.membership.cluster import Cluster
+from dynafs.observe import metrics
+from dynafs.ports import Body, Store
+from dynafs.quorum import WriteFold
+from dynafs.ring.fragments import OVERHEAD, PARITY_SLOTS, Place, slot_of
+from dynafs.ring.view import RingView
+from dynafs.wire.compression import estimated_size_bytes
+from dynafs.wire.erasure import encode
+from dynafs.wire.messages import StoreChunk
+
+#: The last holders are late after this part of the request timeout, or this multiple of the others' time if that is
+#: more. Whole copies double the work, so a cluster that is slow as a whole must not fall back on them.
+LATE_SHARE, LATE_FACTOR = 1 / 4, 3
+
+
+def is_smaller_whole(size_bytes: int, stored_bytes: int, n: int) -> bool:
+    """Return whether n compressed copies take no more than fragments may. Parity hardly compresses."""
+    return n * stored_bytes <= OVERHEAD * size_bytes
+
+
+def stays_whole(body: Body, store: Store, n: int) -> bool:
+    """Return whether a chunk compresses too well to be coded."""
+    return store.is_compressing and is_smaller_whole(len(body), estimated_size_bytes(body), n)
+
+
+class StripeWriter:
+    """Stores the chunks of uploads as fragments."""
+
+    def __init__(self, cluster: Cluster, store: Store) -> None:
+        self._cluster, self._store, self._suspects = cluster, store, Suspects(cluster)
+
+    async def store(
+        self, view: RingView, request: StoreChunk, body: Body, on_settled: Callable[[], None]
+    ) -> WriteFold | None:
+        """Return the acks of all holders, or None: then store whole copies. Raises WriteQuorumLost if a holder has a
+        newer ring, ChunkMismatch. on_settled: called exactly once, when no request uses the fragments any more."""
+        calls: dict[Place, asyncio.Future[Any]] = {}
+        try:
+            if self._suits(view, request.chunk_id, body):
+                calls = self._send(view, request, body)
+        finally:
+            asyncio.gather(*calls.values(), return_exceptions=True).add_done_callback(lambda _: on_settled())
+        return self._verdict(list(calls), await self._failures(calls)) if calls else None
+
+    def _suits(self, view: RingView, chunk_id: bytes, body: Body) -> bool:
+        if stays_whole(body, self._store, view.n):
+            metrics.large_chunks_written.labels("compressible").inc()
+            return False
+        if any(node in self._suspects for node, _ in view.slots(chunk_id)):
+            metrics.large_chunks_written.labels("fallback").inc()
+            return False
+        return True
+
+    def _send(self, view: RingView, request: StoreChunk, body: Body) -> "dict[Place, asyncio.Future[Any]]":
+        fragments = encode(request.chunk_id, body, request.checksum)
+        store = partial(StoreChunk, upload_id=request.upload_id, key=request.key, ring_version=view.version)
+        return {
+            place: send_copy(self._cluster, place.node, store(place.piece_id), fragments[slot_of(place.piece_id)])
+            for place in view.slots(request.chunk_id)
+        }
+
+    async def _failures(self, calls: "Mapping[Place, asyncio.Future[Any]]") -> dict[str, str]:
+        """Return {node: code} as soon as one has failed or is late, and nothing when all have stored their pieces."""
+        loop, timeout_s = self._cluster.loop, self._cluster.timeout_s
+        began_s, waiting = loop.time(), dict(calls)
+        due_s = began_s + timeout_s
+        with suppress(TimeoutError):
+            async with asyncio.timeout_at(due_s) as deadline:
+                while waiting:
+                    await asyncio.wait(waiting.values(), return_when=asyncio.FIRST_COMPLETED)
+                    for place in [one for one, call in waiting.items() if call.done()]:
+                        if code := _failure(waiting.pop(place)):
+                            return {place.node: code}
+                    if len(waiting) <= PARITY_SLOTS:
+                        patience_s = max(LATE_SHARE * timeout_s, LATE_FACTOR * (loop.time() - began_s))
+                        deadline.reschedule(due_s := min(due_s, began_s + patience_s))
+        return {node: PeerTimeout.code for node, _ in waiting}
+
+    def _verdict(self, places: Sequence[Place], failures: Mapping[str, str]) -> WriteFold | None:
+        nodes = list(dict.fromkeys(node for node, _ in places))
+        if RingOutdated.code in failures.values():
+            raise WriteQuorumLost(len(nodes), [], failures, outcome="not_written")
+        metrics.large_chunks_written.labels("fallback" if failures else "coded").inc()
+        if failures:
+            self._suspects.add(failures)
+            return None
+        fold = WriteFold(len(nodes), nodes)
+        for node in nodes:
+            fold.add_ack(node)
+        return fold
+
+
+def _failure(call: "asyncio.Future[Any]") -> str:
+    error = asyncio.CancelledError() if call.cancelled() else call.exception()
+    return "" if error is None else failure_code(error)

@@ -1,0 +1,132 @@
+"""The job `conversion`: works through a node's backlog, and ends the code once no member has a fragment."""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from functools import partial
+
+from dynafs.config import HealingSettings
+from dynafs.healing.conversion.backlog import Backlog
+from dynafs.healing.conversion.piece import Outcome, PieceConverter
+from dynafs.healing.fill import listed_ids
+from dynafs.healing.segment_usage import segment_usage
+from dynafs.jobs.job import UNLIMITED, Job, JobRegistry
+from dynafs.jobs.window import Move, Window
+from dynafs.membership import RingConsensus
+from dynafs.membership.cluster import Cluster
+from dynafs.observe import metrics
+from dynafs.ports import Store, StoredChunk
+from dynafs.replica.fragments import END
+from dynafs.ring.fragments import DATA_SLOTS, SLOTS, slot_of, stripe_of
+from dynafs.ring.view import RingView
+from dynafs.wire.messages.fragments import ListFragments
+
+#: After a run that has converted nothing, the pause is at least this multiple of its duration, up to a limit.
+IDLE_FACTOR, IDLE_S_MAX = 50, 3600.0
+
+
+class Conversion:
+    """Gives one node's chunks the form that the ring asks for. Until a code is first used, it never runs by itself."""
+
+    def __init__(
+        self, cluster: Cluster, consensus: RingConsensus, store: Store, pieces: PieceConverter, window: Window,
+        jobs: JobRegistry, settings: HealingSettings,
+    ) -> None:  # fmt: skip
+        self._cluster, self._consensus, self._store, self._pieces = cluster, consensus, store, pieces
+        self._window, self._jobs, self._settings = window, jobs, settings
+        self.job = jobs.add("conversion", self._run, None, UNLIMITED)
+        #: size of the pieces that are yet to be converted, None until they are counted for the current code
+        self.left_bytes: int | None = None
+        #: the code for which the open segments are being written
+        self._code = cluster.view.state.ring.code
+        self.wake()
+
+    def wake(self) -> None:
+        """Run soon: the ring or the peers that are up have changed."""
+        state = self._cluster.view.state
+        if state.newest.code != self._code:
+            self.left_bytes = None
+        if state.has_used_code:
+            self.job.run_soon(self._settings.anti_entropy_after_return_s)
+
+    async def _run(self, job: Job) -> None:
+        view, loop = self._cluster.view, self._cluster.loop
+        if not view.is_stable or not view.state.has_used_code:
+            return
+        began_s, converted_before = loop.time(), job.status.mended
+        try:
+            await self._convert_all(job, view)
+            if view.has_holders and not view.is_coding and self.left_bytes == 0:
+                await self._give_up_holders(job, view)
+        finally:
+            if job.status.mended > converted_before:
+                job.run_soon(self._settings.anti_entropy_after_return_s)
+            elif view.has_holders or self.left_bytes != 0:
+                idle_s = min(IDLE_FACTOR * (loop.time() - began_s), IDLE_S_MAX)
+                job.run_soon(max(self._settings.handoff_interval_s, idle_s))
+
+    async def _convert_all(self, job: Job, view: RingView) -> None:
+        if self._code != view.ring.code:
+            # Otherwise the new form would be appended to the old one, and keep its space from being freed.
+            for usage in await segment_usage(self._store, job):
+                if usage.is_open:
+                    await self._store.seal_segment(usage.number)
+            self._code = view.ring.code
+        backlog = Backlog(job, self._store, view)
+        async for pieces in backlog.by_segment():
+            outcomes = Counter[Outcome]()
+            await self._window.run(job, self._moves(view, pieces, backlog, outcomes))
+            if outcomes[Outcome.CONVERTED]:
+                self._jobs.run_soon("compaction")
+            if self._cluster.view is not view:
+                return
+            if outcomes[Outcome.CONVERTED] + outcomes[Outcome.COMPRESSIBLE] < len(pieces):
+                backlog.note_unsettled(pieces[0].segment)
+            if outcomes[Outcome.COMPRESSIBLE]:
+                await backlog.note_examined(pieces[-1])
+        self._show(view, backlog)
+
+    def _show(self, view: RingView, backlog: Backlog) -> None:
+        if self._cluster.view is view:
+            self.left_bytes = backlog.size_bytes
+            metrics.conversion_left_bytes.set(backlog.size_bytes)
+
+    def _moves(
+        self, view: RingView, pieces: Sequence[StoredChunk], backlog: Backlog, outcomes: Counter[Outcome]
+    ) -> Iterator[Move]:
+        async def convert(piece: StoredChunk) -> int:
+            outcome = await self._pieces.convert(view, piece)
+            outcomes[outcome] += 1
+            self.job.status.items += 1
+            self.job.status.mended += outcome is Outcome.CONVERTED
+            backlog.size_bytes -= 0 if outcome is Outcome.PENDING else piece.size_bytes
+            return piece.size_bytes
+
+        for piece in sorted(pieces, key=partial(self._turn, view)):
+            if self._cluster.view is not view:
+                return
+            self._show(view, backlog)
+            chunk_bytes = piece.size_bytes * (1 if view.is_coding else DATA_SLOTS)
+            yield Move(partial(convert, piece), piece.size_bytes, 2 * chunk_bytes, piece.size_bytes)
+
+    def _turn(self, view: RingView, piece: StoredChunk) -> int:
+        """Return a rank that differs between the nodes with pieces of a chunk. Their segments are in about the same
+        order, so they would otherwise all send the same bytes at the same time."""
+        if view.is_coding:
+            return (*view.owners(piece.chunk_id), self._cluster.me).index(self._cluster.me)
+        return (slot_of(piece.chunk_id) + stripe_of(piece.chunk_id)[-1]) % SLOTS
+
+    async def _give_up_holders(self, job: Job, view: RingView) -> None:
+        """Propose the ring without holders if no member has a fragment, or can still get one. Raises DynafsError."""
+        if not self._cluster.is_member:
+            return
+        for node in view.nodes:
+            after = b""
+            while after < END:
+                await job.step()
+                request = ListFragments(after, END, view.version)
+                answer = await self._cluster.call(node, request, is_bulk=True)
+                if listed_ids(request, answer.message, answer.body) or answer.message.is_refilling:
+                    return
+                after = answer.message.end
+        if self._cluster.view is view:
+            await self._consensus.propose(view.state.without_holders())

@@ -1,0 +1,206 @@
+"""Fill: a node makes the fragments of its own slots that it lacks. Refills and ring changes use it.
+
+Rule: the node lists a range of ids at all its holders. It copies a fragment that another node has, and rebuilds any
+other from four of its stripe, with the references of one of them. A stripe with fewer is what a failed write or a
+delete has left, unless a holder that did not answer could complete it.
+
+A partition is complete when nothing has failed or is in doubt, and the holders of four slots have answered from intact
+disks. With the version of a moving ring in each request, these reject every stripe that is still written by the old
+table, so none is acknowledged behind the fill.
+"""
+
+import asyncio
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import NamedTuple
+
+from dynafs.coordinator.chunk_reads import ChunkBytes, HedgedChunkRead
+from dynafs.errors import ChunkMismatch, ChunkUnavailable, DynafsError, RemoteProtocolError, RingChanged
+from dynafs.files.manifest import split_ids
+from dynafs.healing.transfer import OfferedChunk, Transfers, offered_chunks
+from dynafs.jobs.job import Job
+from dynafs.jobs.tasks import gather_bounded
+from dynafs.jobs.window import BATCHES_MAX, Move
+from dynafs.membership.cluster import Cluster
+from dynafs.observe import metrics
+from dynafs.ports import Store
+from dynafs.replica.fragments import END
+from dynafs.replica.references import PAGE_CHUNKS
+from dynafs.ring import leaves_per_partition
+from dynafs.ring.fragments import DATA_SLOTS, SLOTS, Place, slot_of, stripe_of
+from dynafs.wire.erasure import encode
+from dynafs.wire.messages import ReadChunk
+from dynafs.wire.messages.fragments import ListedFragments, ListFragments
+
+#: Neighbouring partitions that are listed together.
+RUN_PARTITIONS = 16
+
+
+class _Gap(NamedTuple):
+    """The fragments of one stripe that this node lacks, and all that were listed."""
+
+    wanted: list[bytes]
+    listed: list[Place]
+
+    @property
+    def source(self) -> Place:
+        """The fragment whose references are copied."""
+        return next((one for one in self.listed if one.piece_id in self.wanted), self.listed[0])
+
+
+class Fill:
+    """One fill by the current ring, on behalf of a job. Failures are noted there."""
+
+    def __init__(self, job: Job, cluster: Cluster, store: Store, transfers: Transfers, ring_version: int = 0) -> None:
+        """ring_version: that sources must have, 0 for any."""
+        self._job, self._cluster, self._store, self._transfers = job, cluster, store, transfers
+        self._view, self._window, self._ring_version = cluster.view, transfers.window, ring_version
+        self._incomplete: set[int] = set()
+        #: {source: why its fragments could not be listed}
+        self.errors: dict[str, DynafsError] = {}
+
+    async def run(self, partitions: Iterable[int]) -> set[int]:
+        """Fill these partitions; return those that are not complete. Raises RingChanged."""
+        runs = list(_runs(sorted(partitions)))
+        self._job.progress.begin("fragments", sum(map(len, runs)))
+        await gather_bounded(map(self._fill_run, runs), min(len(runs), BATCHES_MAX))
+        return self._incomplete
+
+    async def _fill_run(self, run: range) -> None:
+        view = self._view
+        nodes = sorted({node for partition in run for node in view.holders_of(partition)})
+        after, before = self._start_of(run.start), self._start_of(run.stop)
+        while after < before:
+            if (version := self._cluster.view.version) != view.version:
+                raise RingChanged(version)
+            replies, stripes = await self._list_all(nodes, ListFragments(after, before, self._ring_version))
+            self._incomplete.update(one for one in run if not self._has_enough_sources(one, replies))
+            end = min((reply.end for reply in replies.values()), default=before)
+            gaps = [self._gap(stripe, listed, replies) for stripe, listed in stripes.items() if stripe < end]
+            share = (_fraction(end) - _fraction(after)) * view.partition_count
+            await self._close_all([gap for gap in gaps if gap.wanted], share)
+            after = end
+
+    def _start_of(self, partition: int) -> bytes:
+        count = self._view.partition_count
+        return END if partition == count else (partition * leaves_per_partition(count)).to_bytes(2)
+
+    async def _list_all(
+        self, nodes: Sequence[str], request: ListFragments
+    ) -> tuple[dict[str, ListedFragments], dict[bytes, list[Place]]]:
+        """Return the replies, and {stripe: where its fragments are}."""
+        replies, stripes = dict[str, ListedFragments](), dict[bytes, list[Place]]()
+
+        async def list_at(node: str) -> None:
+            try:
+                answer = await self._window.call(self._job, partial(self._cluster.call, node, request, is_bulk=True))
+                ids = listed_ids(request, answer.message, answer.body)
+            except DynafsError as error:
+                self._job.note(error)
+                self.errors[node] = error
+                return
+            replies[node] = answer.message
+            for piece_id in ids:
+                stripes.setdefault(stripe_of(piece_id), []).append(Place(node, piece_id))
+
+        await asyncio.gather(*(list_at(node) for node in nodes if self._cluster.is_up(node)))
+        return replies, stripes
+
+    def _has_enough_sources(self, partition: int, replies: Mapping[str, ListedFragments]) -> bool:
+        state = self._view.state
+        holders = (state.reading_ring.holders or state.newest.holders)[partition]
+        intact = [node for node in holders if node in replies and not replies[node].is_refilling]
+        # If all have answered, waiting would bring nothing back.
+        return len(intact) >= DATA_SLOTS or all(node in replies or node in state.lost for node in holders)
+
+    def _gap(self, stripe: bytes, listed: list[Place], replies: Mapping[str, ListedFragments]) -> _Gap:
+        places, found = self._view.slots(stripe), {one.piece_id for one in listed}
+        wanted = [one.piece_id for one in places if one.node == self._cluster.me and one not in listed]
+        if len(found) >= DATA_SLOTS or found.issuperset(wanted):
+            return _Gap(wanted, listed)
+        unseen = {piece_id for node, piece_id in places if node not in replies and self._may_return(node)}
+        if len(found | unseen) >= DATA_SLOTS:
+            self._incomplete.add(self._view.partition_of(stripe))
+        return _Gap([one for one in wanted if one in found], listed)
+
+    def _may_return(self, node: str) -> bool:
+        return node in self._view.ring.zones or self._cluster.is_up(node)
+
+    async def _close_all(self, gaps: Sequence[_Gap], share: float) -> None:
+        """share: of the job's progress."""
+        gaps_at: dict[str, list[_Gap]] = {}
+        for gap in gaps:
+            gaps_at.setdefault(gap.source.node, []).append(gap)
+        self._job.progress.advance(0 if gaps else share)
+        for node, some in gaps_at.items():
+            for start in range(0, len(some), PAGE_CHUNKS):
+                failed = await self._close_page(node, some[start : start + PAGE_CHUNKS], share / len(gaps))
+                self._incomplete.update(self._view.partition_of(gap.wanted[0]) for gap in failed)
+
+    async def _close_page(self, node: str, gaps: Sequence[_Gap], share: float) -> Sequence[_Gap]:
+        """Return the gaps that are left. The next listing shows whether their stripes were removed meanwhile."""
+        try:
+            ask = partial(offered_chunks, self._cluster, node, [gap.source.piece_id for gap in gaps])
+            offered = await self._window.call(self._job, ask)
+        except DynafsError as error:
+            self._job.note(error)
+            return gaps
+        found = [(gap, offered[gap.source.piece_id]) for gap in gaps if gap.source.piece_id in offered]
+        moves = (
+            Move(partial(self._close, gap, one), len(gap.wanted) * one.size_bytes, SLOTS * one.size_bytes, share)
+            for gap, one in found
+        )
+        failed = [found[number][0] for number in await self._window.run(self._job, moves)]
+        return failed + [gap for gap in gaps if gap.source.piece_id not in offered]
+
+    async def _close(self, gap: _Gap, offered: OfferedChunk) -> int:
+        self._store.check_room()
+        try:
+            bodies = await self._make(gap)
+        except ChunkUnavailable as error:
+            codes = set(error.failures.values())
+            if ChunkMismatch.code not in codes or not codes.issubset(HedgedChunkRead.LACKING):
+                raise
+            # Its fragments decode to something else, and always will. One lost chunk must not hold up all others.
+            self._job.note(error)
+            return 0
+        _, upload_id, key, _ = offered.references[0]
+        puts = (self._store.put_chunk(one, upload_id, key, body, keeps_release=True) for one, body in bodies.items())
+        await asyncio.gather(*puts)
+        for piece_id in bodies:
+            await self._transfers.copy_references(gap.source.node, offered, piece_id)
+        self._job.status.mended += len(bodies)
+        metrics.chunks_repaired.inc(len(bodies))
+        return sum(map(len, bodies.values()))
+
+    async def _make(self, gap: _Gap) -> dict[bytes, ChunkBytes]:
+        """Return {wanted id: body}. Raises ChunkUnavailable."""
+        sources = {piece_id: node for node, piece_id in gap.listed}
+        if sources.keys() >= set(gap.wanted):
+            with suppress(DynafsError):
+                read = partial(self._cluster.call, is_bulk=True)
+                return {one: (await read(sources[one], ReadChunk(one))).body for one in gap.wanted}
+        fragments = encode(*await self._transfers.chunks.stripes.decode(gap.wanted[0], []))
+        return {one: fragments[slot_of(one)] for one in gap.wanted}
+
+
+def listed_ids(request: ListFragments, reply: ListedFragments, body: bytes | bytearray) -> tuple[bytes, ...]:
+    """Return the ids in a reply. Raises RemoteProtocolError if it is malformed, or would be asked for again."""
+    if not request.after < reply.end <= request.before:
+        raise RemoteProtocolError("a list of fragments ends outside the requested range")
+    return split_ids(bytes(body))
+
+
+def _runs(partitions: Sequence[int]) -> Iterator[range]:
+    """Yield ascending partitions as ranges of neighbours."""
+    first = 0
+    for after, partition in enumerate(partitions, 1):
+        if after == len(partitions) or partitions[after] != partition + 1 or after - first == RUN_PARTITIONS:
+            yield range(partitions[first], partition + 1)
+            first = after
+
+
+def _fraction(position: bytes) -> float:
+    """Return the part of the hash space before a position."""
+    return int.from_bytes(position[:4].ljust(4, b"\0")) / (1 << 32)
