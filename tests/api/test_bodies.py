@@ -93,6 +93,7 @@ async def test_errors_have_a_code_and_evidence(cluster: LocalCluster, session: C
     [
         ring_changes.Join("n4"), ring_changes.Leave("n1"), ring_changes.Replace("n1", "n4"),
         ring_changes.SetWeight("n1", 2.0), ring_changes.SetZone("n1", "z"), ring_changes.SetCopies(3),
+        ring_changes.SetCode("4+2"),
     ],
 )  # fmt: skip
 def test_changes_are_told_apart_by_their_kind(change: ring_changes.RingChange) -> None:

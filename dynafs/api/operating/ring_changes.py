@@ -53,7 +53,13 @@ class SetCopies(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag_fie
     copies: Copies
 
 
-RingChange = Join | Leave | Replace | SetWeight | SetZone | SetCopies
+class SetCode(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag_field="kind", tag="code"):
+    """Large chunks are erasure-coded, or become whole copies again. code: "4+2" or "off"."""
+
+    code: str
+
+
+RingChange = Join | Leave | Replace | SetWeight | SetZone | SetCopies | SetCode
 
 
 class RingCommit(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -8,7 +8,7 @@ import typer
 from rich.table import Table
 
 from dynafs.api.operating.ring import RingPlan
-from dynafs.api.operating.ring_changes import Join, Leave, Replace, RingChange, SetCopies, SetWeight, SetZone
+from dynafs.api.operating.ring_changes import Join, Leave, Replace, RingChange, SetCode, SetCopies, SetWeight, SetZone
 from dynafs.cli.arguments import (
     node_callback,
     optional_address_callback,
@@ -133,6 +133,19 @@ def copies(
     Stage the nodes that join first. The number cannot be lowered again.
     """
     _stage(connection, SetCopies(number))
+
+
+@stage_app.command()
+@connected
+def code(
+    connection: Connection,
+    code: Annotated[str, typer.Argument(metavar="CODE", help="4+2, or off for whole copies.")],
+) -> None:
+    """Turn erasure coding on or off.
+
+    With 4+2, large files take 1.5 bytes per byte. Stored data is converted in the background, in both directions.
+    """
+    _stage(connection, SetCode(code))
 
 
 @connected

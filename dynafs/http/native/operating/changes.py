@@ -1,6 +1,6 @@
 """The body of a request to stage a change, as a change of the ring."""
 
-from dynafs.api.operating.ring_changes import Join, Leave, Replace, RingChange, SetCopies, SetWeight, SetZone
+from dynafs.api.operating.ring_changes import Join, Leave, Replace, RingChange, SetCode, SetCopies, SetWeight, SetZone
 from dynafs.ring.change import Change
 
 
@@ -19,3 +19,5 @@ def change_of(body: RingChange) -> Change:
             return Change("zone", body.node, zone=body.zone)
         case SetCopies():
             return Change("copies", "", copies=body.copies)
+        case SetCode():
+            return Change("code", "", code=body.code)
