@@ -99,14 +99,24 @@ class Siblings(Result, frozen=True):
     context: str
 
 
+class Fragment(Result, frozen=True):
+    """One fragment of an erasure-coded chunk. slot: 0 to 3 for data, 4 and 5 for parity. state: as of a copy."""
+
+    slot: Count
+    node: str
+    state: str
+
+
 class ChunkCopies(Result, frozen=True):
     """One chunk of a file. copies: {owner: "present", "missing", "quarantined", or the code of an error}.
-    size_bytes: null from nodes of earlier releases."""
+    size_bytes: null from nodes of earlier releases. fragments: empty unless it is erasure-coded; `copies` then has
+    their holders, each with the state of its worse fragment."""
 
     index: Count
     id: str
     copies: dict[str, str]
     size_bytes: Count | None = None
+    fragments: list[Fragment] = []
 
 
 class FileMetadata(Result, frozen=True):

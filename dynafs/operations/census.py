@@ -8,6 +8,9 @@ of a file, or a copy of a chunk; a node that does not reply has no copies. A dee
 chunk. A write during the census reaches the owners one after another, so anything with missing copies is checked again,
 a few times, before it is reported.
 
+A chunk is complete with all its copies or all its fragments (`whereabouts`). During a ring change, data is counted
+against the ring that serves reads.
+
 The node that takes the census divides the keys into ranges, and hands each to the next member that is free, so a node
 counts about as many copies as it stores. Members keep no state: what one fails to count, this node counts itself.
 
@@ -25,9 +28,11 @@ from dynafs.errors import DynafsError
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.jobs.tasks import gather_bounded
 from dynafs.membership.cluster import Cluster
+from dynafs.observe import metrics
 from dynafs.operations.census_report import CensusReport, add
 from dynafs.operations.range_count import Counted, RangeCounter
 from dynafs.operations.record_scans import KeyRange, key_ranges
+from dynafs.operations.whereabouts import counted_ring
 from dynafs.ports import Clock
 from dynafs.wire.messages.operations import CountCopies
 
@@ -52,11 +57,22 @@ class Census:
         report = CensusReport(n, is_deep=is_deep, started_unix_ms=self._clock.wall_ms())
         run = _Run(self._cluster, self._counter, job, report)
         await run.count_all()
-        for partition, owners in enumerate(self._cluster.ring.owners):
+        for partition, owners in enumerate(counted_ring(self._cluster.view).owners):
             bad = run.imperfect.get(partition, set()).union(node for node in owners if node in report.silent)
-            add(report.partitions, n - len(bad))
+            add(report.partitions, max(n - len(bad), 0))
         report.finished_unix_ms = self._clock.wall_ms()
         self.report = report
+        _publish(report)
+
+
+def _publish(report: CensusReport) -> None:
+    metrics.census_time.set(report.finished_unix_ms / 1000)
+    for form, count in report.forms.items():
+        metrics.census_chunks.labels(form).set(count)
+    metrics.census_losses.clear()
+    if report.survives is not None:
+        metrics.census_losses.labels("disk").set(report.survives.disks)
+        metrics.census_losses.labels("zone").set(report.survives.zones)
 
 
 class _Run:

@@ -2,7 +2,9 @@
 
 import msgspec
 
+from dynafs.api.operating.placement import Survival
 from dynafs.files import FileName
+from dynafs.operations.whereabouts import weaker
 
 #: Entries listed by name; all are counted.
 NAMED_MAX = 200
@@ -12,17 +14,20 @@ Counts = dict[int, int]
 
 
 class MissingCopy(msgspec.Struct, frozen=True):
-    """A file, chunk or manifest with missing copies. nodes: {owner: state of its copy}."""
+    """A file, chunk or manifest with missing copies. nodes: {owner: state of its copy}. fragments: the good ones of
+    a coded chunk."""
 
     path: str
     what: str
     copies: int
     nodes: dict[str, str]
+    fragments: int | None = None
 
 
 class CensusReport(msgspec.Struct):
     """The counts of one census. silent: {node that did not answer: error code}. missing_references: {node: number of
-    references that its good copies lack}. noncurrent: how many of `files` are noncurrent versions."""
+    references that its good copies lack}. noncurrent: how many of `files` are noncurrent versions. coded: how many of
+    `chunks` are complete stripes. survives: what every file does."""
 
     n: int
     is_deep: bool = False
@@ -36,6 +41,14 @@ class CensusReport(msgspec.Struct):
     silent: dict[str, str] = {}
     missing_references: dict[str, int] = {}
     noncurrent: int = 0
+    coded: int = 0
+    survives: Survival | None = None
+
+    @property
+    def forms(self) -> dict[str, int]:
+        """The numbers of chunks with all their fragments, with all their copies, and with neither."""
+        complete = self.chunks.get(self.n, 0)
+        return {"coded": self.coded, "whole": complete - self.coded, "degraded": sum(self.chunks.values()) - complete}
 
     @property
     def is_whole(self) -> bool:
@@ -51,6 +64,9 @@ class CensusReport(msgspec.Struct):
             self.missing_references[node] = self.missing_references.get(node, 0) + number
         self.deleted += part.deleted
         self.noncurrent += part.noncurrent
+        self.coded += part.coded
+        if part.survives is not None:
+            self.survives = weaker(self.survives, part.survives)
         self.silent |= part.silent
         for lack in part.lacking:
             self.name(lack)

@@ -2,23 +2,20 @@
 
 import asyncio
 from collections.abc import Sequence
-from typing import NamedTuple
 
-from dynafs.errors import DynafsError, failure_code
+from dynafs.errors import failure_code
 from dynafs.files import FileName, Version
 from dynafs.membership.cluster import Cluster
+from dynafs.operations.chunk_survey import ChunkSurvey, read_fragment
+from dynafs.operations.whereabouts import ChunkWhereabouts
 from dynafs.ring import file_hash
-from dynafs.wire.messages import CountHints, ReadRecord, StatChunks
-from dynafs.wire.messages.replies import states_of
+from dynafs.ring.fragments import is_fragment
+from dynafs.wire.fragments import origin_of
+from dynafs.wire.messages import CountHints, ReadRecord
 from dynafs.wire.records import decode_record
 
-
-class ChunkWhereabouts(NamedTuple):
-    """One chunk. copies: {owner: "present", "missing", "quarantined", or the error code of a node that did not
-    answer}."""
-
-    chunk_id: bytes
-    copies: dict[str, str]
+#: The states of a piece whose node has answered.
+_REPLIES = ("present", "missing", "quarantined")
 
 
 class CopyInspector:
@@ -54,22 +51,21 @@ class CopyInspector:
                 found[node] = answer.message.targets
         return found
 
-    async def whereabouts(self, chunk_ids: Sequence[bytes]) -> list[ChunkWhereabouts]:
-        """Return the state of each copy of these chunks, at most 1024."""
-        ids_of: dict[str, list[bytes]] = {}
-        for chunk_id in chunk_ids:
-            for node in self._cluster.owners(chunk_id):
-                ids_of.setdefault(node, []).append(chunk_id)
-        answers = await asyncio.gather(*(self._states(node, ids) for node, ids in ids_of.items()))
-        states = dict(zip(ids_of, answers, strict=True))
-        return [
-            ChunkWhereabouts(chunk_id, {node: states[node][chunk_id] for node in self._cluster.owners(chunk_id)})
-            for chunk_id in chunk_ids
-        ]
+    async def whereabouts(self, chunk_ids: Sequence[bytes], version: Version | None = None) -> list[ChunkWhereabouts]:
+        """Return the state of each copy and fragment of these chunks. version: that lists them, if known."""
+        found = {one.chunk_id: one for one in await ChunkSurvey(self._cluster, version, {}).look(chunk_ids)}
+        if short := [one for one in found.values() if one.view.has_holders and one.lacking]:
+            silent = {node: state for one in short for (node, _), state in one.states.items() if state not in _REPLIES}
+            found |= {one.chunk_id: one for one in await ChunkSurvey(self._cluster, version, silent).look_again(short)}
+        return [found[chunk_id] for chunk_id in chunk_ids]
 
-    async def _states(self, node: str, chunk_ids: list[bytes]) -> dict[bytes, str]:
-        try:
-            answer = await self._cluster.call(node, StatChunks(b"".join(chunk_ids)))
-        except DynafsError as error:
-            return dict.fromkeys(chunk_ids, failure_code(error))
-        return dict(zip(chunk_ids, states_of(answer.message, len(chunk_ids)), strict=True))
+    async def may_exist(self, chunk_id: bytes) -> bool:
+        """Return False if it is certain that no chunk has this id."""
+        if is_fragment(chunk_id):
+            return False
+        (where,) = await self.whereabouts([chunk_id])
+        # The ids of fragments have only the start of their chunk's id.
+        for place in (one for one, state in where.pieces.items() if where.is_coded and state == "present"):
+            if not isinstance(body := await read_fragment(self._cluster, place), str):
+                return origin_of(body).chunk_id == chunk_id
+        return set(where.states.values()) != {"missing"}

@@ -7,20 +7,24 @@ or a later one. A chunk with missing copies is left out if its version was repla
 """
 
 import asyncio
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 
+from dynafs.api.operating.placement import Survival
 from dynafs.contents.files import FileReader
-from dynafs.contents.references import all_chunk_ids, by_owner
-from dynafs.errors import DynafsError, failure_code
+from dynafs.contents.references import all_chunk_ids
+from dynafs.errors import DynafsError
 from dynafs.files import Version
 from dynafs.files.name import file_key
 from dynafs.files.version import EMPTY, Record
 from dynafs.membership.cluster import Cluster
 from dynafs.operations.census_report import CensusReport, MissingCopy, add, shown
+from dynafs.operations.chunk_survey import ChunkSurvey
+from dynafs.operations.whereabouts import UNREADABLE, ChunkWhereabouts, counted_ring, survival, weaker
 from dynafs.ring import file_hash, partition_of
-from dynafs.wire.messages import ReadRecord, StatChunks
-from dynafs.wire.messages.replies import states_of
+from dynafs.ring.fragments import SLOTS
+from dynafs.wire.messages import ReadRecord
 from dynafs.wire.records import decode_record
 
 #: Pauses before each further check of missing copies, and the most pause in one census. If a node lost its disk, all
@@ -29,10 +33,7 @@ PAUSES_S = (0.0, 0.1, 0.3, 0.6, 1.0, 2.0)
 PAUSES_MAX_S = 12.0
 #: Entries checked together, and files that nodes are asked about at the same time.
 UNSETTLED_MAX, READS_MAX = 1000, 16
-#: A node that verifies chunks gets at least this much time, and enough for a disk of this speed.
-DEEP_TIMEOUT_S_MIN, DEEP_BYTES_PER_S_MIN = 60.0, 16 << 20
 
-GOOD = ("current", "present")
 #: A key, and {node: its record}.
 Held = tuple[bytes, Mapping[str, Record]]
 
@@ -42,7 +43,7 @@ class _Unsettled:
     """A record, chunk or manifest with missing copies, to be checked again. states: {owner: state of its copy}.
 
     seen: the merged record at the first check. version: the version that the chunk or manifest belongs to. counted:
-    chunks of that version that are counted already.
+    chunks of that version that are counted already. chunk: takes the place of `states` for a chunk.
     """
 
     key: bytes
@@ -53,11 +54,14 @@ class _Unsettled:
     version: Version | None = None
     counted: int = 0
     is_over: bool = False
+    chunk: ChunkWhereabouts | None = None
 
     @property
-    def bad(self) -> list[str]:
-        """The owners without a good copy."""
-        return [node for node, state in self.states.items() if state not in GOOD]
+    def bad(self) -> dict[str, str]:
+        """{node without a good copy or fragment: its state}."""
+        if self.chunk is not None:
+            return {place.node: state for place, state in self.chunk.lacking.items()}
+        return {node: state for node, state in self.states.items() if state != "current"}
 
 
 class CopyCount:
@@ -68,6 +72,10 @@ class CopyCount:
         self._cluster, self._files, self._report = cluster, files, report
         self._unsettled: list[_Unsettled] = []
         self._reads = asyncio.Semaphore(READS_MAX)
+        # Comparing the fragments of a chunk takes several times its size in memory.
+        self._rechecks = asyncio.Semaphore(1 if report.is_deep and cluster.view.has_holders else READS_MAX)
+        #: sets of nodes with a file's record whose survival is in the report
+        self._rated: set[tuple[str, ...]] = set()
         self.paused_s = paused_s
         self.imperfect: dict[int, set[str]] = {}
 
@@ -93,15 +101,19 @@ class CopyCount:
         if not merged.versions:
             return []
         place, silent = file_hash(key), self._report.silent
-        owners = self._cluster.owners(place)
+        owners = self._owners(place)
         if not silent and all(records.get(node) is merged for node in owners):
-            self._add_record(key, merged, len(owners))
+            self._add_record(key, merged, owners)
         else:
             states = {node: silent[node] if node in silent else _state(records.get(node), merged) for node in owners}
             self._count_or_keep(_Unsettled(key, "record", place, states, merged))
         if key.startswith(b"\0"):  # A bucket's policy has no chunks.
             return []
         return [_Unsettled(key, "manifest", place, {}, merged, one) for one in merged.files if one.manifest is not None]
+
+    def _owners(self, place: bytes) -> tuple[str, ...]:
+        view = self._cluster.view
+        return view.owners(place) if view.is_stable else counted_ring(view).owners[view.partition_of(place)]
 
     async def _count_manifests(self, manifests: Sequence[_Unsettled]) -> None:
         await asyncio.gather(*map(self._count_chunks, manifests))
@@ -134,28 +146,36 @@ class CopyCount:
             self._unsettled.append(entry)
 
     def _count(self, entry: _Unsettled) -> None:
-        bad = entry.bad
-        copies = len(entry.states) - len(bad)
+        report, bad, chunk = self._report, entry.bad, entry.chunk
         if entry.what == "manifest":
-            add(self._report.chunks, 0)
-            self._report.name(MissingCopy(shown(entry.key), "manifest", 0, entry.states))
+            add(report.chunks, 0)
+            report.name(MissingCopy(shown(entry.key), "manifest", 0, entry.states))
+            report.survives = UNREADABLE
             return
+        copies = len(entry.states) - len(bad) if chunk is None else chunk.copy_count
         if bad:
             partition = partition_of(entry.place, self._cluster.ring.partition_count)
             self.imperfect.setdefault(partition, set()).update(bad)
-            lacking = {node: entry.states[node] for node in bad}
-            self._report.name(MissingCopy(shown(entry.key), entry.what, copies, lacking))
-        if entry.version is not None:
-            add(self._report.chunks, copies)
+            fragments = SLOTS - len(chunk.lacking) if chunk is not None and chunk.is_coded else None
+            report.name(MissingCopy(shown(entry.key), entry.what, copies, bad, fragments))
+        if chunk is not None:
+            add(report.chunks, copies)
+            report.coded += chunk.is_coded and not bad
+            report.survives = weaker(report.survives, chunk.survives)
         else:
-            self._add_record(entry.key, entry.seen, copies)
+            self._add_record(entry.key, entry.seen, tuple(node for node in entry.states if node not in bad))
 
-    def _add_record(self, key: bytes, record: Record, copies: int) -> None:
+    def _add_record(self, key: bytes, record: Record, nodes: tuple[str, ...]) -> None:
         if all(one.is_marker for one in record.files):
             self._report.deleted += 1
         elif not key.startswith(b"\0"):
-            add(self._report.files, copies)
+            add(self._report.files, len(nodes))
             self._report.noncurrent += file_key(key) != key
+            if nodes not in self._rated:
+                self._rated.add(nodes)
+                # The scan has found the record somewhere, if only at a fallback.
+                found = survival(self._cluster.view, nodes) if nodes else Survival(0, 0)
+                self._report.survives = weaker(self._report.survives, found)
 
     async def _count_chunks(self, manifest: _Unsettled) -> None:
         """Count those chunks of a version that are not counted yet."""
@@ -166,36 +186,25 @@ class CopyCount:
                 number += len(ids)
                 if number <= manifest.counted:
                     continue
-                states: dict[bytes, dict[str, str]] = {chunk_id: {} for chunk_id in ids}
-                asked = list(by_owner(self._cluster, ids))
-                answers = await asyncio.gather(*(self._states(node, some, version) for node, some in asked))
-                for (node, some), answer in zip(asked, answers, strict=True):
-                    for chunk_id, state in zip(some, answer, strict=True):
-                        states[chunk_id][node] = state
+                with self._survey(version) as survey:
+                    found = await survey.look(ids)
                 manifest.counted = number
-                for chunk_id, found in states.items():
-                    what = f"chunk {chunk_id.hex()}"
-                    self._count_or_keep(_Unsettled(manifest.key, what, chunk_id, found, manifest.seen, version))
+                for one in found:
+                    what, seen = f"chunk {one.chunk_id.hex()}", manifest.seen
+                    self._count_or_keep(_Unsettled(manifest.key, what, one.chunk_id, {}, seen, version, chunk=one))
         except DynafsError as error:
             # No node can send this manifest page, so the chunks that it names cannot even be counted.
             manifest.states = {"all": error.message}
             self._unsettled.append(manifest)
 
-    async def _states(self, node: str, ids: tuple[bytes, ...], version: Version) -> list[str]:
-        """Return the states of a version's chunks on a node, and count the good copies without its reference."""
-        if node in self._report.silent:
-            return [self._report.silent[node]] * len(ids)
-        is_deep = self._report.is_deep
-        request = StatChunks(b"".join(ids), verify=is_deep, upload_id=version.upload_id)
-        size_bytes = len(ids) * version.manifest.chunk_size_bytes if version.manifest else 0
-        timeout_s = max(DEEP_TIMEOUT_S_MIN, size_bytes / DEEP_BYTES_PER_S_MIN) if is_deep else None
-        try:
-            answer = await self._cluster.call(node, request, timeout_s=timeout_s)
-        except DynafsError as error:
-            return [failure_code(error)] * len(ids)
-        if count := answer.message.unreferenced:
-            self._report.missing_references[node] = self._report.missing_references.get(node, 0) + count
-        return states_of(answer.message, len(ids))
+    @contextmanager
+    def _survey(self, version: Version) -> Iterator[ChunkSurvey]:
+        """Yield a survey of a version's chunks, and count the good pieces that it finds without their reference."""
+        report = self._report
+        survey = ChunkSurvey(self._cluster, version, report.silent, is_deep=report.is_deep)
+        yield survey
+        for node, count in survey.unreferenced.items():
+            report.missing_references[node] = report.missing_references.get(node, 0) + count
 
     async def _check_again(self, entries: Iterable[_Unsettled]) -> None:
         by_key: dict[bytes, list[_Unsettled]] = {}
@@ -205,21 +214,24 @@ class CopyCount:
 
     async def _check_file(self, key: bytes, entries: Iterable[_Unsettled]) -> None:
         async with self._reads:
+            owners = self._owners(file_hash(key))
             records = await self._records_now(key)
             now = _merged(records.values())
             for entry in entries:
                 if entry.version is None:
+                    # The ring may have changed.
+                    states = self._report.silent | entry.states
+                    entry.states = {node: states.get(node, "missing") for node in owners}
                     _update_states(entry, records)
                 elif records and entry.version.stamp not in now.stamps:
                     entry.is_over = True
-                elif entry.what == "manifest":
+                elif entry.chunk is None:
                     await self._count_chunks(entry)
                     continue
                 else:
-                    for node in entry.bad:
-                        (state,) = await self._states(node, (entry.place,), entry.version)
-                        # A copy that is still bad keeps its first state.
-                        entry.states[node] = state if state in GOOD else entry.states[node]
+                    async with self._rechecks:
+                        with self._survey(entry.version) as survey:
+                            (entry.chunk,) = await survey.look_again([entry.chunk])
                 self._count_or_keep(entry)
 
     async def _records_now(self, key: bytes) -> dict[str, Record]:

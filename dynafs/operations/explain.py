@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Sequence
 
-from dynafs.api.operating.placement import BadCopy, Explanation, NodeCopy
+from dynafs.api.operating.placement import BadCopy, Explanation, NodeCopy, Survival
 from dynafs.catalog.buckets import Buckets
 from dynafs.contents.files import FileReader
 from dynafs.contents.references import all_chunk_ids
@@ -14,8 +14,10 @@ from dynafs.files.history.rows import resolve
 from dynafs.files.version import EMPTY
 from dynafs.membership.cluster import Cluster
 from dynafs.operations.copies import CopyInspector
+from dynafs.operations.whereabouts import UNREADABLE, survival, weaker
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring import file_hash, partition_of
+from dynafs.ring.fragments import slot_of
 from dynafs.wire.messages import CountHints, ReadRecord
 from dynafs.wire.records import decode_record
 
@@ -44,6 +46,8 @@ class Explainer:
             if head.history.note is not None:
                 explanation.next_steps.append("the next write, or the walk, completes a change of an older version.")
         what = "all owners have complete copies" if explanation.versions else "no node has this file"
+        if explanation.coded_chunks:
+            what = "all copies and fragments are in place"
         explanation.next_steps = explanation.next_steps or [f"nothing: {what}."]
         return explanation
 
@@ -95,20 +99,29 @@ class Explainer:
         return {target: count for target, (count, _, _) in answer.message.targets.items()}
 
     async def _add_chunks(self, name: FileName, merged: Record, explanation: Explanation) -> None:
+        if merged.files:
+            current = [one.node for one in explanation.nodes if one.state == "current"]
+            # Siblings may be spread so that no node has all of them.
+            explanation.survives = survival(self._cluster.view, current) if current else Survival(0, 0)
         for version in merged.files:
             try:
                 async for ids in all_chunk_ids(self._files, name.key, version):
-                    await self._count(ids, explanation)
+                    await self._count(ids, version, explanation)
             except DynafsError as error:
                 explanation.bad_copies.append(BadCopy("manifest", "all", error.message))
+                explanation.survives = UNREADABLE
 
-    async def _count(self, ids: Sequence[bytes], explanation: Explanation) -> None:
-        for one in await self._inspector.whereabouts(ids):
+    async def _count(self, ids: Sequence[bytes], version: Version, explanation: Explanation) -> None:
+        for one in await self._inspector.whereabouts(ids, version):
             explanation.chunk_count += 1
-            for node, state in one.copies.items():
-                explanation.chunk_copies[state] = explanation.chunk_copies.get(state, 0) + 1
+            explanation.coded_chunks += one.is_coded
+            explanation.survives = weaker(explanation.survives, one.survives)
+            counts = explanation.fragments if one.is_coded else explanation.chunk_copies
+            for (node, piece_id), state in one.pieces.items():
+                counts[state] = counts.get(state, 0) + 1
                 if state != "present" and len(explanation.bad_copies) < NAMED_MAX:
-                    explanation.bad_copies.append(BadCopy(one.chunk_id.hex(), node, state))
+                    slot = slot_of(piece_id) if one.is_coded else None
+                    explanation.bad_copies.append(BadCopy(one.chunk_id.hex(), node, state, slot))
 
 
 def _state(record: Record, merged: Record, *, is_owner: bool) -> str:
@@ -133,10 +146,24 @@ def _next_steps(explanation: Explanation, policy: QuorumPolicy, files: int) -> l
             steps.append(f"{view.node} is stale: the next read, or anti-entropy, will update it.")
         elif holders:
             steps.append(f"{', '.join(holders)} now send their hints to {view.node}.")
-    lacking = dict.fromkeys(bad.node for bad in explanation.bad_copies if bad.state in ("missing", "quarantined"))
-    steps += [f"{node} lacks good copies of chunks: the next read, or anti-entropy, repairs them." for node in lacking]
+    steps += _chunk_steps(explanation)
     if files > 1:
         steps.append(f"{files} concurrent versions exist until one is written with the context of a GET.")
     if explanation.deleted and not explanation.is_delete_marker:
         steps.append("the tombstone is removed when its grace period is over and every owner has it.")
     return steps
+
+
+def _chunk_steps(explanation: Explanation) -> list[str]:
+    if explanation.survives == UNREADABLE:
+        return ["the nodes that answer cannot supply every chunk: bring back the others, or upload the file again."]
+    steps = []
+    for bad in explanation.bad_copies:
+        is_gone = bad.state in ("missing", "quarantined")
+        if is_gone and bad.slot is None:
+            steps.append(f"{bad.node} lacks good copies of chunks: the next read, or anti-entropy, repairs them.")
+        elif is_gone:
+            steps.append(f"{bad.node} lacks good fragments: a refill, or the walk, rebuilds them from the others.")
+        elif bad.slot is not None:
+            steps.append(f"{bad.node} does not answer: reads do without its fragments until it is back.")
+    return list(dict.fromkeys(steps))

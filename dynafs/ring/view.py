@@ -19,7 +19,7 @@ class RingView:
         self.nodes = state.nodes
         members = (*state.ring.members, *state.newest.members)
         self.zones = {member.node: member.zone for member in members}
-        self._disks = state.ring.disks | state.newest.disks
+        self.disks = state.ring.disks | state.newest.disks
         #: {machine: its nodes}
         self.machines = nodes_by_machine(members)
         #: {node: HOST:PORT} of nodes that joined later or are staged to join
@@ -109,9 +109,9 @@ class RingView:
         if self._has_used_code and is_fragment(hash_bytes):
             return ()
         owners = self.owners(hash_bytes)
-        taken, found = {self._disks[node] for node in owners}, []
+        taken, found = {self.disks[node] for node in owners}, []
         for node in self.possible_holders(hash_bytes)[len(owners) :]:
-            if self._disks[node] not in taken:
-                taken.add(self._disks[node])
+            if self.disks[node] not in taken:
+                taken.add(self.disks[node])
                 found.append(node)
         return tuple(found)

@@ -1,5 +1,6 @@
 """Background work: jobs, the census, hints."""
 
+from dynafs.api.operating.placement import Survival
 from dynafs.api.result import Result
 from dynafs.api.scalars import Copies, Count, CountsByCopies, Number, UnixMs
 
@@ -72,12 +73,14 @@ class Hints(Result, frozen=True):
 
 class MissingCopies(Result, frozen=True):
     """Something with too few good copies. path: BUCKET/PATH of the file. what: "record", "manifest" or a chunk.
-    copies: good ones. nodes: {owner without one: state of its copy, or the code of an error}."""
+    copies: good ones. nodes: {owner without one: state of its copy, or the code of an error}.
+    fragments: the good ones of an erasure-coded chunk, else null."""
 
     path: str
     what: str
     copies: Count
     nodes: dict[str, str]
+    fragments: Count | None = None
 
 
 class Census(Result, frozen=True):
@@ -88,6 +91,10 @@ class Census(Result, frozen=True):
     is_whole: whether everything has n good copies. missing_references: {node: number of references from files that its
     chunks lack}; they endanger no data, and the job `walk` restores them. noncurrent: how many of `files` are
     noncurrent versions. Delete markers count as `deleted`.
+
+    An erasure-coded chunk counts as n copies if it has all its fragments, else as the fewer copies that would survive
+    as many lost disks. forms: {"coded", "whole", "degraded": chunks with all their fragments, with all their copies,
+    with neither}. survives: what every file survives, null without files.
     """
 
     seen_by: str
@@ -105,3 +112,5 @@ class Census(Result, frozen=True):
     is_whole: bool
     missing_references: dict[str, int] = {}
     noncurrent: Count = 0
+    forms: dict[str, Count] = {}
+    survives: Survival | None = None

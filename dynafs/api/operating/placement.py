@@ -20,11 +20,20 @@ class NodeCopy(Result, frozen=False):  # type: ignore[misc]
 
 
 class BadCopy(Result, frozen=True):
-    """A copy of a chunk that is missing, quarantined or out of reach."""
+    """A copy or fragment of a chunk that is missing, quarantined or out of reach. slot: null for a whole copy."""
 
     chunk: str
     node: str
     state: str
+    slot: Count | None = None
+
+
+class Survival(Result, frozen=True):
+    """How many more disks, or else zones, can be lost without losing data, whichever they are. Both are -1 if the nodes
+    that answer have too little of it already."""
+
+    disks: int
+    zones: int
 
 
 class Explanation(Result, frozen=False):  # type: ignore[misc]
@@ -32,6 +41,8 @@ class Explanation(Result, frozen=False):  # type: ignore[misc]
 
     versions: the stamps in its record. In a versioned bucket: version_id, of the version that is explained, and
     noncurrent, the number of the file's noncurrent versions and markers.
+    coded_chunks: how many of its chunks are erasure-coded; they count in fragments, {state: fragments}, instead of
+    chunk_copies. survives: null if there is no file.
     """
 
     seen_by: str
@@ -48,6 +59,9 @@ class Explanation(Result, frozen=False):  # type: ignore[misc]
     version_id: str = ""
     is_delete_marker: bool = False
     noncurrent: Count = 0
+    coded_chunks: Count = 0
+    fragments: dict[str, Count] = {}
+    survives: Survival | None = None
 
 
 class Place(Result, frozen=True):

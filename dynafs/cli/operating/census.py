@@ -9,11 +9,13 @@ import typer
 from rich.table import Table
 
 from dynafs.api.operating.jobs import Census
+from dynafs.api.operating.placement import Survival
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.output import EXIT_REFUSED
 from dynafs.cli.terminal import err, marked, out
 from dynafs.client import DynafsClient
 from dynafs.errors import DynafsError
+from dynafs.ring.fragments import SLOTS
 
 #: Pause between two looks at the job.
 POLL_S = 0.3
@@ -85,6 +87,15 @@ def missing_in(report: Census) -> str:
     return f"copies of {' and '.join(parts[:2]) or 'nothing'} are missing: {', '.join(named)}"
 
 
+def survival_in_words(survives: Survival) -> str:
+    """Return the rest of a sentence that begins with a file."""
+    disks, zones = survives.disks, survives.zones
+    if disks <= 0:
+        return "cannot be read from the nodes that answer" if disks else "may not survive the loss of another disk"
+    of_zones = f" or {zones} zone{'s' * (zones > 1)}" if zones else ", but not of a zone"
+    return f"survives the loss of {disks} more disk{'s' * (disks > 1)}{of_zones}"
+
+
 def _print_report(report: Census) -> None:
     n = report.n
     table = Table("good copies", "partitions", "files", "chunks", box=None, pad_edge=False)
@@ -93,6 +104,9 @@ def _print_report(report: Census) -> None:
         if copies == n or set(cells) != {"0"}:
             table.add_row(f"{copies} of {n}", *cells)
     out.print(table)
+    if report.forms.get("coded") or any(one.fragments is not None for one in report.lacking):
+        forms = ", ".join(f"{count} {form}" for form, count in report.forms.items())
+        out.say(f"chunks: {forms}; all {SLOTS} fragments count as {n} of {n}")
     if report.noncurrent:
         out.say(f"noncurrent versions among the files: {report.noncurrent}")
     seconds = (report.finished_unix_ms - report.started_unix_ms) / 1000
@@ -101,9 +115,12 @@ def _print_report(report: Census) -> None:
         out.print(marked("red", f"{node} does not respond: {code}"), soft_wrap=True)
     for one in report.lacking:
         states = ", ".join(f"{node} {state}" for node, state in one.nodes.items())
-        out.print(marked("red", f"{one.copies} of {n}"), f" {one.path}  {one.what}  {states}", soft_wrap=True)
+        good = f"{one.copies} of {n}" if one.fragments is None else f"{one.fragments} of {SLOTS} fragments"
+        out.print(marked("red", good), f" {one.path}  {one.what}  {states}", soft_wrap=True)
     if report.missing_references:
         where = ", ".join(f"{count} on {node}" for node, count in sorted(report.missing_references.items()))
         out.print(marked("yellow", f"missing references: {where}; the next walk restores them"), soft_wrap=True)
+    if report.survives is not None:
+        out.say(f"the least protected file {survival_in_words(report.survives)}")
     if report.is_whole:
         out.say("all data has all its copies")

@@ -7,6 +7,7 @@ from rich.table import Table
 
 from dynafs.api.operating.placement import Explanation
 from dynafs.cli.connection import Connection, connected
+from dynafs.cli.operating.census import survival_in_words
 from dynafs.cli.output import EXIT_REFUSED, split_target
 from dynafs.cli.targets import path_argument
 from dynafs.cli.terminal import marked, out
@@ -44,10 +45,16 @@ def _print_page(found: Explanation) -> None:
         up = "yes" if copy.is_up else marked("red", "no")
         table.add_row(copy.node, copy.role, up, copy.state, ", ".join(copy.versions), hints)
     out.print(table)
-    copies = ", ".join(f"{number} {state}" for state, number in sorted(found.chunk_copies.items()))
-    out.say(f"chunks: {found.chunk_count}" + (f", copies: {copies}" if copies else ""))
+    parts = [f"chunks: {found.chunk_count}" + (f" ({found.coded_chunks} coded)" if found.coded_chunks else "")]
+    for kind, counts in (("copies", found.chunk_copies), ("fragments", found.fragments)):
+        if counts:
+            parts.append(f"{kind}: " + ", ".join(f"{number} {state}" for state, number in sorted(counts.items())))
+    out.say(", ".join(parts))
     for bad in found.bad_copies:
-        out.print(marked("red", f"  {bad.state}"), f"on {bad.node}: {bad.chunk}", soft_wrap=True)
+        piece = bad.chunk if bad.slot is None else f"fragment {bad.slot} of {bad.chunk}"
+        out.print(marked("red", f"  {bad.state}"), f"on {bad.node}: {piece}", soft_wrap=True)
+    if found.survives is not None:
+        out.say(f"the file {survival_in_words(found.survives)}")
     out.say("next:")
     for step in found.next_steps:
         out.say(f"  {step}")

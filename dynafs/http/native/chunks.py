@@ -35,10 +35,9 @@ class ChunkRoutes:
         self._services = services
 
     async def get(self, call: Call[bytes, NoQuery, None]) -> web.StreamResponse:
-        """Send a chunk's verified bytes, or one range of them, from any owner that has it."""
+        """Send a chunk's verified bytes, or one range of them, from a copy or from its fragments."""
         services, request, wanted, now_s = self._services, call.request, call.target, time.time()
-        (where,) = await services.inspector.whereabouts([wanted])
-        if set(where.copies.values()) == {"missing"}:
+        if not await services.inspector.may_exist(wanted):
             raise NotFound("chunk", wanted.hex())
         fields = {
             "Content-Type": OCTETS,

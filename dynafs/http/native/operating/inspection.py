@@ -3,7 +3,7 @@
 from aiohttp import web
 
 from dynafs.access import Action
-from dynafs.api.files import ChunkCopies, FileMetadata
+from dynafs.api.files import ChunkCopies, FileMetadata, Fragment
 from dynafs.api.operating.placement import Place, Places
 from dynafs.files import FileName
 from dynafs.files.layout import Layout
@@ -16,7 +16,9 @@ from dynafs.http.responses import file_version, json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call
 from dynafs.http.tags import reading_tags
+from dynafs.operations.whereabouts import ChunkWhereabouts
 from dynafs.ring import file_hash, partition_of
+from dynafs.ring.fragments import slot_of
 from dynafs.services import Services
 
 
@@ -43,9 +45,10 @@ class InspectionRoutes:
         total = layout.chunk_count
         first = min(query.first, total)
         stop = min(total, first + query.limit)
-        found = await services.inspector.whereabouts(await services.files.chunk_ids(name, version, first, stop))
+        ids = await services.files.chunk_ids(name, version, first, stop)
         chunks = [
-            ChunkCopies(i, one.chunk_id.hex(), one.copies, layout.size_of(i)) for i, one in enumerate(found, first)
+            ChunkCopies(i, one.chunk_id.hex(), one.copies, layout.size_of(i), _fragments(one))
+            for i, one in enumerate(await services.inspector.whereabouts(ids, version), first)
         ]
         return json_response(FileMetadata(
             name.bucket, name.path, shown.version, shown.kind, shown.size_bytes, shown.etag, shown.content_type,
@@ -77,3 +80,8 @@ class InspectionRoutes:
             for i, node in enumerate(ring.preference_list(partition))
         ]  # fmt: skip
         return json_response(Places(name.bucket, name.path, partition, nodes))
+
+
+def _fragments(chunk: ChunkWhereabouts) -> list[Fragment]:
+    pieces = chunk.pieces if chunk.is_coded else {}
+    return [Fragment(slot_of(piece_id), node, state) for (node, piece_id), state in pieces.items()]

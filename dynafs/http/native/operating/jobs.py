@@ -68,8 +68,8 @@ class JobRoutes:
         return json_response(Census(
             self._services.settings.node.name, job.status.runs, report.n, report.is_deep, report.started_unix_ms,
             report.finished_unix_ms, report.partitions, report.files, report.chunks, report.deleted,
-            [MissingCopies(one.path, one.what, one.copies, one.nodes) for one in report.lacking], report.silent,
-            report.is_whole, report.missing_references, report.noncurrent,
+            [MissingCopies(one.path, one.what, one.copies, one.nodes, one.fragments) for one in report.lacking],
+            report.silent, report.is_whole, report.missing_references, report.noncurrent, report.forms, report.survives,
         ))  # fmt: skip
 
     async def hints(self, _: PlainCall) -> web.StreamResponse:

@@ -50,3 +50,9 @@ export function duration(s) {
   if (s < 3600) return `${Math.floor(s / 60)} min ${Math.round(s % 60)} s`;
   return `${Math.floor(s / 3600)} h ${Math.floor((s % 3600) / 60)} min`;
 }
+
+/** @param {{disks: number, zones: number}} survives @returns {string} the rest of a sentence that begins with a file */
+export function survivalInWords({ disks, zones }) {
+  if (disks <= 0) return disks ? "cannot be read from the nodes that answer" : "may not survive the loss of another disk";
+  return `survives the loss of ${counted(disks, "more disk")}${zones ? ` or ${counted(zones, "zone")}` : ", but not of a zone"}`;
+}

@@ -20,7 +20,7 @@ export function censusReader(signal) {
 export function health(status, census) {
   const problems = allProblems(status, census);
   if (!problems.length) {
-    const copies = census ? ` Everything has its ${census.n} copies, counted ${ago(census.finished_unix_ms)}.` : "";
+    const copies = census ? ` Everything has its ${census.n} copies${census.forms?.coded ? " or all its fragments" : ""}, counted ${ago(census.finished_unix_ms)}.` : "";
     const text = `All ${counted(status.nodes.length, "node is", "nodes are")} up.${copies}`;
     return h("section", { class: "health good", role: "status" }, icon("check"), h("strong", {}, text));
   }

@@ -2,7 +2,7 @@
 
 import { call } from "../api.js";
 import { fill, h, redraw, setTitle } from "../element.js";
-import { ago, count, counted, duration, moment, size } from "../format.js";
+import { ago, count, counted, duration, moment, size, survivalInWords } from "../format.js";
 import { icon } from "../icons.js";
 import { noteFailure } from "../notes.js";
 import { follow, onceFor } from "../repeat.js";
@@ -132,7 +132,15 @@ function censusSection(census) {
   const text = census
     ? `${counted(total(census.files), "file")} and ${counted(total(census.chunks), "chunk")}, counted ${ago(census.finished_unix_ms)} in ${duration((census.finished_unix_ms - census.started_unix_ms) / 1000)}.`
     : "A census looks at every node's disk and counts the good copies of everything.";
-  return h("section", { class: "census" }, h("div", {}, h("h2", {}, "Census"), h("p", { class: "soft" }, text), census && copiesTable(census)), button);
+  return h("section", { class: "census" }, h("div", {}, h("h2", {}, "Census"), h("p", { class: "soft" }, text), census && protection(census), census && copiesTable(census)), button);
+}
+
+/** @param {any} census */
+function protection({ forms, survives, lacking }) {
+  if (!survives) return null;
+  const hasFragments = forms.coded || lacking.some((/** @type {{fragments: number | null}} */ one) => one.fragments !== null);
+  const chunks = hasFragments ? `Chunks: ${Object.entries(forms).map(([form, number]) => counted(number, form, form)).join(", ")}. ` : "";
+  return h("p", { class: "soft" }, `${chunks}The least protected file ${survivalInWords(survives)}.`);
 }
 
 /** @param {Record<string, number>} counts {copies: how many things have so many} */

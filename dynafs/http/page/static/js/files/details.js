@@ -3,7 +3,7 @@
 import { call, encodePath, fileUrl, hasStatus } from "../api.js";
 import { fill, h } from "../element.js";
 import { actionButton } from "../fields.js";
-import { counted, moment, size } from "../format.js";
+import { counted, moment, size, survivalInWords } from "../format.js";
 import { icon } from "../icons.js";
 import { noteFailure } from "../notes.js";
 import { editAttributes } from "./attributes.js";
@@ -19,6 +19,7 @@ const CHUNKS_SHOWN = 32;
 
 /** @typedef {import("./listing.js").Entry} Entry */
 /** @typedef {import("./history/requests.js").Scope} Scope */
+/** @typedef {{index: number, copies: Record<string, string>, fragments?: {slot: number, node: string, state: string}[]}} Chunk */
 
 /** @param {Scope} scope @param {Entry} entry @param {boolean} mayInspect */
 export function details(scope, entry, mayInspect) {
@@ -93,12 +94,13 @@ async function showCopies(section, bucket, entry, mayInspect, signal) {
 }
 
 /**
- * Return sentences about what is missing, and what repair does next.
+ * Return sentences about what the file survives, what is missing, and what repair does next.
  * @param {string} bucket @param {Entry} entry @param {AbortSignal} signal @returns {Promise<string[]>}
  */
 async function nextSteps(bucket, entry, signal) {
   const found = await call("GET", `/v1/explain/${encodeURIComponent(bucket)}/${encodePath(entry.path)}`, { signal });
-  return found.next_steps.map((/** @type {string} */ step) => step.replace("nothing: all", "All"));
+  const steps = found.next_steps.map((/** @type {string} */ step) => step.replace("nothing: all", "All"));
+  return found.survives ? [`The file ${survivalInWords(found.survives)}.`, ...steps] : steps;
 }
 
 /** @param {Record<string, string>} record {node: state} */
@@ -106,25 +108,32 @@ function recordCopies(record) {
   return h("ul", { class: "holders" }, Object.entries(record).map(([node, state]) => h("li", {}, cell(state), node, " ", h("span", { class: "soft" }, state))));
 }
 
-/** @param {{chunks: {index: number, copies: Record<string, string>}[], chunk_count: number, chunk_size_bytes: number}} found */
+/** @param {{chunks: Chunk[], chunk_count: number, chunk_size_bytes: number}} found */
 function chunkCopies({ chunks, chunk_count, chunk_size_bytes }) {
   const nodes = [...new Set(chunks.flatMap((one) => Object.keys(one.copies)))].sort();
   const head = h("tr", {}, h("th", { scope: "col" }, "Chunk"), nodes.map((node) => h("th", { scope: "col" }, node)));
-  const rows = chunks.map(({ index, copies }) =>
-    h("tr", {}, h("th", { scope: "row", class: "number" }, index + 1), nodes.map((node) => h("td", {}, node in copies && cell(copies[node])))),
+  const rows = chunks.map((chunk) =>
+    h("tr", {}, h("th", { scope: "row", class: "number" }, chunk.index + 1), nodes.map((node) => h("td", {}, piecesOn(node, chunk)))),
   );
   const rest = chunk_count - chunks.length;
   return h(
     "div",
     {},
     h("p", { class: "soft" }, `${counted(chunk_count, "chunk")} of up to ${size(chunk_size_bytes)}`),
+    chunks.some((one) => one.fragments?.length) && h("p", { class: "soft" }, "A narrow mark is a fragment. Any four of the six rebuild their chunk."),
     h("table", { class: "chunks" }, h("thead", {}, head), h("tbody", {}, rows)),
     rest > 0 && h("p", { class: "soft" }, `and ${counted(rest, "more", "more")}`),
   );
 }
 
+/** @param {string} node @param {Chunk} chunk */
+function piecesOn(node, { copies, fragments }) {
+  if (!fragments?.length) return node in copies && cell(copies[node]);
+  return fragments.filter((one) => one.node === node).map(({ slot, state }) => cell(state, "copy fragment", `fragment ${slot} ${state}`));
+}
+
 /** @param {string} state what a node holds: a good copy, none, or one on its way */
-function cell(state) {
+function cell(state, kind = "copy", label = state) {
   const isGood = state === "present" || state === "current";
-  return h("span", { class: isGood ? "copy held" : "copy lacking", title: state, role: "img", "aria-label": state });
+  return h("span", { class: `${kind} ${isGood ? "held" : "lacking"}`, title: label, role: "img", "aria-label": label });
 }
