@@ -3,7 +3,7 @@
 Problem: a file of any size passes through a node that has room for a few chunks, and a client may stop at any moment.
 
 Rule: a body is cut into chunks, which are stored while the rest arrives (`upload`, `chunker`). Copies and completed
-multipart uploads refer to chunks that are stored already (`assembly`, `references`). Either way, one record then makes
+multipart uploads refer to chunks that are stored already (`assembly`, `claims`). Either way, one record then makes
 them a version (`publish`). Until that moment nothing is visible, and a failure releases the chunks. A request that a
 client retries takes effect once (`outcomes`). A download reads a few chunks ahead (`download`).
 

@@ -1,15 +1,17 @@
 """Versions made of chunks that are stored already: copies of files, and uploads in parts. No file contents move.
 
 The owners of the chunks confirm references of the new upload before its version is committed, so the new file keeps
-them when the old one is deleted. A chunk that too few owners confirm is read and stored again.
+them when the old one is deleted. A chunk that too few owners confirm is read and stored again (`claims`).
 """
 
 from collections.abc import Sequence
+from functools import partial
 from typing import NamedTuple, Self
 
 import msgspec
 
 from dynafs.catalog.quotas import Quotas
+from dynafs.contents.claims import Claim, Claims
 from dynafs.contents.files import FileReader
 from dynafs.contents.lease import Lease, LeaseTerms
 from dynafs.contents.outcomes import Outcomes
@@ -19,17 +21,9 @@ from dynafs.coordinator.backdated_delete import BackdatedDeleter
 from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.coordinator.commit import UNSTAMPED, Committer
 from dynafs.coordinator.forwarding import Receipt
-from dynafs.files import FileName, Version
+from dynafs.files import Version
 from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
 from dynafs.ports import Clock
-
-
-class Source(NamedTuple):
-    """Some chunks of a stored version."""
-
-    name: FileName
-    version: Version
-    ids: Sequence[bytes]
 
 
 class AssemblyServices(NamedTuple):
@@ -46,6 +40,7 @@ class AssemblyServices(NamedTuple):
     clock: Clock
     inline_limit_bytes: int
     lease_terms: LeaseTerms
+    claims: Claims
 
 
 class Assembly:
@@ -55,6 +50,8 @@ class Assembly:
         self._services, self._target = services, target
         self._upload_id = services.clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
         self._ids: list[bytes] = []
+        #: chunks that no other version lists
+        self._own_ids: list[bytes] = []
         self._is_offered = False
         self._lease = Lease(services.lease_terms, services.clock)
 
@@ -70,25 +67,22 @@ class Assembly:
     def _release(self) -> None:
         self._services.references.on_abandoned(self._target.name.key, self._upload_id, self._ids)
 
-    async def add(self, sources: Sequence[Source]) -> None:
-        """Refer to chunks of stored versions. Raises QuorumError, ChunkUnavailable."""
-        services, target = self._services, self._target
-        ids = [chunk_id for source in sources for chunk_id in source.ids]
+    async def add(self, ids: Sequence[bytes], chunk_size_bytes: int) -> None:
+        """Refer to chunks of stored versions, of up to this size. Raises QuorumError, ChunkUnavailable."""
         if len(self._ids) < RELEASED_IDS_MAX:
             self._ids += ids
-        lacking = await services.references.unconfirmed(target.name.key, self._upload_id, ids, target.policy)
-        for source in sources if lacking else ():
-            for chunk_id in source.ids:
-                if lacking.pop(chunk_id, None) is not None:
-                    body = await services.files.read_chunk(source.name, source.version, chunk_id)
-                    await self._store(chunk_id, bytes(body))
+        if self._own_ids and self._lease.is_due:
+            await self._secure(self._own_ids, chunk_size_bytes, is_renewal=True)
+        await self._secure(ids, chunk_size_bytes, is_renewal=False)
+
+    async def _secure(self, ids: Sequence[bytes], chunk_size_bytes: int, *, is_renewal: bool) -> None:
+        key, policy = self._target.name.key, self._target.policy
+        await self._services.claims.secure(Claim(key, self._upload_id, policy, ids, chunk_size_bytes, is_renewal))
 
     async def store(self, chunk_id: bytes, body: bytes) -> None:
         """Store one more chunk. Raises WriteQuorumLost."""
         self._ids.append(chunk_id)
-        await self._store(chunk_id, body)
-
-    async def _store(self, chunk_id: bytes, body: bytes) -> None:
+        self._own_ids.append(chunk_id)
         target = self._target
         await self._services.chunks.store(chunk_id, self._upload_id, target.name.key, body, target.policy)
 
@@ -98,15 +92,12 @@ class Assembly:
         draft = msgspec.structs.replace(
             draft, stamp=UNSTAMPED, upload_id=self._upload_id, keeps_both=target.keeps_both, history=None
         )
-        await self._renew(draft)
+        await self._lease.renew(partial(self._renew, draft))
         self._is_offered = True
         return await self._services.publisher.publish(target, draft, Held(self._lease, self._release))
 
     async def _renew(self, draft: Version) -> None:
         """Renew the references of a slow assembly: until the commit, no record protects its chunks."""
-        services, key = self._services, self._target.name.key
-        if not self._lease.is_due:
-            return
-        with self._lease.renewal():
-            async for ids in all_chunk_ids(services.files, key, draft):
-                await services.references.renew(key, self._upload_id, ids, self._target.policy)
+        if draft.manifest is not None:
+            async for ids in all_chunk_ids(self._services.files, self._target.name.key, draft):
+                await self._secure(ids, draft.manifest.chunk_size_bytes, is_renewal=True)

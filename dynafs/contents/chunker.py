@@ -7,6 +7,7 @@ from typing import NamedTuple, Self
 from dynafs.admission.budget import ByteBudget
 from dynafs.admission.chunk_buffer import ChunkBuffer, Piece
 from dynafs.admission.reservation import Client, Reservation
+from dynafs.contents.claims import Claim, Claims
 from dynafs.contents.digests import BodyDigests, ExpectedDigest
 from dynafs.contents.lease import Lease, LeaseTerms
 from dynafs.contents.open_chunk import OpenChunk
@@ -101,6 +102,7 @@ class ChunkerServices(NamedTuple):
     lease_terms: LeaseTerms
     seats: ByteBudget
     spool: Spool
+    claims: Claims
 
 
 class Chunker:
@@ -122,6 +124,7 @@ class Chunker:
         #: ids of all chunks offered to owners, manifest pages included
         self._all_ids: list[bytes] = []
         self.lease = Lease(services.lease_terms, services.clock)
+        self._renewal: asyncio.Task[None] | None = None
         #: chunks being stored, in the order of the file
         self._sends: dict[asyncio.Task[None], None] = {}
         #: reservations of tasks that have not started: a task cancelled before its first step cannot release its own
@@ -134,13 +137,14 @@ class Chunker:
 
     async def __aexit__(self, *_: object) -> None:
         """Cancel what is still being stored."""
-        for task in self._sends:
+        tasks = self._sends if self._renewal is None else [*self._sends, self._renewal]
+        for task in tasks:
             task.cancel()
         for reservation in self._unstarted:
             reservation.release()
         self._chunk.clear()
-        if self._sends:
-            await asyncio.gather(*self._sends, return_exceptions=True)
+        if tasks:
+            await asyncio.gather(*tasks, return_exceptions=True)
 
     async def feed(self, piece: bytes) -> None:
         """Add the next bytes of the body, of any length."""
@@ -177,7 +181,8 @@ class Chunker:
         RequestInvalid for too large a file. is_final: nothing follows, so a file's only chunk needs no task."""
         if len(self._ids) >= FILE_CHUNKS_MAX:
             raise RequestInvalid("body", f"a file has at most {FILE_CHUNKS_MAX} chunks; use a bucket with larger ones")
-        await self._renew()
+        if self.lease.is_due and not is_final:
+            self._renew_in_background()
         while len(self._sends) >= self._sends_max:
             await self._reap(asyncio.FIRST_COMPLETED)
         size_bytes = self._chunk.size_bytes + sum(map(len, last))
@@ -230,18 +235,28 @@ class Chunker:
         manifest = await self._manifest()
         while self._sends:
             await self._reap(asyncio.FIRST_EXCEPTION)
-        await self._renew()
+        if self._renewal is not None:
+            await self._renewal
+        await self.lease.renew(self._renew)
         return plan.draft(self._upload_id, self._size_bytes, ids, self._digests, manifest=manifest)
+
+    def _renew_in_background(self) -> None:
+        """A renewal may wait for a holder, and a client that cannot send meanwhile would time out. Raises what the last
+        renewal raised."""
+        if self._renewal is not None:
+            if not self._renewal.done():
+                return
+            self._renewal.result()
+        self._renewal = asyncio.create_task(self.lease.renew(self._renew))
 
     async def _renew(self) -> None:
         """In a long upload, check that all chunks are still stored, and renew their references so that they are not
         collected before the commit."""
-        if not self.lease.is_due:
-            return
-        with self.lease.renewal():
-            while self._sends:
-                await self._reap(asyncio.FIRST_EXCEPTION)
-            await self._services.references.renew(self._key, self._upload_id, self._all_ids, self._plan.target.policy)
+        plan, ids = self._plan, tuple(self._all_ids)
+        if self._sends:
+            await asyncio.wait(self._sends)
+        claim = Claim(self._key, self._upload_id, plan.target.policy, ids, plan.chunk_size_bytes, is_renewal=True)
+        await self._services.claims.secure(claim)
 
     def abandon(self) -> None:
         """Release all chunks of an upload that was not committed."""

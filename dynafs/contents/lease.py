@@ -15,8 +15,8 @@ Tested in the simulator, with a gateway that stands still until its chunks are c
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from typing import NamedTuple, Self
 
 from dynafs.config import Settings
@@ -59,12 +59,14 @@ class Lease:
         """Whether the references must be renewed."""
         return self._age_s() > self._terms.renew_after_s
 
-    @contextmanager
-    def renewal(self) -> Iterator[None]:
-        """Enclose the renewal of all references. It counts from its beginning, and only if it succeeds."""
-        began = self._now()
-        yield
-        self._since = began
+    async def renew(self, renew_all: Callable[[], Awaitable[None]]) -> None:
+        """Renew all references if that is due. It counts from its beginning, and only if it succeeds. A renewal that
+        had to move chunks may have used up its own time; the second one finds them in place."""
+        for _ in range(2):
+            if self.is_due:
+                began = self._now()
+                await renew_all()
+                self._since = began
 
     async def commit(self, commit: Callable[[], Awaitable[Receipt]], policy: QuorumPolicy) -> Receipt:
         """Run a commit within the lease. Raises WriteQuorumLost if it is overdue, and what `commit` raises."""

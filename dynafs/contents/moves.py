@@ -17,7 +17,7 @@ from typing import NamedTuple
 import msgspec
 
 from dynafs.causality import Context
-from dynafs.contents.assembly import Assembly, AssemblyServices, Source
+from dynafs.contents.assembly import Assembly, AssemblyServices
 from dynafs.contents.files import SEEN_SIZE_BYTES_MAX
 from dynafs.contents.outcomes import MoveSource
 from dynafs.contents.publish import Target
@@ -143,8 +143,9 @@ async def _with_attributes(version: Version, attributes: CopyAttributes) -> Vers
 
 async def _copy(services: AssemblyServices, source: Target, version: Version, target: Target) -> Receipt:
     async with Assembly(services, target) as assembly:
-        async for ids in all_chunk_ids(services.files, source.name.key, version):
-            await assembly.add([Source(source.name, version, ids)])
+        if version.manifest is not None:
+            async for ids in all_chunk_ids(services.files, source.name.key, version):
+                await assembly.add(ids, version.manifest.chunk_size_bytes)
         return await assembly.commit(version)
 
 

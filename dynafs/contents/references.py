@@ -15,9 +15,8 @@ from typing import NamedTuple
 import msgspec
 
 from dynafs.contents.files import FileReader
-from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.coordinator.stripes.presence import ask_places
-from dynafs.errors import ChunkUnavailable, DynafsError, RingOutdated, WriteQuorumLost, failure_code
+from dynafs.errors import DynafsError, RingOutdated, failure_code
 from dynafs.files import FileName, Version
 from dynafs.files.manifest import PAGE_CHUNKS
 from dynafs.jobs.tasks import BoundedTasks
@@ -56,8 +55,8 @@ class _Release(NamedTuple):
 class ReferenceNotifier:
     """Notifies the owners of chunks about uploads that no longer need them."""
 
-    def __init__(self, cluster: Cluster, files: FileReader, chunks: ReplicatedChunks) -> None:
-        self._cluster, self._files, self._chunks = cluster, files, chunks
+    def __init__(self, cluster: Cluster, files: FileReader) -> None:
+        self._cluster, self._files = cluster, files
         self._waiting: deque[_Release] = deque()
         self._waiting_ids = 0
         #: `work` counts a task until a turn of the loop after its end, which would strand a release in the queue
@@ -137,19 +136,6 @@ class ReferenceNotifier:
                 return
             for upload_id, some in groupby(rows, key=lambda row: row[1]):
                 await self._cluster.call(node, ReleaseReferences(b"".join(one for one, _ in some), upload_id))
-
-    async def renew(self, key: bytes, upload_id: bytes, ids: Sequence[bytes], policy: QuorumPolicy) -> None:
-        """Renew an upload's references at W owners of each chunk. A chunk that too few confirm is stored again: new
-        owners may not have pulled it yet.
-
-        Raises WriteQuorumLost when that fails, or when no node has the chunk because the upload took too long.
-        """
-        for chunk_id, fold in (await self.unconfirmed(key, upload_id, ids, policy)).items():
-            try:
-                body = await self._chunks.read_without_repair(chunk_id)
-            except ChunkUnavailable:
-                raise WriteQuorumLost(fold.w, fold.acked, fold.failed, outcome="not_written") from None
-            await self._chunks.store(chunk_id, upload_id, key, body, policy)
 
     async def unconfirmed(
         self, key: bytes, upload_id: bytes, ids: Sequence[bytes], policy: QuorumPolicy

@@ -6,7 +6,7 @@ from typing import NamedTuple
 import msgspec
 from blake3 import blake3
 
-from dynafs.contents.assembly import Assembly, AssemblyServices, Source
+from dynafs.contents.assembly import Assembly, AssemblyServices
 from dynafs.errors import RequestInvalid
 from dynafs.files import FileName, Manifest, Version
 from dynafs.files.layout import RUNS_MAX, Layout, Span, join_layouts
@@ -81,7 +81,7 @@ class Joiner:
         #: bytes that are not stored yet, and the size of the row of bytes that they belong to
         self._rest, self._row_size_bytes = bytearray(), 0
         #: chunks that are not referred to yet
-        self._sources, self._waiting = list[Source](), 0
+        self._waiting: list[bytes] = []
 
     async def add_bytes(self, data: bytes | memoryview) -> None:
         """Add bytes. Raises WriteQuorumLost."""
@@ -112,9 +112,8 @@ class Joiner:
         for start in range(first, stop, PAGE_CHUNKS):
             ids = await self._services.files.chunk_ids(name, version, start, min(start + PAGE_CHUNKS, stop))
             await self._ids.add(b"".join(ids))
-            self._sources.append(Source(name, version, ids))
-            self._waiting += len(ids)
-            if self._waiting >= REFERRED_AT_ONCE:
+            self._waiting += ids
+            if len(self._waiting) >= REFERRED_AT_ONCE:
                 await self._refer()
 
     async def add_range(self, name: FileName, version: Version, start: int, stop: int, *, may_add_run: bool) -> None:
@@ -145,8 +144,8 @@ class Joiner:
             await self.add_bytes(await files.read_span(name, version, chunk_id, span))
 
     async def _refer(self) -> None:
-        sources, self._sources, self._waiting = self._sources, [], 0
-        await self._assembly.add(sources)
+        ids, self._waiting = self._waiting, []
+        await self._assembly.add(ids, max(one.chunk_size_bytes for one in self._layouts))
 
     async def finish(self) -> Contents:
         """Return the contents once all of their chunks are referred to. Raises RequestInvalid, QuorumError,
@@ -158,7 +157,7 @@ class Joiner:
         layout = join_layouts(self._layouts)
         if len(layout.runs) > RUNS_MAX:
             raise RequestInvalid("parts", f"their sizes change more than {RUNS_MAX} times; use equal ones")
-        if self._sources:
+        if self._waiting:
             await self._refer()
         digest = self._ids.digest()
         manifest = await self._ids.manifest(layout)

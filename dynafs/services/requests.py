@@ -21,6 +21,7 @@ from dynafs.catalog.versions import VersionLister
 from dynafs.config import Settings
 from dynafs.contents.assembly import AssemblyServices
 from dynafs.contents.chunker import ChunkerServices
+from dynafs.contents.claims import Claims
 from dynafs.contents.files import FileReader
 from dynafs.contents.lease import LeaseTerms
 from dynafs.contents.outcomes import Outcomes
@@ -75,11 +76,12 @@ class RequestServices(GroundServices):
         self.sending = ByteBudget("upload send", limits.upload_send_bytes, wait_s)
         self.downloads = ByteBudget("download", limits.download_bytes, wait_s)
         self.files = FileReader(self.records, self.committer, self.chunks, self.downloads, limits.download_chunks_ahead)
-        self.references = ReferenceNotifier(self.cluster, self.files, self.chunks)
+        self.references = ReferenceNotifier(self.cluster, self.files)
         lease_terms = LeaseTerms.of(settings)
+        claims = Claims(self.cluster, self.references, self.chunks, self.sending, lease_terms)
         chunker = ChunkerServices(
             self.chunks, self.references, clock, self.sending,
-            cluster.inline_limit_bytes, limits.upload_chunks_in_flight, lease_terms, self.seats, store.spool,
+            cluster.inline_limit_bytes, limits.upload_chunks_in_flight, lease_terms, self.seats, store.spool, claims,
         )  # fmt: skip
         #: quorum of the cluster's own records
         self.own_quorum = self.buckets.own_quorum
@@ -95,7 +97,7 @@ class RequestServices(GroundServices):
         self._compose_access()
         self.assembly = AssemblyServices(
             self.files, self.chunks, self.references, self.committer, BackdatedDeleter(self.cluster, clock), publisher,
-            self.outcomes, self.quotas, clock, cluster.inline_limit_bytes, lease_terms,
+            self.outcomes, self.quotas, clock, cluster.inline_limit_bytes, lease_terms, claims,
         )  # fmt: skip
         self.uploads = UploadSessions(self.cluster, self.assembly, self.uploader, self.lister, self.own_quorum)
         self.open_uploads = OpenUploads(self.lister, self.own_quorum)

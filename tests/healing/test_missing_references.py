@@ -6,7 +6,7 @@ import os
 import msgspec
 import pytest
 
-from dynafs.contents.assembly import Assembly, Source
+from dynafs.contents.assembly import Assembly
 from dynafs.contents.chunker import BodyInfo, UploadPlan
 from dynafs.contents.publish import Target
 from dynafs.errors import WriteQuorumLost
@@ -151,7 +151,7 @@ async def test_copy_that_outlasts_its_chunks_is_not_committed(make_cluster, sess
     assert await put(session, cluster.file_url("demo/gone"), BODY) == 201
     node, version = cluster.nodes["n1"], version_of(cluster, "gone")
     async with Assembly(node.services.assembly, Target(FileName("demo", "copy"), node.services.own_quorum)) as copy:
-        await copy.add([Source(FileName("demo", "gone"), version, [CHUNK_ID])])
+        await copy.add([CHUNK_ID], len(BODY))
         await delete_and_collect(cluster, session, "gone")
         await until(lambda: node.store.chunk_state(CHUNK_ID) == "missing")
         with pytest.raises(WriteQuorumLost, match="nothing was written"):
