@@ -14,6 +14,7 @@ from dynafs.errors import BodyIncomplete, DynafsError, ExpectationFailed, Header
 from dynafs.http.access.audit import AuditLog, Sent
 from dynafs.http.access.callers import CALLER, Caller
 from dynafs.http.access.rate_limits import ADMIT_AGAIN, RateLimits
+from dynafs.http.heartbeat import Heartbeat
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.request import ClientRequest
 from dynafs.http.request_log import RequestLog
@@ -32,6 +33,7 @@ class Exchange:
 
     def __init__(self, services: Services) -> None:
         self._settings, self._key_usage = services.settings.http, services.key_usage
+        self._cluster = services.cluster
         self.requests = RequestLog(services.settings.node.name)
         self.rates = RateLimits(self._settings)
         self._audit = AuditLog(services.settings, services.audit.latest)
@@ -41,6 +43,7 @@ class Exchange:
         refuse: returns the response for an error."""
         assert isinstance(request, ClientRequest)
         began_s, refusal = time.monotonic(), None
+        heartbeat = Heartbeat(request) if self._cluster.view.has_holders and request.method != "GET" else None
         try:
             response = await answer(request)
         except DynafsError as error:
@@ -54,6 +57,9 @@ class Exchange:
         except Exception as error:  # noqa: BLE001  it is logged
             failure = self.requests.add_failure(error, request.method, request.raw_path, request.request_id)
             response = refuse(request, failure)
+        finally:
+            if heartbeat is not None:
+                heartbeat.stop()
         if not isinstance(response, ReadyResponse) and response.content_type == EVENT_STREAM:
             # It lasted as long as its reader wanted, which is no response time.
             began_s = time.monotonic()
@@ -65,7 +71,7 @@ class Exchange:
         if self.rates.is_on:
             self.rates.add_bytes(request.client.address, request.get(CALLER), request.content.total_bytes + sent_bytes)
         self._audit.add(request, response.status, refusal)
-        return response
+        return response if heartbeat is None else await heartbeat.finish(response)
 
     def add_write(
         self, sent: Sent, status: int, began_s: float, sent_bytes: int = 0, error: DynafsError | None = None

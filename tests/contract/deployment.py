@@ -60,10 +60,10 @@ class Deployment:
         self._opened.callback(s3.boto.close)
         return User(made.key.id, made.secret, client, http, s3)
 
-    async def bucket(self, kind: str = "strong") -> str:
+    async def bucket(self, kind: str = "strong", chunk_size_bytes: int = CHUNK_SIZE_BYTES) -> str:
         """Create an empty bucket of one of the KINDS; return its name."""
         name = f"{kind}-{next(self._numbers)}"
-        await self.admin.client.make_bucket(name, NewBucket(chunk_size_bytes=CHUNK_SIZE_BYTES, **KINDS[kind]))
+        await self.admin.client.make_bucket(name, NewBucket(chunk_size_bytes=chunk_size_bytes, **KINDS[kind]))
         return name
 
     async def versioned_bucket(self) -> str:
@@ -83,12 +83,14 @@ class Deployment:
 
 
 @asynccontextmanager
-async def deploy(path: Path, count: int = 3, **http: object) -> AsyncIterator[Deployment]:
-    """Run a cluster of `count` nodes during the block. http: further settings."""
+async def deploy(path: Path, count: int = 3, healing: dict | None = None, **http: object) -> AsyncIterator[Deployment]:
+    """Run a cluster of `count` nodes during the block. healing, http: further settings."""
     majority, s3_address = count // 2 + 1, f"127.0.0.1:{free_port()}"
     cluster = LocalCluster(
         path, count, count, majority, majority, http={"token": TOKEN, **http}, timeouts={"request_s": 20}
     )
+    if healing:
+        cluster.changes["healing"] = healing
     async with AsyncExitStack() as opened:
         opened.push_async_callback(cluster.stop)
         await cluster.launch("n1", s3={"listen": s3_address})

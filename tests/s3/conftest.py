@@ -38,7 +38,7 @@ class S3Client:
     def __init__(
         self, url: str, key_id: str, secret: str, verify: Path | None = None, region: str = "eu-here-1", **settings: Any
     ) -> None:
-        config = Config(retries={"max_attempts": 1}, read_timeout=30, **settings)
+        config = Config(**{"retries": {"max_attempts": 1}, "read_timeout": 30, **settings})
         self.boto = boto3.client(
             "s3", endpoint_url=url, aws_access_key_id=key_id, aws_secret_access_key=secret, region_name=region,
             config=config, verify=None if verify is None else str(verify),

@@ -9,7 +9,8 @@ from tests.support.waiting import until
 
 async def change_ring(cluster: LocalCluster, *changes: RingChange) -> None:
     """Stage and commit changes, and wait until all running nodes use the new ring."""
-    async with DynafsClient(cluster.url(next(iter(cluster.nodes)))) as client:
+    name, first = next(iter(cluster.nodes.items()))
+    async with DynafsClient(cluster.url(name), first.settings.http.token) as client:
         plans = [await client.stage(change) for change in changes]
         epoch = (await client.commit_ring(plans[-1].hash)).next_epoch
     nodes = [node.services for node in cluster.nodes.values()]

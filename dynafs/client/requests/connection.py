@@ -5,6 +5,7 @@ is an error. Redirects are not followed, since they could carry the token to ano
 limited, and the body must have the fields of its struct in `api`.
 """
 
+import socket
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from types import TracebackType
@@ -36,6 +37,7 @@ from dynafs.files import FileName
 #: A connection without a byte for this long counts as broken. A body may take any time as long as it keeps moving.
 IDLE_TIMEOUT_S = 60.0
 CONNECT_TIMEOUT_S = 5.0
+KEEPALIVE_S = 10
 #: Connections of one client to all nodes, and to one node. Further requests wait for a free one.
 CONNECTIONS_MAX, CONNECTIONS_PER_NODE_MAX = 300, 100
 #: The largest JSON body is a full page of a listing: 1000 names of 1 KiB with 4 KiB of metadata each, escaped.
@@ -85,7 +87,10 @@ class Connection:
         """Open the session."""
         timeout = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_TIMEOUT_S, sock_read=IDLE_TIMEOUT_S)
         connector = aiohttp.TCPConnector(
-            limit=CONNECTIONS_MAX, limit_per_host=CONNECTIONS_PER_NODE_MAX, ssl=self._trust
+            limit=CONNECTIONS_MAX,
+            limit_per_host=CONNECTIONS_PER_NODE_MAX,
+            ssl=self._trust,
+            socket_factory=_probed_socket,
         )
         self._session = aiohttp.ClientSession(
             headers={"Accept-Encoding": "identity"}, timeout=timeout, auto_decompress=False, connector=connector,
@@ -230,6 +235,17 @@ class Connection:
         location = response.headers.get("Location", "")
         where = f" to {location}" if location else ""
         return self._unexpected(response, f"status {response.status}{where}")
+
+
+def _probed_socket(address: aiohttp.AddrInfoType) -> socket.socket:
+    """Return a socket with TCP keepalive. aiohttp ends its read timeout at an interim response, and would then wait
+    forever for a machine that has lost power."""
+    made = socket.socket(*address[:3])
+    made.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    if hasattr(socket, "TCP_KEEPIDLE"):
+        made.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, KEEPALIVE_S)
+        made.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, KEEPALIVE_S)
+    return made
 
 
 async def body_of(response: aiohttp.ClientResponse, size_bytes_max: int) -> bytes:

@@ -36,6 +36,11 @@ class ReadyResponse(web.StreamResponse):
         self._is_sent = False
 
     @property
+    def body(self) -> bytes:
+        """The whole body."""
+        return self._whole
+
+    @property
     def prepared(self) -> bool:
         """Whether sending has begun."""
         return self._is_sent or (self._general is not None and self._general.prepared)

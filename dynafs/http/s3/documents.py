@@ -13,6 +13,7 @@ from xml.parsers import expat
 from dynafs.errors import DynafsError
 
 NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
+PROLOG = '<?xml version="1.0" encoding="UTF-8"?>\n'
 DEPTH_MAX = 16
 #: 10,000 parts with checksums have fewer.
 ELEMENTS_MAX = 100_000
@@ -48,7 +49,7 @@ def document(name: str, content: Content, *, has_namespace: bool = True) -> byte
     """Return an XML document with this root element."""
     space = f' xmlns="{NAMESPACE}"' if has_namespace else ""
     body = rendered(content)
-    return f'<?xml version="1.0" encoding="UTF-8"?>\n<{name}{space}>{body}</{name}>'.encode("utf-8", "replace")
+    return f"{PROLOG}<{name}{space}>{body}</{name}>".encode("utf-8", "replace")
 
 
 def rendered(content: Content) -> str:

@@ -11,8 +11,10 @@ from dynafs.api.headers import ATTRIBUTES_IN_BODY
 from dynafs.errors import DynafsError, MethodNotAllowed
 from dynafs.http.access.conditions import METADATA, REQUEST_TAG
 from dynafs.http.access.permissions import Access
+from dynafs.http.heartbeat import HEARTBEAT
 from dynafs.http.s3.buckets import CONFIGURATIONS, BucketOperations
 from dynafs.http.s3.call import S3Call, check_owner
+from dynafs.http.s3.early_response import EARLY_OPERATIONS, early_response
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.files.attributes import AttributeOperations
 from dynafs.http.s3.files.deletion import DeletionOperations
@@ -264,6 +266,8 @@ class S3Router:
             call = call._replace(version_id=version_id, access=call.access.on_version(version_id))
         try:
             operation = await check_request(call.access, route, call.parsed, call.version_id)
+            if operation.name in EARLY_OPERATIONS and (heartbeat := call.request.get(HEARTBEAT)) is not None:
+                heartbeat.choose = partial(early_response, self._services, call)
             return await self._handlers[operation.handler](call)
         except DynafsError as error:
             await call.access.check_absence(error, action_on(action, call.version_id), call.bucket, call.parsed.key)

@@ -1,0 +1,93 @@
+"""Heartbeats: bytes that keep a client from timing out while its write waits for a holder (`contents.claims`).
+
+By default they are interim responses, which leave the status and the headers of the final one open. They say 100, as
+Python's http.client would take a 102 for the final response. S3 has its own way for some operations: an early 200.
+"""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
+from typing import NamedTuple
+
+from aiohttp import HttpVersion11, web
+
+from dynafs.contents.claims import on_delay
+from dynafs.http.plain.ready import ReadyResponse
+
+#: Between spaces in a body.
+SPACE_INTERVAL_S = 2.0
+#: Just below the usual read timeouts. Some clients accept only a few interim responses, so they are this far apart.
+SILENCE_S_MAX = 25.0
+_INTERIM = b"HTTP/1.1 100 Continue\r\nX-Accel-Buffering: no\r\n\r\n"
+
+
+class EarlyResponse(NamedTuple):
+    """A 200 that is sent before the outcome is known. prolog: how every body begins; spaces may follow it.
+    is_last_resort: the client would miss the real status or headers."""
+
+    fields: Mapping[str, str]
+    prolog: bytes
+    is_last_resort: bool
+
+
+class Heartbeat:
+    """Of the request of the current task. It starts only if the request is delayed."""
+
+    def __init__(self, request: web.BaseRequest) -> None:
+        self._request, self._token = request, on_delay.set(self._start)
+        #: returns what to send instead of interim responses, if anything
+        self.choose: Callable[[], Awaitable[EarlyResponse | None]] | None = None
+        self._task: asyncio.Task[None] | None = None
+        self._begun: tuple[web.StreamResponse, bytes] | None = None
+        self._has_sent_interim = False
+        request[HEARTBEAT] = self
+
+    def _start(self) -> None:
+        if self._task is None:
+            self._task = asyncio.create_task(self._beat())
+
+    async def _beat(self) -> None:
+        early = None if self.choose is None else await self.choose()
+        with suppress(ConnectionError):
+            await (self._send_interims() if early is None else self._send_spaces(early))
+
+    async def _send_interims(self) -> None:
+        request = self._request
+        while request.version >= HttpVersion11:
+            await asyncio.sleep(SILENCE_S_MAX)
+            if request.content.is_eof() and not request.writer.output_size and request.transport is not None:
+                self._has_sent_interim = True
+                request.transport.write(_INTERIM)
+
+    async def _send_spaces(self, early: EarlyResponse) -> None:
+        await asyncio.sleep(SILENCE_S_MAX if early.is_last_resort else SPACE_INTERVAL_S)
+        response = web.StreamResponse(headers={**early.fields, "X-Accel-Buffering": "no"})
+        self._begun = response, early.prolog
+        await response.prepare(self._request)
+        await response.write(early.prolog)
+        while True:
+            await asyncio.sleep(SPACE_INTERVAL_S)
+            await response.write(b" ")
+
+    def stop(self) -> None:
+        """Send no more heartbeats."""
+        on_delay.reset(self._token)
+        del self._request[HEARTBEAT]  # a cycle would leave each request to the garbage collector
+        if self._task is not None:
+            self._task.cancel()
+
+    async def finish(self, response: web.StreamResponse) -> web.StreamResponse:
+        """Return the response to send: this one, or the early one with this one's body. Raises ConnectionError."""
+        if self._has_sent_interim:
+            # nginx takes an interim response for the final one, and passes on what follows until the connection ends.
+            response.force_close()
+        if self._begun is None:
+            return response
+        begun, prolog = self._begun
+        assert isinstance(response, ReadyResponse | web.Response)
+        assert isinstance(response.body, bytes)
+        await begun.write(response.body.removeprefix(prolog))
+        return begun
+
+
+HEARTBEAT = web.RequestKey("heartbeat", Heartbeat)
