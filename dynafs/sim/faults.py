@@ -44,6 +44,7 @@ class FaultInjector:
                 self._world.nodes[fault.nodes[0]].clock.offset_ms += int(fault.amount)
             case _:
                 await self._degrade(fault)
+        self._world.after_fault()
 
     async def _stop(self, fault: Fault) -> None:
         world = self._world
@@ -55,6 +56,7 @@ class FaultInjector:
         if fault.kind == "lost_disk":
             for name in stopped:
                 world.nodes[name].replace_disk()
+        world.after_fault()
         await asyncio.sleep(fault.duration_s)
         world.start(*[name for name in stopped if not world.nodes[name].is_running])
 

@@ -4,7 +4,9 @@ import asyncio
 import random
 
 from dynafs.errors import DynafsError
-from dynafs.ring.change import Change
+from dynafs.ring.change import CODE_OFF, Change
+from dynafs.ring.fragments import CODE
+from dynafs.ring.holders import check_code
 from dynafs.ring.plan import make_plan
 from dynafs.ring.transition import RingState
 from dynafs.sim.environment.world import World
@@ -15,6 +17,8 @@ from dynafs.sim.plan import RingChange
 PATIENCE_S = 20.0
 #: Attempts to raise the number of copies, a second apart: among the faults, and after them.
 RAISES_MAX, LAST_RAISES_MAX = 10, 1500
+#: Attempts to turn the code on or off, a second apart.
+SWITCHES_MAX = 30
 
 
 class Decisions:
@@ -49,6 +53,7 @@ class Decisions:
 
 def moved(state: RingState, *changes: Change) -> RingState:
     """Return the state that starts the move to a ring with these changes. Raises RingError."""
+    check_code(state.ring, changes)
     return state.moving_to(make_plan(state.ring, changes, state.epoch_max + 1).after)
 
 
@@ -90,8 +95,19 @@ async def _order(world: World, order: RingChange, rng: random.Random) -> None:
     await asyncio.sleep(order.at_s - world.loop.time())
     if order.kind == "copies":
         await _raise_copies(world, order, rng, RAISES_MAX)
+    elif order.kind == "code":
+        await _switch_code(world, order, rng)
     else:
         await _ask(world, order, rng)
+
+
+async def _switch_code(world: World, order: RingChange, rng: random.Random) -> None:
+    before = world.ring_state.newest.code
+    for _ in range(SWITCHES_MAX):
+        await _ask(world, order, rng)
+        await asyncio.sleep(1.0)
+        if world.ring_state.newest.code != before:
+            return
 
 
 async def _raise_copies(world: World, order: RingChange, rng: random.Random, attempts: int) -> bool:
@@ -132,8 +148,11 @@ def _changes(order: RingChange, state: RingState, world: World, rng: random.Rand
             joins = [Change("join", name) for name in waiting[:count]]
             leaves = [Change("leave", one)] if len(members) + len(joins) > order.copies and rng.random() < 0.5 else []
             return [*joins, *leaves, Change("copies", "", copies=order.copies)]
+        case "code":
+            return [Change("code", "", code=CODE_OFF if state.ring.code else CODE)]
         case "join" if waiting:
-            return [Change("join", name) for name in waiting[: rng.choice([1, len(waiting)])]]
+            joining = waiting[: rng.choice([1, len(waiting)])]
+            return [Change("join", name, zone=world.zones.get(name)) for name in joining]
         case "leave" if len(members) > state.ring.n:
             return [Change("leave", one)]
         case "replace" if waiting:

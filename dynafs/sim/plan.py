@@ -21,7 +21,7 @@ FaultKind = Literal[
     "kill", "absence", "power_cut", "pause", "partition", "one_way", "clog", "slow_link", "slow_disk", "full_disk",
     "filling_disk", "sync_failure", "clock_jump", "storm", "rot", "lost_disk", "restored_disk", "lost_log",
 ]  # fmt: skip
-ChangeKind = Literal["join", "leave", "replace", "weight", "zone", "cancel", "copies"]
+ChangeKind = Literal["join", "leave", "replace", "weight", "zone", "cancel", "copies", "code"]
 #: Faults that destroy durable data. Only one node in a run has them: quorums promise no more.
 DAMAGE: tuple[FaultKind, ...] = ("rot", "lost_disk")
 PASSING: tuple[FaultKind, ...] = (
@@ -72,7 +72,8 @@ class Fault(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class RingChange(msgspec.Struct, frozen=True):
-    """A ring change that an operator orders from a node at at_s, if it is possible then. copies: the new N."""
+    """A ring change that an operator orders from a node at at_s, if it is possible then. copies: the new N.
+    The kind "code" turns the code on if it is off, and else off."""
 
     at_s: float
     kind: ChangeKind
@@ -85,7 +86,8 @@ class Plan(msgspec.Struct, frozen=True):
 
     buckets: {name: (r, w)}. available: {available bucket: its conflict policy}. clients: the steps of each, in order.
     changes: of the ring. aging: bucket with old files, which a rule deletes; empty for none. prelude: steps before any
-    fault; only plans for a versioned bucket have them (`versions.plan`).
+    fault; only plans for a versioned bucket have them (`versions.plan`). has_last_loss: after repair, as many disks are
+    destroyed at once as the code allows. stock: the form of some files that are stored first; empty for none.
     """
 
     options: WorldOptions
@@ -96,6 +98,8 @@ class Plan(msgspec.Struct, frozen=True):
     changes: tuple[RingChange, ...] = ()
     aging: str = ""
     prelude: tuple[Step, ...] = ()
+    has_last_loss: bool = False
+    stock: Literal["", "copies", "stripes"] = ""
 
     @property
     def size(self) -> tuple[int, int, int]:
@@ -109,9 +113,19 @@ def draw_plan(seed: int, *, raises_n: bool = False) -> Plan:
     raises_n: the number of copies changes, as it does in some plans anyway.
     """
     options, raises = _draw_copies(draw_options(seed), is_certain=raises_n)
+    return _draw_plan(options, raises, is_short=bool(raises))
+
+
+def draw_short_plan(options: WorldOptions) -> Plan:
+    """Draw an experiment with few clients for a given world."""
+    return _draw_plan(options, (), is_short=True)
+
+
+def _draw_plan(options: WorldOptions, raises: Sequence[int], *, is_short: bool) -> Plan:
+    seed = options.seed
     rng = random.Random(f"{seed} plan")  # noqa: S311
     names = [f"n{i}" for i in range(1, options.nodes + 1)]
-    duration_s = rng.uniform(6, 16) if raises else rng.uniform(10, 40)
+    duration_s = rng.uniform(6, 16) if is_short else rng.uniform(10, 40)
     other = rng.choice([(2, 2), (1, 3), (3, 1), (3, 3), (2, 3)])
     buckets = {"plain": (options.r, options.w), "other": other}
     available: dict[str, Literal["last-writer-wins", "keep-both"]] = {}
@@ -119,7 +133,7 @@ def draw_plan(seed: int, *, raises_n: bool = False) -> Plan:
         available = {"loose": "last-writer-wins", "both": "keep-both"}
         buckets |= {name: rng.choice([(1, 2), (2, 2), (2, 3)]) for name in available}
     buckets = {name: (min(r, options.n), min(w, options.n)) for name, (r, w) in buckets.items()}
-    client_count = rng.randint(2, 4 if raises else 6)
+    client_count = rng.randint(2, 4 if is_short else 6)
     drawn = [_draw_client(rng, options, names, buckets, duration_s) for _ in range(client_count)]
     clients = _draw_assemblies(seed, _draw_conditions(seed, drawn, available, is_certain=bool(raises)), available)
     w_min = min(w for _, w in buckets.values())

@@ -31,8 +31,10 @@ from dynafs.sim.checks.history import History
 from dynafs.sim.checks.leftovers import leftovers
 from dynafs.sim.checks.nothing_revived import NothingRevived
 from dynafs.sim.client import SimClient, Target
+from dynafs.sim.coding.survival import ChunksSurvive
+from dynafs.sim.coding.workload import destroy_disks, store_stock
 from dynafs.sim.deleting import delete_step
-from dynafs.sim.environment.caps import NEVER_BUSY, capped
+from dynafs.sim.environment.caps import NEVER_BUSY, SMALL_STRIPES, capped
 from dynafs.sim.environment.loop import run_virtually
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.trace import Trace
@@ -92,18 +94,27 @@ def run_plan(plan: Plan, show: Callable[[str], None] | None = None) -> Outcome:
             await store_old_files(world, history, plan.aging)
         if plan.prelude:
             await run_prelude(world, history, plan.prelude)
-            clients = [act(world, history, f"c{number}", steps) for number, steps in enumerate(plan.clients)]
-        else:
-            clients = [_act(world, history, number, steps) for number, steps in enumerate(plan.clients)]
-        seed = plan.options.seed
-        injector = FaultInjector(world, seed, min((r for r, _ in plan.buckets.values()), default=plan.options.r))
-        await asyncio.gather(injector.run(plan.faults), operate(world, plan.changes, seed), *clients)
+        await _run_steps(world, history, await store_stock(world, history, plan) if plan.stock else plan)
         await finish_raises(world, plan.changes)
+        if plan.has_last_loss:
+            await _repair(world, history)
+            destroy_disks(world, history)
         for fault in plan.faults:
             history.count(f"fault {fault.kind}")
         history.counts["ring changes"] = world.ring_state.epoch_max - world.founded.epoch
 
-    return run_script(plan.options, script, [fault.kind for fault in plan.faults], show)
+    faults: list[str] = [fault.kind for fault in plan.faults]
+    return run_script(plan.options, script, faults + ["lost_disk"] * plan.has_last_loss, show)
+
+
+async def _run_steps(world: World, history: History, plan: Plan) -> None:
+    if plan.prelude:
+        clients = [act(world, history, f"c{number}", steps) for number, steps in enumerate(plan.clients)]
+    else:
+        clients = [_act(world, history, number, steps) for number, steps in enumerate(plan.clients)]
+    seed = plan.options.seed
+    injector = FaultInjector(world, seed, min((r for r, _ in plan.buckets.values()), default=plan.options.r))
+    await asyncio.gather(injector.run(plan.faults), operate(world, plan.changes, seed), *clients)
 
 
 def run_script(
@@ -116,11 +127,14 @@ def run_script(
         trace = Trace(asyncio.get_running_loop().time, show)
         trace.capture_logs()
         world, history = World(options, trace), History(bodies=options.bodies, has_text=options.has_text)
-        watch = asyncio.create_task(_watch_limits(world, is_intact=set(faults) <= set(PASSING)))
+        watch = asyncio.create_task(_watch_limits(world, history, is_intact=set(faults) <= set(PASSING)))
         try:
             world.start()
             await world.wait_connected()
             await script(world, history)
+            if options.zones and watch.done():
+                watch.result()
+            world.after_fault()
             await settle(world, history)
             _check_all(faults, world, history, watch)
             await clear_up(world, history)
@@ -136,7 +150,8 @@ def run_script(
             outcome.digest, outcome.events = trace.digest, trace.count
             outcome.virtual_s, outcome.counts = world.loop.time(), history.counts
 
-    with sealed(), capped(options.caps), capped({} if options.has_busy_files else NEVER_BUSY):
+    caps = options.caps | (SMALL_STRIPES if options.zones else {})
+    with sealed(), capped(caps), capped({} if options.has_busy_files else NEVER_BUSY):
         run_virtually(main())
     return outcome
 
@@ -213,6 +228,15 @@ async def settle(world: World, history: History) -> None:
 
     Raises SimulationStuck if they do not converge in time or a file stays unreadable.
     """
+    await _repair(world, history)
+    await _read_all(world, history)
+    await read_all_versions(world, history)
+    # Reads find chunks that are corrupt and replace them.
+    await wait_for(Converged(), CONVERGE_MAX_S, world, history)
+    await _wait_quiet(world)
+
+
+async def _repair(world: World, history: History) -> None:
     world.end_faults()
     if world.options.network.late:
         # A delayed message may be a write, which would disturb the checks.
@@ -221,11 +245,6 @@ async def settle(world: World, history: History) -> None:
     await _wait_for_clocks(world, history)
     await wait_for(RingSettled(), SETTLE_RING_MAX_S, world, history)
     await wait_for(Converged(), CONVERGE_MAX_S, world, history)
-    await _read_all(world, history)
-    await read_all_versions(world, history)
-    # Reads find chunks that are corrupt and replace them.
-    await wait_for(Converged(), CONVERGE_MAX_S, world, history)
-    await _wait_quiet(world)
 
 
 async def clear_up(world: World, history: History) -> None:
@@ -339,11 +358,16 @@ async def _wait_quiet(world: World) -> None:
         job.resume()
 
 
-async def _watch_limits(world: World, *, is_intact: bool) -> None:
+async def _watch_limits(world: World, history: History, *, is_intact: bool) -> None:
     decisions, chunks, copies, revived = Decisions(), ChunksInUseKept(world), CopiesMade(world), NothingRevived(world)
+    survival = ChunksSurvive(world, history)
+    if world.zones:
+        world.after_fault = partial(survival.check, after_fault=True)
     for turn in count():
         if turn % CHUNKS_EVERY == 0:
             chunks.check()
+            if world.zones:
+                survival.check()
             if is_intact:
                 copies.check()
                 revived.check()

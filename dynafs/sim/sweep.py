@@ -17,6 +17,7 @@ from threading import Thread
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
+from dynafs.sim.coding.plan import draw_coded_plan
 from dynafs.sim.plan import Plan, draw_plan
 from dynafs.sim.planting import planted
 from dynafs.sim.run import Outcome, run_plan
@@ -35,9 +36,12 @@ class Workload(StrEnum):
     FILES = ""
     COPIES = " --copies"
     VERSIONS = " --versions"
+    CODE = " --code"
 
     def draw(self, seed: int) -> Plan:
         """Return the plan of a seed."""
+        if self is Workload.CODE:
+            return draw_coded_plan(seed)
         if self is Workload.VERSIONS:
             return draw_versioned_plan(seed)
         return draw_plan(seed, raises_n=self is Workload.COPIES)

@@ -3,11 +3,11 @@
 import pytest
 
 from dynafs.healing import garbage_collection
-from dynafs.sim.environment.caps import CAPS, capped, namespaces_with
+from dynafs.sim.environment.caps import CAPS, CODING_CAPS, SMALL_STRIPES, capped, namespaces_with
 from dynafs.sim.run import run_plan  # noqa: F401  loads all services
 
 
-@pytest.mark.parametrize("cap", CAPS)
+@pytest.mark.parametrize("cap", [*CAPS, *CODING_CAPS, *SMALL_STRIPES])
 def test_cap_exists(cap: str) -> None:
     """A renamed constant would silently keep its size."""
     assert namespaces_with(cap)

@@ -2,7 +2,8 @@
 
 from typing import get_args
 
-from dynafs.sim.plan import FaultKind, draw_plan
+from dynafs.sim.coding.plan import draw_coded_plan
+from dynafs.sim.plan import PASSING, FaultKind, draw_plan
 from dynafs.sim.versions.plan import draw_versioned_plan
 
 
@@ -29,3 +30,11 @@ def test_versioned_plans_have_every_fault_and_at_most_one_fast_clock() -> None:
         jumping = {fault.nodes[0] for fault in plan.faults if fault.kind == "clock_jump"}
         ahead = {node for node, offset_ms in plan.options.clock_offsets_ms.items() if offset_ms > 0}
         assert len({*jumping, *ahead, *plan.options.clock_drifts}) == 1
+
+
+def test_coded_plans_have_every_fault_and_damage_one_node_under_load() -> None:
+    plans = [draw_coded_plan(seed) for seed in range(60)]
+    assert {fault.kind for plan in plans for fault in plan.faults} == set(get_args(FaultKind))
+    for plan in plans:
+        assert len({fault.nodes for fault in plan.faults if fault.kind not in PASSING}) <= 1
+        assert all(step.w != 1 for steps in plan.clients for step in steps)

@@ -2,6 +2,7 @@
 
 import pytest
 
+from dynafs.sim.coding.plan import draw_coded_plan
 from dynafs.sim.run import run_plan
 from dynafs.sim.sweep import sweep
 from dynafs.sim.versions.plan import draw_versioned_plan
@@ -21,3 +22,11 @@ def test_versioned_plan_holds_and_gets_work_done() -> None:
     outcome = run_plan(draw_versioned_plan(17))
     assert not outcome.failure, f"tools/dev sim --versions --seed 17 --trace: {outcome.failure}"
     assert {"switch done", "put done", "purge done", "purge version_locked", "get id done"} <= set(outcome.counts)
+
+
+@pytest.mark.parametrize("seed", [31, 33, 35])
+def test_coded_plan_holds_and_gets_work_done(seed: int) -> None:
+    """`tools/dev sim --code --seeds 50` runs more."""
+    outcome = run_plan(draw_coded_plan(seed))
+    assert not outcome.failure, f"tools/dev sim --code --seed {seed} --trace: {outcome.failure}"
+    assert {"code off", "chunks first seen as stripes", "chunks converted to stripes"} <= set(outcome.counts)

@@ -31,6 +31,7 @@ SLOW = LONG | {
     "snapshots-older-than-tombstones", "steady-load", "trees-find-what-was-missed", "upload-aborted-while-completed",
     "uploads-span-raising-copies", "versions-expire-on-time", "wiped-node-keeps-up-with-writes",
     "work-of-collection-follows-deletes", "zone-loses-power", "shared-disk-is-lost", "collectors-share-one-pass",
+    "shared-stripe-loses-a-reference",
 }  # fmt: skip
 
 

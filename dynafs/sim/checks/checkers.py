@@ -8,18 +8,18 @@ from dynafs.coordinator import chunks, records
 from dynafs.files import FileName, Version
 from dynafs.files.name import SYSTEM_BUCKETS, common_prefix
 from dynafs.ring import file_hash
+from dynafs.ring.fragments import Place, is_fragment, slot_of
 from dynafs.ring.transition import Step
 from dynafs.sim.checks.history import History, LooseWrite, SeenListing
 from dynafs.sim.checks.leftovers import leftovers
 from dynafs.sim.checks.linearizability import Operation, first_violation, is_linearizable
 from dynafs.sim.checks.moved_files import MovedFilesKept
 from dynafs.sim.checks.segments import CompressionDeclared
+from dynafs.sim.coding.at_rest import body_at, due_pieces
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken
 from dynafs.sim.versions.checker import check_bucket
-from dynafs.wire.compression import decompress
 from dynafs.wire.records import decode_record
-from dynafs.wire.segments import chunk_id_of
 
 
 class Checker(Protocol):
@@ -169,7 +169,7 @@ class VersionsKept:
 
 
 class Converged:
-    """All owners of a file have the same record, byte for byte, and all owners of its chunks have good copies."""
+    """All owners of a file have the same record, byte for byte, and its chunks are complete in their due form."""
 
     name: ClassVar[str] = "convergence"
 
@@ -187,20 +187,10 @@ class Converged:
 
     def _check_chunks(self, world: World, file: str, version: Version) -> None:
         for chunk_id in version.manifest.listed() if version.manifest is not None else ():
-            for name in world.owners(chunk_id):
-                if (state := self._state(world, name, chunk_id)) != "good":
-                    raise PromiseBroken(self.name, f"chunk {chunk_id.hex()[:8]} of {file!r} is {state} on {name}")
-
-    @staticmethod
-    def _state(world: World, name: str, chunk_id: bytes) -> str:
-        """Return the state of a chunk from its bytes: an indexed chunk may be corrupt."""
-        platter = world.nodes[name].platter
-        place = platter.index.chunk(chunk_id)
-        if place is None:
-            return "missing"
-        body = platter.files[place.segment].content[place.offset : place.offset + place.size_bytes]
-        body = decompress(body, place.chunk_size_bytes) if place.is_compressed else body
-        return "good" if chunk_id_of(body) == chunk_id else "rotten"
+            for place, due in due_pieces(world, chunk_id).items():
+                if due is None or body_at(world, place) != due:
+                    state = "rotten" if world.nodes[place.node].platter.index.chunk(place.piece_id) else "missing"
+                    raise PromiseBroken(self.name, f"{_named(place.piece_id)} of {file!r} is {state} on {place.node}")
 
 
 class NothingPending:
@@ -236,23 +226,30 @@ class NoErrors:
 
 
 class NothingWasted:
-    """Every node stores only records that it owns and living chunks that it owns, and no hints."""
+    """Every node stores only records that it owns and its pieces of living chunks in their due form, and no hints. A
+    ring without a code has no holders."""
 
     name: ClassVar[str] = "garbage"
 
     def check(self, world: World, history: History) -> None:  # noqa: ARG002
         """Read every platter."""
-        living = living_chunks(world)
+        living, ring = living_chunks(world), world.ring_state.ring
+        if ring.code:
+            due = {place for chunk_id in living for place in due_pieces(world, chunk_id)}
+        else:
+            due = {Place(name, chunk_id) for chunk_id in living for name in world.owners(chunk_id)}
         for name in world.names:
             kept = world.nodes[name].platter.index.tables["chunks"]
             for chunk_id in kept:
-                if chunk_id not in living or name not in world.owners(chunk_id):
-                    raise PromiseBroken(self.name, f"{name} stores unused chunk {chunk_id.hex()[:8]}")
+                if (name, chunk_id) not in due:
+                    raise PromiseBroken(self.name, f"{name} stores unused {_named(chunk_id)}")
             for key in world.nodes[name].platter.index.tables["records"]:
                 if name not in world.owners(file_hash(key)):
                     raise PromiseBroken(self.name, f"{name} stores record {key!r} without owning it")
             if hints := world.nodes[name].platter.index.tables["hints"]:
                 raise PromiseBroken(self.name, f"{name} still stores hints: {sorted(hints)}")
+        if ring.holders and not ring.code:
+            raise PromiseBroken(self.name, "the ring keeps its holders after the last fragment")
 
 
 class RingSettled:
@@ -350,6 +347,10 @@ def newest_of(world: World, file: str) -> Version | None:
     newest = [decode_record(data).newest for data in held_by_owners(world, file).values()]
     held = [version for version in newest if version is not None]
     return max(held, key=lambda version: version.stamp, default=None)
+
+
+def _named(piece_id: bytes) -> str:
+    return (f"fragment {slot_of(piece_id)} of " if is_fragment(piece_id) else "") + f"chunk {piece_id.hex()[:8]}"
 
 
 def _shown(one: Operation | None) -> str:

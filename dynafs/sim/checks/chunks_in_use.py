@@ -42,7 +42,8 @@ class ChunksInUseKept:
             chunks, runs = frozenset([*tables["chunks"], *tables["quarantine"]]), services.collector.job.status.begun
             before: Records = {}
             # A restart and a ring change both make a new view.
-            if last is not None and last.view is services.cluster.view:
+            # With holders, a conversion removes copies too, and `coding.survival` checks what is left.
+            if last is not None and last.view is services.cluster.view and not last.view.has_holders:
                 if removed := {one for one in last.chunks - chunks if name in last.view.owners(one)}:
                     self._check_unused(name, removed, last)
                 before = last.before if runs == last.runs else earlier

@@ -17,7 +17,7 @@ PACKAGES = tuple(
 PACKAGES += ("dynafs.coordinator.batch_delete", "dynafs.coordinator.blind_write")
 PACKAGES += (
     "dynafs.contents.chunker", "dynafs.contents.open_chunk", "dynafs.files.layout", "dynafs.storage.chunk_checksums",
-    "dynafs.storage.spool", "dynafs.wire.compression",
+    "dynafs.storage.spool", "dynafs.wire.compression", "dynafs.ring.fragments", "dynafs.coordinator.stripes.",
 )  # fmt: skip
 CAPS = (
     "DEAD_MAX", "LEAVES_MAX", "PAGE_BUCKETS", "PAGE_CHUNKS", "PAGE_FILES", "PAGE_HINTS", "PAGE_KEYS", "PAGE_RECORDS",
@@ -26,6 +26,10 @@ CAPS = (
     "BATCH_BYTES_MAX", "PAGE_SEGMENTS",
     "BATCH_FILES_MAX", "BATCH_ROWS", "REPLIES_SIZE_BYTES_MAX",
 )  # fmt: skip
+#: Drawn only by plans with a code.
+CODING_CAPS = ("BACKLOG_MAX", "RUN_PARTITIONS", "KEPT_BYTES_MAX")
+#: Half a simulated chunk is coded. No simulated file has manifest pages, which real nodes keep whole by their size.
+SMALL_STRIPES = {"CODED_SIZE_BYTES_MIN": 512}
 #: No file counts as busy, even by a wrong clock, so that writes in one round meet each other.
 NEVER_BUSY = {"BUSY_FILE_MS": -(10**10)}
 #: Chunks have four slices, like those of a new bucket, and the seats have room for two earlier ones.

@@ -38,6 +38,8 @@ class Platter:
         #: the same for a former member, with all tables of the index
         self.former: list[dict[str, dict[bytes, bytes]]] = []
         self.format = 1
+        #: the chunks in which a bit was flipped
+        self.rotted: set[bytes] = set()
 
     def snapshot(self) -> "Platter":
         """Return a copy as a power cut at this moment would leave it."""
@@ -65,8 +67,9 @@ class Platter:
         stored = sorted(self.index.tables["chunks"])
         chosen = chunk_id if chunk_id is not None else rng.choice(stored) if stored else None
         place = None if chosen is None else self.index.chunk(chosen)
-        if place is None:
+        if chosen is None or place is None:
             return None
+        self.rotted.add(chosen)
         file, offset = self.files[place.segment], place.offset + rng.randrange(max(place.size_bytes, 1))
         for content in (file.content, file.synced):
             if offset < len(content):

@@ -14,7 +14,8 @@ class WorldOptions:
     clock_drifts: {node: error of its clock}. one_round_writes: the nodes' setting. caps: {name: value}, see `caps`.
     bodies: number of different contents that all writes share after their first chunk, 0 for little sharing.
     has_text: most chunks compress well, instead of none. has_busy_files: a file that was just written takes two
-    rounds, as in a real node. Without that, far more writes race in one round."""
+    rounds, as in a real node. Without that, far more writes race in one round. zones: a letter for each node, which
+    names its machine and zone; only such a world can use an erasure code."""
 
     seed: int = 0
     nodes: int = 3
@@ -32,6 +33,7 @@ class WorldOptions:
     bodies: int = 0
     has_text: bool = False
     has_busy_files: bool = False
+    zones: str = ""
 
     def with_nodes(self, nodes: int) -> "WorldOptions":
         """Return the same world with another number of nodes."""
@@ -39,6 +41,7 @@ class WorldOptions:
         return replace(
             self,
             nodes=nodes,
+            zones=self.zones[:nodes],
             founders=min(self.founders, nodes),
             clock_offsets_ms={node: ms for node, ms in self.clock_offsets_ms.items() if node in names},
             clock_drifts={node: drift for node, drift in self.clock_drifts.items() if node in names},

@@ -3,7 +3,7 @@ time."""
 
 import asyncio
 import random
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import lru_cache
 from typing import Any
@@ -62,9 +62,9 @@ RESTART_S = 1.0
 
 
 @lru_cache(maxsize=64)
-def ring_for(nodes: int, n: int, partitions: int) -> Ring:
-    """Return the ring of nodes n1, n2, …, all with the same zone and weight."""
-    return place(tuple(Member(f"n{i}", "default", 1.0) for i in range(1, nodes + 1)), partitions, n)
+def ring_for(nodes: int, n: int, partitions: int, zones: str = "") -> Ring:
+    """Return the ring of nodes n1, n2, …, all with the same weight, and by default in the same zone."""
+    return place(tuple(Member(f"n{i + 1}", zones[i] if zones else "default", 1.0) for i in range(nodes)), partitions, n)
 
 
 class SimNode:
@@ -151,7 +151,11 @@ class World:
         self.loop = asyncio.get_running_loop()
         self.network = Network(options.seed, replace(options.network), trace)
         self.names = [f"n{i}" for i in range(1, options.nodes + 1)]
-        self.founded = ring_for(options.founders or options.nodes, options.n, options.partitions)
+        self.founded = ring_for(options.founders or options.nodes, options.n, options.partitions, options.zones)
+        #: {node: zone}, empty in a world without zones
+        self.zones = dict(zip(self.names, options.zones, strict=False))
+        #: to be called when a fault has struck or ended
+        self.after_fault: Callable[[], None] = lambda: None
         #: exceptions in callbacks, from the loop's exception handler
         self.crashes: list[str] = []
         self.loop.set_exception_handler(self._on_crash)

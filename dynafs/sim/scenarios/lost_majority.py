@@ -13,7 +13,8 @@ from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import LARGE, SMALL, Stage, expect, resume_jobs, scenario, stop_jobs
 
 
-def _replace_disks(stage: Stage, *names: str) -> None:
+def replace_disks(stage: Stage, *names: str) -> None:
+    """Cut the power of nodes, and start them with empty disks."""
     stage.world.cut_power(*names)
     for name in names:
         stage.world.nodes[name].replace_disk()
@@ -27,7 +28,7 @@ async def _fill(stage: Stage, value: str = "v") -> None:
     await asyncio.sleep(5.0)
 
 
-def _recover(stage: Stage, through: str, *new: str) -> "asyncio.Task[None]":
+def recover(stage: Stage, through: str, *new: str) -> "asyncio.Task[None]":
     """Order a recovery as the command does. It may be refused, or lose against another one."""
     node, nodes = stage.world.nodes[through], {name: f"{name}:1" for name in new}
     assert node.life is not None
@@ -50,7 +51,7 @@ async def _expect_recovered(stage: Stage, *lost: str) -> None:
             expect(await stage.get(name, f"f{number}"), "a read fails after the recovery")
     expect(await stage.put(stage.world.running[0], "after", "v", LARGE), "a write fails after the recovery")
     # The runner starts all nodes in the end, and simulated connections have no keys that would shut these out.
-    _replace_disks(stage, *lost)
+    replace_disks(stage, *lost)
 
 
 @scenario(faults=("lost_disk",))
@@ -58,7 +59,7 @@ async def two_disks_lost_at_once(stage: Stage) -> None:
     """Two of three nodes lose their votes together. They vote again, even once the third node is down."""
     await stage.put("n1", "f", "v", LARGE)
     await asyncio.sleep(5.0)
-    _replace_disks(stage, "n2", "n3")
+    replace_disks(stage, "n2", "n3")
     await stage.world.wait_connected()
     await asyncio.sleep(30.0)
     stage.world.kill("n1")
@@ -81,7 +82,7 @@ async def only_witness_of_a_decision_is_down(stage: Stage) -> None:
     propose(world, "n1", decided)
     await learned.wait()
     world.cut_power("n1")
-    _replace_disks(stage, "n2", "n3")
+    replace_disks(stage, "n2", "n3")
     await asyncio.sleep(1.0)
     world.network.heal()
     await asyncio.sleep(20.0)
@@ -101,7 +102,7 @@ async def disks_lost_during_a_vote(stage: Stage) -> None:
     world.nodes["n2"].services.register.observe(lambda *_: world.partition())
     propose(world, "n2", moved(world.ring_state, Change("weight", "n1", weight=2.0)))
     await learned.wait()
-    _replace_disks(stage, "n2", "n3")
+    replace_disks(stage, "n2", "n3")
     await asyncio.sleep(1.0)
     world.network.heal()
     await world.wait_connected()
@@ -114,7 +115,7 @@ async def survivor_is_slow_to_connect(stage: Stage) -> None:
     """Two empty nodes find each other before they reach the one with the data. They must not serve as a new cluster."""
     await _fill(stage)
     stage.world.partition(["n2", "n3"])
-    _replace_disks(stage, "n2", "n3")
+    replace_disks(stage, "n2", "n3")
     await asyncio.sleep(1.5)
     await stage.get("n2", "f0")
     expect(not stage.world.nodes["n2"].services.disk.is_complete, "two empty nodes founded a cluster")
@@ -129,13 +130,13 @@ async def sole_survivor_is_interrupted(stage: Stage) -> None:
     world.cut_power("n2", "n3")
     await stage.client.put("n1", Target("demo", "f3"), "stuck", SMALL, is_swap=True)
     await asyncio.sleep(10.0)
-    interrupted = _recover(stage, "n1", "n4", "n5")
+    interrupted = recover(stage, "n1", "n4", "n5")
     await asyncio.sleep(rng.uniform(0.0, rng.choice([0.03, 3.0])))
     world.cut_power("n1", "n4")
     interrupted.cancel()
     world.start("n1", "n4")
     await asyncio.sleep(10.0)
-    await _recover(stage, "n1", "n4", "n5")
+    await recover(stage, "n1", "n4", "n5")
     await _expect_recovered(stage, "n2", "n3")
 
 
@@ -154,7 +155,7 @@ async def majority_lost_during_a_change(stage: Stage) -> None:
     world.start("n1")
     stop_jobs(stage, "anti-entropy", "handoff")
     await asyncio.sleep(10.0)
-    await asyncio.gather(_recover(stage, "n1", "n5"), _recover(stage, "n4", "n5"))
+    await asyncio.gather(recover(stage, "n1", "n5"), recover(stage, "n4", "n5"))
     for name in world.running:
         world.nodes[name].services.jobs["ring"].resume()
     await _expect_recovered(stage, "n2", "n3")
@@ -171,10 +172,10 @@ async def new_node_dies_during_recovery(stage: Stage) -> None:
     await switched.wait()
     world.cut_power("n2", "n3")
     await asyncio.sleep(10.0)
-    await _recover(stage, "n1", "n5")
+    await recover(stage, "n1", "n5")
     world.cut_power("n5")
     await asyncio.sleep(10.0)
-    await _recover(stage, "n4", "n6")
+    await recover(stage, "n4", "n6")
     await _expect_recovered(stage, "n2", "n3", "n5")
 
 
@@ -187,7 +188,7 @@ async def two_owners_of_five_nodes_are_gone(stage: Stage) -> None:
         stage.world.cut_power(name)
         await asyncio.sleep(10.0)
         expect(stage.world.ring_state.version == 1, "the ring was recovered without need")
-        await _recover(stage, "n1")
+        await recover(stage, "n1")
     await _expect_recovered(stage, "n4", "n5")
 
 
@@ -196,9 +197,9 @@ async def one_disk_and_one_machine_are_gone(stage: Stage) -> None:
     """A node with a new disk waits for a member that never returns. The recovery lets its refill finish."""
     await _fill(stage)
     stage.world.cut_power("n3")
-    _replace_disks(stage, "n2")
+    replace_disks(stage, "n2")
     await asyncio.sleep(10.0)
-    await _recover(stage, "n1", "n4")
+    await recover(stage, "n1", "n4")
     await _expect_recovered(stage, "n3")
 
 
@@ -213,7 +214,7 @@ async def majority_lost_while_copies_are_raised(stage: Stage) -> None:
     survivor, *lost = ("n2", "n1") if world.options.seed % 2 else ("n1", "n2", "n3")
     world.cut_power(*lost)
     await asyncio.sleep(10.0)
-    await _recover(stage, survivor, "n4", "n5")
+    await recover(stage, survivor, "n4", "n5")
     await _expect_recovered(stage, *lost)
     expect(world.ring_state.ring.n == 3, "the recovery went back to one copy")
     # Nobody calls an expelled founder, so it needs the ring from a seed, like any new node.

@@ -23,10 +23,10 @@ LOSSES: tuple[FaultKind, ...] = ("lost_disk", "lost_disk", "lost_disk", "restore
 CHANGES: tuple[ChangeKind, ...] = ("join", "join", "replace", "replace", "leave", "weight", "cancel")
 
 
-def draw_versioned_plan(seed: int) -> Plan:
+def draw_versioned_plan(seed: int, nodes: int = 0) -> Plan:
     """Draw an experiment. Its bucket is suspended and enabled in turns, or else may be locked, aged and restored."""
     rng = random.Random(f"{seed} versions")  # noqa: S311
-    names = [f"n{i}" for i in range(1, rng.choice([3, 3, 4, 4, 4, 5]) + 1)]
+    names = [f"n{i}" for i in range(1, (nodes or rng.choice([3, 3, 4, 4, 4, 5])) + 1)]
     wrong_clock = rng.choice(names)
     options = _draw_world(rng, seed, names, wrong_clock)
     is_suspended = rng.random() < 0.3

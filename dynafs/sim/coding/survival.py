@@ -1,0 +1,147 @@
+"""The checker of what chunks survive, during a run."""
+
+from collections.abc import Collection, Iterator
+from itertools import combinations
+from typing import ClassVar
+
+from dynafs.ring import Ring, file_hash, partition_of
+from dynafs.ring.fragments import DATA_SLOTS, SLOTS, Place, is_fragment
+from dynafs.ring.transition import RingState
+from dynafs.sim.checks.history import History
+from dynafs.sim.coding.pieces import intact_body, slot_places
+from dynafs.sim.environment.world import SimNode, World
+from dynafs.sim.errors import PromiseBroken
+from dynafs.wire.records import decode_record
+
+#: The least W of any write in a world with zones.
+W_MIN = 2
+
+
+def promised_losses(ring: Ring) -> list[frozenset[str]]:
+    """Return the sets of nodes that a coded chunk must survive, by the table in the manual."""
+    names = sorted(set(ring.zones.values()))
+    zones = [frozenset(node for node, zone in ring.zones.items() if zone == name) for name in names]
+    if len(zones) < 3:
+        return [frozenset()]
+    if len(zones) >= SLOTS:
+        return [one | other for one, other in combinations(zones, 2)]
+    has_six_disks = sum(min(len(zone), 2) for zone in zones) >= SLOTS
+    return zones + [frozenset(pair) for pair in combinations(ring.zones, 2) if has_six_disks]
+
+
+def _is_readable(pieces: Collection[Place], without: Collection[str] = ()) -> bool:
+    left = {piece_id for node, piece_id in pieces if node not in without}
+    return len(left) >= DATA_SLOTS or not all(map(is_fragment, left))
+
+
+class _Disk:
+    """What one node holds, and what faults have taken from it."""
+
+    def __init__(self, node: SimNode, history: History) -> None:
+        self._node, self._history, self._platter = node, history, node.platter
+        self._rows: dict[bytes, bytes] = {}
+        self._is_refilling = False
+        self.records: dict[bytes, bytes] = {}
+        self.intact: set[bytes] = set()
+        #: pieces of earlier platters; fragments only until the node reports that it has refilled them
+        self._lost: set[bytes] = set()
+
+    def is_excused(self, piece_id: bytes) -> bool:
+        """Return whether a fault explains that a piece is missing."""
+        return piece_id in self._lost or piece_id in self._platter.rotted
+
+    def look(self, *, after_fault: bool) -> bool:
+        """Read the platter; return whether anything has changed."""
+        platter, tables = self._node.platter, self._node.platter.index.tables
+        if platter is not self._platter:
+            self._lost |= {*self._platter.index.tables["chunks"], *self._platter.rotted}
+            self._platter, self._is_refilling = platter, False
+        is_changed = self._ends_refill() or tables["records"] != self.records
+        self.records = dict(tables["records"])
+        if not after_fault and tables["chunks"] == self._rows:
+            return is_changed
+        self._rows, before = dict(tables["chunks"]), self.intact
+        self.intact = {one for one in self._rows if intact_body(platter, one) is not None}
+        for one in self.intact - before:
+            if is_fragment(one) and self.is_excused(one):
+                self._history.count("fragments rebuilt")
+        return True
+
+    def _ends_refill(self) -> bool:
+        services = self._node.services
+        if not self._node.is_running or not services.cluster.view.has_holders:
+            return False
+        was_refilling, self._is_refilling = self._is_refilling, services.fragment_refill.is_refilling
+        if has_ended := was_refilling and not self._is_refilling:
+            self._lost = {one for one in self._lost if not is_fragment(one)}
+        return has_ended
+
+
+class ChunksSurvive:
+    """Every chunk in use is readable. Counting the pieces that faults have destroyed and that are not yet repaired, it
+    also survives each promised loss. W whole copies suffice instead, unless the chunk has been only a stripe before.
+
+    A fragment counts only at its holder in the ring that serves reads. A copy counts anywhere, as at a fallback.
+    """
+
+    name: ClassVar[str] = "survival"
+
+    def __init__(self, world: World, history: History) -> None:
+        self._world, self._history = world, history
+        self._disks = {name: _Disk(node, history) for name, node in world.nodes.items()}
+        self._state = RingState.first(world.founded)
+        #: {chunk in use: the last form that it had alone}, and those that were ever only a stripe
+        self._forms: dict[bytes, str] = {}
+        self._coded: set[bytes] = set()
+
+    def check(self, *, after_fault: bool = False) -> None:
+        """Read the disks. Raises PromiseBroken."""
+        before = self._state
+        states = [node.services.cluster.view.state for node in self._world.nodes.values()]
+        self._state = max([before, *states], key=lambda state: state.version)
+        changes = [disk.look(after_fault=after_fault) for disk in self._disks.values()]
+        if self._state is before and not any(changes):
+            return
+        ring = self._state.reading_ring
+        if ring.code != before.reading_ring.code:
+            self._history.count(f"code {ring.code or 'off'}")
+        in_use, losses = dict(self._in_use(ring)), promised_losses(ring)
+        self._coded &= in_use.keys()
+        self._forms = {one: form for one, form in self._forms.items() if one in in_use}
+        for chunk_id, key in in_use.items():
+            if problem := self._problem(ring, chunk_id, losses):
+                at_s = self._world.loop.time()
+                raise PromiseBroken(self.name, f"at {at_s:.3f}, chunk {chunk_id.hex()[:8]} of {key!r} {problem}")
+
+    def _in_use(self, ring: Ring) -> Iterator[tuple[bytes, bytes]]:
+        """Yield (chunk id, key) by the newest record at the owners of each file."""
+        for key in sorted({key for disk in self._disks.values() for key in disk.records}):
+            owners = ring.owners[partition_of(file_hash(key), ring.partition_count)]
+            records = map(decode_record, sorted({self._disks[node].records.get(key, b"") for node in owners}))
+            by_stamp = {record.newest.stamp: record for record in records if record.newest is not None}
+            for version in by_stamp[max(by_stamp)].files if by_stamp else ():
+                yield from ((one, key) for one in (version.manifest.listed() if version.manifest else ()))
+
+    def _problem(self, ring: Ring, chunk_id: bytes, losses: Collection[frozenset[str]]) -> str:
+        places = [*(Place(node, chunk_id) for node in self._disks), *slot_places(ring, chunk_id)]
+        held = [one for one in places if one.piece_id in self._disks[one.node].intact]
+        if not _is_readable(held):
+            return f"is lost; left are {_shown(held)}"
+        counted = [one for one in places if one in held or self._disks[one.node].is_excused(one.piece_id)]
+        self._note_form(chunk_id, held)
+        if chunk_id not in self._coded and sum(one.piece_id == chunk_id for one in counted) >= W_MIN:
+            return ""
+        if all(one.piece_id != chunk_id for one in counted):
+            self._coded.add(chunk_id)
+        fatal = next((nodes for nodes in losses if not _is_readable(counted, nodes)), None)
+        return "" if fatal is None else f"would not survive the loss of {sorted(fatal)}; it has {_shown(counted)}"
+
+    def _note_form(self, chunk_id: bytes, held: Collection[Place]) -> None:
+        forms = {"stripes" if is_fragment(one.piece_id) else "copies" for one in held}
+        if len(forms) == 1 and (form := forms.pop()) != self._forms.get(chunk_id):
+            self._history.count(f"chunks {'converted to' if chunk_id in self._forms else 'first seen as'} {form}")
+            self._forms[chunk_id] = form
+
+
+def _shown(pieces: Collection[Place]) -> list[str]:
+    return [f"slot {one[-1]} on {node}" if is_fragment(one) else f"a copy on {node}" for node, one in pieces]

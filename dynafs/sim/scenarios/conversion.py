@@ -1,0 +1,89 @@
+"""Erasure coding: the conversion of stored data, in both directions."""
+
+import asyncio
+
+from dynafs.ring.change import CODE_OFF
+from dynafs.ring.fragments import is_fragment
+from dynafs.sim.client import SimClient, Target
+from dynafs.sim.coding.stage import (
+    POLL_S,
+    THREE,
+    THREE_AND_ONE,
+    Obstacle,
+    nodes_with,
+    put_coded,
+    set_code,
+    stores_fragment,
+)
+from dynafs.sim.scenarios.stage import MIDDLE, Stage, expect, resume_jobs, scenario, stop_jobs, until
+from dynafs.wire.messages import ReadChunk, StoreChunk
+
+
+@scenario(THREE)
+async def one_owner_converts_late(stage: Stage) -> None:
+    """Neither anti-entropy nor the walk brings back the copies that two owners have converted."""
+    await stage.put("n1", "f", "v", MIDDLE)
+    stage.world.nodes["n3"].services.conversion.job.pause()
+    await set_code(stage)
+    await until(lambda: nodes_with(stage, "copies") == ["n3"], POLL_S)
+    stop_jobs(stage, "conversion")
+    for node in stage.world.nodes.values():
+        node.services.walker.job.run_now()
+    await asyncio.sleep(45.0)
+    expect(nodes_with(stage, "copies") == ["n3"], "repair undoes the conversion")
+    resume_jobs(stage)
+
+
+@scenario(THREE_AND_ONE)
+async def conversion_overtakes_reads(stage: Stage) -> None:
+    """The copies go while two reads ask for them: one began before the code, and one has found no fragments."""
+    client = SimClient(stage.world, stage.history, patience_s=60.0)
+    await stage.put("n1", "f", "v", 1024)
+    stop_jobs(stage, "conversion")
+    copies = Obstacle(stage, "holds", lambda _, one: isinstance(one, ReadChunk) and not is_fragment(one.chunk_id))
+    before = asyncio.create_task(client.get("n4", Target("demo", "f")))
+    await copies.met()
+    await set_code(stage)
+    during = asyncio.create_task(client.get("n4", Target("demo", "f")))
+    await asyncio.sleep(0.5)
+    resume_jobs(stage)
+    await until(lambda: not nodes_with(stage, "copies"), POLL_S)
+    copies.lift()
+    expect(await before, "a read by the ring without a code fails")
+    expect(await during, "a read misses both forms")
+
+
+@scenario(THREE)
+async def code_is_turned_off(stage: Stage) -> None:
+    """Fragments stay until every owner has its copy, and the ring keeps its holders until the last fragment is gone."""
+    await put_coded(stage)
+    third = Obstacle(stage, "fails", lambda node, one: node == "n3" and isinstance(one, StoreChunk))
+    stage.world.nodes["n3"].services.conversion.job.pause()
+    await set_code(stage, CODE_OFF)
+    await third.met()
+    await asyncio.sleep(5.0)
+    expect(nodes_with(stage, "fragments") == stage.world.names, "fragments go while an owner lacks its copy")
+    third.lift()
+    await until(lambda: nodes_with(stage, "fragments") == ["n3"], POLL_S)
+    await asyncio.sleep(5.0)
+    expect(stage.world.ring_state.ring.holders, "the ring gives up holders that have fragments")
+    resume_jobs(stage)
+
+
+@scenario(THREE)
+async def code_is_turned_off_during_a_conversion(stage: Stage) -> None:
+    """An owner learns that its stripe is complete only after others have dropped their fragments. It keeps its copy."""
+    await stage.put("n1", "f", "v", 1024)
+    stop_jobs(stage, "conversion")
+    await set_code(stage)
+    replies = Obstacle(stage, "holds reply", stores_fragment)
+    stage.world.nodes["n1"].services.conversion.job.resume()
+    await replies.met()
+    await set_code(stage, CODE_OFF)
+    resume_jobs(stage)
+    await until(lambda: nodes_with(stage, "fragments") == ["n1"], POLL_S)
+    repairs = Obstacle(stage, "fails", lambda _, one: isinstance(one, StoreChunk))
+    replies.lift()
+    await asyncio.sleep(1.0)
+    expect(nodes_with(stage, "copies") == stage.world.names, "each form was dropped in favour of the other")
+    repairs.lift()
