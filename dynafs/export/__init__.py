@@ -4,8 +4,9 @@ Problem: when a cluster cannot start or has no quorum, its files must still be w
 secrets and without a risk to what is left.
 
 Rule: the directories are only read (`source`). Their records are merged in key order, as a quorum read would merge
-them, and each chunk comes from the first directory with an intact copy (`merged`). A file gets its name only when it is
-whole (`target`). Whatever may be missing is reported, including files whose names no directory has (`coverage`).
+them, and each chunk comes from the first directory with an intact copy, or else from any four fragments (`merged`). A
+file gets its name only when it is whole (`target`). Whatever may be missing is reported, including files whose names no
+directory has (`coverage`).
 
 Alternatives: starting the nodes with a smaller quorum needs settings, free space and a healthy index, and changes data.
 

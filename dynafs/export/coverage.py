@@ -1,10 +1,12 @@
 """Whether the given directories cover the ring. Files of an uncovered partition are missing without a trace."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
 from dynafs.export.report import Entry
 from dynafs.export.source import Source
+from dynafs.ring.fragments import DATA_SLOTS, slot_of
 from dynafs.ring.transition import RingState
+from dynafs.ring.view import RingView
 
 
 def check_coverage(sources: Sequence[Source], copies: int) -> Iterator[Entry]:
@@ -16,7 +18,7 @@ def check_coverage(sources: Sequence[Source], copies: int) -> Iterator[Entry]:
         if source.damage:
             yield Entry("warning", reason=f"{source.path} may lack records: {source.damage}")
     intact = {one.identity.node for one in sources if one.identity and not one.damage}
-    state = max((one.ring for one in sources if one.ring), key=lambda one: one.version, default=None)
+    state = _newest_ring(sources)
     if state is None:
         members = {node for one in sources for node in one.peers} | {s.identity.node for s in sources if s.identity}
     else:
@@ -38,6 +40,25 @@ def check_coverage(sources: Sequence[Source], copies: int) -> Iterator[Entry]:
         yield Entry("incomplete", reason=reason)
     elif absent:
         yield Entry("warning", reason=f"writes and deletes that reached only {absent} are not included")
+
+
+def why_missing(sources: Sequence[Source], chunk_id: bytes, slots: Collection[int]) -> str:
+    """Return why a chunk cannot be read, and which directories may help. slots: of the fragments that were found."""
+    reason = f"no directory has an intact copy of chunk {chunk_id.hex()}"
+    if len(slots) >= DATA_SLOTS:
+        reason = f"the {len(slots)} fragments of chunk {chunk_id.hex()} do not decode to it"
+    elif slots:
+        reason = f"chunk {chunk_id.hex()} needs {DATA_SLOTS} intact fragments, and these directories have {len(slots)}"
+    if (state := _newest_ring(sources)) is None:
+        return reason
+    view, given = RingView(state), {one.identity.node for one in sources if one.identity}
+    holders = {node for node, piece_id in view.slots(chunk_id) if slot_of(piece_id) not in slots} - given
+    absent = holders if slots and holders else holders.union(view.owners(chunk_id)) - given
+    return f"{reason}; add directories of {', '.join(sorted(absent))}" if absent else reason
+
+
+def _newest_ring(sources: Sequence[Source]) -> RingState | None:
+    return max((one.ring for one in sources if one.ring), key=lambda one: one.version, default=None)
 
 
 def _uncovered(state: RingState, sources: Sequence[Source]) -> list[int]:

@@ -3,13 +3,16 @@
 import heapq
 from collections.abc import Iterator, Sequence
 from functools import reduce
-from itertools import groupby
+from itertools import groupby, product
 from operator import itemgetter
 
 from dynafs.errors import ChunkMissing, StoreCorrupt, StoreRefused
+from dynafs.export.coverage import why_missing
 from dynafs.export.source import Source
 from dynafs.files import FileName, Record, Version
 from dynafs.files.manifest import split_ids
+from dynafs.ring.fragments import SLOTS, fragment_id
+from dynafs.wire.erasure import decode
 
 
 class MergedSources:
@@ -57,8 +60,25 @@ class MergedSources:
             yield from map(self._chunk, split_ids(chunk)) if version.manifest.paged else [chunk]
 
     def _chunk(self, chunk_id: bytes) -> bytes:
+        fragments: dict[int, list[bytes]] = {}
         for read in (Source.indexed_chunk, Source.unindexed_chunk):
             for source in self._sources:
                 if (body := read(source, chunk_id)) is not None:
                     return body
-        raise ChunkMissing(f"no directory has an intact copy of chunk {chunk_id.hex()}")
+            # Not by the ring: a directory may have lost it, or be from before a change.
+            for slot, source in product(range(SLOTS), self._sources):
+                fragment = read(source, fragment_id(chunk_id, slot))
+                if fragment is not None and fragment not in fragments.setdefault(slot, []):
+                    fragments[slot].append(fragment)
+                    if (body := _decoded(chunk_id, fragments)) is not None:
+                        return body
+        raise ChunkMissing(why_missing(self._sources, chunk_id, fragments.keys()))
+
+
+def _decoded(chunk_id: bytes, fragments: dict[int, list[bytes]]) -> bytes | None:
+    """Return the chunk of {slot: its differing fragments}, None if no choice among them decodes to it."""
+    for choice in product(*fragments.values()):
+        chunk = decode(dict(zip(fragments, choice, strict=True)))
+        if chunk is not None and chunk.chunk_id == chunk_id:
+            return chunk.body
+    return None
