@@ -116,8 +116,10 @@ class Explainer:
             explanation.chunk_count += 1
             explanation.coded_chunks += one.is_coded
             explanation.survives = weaker(explanation.survives, one.survives)
-            counts = explanation.fragments if one.is_coded else explanation.chunk_copies
-            for (node, piece_id), state in one.pieces.items():
+            # What a conversion has left of the other form still protects the chunk.
+            good = {place: state for place, state in one.states.items() if state == "present"}
+            for (node, piece_id), state in (one.pieces | good).items():
+                counts = explanation.chunk_copies if piece_id == one.chunk_id else explanation.fragments
                 counts[state] = counts.get(state, 0) + 1
                 if state != "present" and len(explanation.bad_copies) < NAMED_MAX:
                     slot = slot_of(piece_id) if one.is_coded else None

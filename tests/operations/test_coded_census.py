@@ -166,9 +166,19 @@ async def test_coded_chunk_is_described_and_served_by_its_own_id_only(cluster, s
         (chunk,) = (await response.json())["chunks"]
     assert chunk["copies"] == dict.fromkeys(cluster.names, "present")
     assert [one["slot"] for one in chunk["fragments"]] == [*range(SLOTS)]
+    assert "fragments: n" in (await dynafs("stat", "demo/large", url=cluster.url()))[1]
     for other in (fragment_id(CHUNK_ID, 0), CHUNK_ID[:-4] + bytes(4), bytes(32)):
         async with session.get(f"{cluster.url()}/v1/chunks/{other.hex()}") as response:
             assert response.status == 404
     await cluster.stop("n3")
     async with session.get(f"{cluster.url()}/v1/chunks/{chunk['id']}") as response:
         assert await response.read() == LARGE
+
+
+async def test_explain_counts_both_forms_of_a_chunk(cluster) -> None:
+    await store(cluster, {"old": LARGE})
+    await turn_code_on(cluster)
+    await store(cluster, {"new": LARGE})
+    _, page, _ = await dynafs("explain", "demo/old", url=cluster.url())
+    assert "copies: 3 present, fragments: 6 present\nthe file survives the loss of 2 more disks or 2 zones" in page
+    assert (await census(cluster)).missing_references == {}

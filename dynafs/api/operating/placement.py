@@ -41,8 +41,8 @@ class Explanation(Result, frozen=False):  # type: ignore[misc]
 
     versions: the stamps in its record. In a versioned bucket: version_id, of the version that is explained, and
     noncurrent, the number of the file's noncurrent versions and markers.
-    coded_chunks: how many of its chunks are erasure-coded; they count in fragments, {state: fragments}, instead of
-    chunk_copies. survives: null if there is no file.
+    coded_chunks: how many of its chunks are erasure-coded. fragments: {state: fragments}.
+    survives: null if there is no file.
     """
 
     seen_by: str

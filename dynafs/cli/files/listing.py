@@ -177,5 +177,6 @@ def _print_stat(found: FileMetadata) -> None:
         table = Table("chunk", "id", "copies", box=None, pad_edge=False)
         for chunk in found.chunks:
             copies = "  ".join(f"{node} {state}" for node, state in chunk.copies.items())
-            table.add_row(str(chunk.index), chunk.id[:16], copies)
+            fragments = "  ".join(f"{one.node} {one.state}" for one in chunk.fragments)
+            table.add_row(str(chunk.index), chunk.id[:16], f"fragments: {fragments}" if fragments else copies)
         out.print(table)
