@@ -47,7 +47,7 @@ from dynafs.wire.handshake import WIRE_VERSION, Hello
 from dynafs.wire.handshake_messages import Refusal
 from dynafs.wire.identity import Identity
 from dynafs.wire.messages import AskIntroduction, Introduction
-from dynafs.wire.ring import decode_ring_state, encode_ring_state
+from dynafs.wire.ring import decode_ring_state, encode_ring_state, wire_version_min
 
 log = get_logger()
 
@@ -128,7 +128,7 @@ class Node:
         self._protect_index(directory)
         register = self.services.register
         credentials.ring_version, credentials.on_key_refused = lambda: register.state.version, self._on_key_refused
-        credentials.is_upgrade_final = lambda: register.state.is_upgrade_final
+        credentials.wire_version_min = lambda: wire_version_min(register.state)
         credentials.on_accepted = lambda peer: register.note_later_ring(name, peer.node, peer.ring_version)
         await self._start_gossip()
         self.listener = PeerListener(
@@ -294,7 +294,7 @@ class Node:
         """Connect to new members, and disconnect nodes whose keys the ring does not accept any more."""
         self.keys.on_learned(before, state)
         self._on_members(self.services.addresses)
-        if state.keys != before.keys or state.is_upgrade_final != before.is_upgrade_final:
+        if state.keys != before.keys or wire_version_min(state) != wire_version_min(before):
             self.pool.check()
             self.listener.check()
         if state.keys.gossip_salt != before.keys.gossip_salt:

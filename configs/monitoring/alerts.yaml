@@ -111,6 +111,30 @@ groups:
           summary: "{{ $labels.instance }} has damaged chunks that it could not repair"
           runbook_url: dynafs/docs/operating/alerts.md#dynafscorruptionnotrepaired
 
+      - alert: DynafsCodedDataAtRisk
+        expr: max by (job) (dynafs_slots_unreachable) >= 2
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "Erasure-coded data in {{ $labels.job }} has no redundancy left, or cannot be read"
+          runbook_url: dynafs/docs/operating/alerts.md#dynafscodeddataatrisk
+
+      - alert: DynafsFragmentsRefilling
+        expr: dynafs_fragments_refilling == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has not rebuilt the fragments of its lost disk yet"
+          runbook_url: dynafs/docs/operating/alerts.md#dynafsfragmentsrefilling
+
+      - alert: DynafsConversionStalled
+        expr: dynafs_conversion_left_bytes > 2^30 and delta(dynafs_conversion_left_bytes[2h]) >= 0
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: "The conversion on {{ $labels.instance }} makes no progress"
+          runbook_url: dynafs/docs/operating/alerts.md#dynafsconversionstalled
+
       - alert: DynafsRingChangeSlow
         expr: max by (job) (dynafs_ring_changing) == 1
         for: 1d

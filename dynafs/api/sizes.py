@@ -1,4 +1,4 @@
-"""Sizes and rates as people type them. Options, settings, spec files and the console share this one grammar."""
+"""Sizes and rates as people type and read them. Options, settings, spec files and the console share this one grammar."""
 
 import re
 
@@ -49,3 +49,13 @@ def _bytes_in(text: str, field: str, bare_bytes: int, expected: str) -> int:
     if scaled > _SIZE_BYTES_MAX * scale:
         raise RequestInvalid(field, f"{excerpt(text)} is too large; the limit is {_SIZE_BYTES_MAX >> 50} PiB")
     return int((scaled + scale // 2) // scale)
+
+
+def human_size(size_bytes: int) -> str:
+    """Return a size for people, such as 1.5 MiB."""
+    size = float(size_bytes)
+    for unit in ("B", "KiB", "MiB", "GiB"):
+        if size < 1024:
+            return f"{size:.0f} {unit}" if unit == "B" else f"{size:.1f} {unit}"
+        size /= 1024
+    return f"{size:.1f} TiB"

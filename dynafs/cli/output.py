@@ -8,6 +8,7 @@ from typing import NoReturn, TypeVar
 import typer
 
 from dynafs.api.errors import CODE_OF_OTHERS
+from dynafs.api.sizes import human_size as human_size  # noqa: PLC0414  commands take it from here
 from dynafs.cli.terminal import err, print_json
 from dynafs.errors import (
     AnswerUnexpected,
@@ -146,13 +147,3 @@ def split_target(target: str, *, has_recursive: bool = False) -> tuple[str, str]
 def counted(count: int, noun: str) -> str:
     """Return "1 file" or "2 files". Not for lines of results that scripts may match with the plural."""
     return f"{count} {noun}{'s' * (count != 1)}"
-
-
-def human_size(size_bytes: int) -> str:
-    """Return a size for people, such as 1.5 MiB."""
-    size = float(size_bytes)
-    for unit in ("B", "KiB", "MiB", "GiB"):
-        if size < 1024:
-            return f"{size:.0f} {unit}" if unit == "B" else f"{size:.1f} {unit}"
-        size /= 1024
-    return f"{size:.1f} TiB"

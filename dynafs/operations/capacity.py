@@ -4,36 +4,52 @@ Free space does not add up: new files spread evenly over the partitions, so each
 and the first one to reach its hard mark starts to refuse copies.
 """
 
+from collections import Counter
 from collections.abc import Mapping
 
 from dynafs.api.operating.ring import Capacity
+from dynafs.operations.data_sizes import by_file_system, partition_size
 from dynafs.operations.node_status import NodeReport
+from dynafs.ring.fragments import DATA_SLOTS
 from dynafs.ring.transition import Step
 from dynafs.ring.view import RingView
 
 
 def capacity_of(view: RingView, reports: Mapping[str, NodeReport]) -> Capacity:
     """Estimate the capacity of the ring, or of the one that a change leads to."""
-    loads, incoming = view.ring.loads, _incoming_bytes(view, reports)
-    by_file_system: dict[str, dict[str, int]] = {}
-    unknown = []
-    for node in sorted(node for node, load in loads.items() if load):
-        if space := reports[node].disk.space:
-            by_file_system.setdefault(space.file_system or node, {})[node] = space.writable_bytes
-        else:
-            unknown.append(node)
-    limits = []
-    for writable in by_file_system.values():
-        room_bytes = max(min(writable.values()) - sum(incoming.get(node, 0) for node in writable), 0)
-        limits.append((room_bytes * view.partition_count // sum(loads[node] for node in writable), list(writable)))
-    fits_bytes, limited_by = min(limits) if limits else (None, [])
-    shared = [list(nodes) for nodes in by_file_system.values() if len(nodes) > 1]
-    return Capacity(fits_bytes, view.ring.n, limited_by, unknown, shared)
+    ring, incoming = view.ring, Counter(_incoming_bytes(view, reports)) + Counter(_coded_growth_bytes(view, reports))
+    loaded = {node: reports[node] for node in sorted(ring.loads) if ring.loads[node] or ring.slot_loads[node]}
+    writable = {node: one.disk.space.writable_bytes for node, one in loaded.items() if one.disk.space}
+    groups = by_file_system(loaded)
+
+    def limit(loads: Mapping[str, int], pieces: int) -> tuple[int | None, list[str]]:
+        """pieces: how many units of load make up one partition's files."""
+        limits = []
+        for nodes in groups:
+            room_bytes = max(min(writable[node] for node in nodes) - sum(incoming[node] for node in nodes), 0)
+            if load := sum(loads[node] for node in nodes):
+                limits.append((room_bytes * view.partition_count * pieces // load, nodes))
+        return min(limits) if limits else (None, [])
+
+    fits_bytes, limited_by = limit(ring.loads, 1)
+    unknown, shared = sorted(loaded.keys() - writable), [nodes for nodes in groups if len(nodes) > 1]
+    coded = limit(ring.slot_loads, DATA_SLOTS) if ring.code else (None, [])
+    return Capacity(fits_bytes, ring.n, limited_by, unknown, shared, *coded)
+
+
+def _coded_growth_bytes(view: RingView, reports: Mapping[str, NodeReport]) -> dict[str, int]:
+    """Estimate what nodes have yet to get of the data that is coded now: fragments, or copies once the code is off."""
+    coded = partition_size(view.state.ring, reports)._replace(codable_bytes=0)
+    return {
+        node: max(coded.converted_bytes(view.ring, node) - one.forms.fragment_bytes, 0)
+        for node, one in reports.items()
+        if one.disk.forms and (not view.ring.code or view.state.step is Step.MOVING or not one.is_intact)
+    }
 
 
 def _incoming_bytes(view: RingView, reports: Mapping[str, NodeReport]) -> dict[str, int]:
     """Estimate what new owners and refilling nodes have yet to fetch. Chunks arrive plain, and may stay so."""
-    live = {node: one.plain_bytes - (one.disk.dead_bytes or 0) for node, one in reports.items() if not one.problem}
+    live = {node: one.copy_bytes for node, one in reports.items() if not one.problem}
     before = view.state.ring.loads
     # The smallest, because nodes that have begun to fetch hold more than their old partitions.
     partition_bytes = min(

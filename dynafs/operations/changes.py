@@ -141,7 +141,7 @@ class Changes:
         reports, hints = await asyncio.gather(self._surveyor.ask(), self._inspector.hints())
         nodes = [
             (node, one.problem, one.version, one.epoch, one.is_draining, one.is_whole, one.started_ms, one.transfers,
-             one.stored_bytes // STORED_STEP_BYTES, _rounded(one.stored_bytes), one.disk.dead_bytes,
+             one.stored_bytes // STORED_STEP_BYTES, _rounded(one.stored_bytes), one.disk.dead_bytes, one.coding,
              _rounded(one.disk.saved_bytes or 0), one.disk.space and _rounded(one.disk.space.free_bytes))
             for node, one in reports.items()
         ]  # fmt: skip

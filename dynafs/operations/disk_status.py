@@ -10,11 +10,12 @@ QUARANTINED_MAX = 1000
 
 def disk_status(store: Store, dead_bytes: int | None) -> DiskStatus:
     """Return the status of this node's disk."""
+    sizes = store.space(), store.saved_bytes(), store.chunk_forms()
     try:
         quarantined = len(store.scan_quarantine(b"", QUARANTINED_MAX))
     except StoreError:
-        return DiskStatus(dead_bytes, 0, store.index_state() or "failing", store.space(), store.saved_bytes())
-    return DiskStatus(dead_bytes, quarantined, store.index_state(), store.space(), store.saved_bytes())
+        return DiskStatus(dead_bytes, 0, store.index_state() or "failing", *sizes)
+    return DiskStatus(dead_bytes, quarantined, store.index_state(), *sizes)
 
 
 def disk_problems(node: str, disk: DiskStatus) -> list[str]:

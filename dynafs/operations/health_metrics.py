@@ -7,6 +7,7 @@ from dynafs.observe import metrics
 from dynafs.operations.disk_status import disk_status
 from dynafs.operations.rollback_report import disk_problem
 from dynafs.ports import Clock, Store
+from dynafs.ring.safety import slots_away
 
 WATERMARKS = ("", "soft", "hard", "reserve")
 
@@ -18,7 +19,7 @@ class HealthMetrics:
         self._cluster, self._store, self._disk, self._jobs, self._clock = cluster, store, disk, jobs, clock
         self._started_ms = clock.wall_ms()
 
-    def update(self, *, is_ready: bool) -> None:
+    def update(self, *, is_ready: bool, is_refilling_fragments: bool) -> None:
         """Set the gauges. This works with a failed disk, too."""
         cluster, disk = self._cluster, disk_status(self._store, None)
         metrics.ready.set(is_ready)
@@ -29,6 +30,9 @@ class HealthMetrics:
         metrics.member_up.clear()
         for node in cluster.view.nodes:
             metrics.member_up.labels(node).set(cluster.is_up(node))
+        up = set(filter(cluster.is_up, cluster.view.nodes))
+        metrics.slots_unreachable.set(slots_away(cluster.view.reading_ring, up))
+        metrics.fragments_refilling.set(is_refilling_fragments)
         metrics.disk_watermark.set(WATERMARKS.index(self._store.reached_mark()))
         metrics.disk_problem.set(bool(disk.index or disk_problem(cluster, self._disk)))
         metrics.damaged_chunks.set(disk.quarantined)

@@ -20,8 +20,10 @@ from dynafs.ports import Answer
 from dynafs.rebalance.policy_survey import PolicySurvey, QuorumsInUse
 from dynafs.replica.hints import HintBook
 from dynafs.ring.change import Change
+from dynafs.ring.fragments import DATA_SLOTS
 from dynafs.ring.names import BYTES_PER_S_MAX, checked_node
 from dynafs.ring.plan import Plan
+from dynafs.ring.ring import Ring
 from dynafs.ring.safety import reason_of
 from dynafs.ring.transition import Step
 from dynafs.wire.messages import LimitJob, RestartNode, SetDraining, Stored
@@ -128,7 +130,8 @@ class Maintenance:
             of_ring = [owners for owners in sets if len(owners) == n]
             if reason := reason_of(f"without {name}", of_ring, serving, quorums.needed(n), _away(reports, but=nodes)):
                 return reason
-        return ""
+        rings = (view.reading_ring, view.ring)
+        return next(filter(None, (_lack_of_fragments(f"without {name}", one, reports, nodes) for one in rings)), "")
 
     async def _hint_targets(self, nodes: Sequence[str]) -> list[str]:
         """Return the other nodes for which any node stores hints."""
@@ -176,7 +179,8 @@ class Maintenance:
         """Raise NotSafe if a change removes a node that is still needed.
 
         A node that is up remains a source until others have its data. If a node to be removed is down, the remaining
-        owners must be enough for writes, in the current ring and in the next one.
+        owners must be enough for writes, in the current ring and in the next one, and the remaining holders enough to
+        rebuild its fragments.
         """
         going = [str(change) for change in changes if change.kind in ("leave", "replace")]
         if not going:
@@ -187,7 +191,9 @@ class Maintenance:
         away, needed = _away(reports), quorums.needed
         present = reason_of("of the present ring,", plan.before.owners, serving, needed(plan.before.n), away)
         coming = reason_of("of the next ring,", plan.after.owners, serving | newcomers, needed(plan.after.n), away)
-        self._raise(", ".join(going), [present, coming])
+        if coded := _lack_of_fragments("of the present ring,", plan.before, reports):
+            coded += "; if nodes are gone for good, see `dynafs ring recover --help`"
+        self._raise(", ".join(going), [present, coming, coded])
 
     async def finish(self, timeout_s: float) -> None:
         """Before this node stops: mark it as draining, and send its hints to the nodes that are up, for `timeout_s` at
@@ -227,9 +233,15 @@ def nodes_of(cluster: Cluster, machine: str) -> list[str]:
     return known[machine]
 
 
+def _lack_of_fragments(when: str, ring: Ring, reports: Mapping[str, NodeReport], without: Sequence[str] = ()) -> str:
+    """Return why some coded chunks could not be read without these nodes, empty if all could."""
+    intact = {node for node, one in reports.items() if one.is_serving and one.is_intact} - set(without)
+    return reason_of(when, ring.holders, intact, DATA_SLOTS, _away(reports, but=without), "fragments")
+
+
 def _away(reports: Mapping[str, NodeReport], but: Sequence[str] = ()) -> list[str]:
-    """Return the nodes that do not serve, each with the reason."""
+    """Return the nodes that do not serve or lack fragments, each with the reason."""
     return [
         f"{node} " + ("is down" if one.problem else "is being drained" if one.is_draining else "refills its disk")
-        for node, one in sorted(reports.items()) if node not in but and not one.is_serving
+        for node, one in sorted(reports.items()) if node not in but and not (one.is_serving and one.is_intact)
     ]  # fmt: skip

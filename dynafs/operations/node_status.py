@@ -9,6 +9,7 @@ import msgspec
 
 from dynafs.api.operating.jobs import RunningTransfer
 from dynafs.errors import DynafsError, NewcomerHoldsRecords, NodesApart, failure_code
+from dynafs.healing.segment_usage import PAGE_CHUNKS
 from dynafs.membership import DiskHistory, RingRegister, SelfStatus
 from dynafs.membership.cluster import Cluster
 from dynafs.operations.disk_status import disk_status
@@ -17,7 +18,7 @@ from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock, Store
 from dynafs.ring.machines import Location
 from dynafs.wire.messages import AskStatus, LearnRing, NodeStatus
-from dynafs.wire.messages.ring import DiskStatus, TransferStatus
+from dynafs.wire.messages.ring import ChunkForms, CodingStatus, DiskStatus, TransferStatus
 from dynafs.wire.ring import encode_ring_state
 
 #: Most nodes in one request, and how long newcomers and members may take to reach each other.
@@ -50,6 +51,7 @@ class NodeReport(NamedTuple):
     disk_problem: str = ""
     transfers: tuple[RunningTransfer, ...] = ()
     location: Location = Location()
+    coding: CodingStatus = CodingStatus()
 
     def transfer_of(self, job: str) -> RunningTransfer | None:
         """Return how far a job is, None unless it copies data now."""
@@ -59,6 +61,21 @@ class NodeReport(NamedTuple):
     def plain_bytes(self) -> int:
         """What the node would store without compression, and what it sends to others."""
         return self.stored_bytes + (self.disk.saved_bytes or 0)
+
+    @property
+    def forms(self) -> ChunkForms:
+        """The sizes of its fragments and codable chunks, zero if unknown."""
+        return self.disk.forms or ChunkForms()
+
+    @property
+    def copy_bytes(self) -> int:
+        """The plain size of its live records and whole chunks."""
+        return max(self.plain_bytes - (self.disk.dead_bytes or 0) - self.forms.fragment_bytes, 0)
+
+    @property
+    def is_intact(self) -> bool:
+        """Whether the node answers, and has the fragments of its slots."""
+        return not self.problem and self.is_whole and not self.coding.is_refilling
 
     @property
     def is_serving(self) -> bool:
@@ -79,8 +96,9 @@ class StatusSurvey:
         register: RingRegister,
         dead_bytes: Callable[[], int | None] = lambda: None,
         transfers: Callable[[], tuple[TransferStatus, ...]] = tuple,
+        coding: Callable[[], CodingStatus] = CodingStatus,
     ) -> None:
-        self._transfers = transfers
+        self._transfers, self._coding = transfers, coding
         self._cluster, self._store, self._clock = cluster, store, clock
         self._status, self._disk, self._register, self._dead_bytes = status, disk, register, dead_bytes
 
@@ -90,6 +108,8 @@ class StatusSurvey:
 
     async def serve(self, request: AskStatus) -> Answer[NodeStatus]:
         """Return this node's status. Raises StoreFailed."""
+        if request.needs_forms:
+            await self._count_chunks()
         state, status = self._cluster.view.state, self._status
         unreached = tuple(node for node in request.nodes[:NODES_MAX] if not self._cluster.is_up(node))
         return Answer(NodeStatus(
@@ -101,8 +121,15 @@ class StatusSurvey:
             disk_problem=disk_problem(self._cluster, self._disk), reaped_ms=self._disk.reaped_ms,
             is_checked=self._disk.checked_by.issuperset(self._cluster.others),
             is_full=self._store.reached_mark() in ("hard", "reserve"), transfers=self._transfers(),
-            location=status.location,
+            location=status.location, coding=self._coding(),
         ))  # fmt: skip
+
+    async def _count_chunks(self) -> None:
+        """Count for as long as the caller waits. The next request, or compaction, continues."""
+        deadline_s = self._clock.monotonic_s() + self._cluster.timeout_s / 2
+        while self._clock.monotonic_s() < deadline_s:
+            if await self._store.count_chunks(PAGE_CHUNKS):
+                return
 
     def stored_bytes(self) -> int:
         """Return the size of this node's segments and index."""
@@ -112,11 +139,13 @@ class StatusSurvey:
         """Return the same without compression."""
         return self.stored_bytes() + (self._store.saved_bytes() or 0)
 
-    async def ask(self, reaching: tuple[str, ...] = (), among: Sequence[str] | None = None) -> dict[str, NodeReport]:
+    async def ask(
+        self, reaching: tuple[str, ...] = (), among: Sequence[str] | None = None, *, needs_forms: bool = False
+    ) -> dict[str, NodeReport]:
         """Return {node: its report} for all nodes of the current and the next ring. reaching: nodes that each
         reports on if it cannot reach them. among: ask these nodes only."""
         nodes = self._cluster.view.nodes if among is None else among
-        reports = await asyncio.gather(*(self._survey_node(node, AskStatus(reaching)) for node in nodes))
+        reports = await asyncio.gather(*(self._survey_node(node, AskStatus(reaching, needs_forms)) for node in nodes))
         return dict(zip(nodes, reports, strict=True))
 
     async def find_gaps(self, newcomers: Sequence[str]) -> list[str]:
@@ -182,6 +211,6 @@ class StatusSurvey:
             status.version, status.epoch, status.stored_bytes, offset_ms, unreached=status.unreached,
             is_draining=status.is_draining, is_whole=status.is_whole, started_ms=status.started_ms,
             http=status.http, has_old_records=status.has_old_records, is_voting=status.is_voting, disk=status.disk,
-            disk_problem=status.disk_problem, location=Location(*status.location),
+            disk_problem=status.disk_problem, location=Location(*status.location), coding=status.coding,
             transfers=tuple(RunningTransfer(*msgspec.structs.astuple(one)) for one in status.transfers),
         )  # fmt: skip

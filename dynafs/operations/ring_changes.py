@@ -7,15 +7,16 @@ from dataclasses import replace
 from dynafs.errors import ChangeRefused, NodesApart, PlanOutdated, RingError
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.ring_consensus import RingConsensus
+from dynafs.operations.code_plan import check_room
 from dynafs.operations.maintenance import Maintenance
-from dynafs.operations.more_copies import check_versions
 from dynafs.operations.newcomers import Newcomers
-from dynafs.operations.node_status import StatusSurvey
+from dynafs.operations.node_status import NodeReport, StatusSurvey
 from dynafs.operations.node_trust import NodeTrust
 from dynafs.ring.change import Change
 from dynafs.ring.machines import DISKS_SINCE, relocated
 from dynafs.ring.plan import Plan, make_plan
 from dynafs.ring.transition import RingState, Step
+from dynafs.wire.ring import CODE_SINCE, VARIABLE_N_SINCE, wire_version_min
 
 
 class RingChanges:
@@ -63,6 +64,7 @@ class RingChanges:
         plan = await plan_of(staged)
         await self._maintenance.check_changes(changes, plan)
         self._check_versions(staged, plan)
+        await self._check_room(plan)
         return staged, plan
 
     async def commit(self, state: RingState, plan_hash: str | None) -> None:
@@ -80,8 +82,17 @@ class RingChanges:
             await self._consensus.propose(corrected)
             state, plan = corrected, await _expected_plan(corrected, plan_hash)
         self._check_versions(state, plan)
+        await self._check_room(plan)
         await self._surveyor.check_newcomers(newcomers)
         await self._consensus.propose(state.moving_to(plan.after, self._trust.presented))
+
+    async def survey(self, plan: Plan) -> dict[str, NodeReport]:
+        """Return the reports of all nodes before and after a plan, with the sizes of their chunks."""
+        return await self._surveyor.ask(among=list(plan.before.zones | plan.after.zones), needs_forms=True)
+
+    async def _check_room(self, plan: Plan) -> None:
+        if plan.changes_code:
+            check_room(plan, await self.survey(plan))
 
     def _check_versions(self, state: RingState, plan: Plan) -> None:
         check_versions(state, plan, self._newcomers.wire_version)
@@ -105,3 +116,24 @@ async def _expected_plan(state: RingState, plan_hash: str | None) -> Plan:
             hash=plan.hash,
         )
     return plan
+
+
+def check_versions(state: RingState, plan: Plan, wire_version: Callable[[str], int]) -> None:
+    """Raise ChangeRefused if a node could not read this state or the ring of its plan.
+
+    wire_version: of a node, 0 if unknown. A newcomer may be unknown, since the commit requires that it answers.
+    """
+    if not (state.has_variable_n or state.knows_code or state.is_upgrade_final):
+        return
+    needed = CODE_SINCE if state.knows_code else VARIABLE_N_SINCE
+    what, staying = str(state.staged[-1]), plan.after.zones.keys()
+    # The members were checked when the upgrade became final, and their directories allow no downgrade since.
+    members = set() if wire_version_min(state) >= needed else set(state.nodes)
+    if old := sorted(node for node in members | staying if 0 < wire_version(node) < needed):
+        used = "versioning" if state.has_history else "a policy"
+        feature = (
+            "erasure coding" if state.knows_code else "a raised number of copies" if state.has_variable_n else used
+        )
+        raise ChangeRefused(what, f"upgrade {', '.join(old)} first: {feature} needs wire version {needed}")
+    if unknown := sorted(node for node in members & staying if not wire_version(node)):
+        raise ChangeRefused(what, f"start {', '.join(unknown)} first: the version of every member has to be checked")

@@ -20,6 +20,7 @@ from dynafs.ring.change import Change
 from dynafs.ring.node_keys import fingerprint
 from dynafs.ring.plan import HASH_SIZE_BYTES
 from dynafs.ring.recovery import recovered
+from dynafs.ring.safety import undecodable
 from dynafs.ring.transition import RingState, Step
 
 #: The first wire version whose nodes can take part.
@@ -159,6 +160,8 @@ class RingRecovery:
         return RecoveryPlan(
             self._cluster.me, blake3(contents.encode()).hexdigest(HASH_SIZE_BYTES), sorted(survivors), lost, keys,
             len(left), left.count(0), sum(0 < count < enough for count in left), is_under_way=state is before,
+            partitions_undecodable=_undecodable(state.ring, survivors),
+            ends_code=bool(state.ring.code) and not state.newest.code,
         )  # fmt: skip
 
 
@@ -168,6 +171,7 @@ def _check_needed(state: RingState, survivors: Mapping[str, NodeReport], needed:
         raise _refused("not needed: all members answer")
     # After the switch there is no way back, and the last step needs the old owners as well.
     is_enough = all(min(_copies_left(ring, survivors)) >= needed(ring.n) for ring in (state.ring, state.reading_ring))
+    is_enough = is_enough and not _undecodable(state.reading_ring, survivors)
     if not state.is_recovery and has_voting_majority(state, survivors) and is_enough:
         cancel = "`dynafs ring cancel` if the running change cannot finish, then " if state.step is Step.MOVING else ""
         raise _refused(
@@ -180,6 +184,10 @@ def _copies_left(ring: Ring, survivors: Mapping[str, NodeReport]) -> list[int]:
     """Return the number of surviving owners with complete data, for each partition."""
     whole = {node for node, one in survivors.items() if one.is_whole}
     return [len(whole.intersection(owners)) for owners in ring.owners]
+
+
+def _undecodable(ring: Ring, survivors: Mapping[str, NodeReport]) -> int:
+    return undecodable(ring, {node for node, one in survivors.items() if one.is_intact})
 
 
 def _refused(reason: str) -> ChangeRefused:

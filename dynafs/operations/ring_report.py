@@ -1,35 +1,19 @@
-"""What operators read about the ring: the plan of a change, the status of every member, and problems."""
+"""What operators read about the ring: the status of every member, and problems."""
 
-from collections import Counter
 from collections.abc import Mapping, Sequence
 
-from dynafs.api.operating.ring import MemberStatus, PlannedLoss, PlannedNode, PlannedQuorum, PlannedTransfer, RingPlan
+from dynafs.api.operating.ring import MemberStatus
 from dynafs.config import PeerSettings
 from dynafs.errors import PeerUnreachable
 from dynafs.membership.ring_register import KeyRefusal
 from dynafs.operations.disk_status import disk_problems
 from dynafs.operations.node_status import NodeReport
-from dynafs.ring.node_keys import fingerprint
-from dynafs.ring.plan import Plan, copies_without
+from dynafs.ring.safety import undecodable
 from dynafs.ring.transition import RingState, Step
 from dynafs.ring.view import RingView
 
 #: Access keys that a problem names; `dynafs key list` has all.
 NAMED_KEYS_MAX = 10
-
-
-def plan_report(
-    state: RingState, plan: Plan, *, seen_by: str, w: int, copy_size_bytes: int, quorums: Sequence[PlannedQuorum] = ()
-) -> RingPlan:
-    """Return what the staged changes would take. copy_size_bytes: of one partition's copy, about."""
-    return RingPlan(
-        seen_by, state.version, state.step, state.newest.epoch, plan.hash, [str(change) for change in state.staged],
-        plan.after.partition_count, plan.after.n, w, len(plan.moves), plan.moves_min,
-        len(plan.moves) * copy_size_bytes, round(plan.imbalance, 4), list(plan.warnings),
-        _planned_nodes(plan, copy_size_bytes), _planned_transfers(plan), _planned_losses(plan),
-        {change.newcomer: fingerprint(change.key) for change in state.staged if change.newcomer},
-        plan.before.n, list(quorums),
-    )  # fmt: skip
 
 
 def member_statuses(view: RingView, reports: Mapping[str, NodeReport]) -> list[MemberStatus]:
@@ -52,6 +36,7 @@ def member_statuses(view: RingView, reports: Mapping[str, NodeReport]) -> list[M
             disk_bytes=space.total_bytes if space else None, free_bytes=space.free_bytes if space else None,
             index_free_bytes=space.index_free_bytes if space else None, saved_bytes=report.disk.saved_bytes,
             transfers=list(report.transfers), machine=member.machine, disk=member.disk,
+            slots=view.ring.slot_loads[node], fragment_bytes=report.forms.fragment_bytes if report.disk.forms else None,
         ))  # fmt: skip
     return rows
 
@@ -61,11 +46,7 @@ def ring_problems(
     clock_skew_ms_max: int,
 ) -> list[str]:  # fmt: skip
     """Return what an operator should look after, each with its remedy. hints: {node: how many wait for it}."""
-    found = []
-    if not has_quorum:
-        found.append(
-            "broken: some files cannot be read or written: too few of their owners serve, or this node refills"
-        )
+    found = [] if has_quorum else [_outage(view, reports)]
     found += _decision_problems(view.state, reports, has_quorum=has_quorum)
     absent, drained = set(view.state.lost), set[str]()
     for machine, nodes in view.machines.items():
@@ -97,6 +78,11 @@ def ring_problems(
     if shared := sum(len({disks[node] for node in owners}) < view.ring.n for owners in view.ring.owners):
         found.append(f"{shared} partitions have two copies on one disk; the next change of the ring separates them")
     return found
+
+
+def unreadable_partitions(view: RingView, reports: Mapping[str, NodeReport]) -> int:
+    """Return the number of partitions whose coded chunks cannot be relied on to decode now."""
+    return undecodable(view.reading_ring, {node for node, one in reports.items() if one.is_intact})
 
 
 def has_voting_majority(state: RingState, reports: Mapping[str, NodeReport]) -> bool:
@@ -137,6 +123,13 @@ def setting_problems(peers: PeerSettings) -> list[str]:
     return []
 
 
+def _outage(view: RingView, reports: Mapping[str, NodeReport]) -> str:
+    cause = "too few of their owners serve, or this node refills"
+    if short := unreadable_partitions(view, reports):
+        cause = f"{short} partitions have too few fragments on intact nodes"
+    return f"broken: some files cannot be read or written: {cause}"
+
+
 def _decision_problems(state: RingState, reports: Mapping[str, NodeReport], *, has_quorum: bool) -> list[str]:
     """Return whether the ring is being recovered, cannot change, or may need a recovery."""
     found, can_decide = [], has_voting_majority(state, reports)
@@ -169,38 +162,10 @@ def _node_problems(node: str, report: NodeReport, view: RingView, clock_skew_ms_
         found.append(report.disk_problem)
     elif not report.is_whole or report.transfer_of("refill"):
         found.append(f"{node} lost its disk and is being refilled: `dynafs ring status` shows how far")
+    elif report.coding.is_refilling:
+        found.append(f"{node} lost its disk and is rebuilding its fragments: `dynafs ring status` shows how far")
     if report.version != view.version:
         found.append(f"{node} has version {report.version} of the ring, this node {view.version}")
     if abs(report.clock_offset_ms) > clock_skew_ms_max // 2:
         found.append(f"the clock of {node} is {report.clock_offset_ms} ms ahead of this node's; set one of them right")
     return found
-
-
-def _planned_nodes(plan: Plan, copy_size_bytes: int) -> list[PlannedNode]:
-    before, after = plan.before.loads, plan.after.loads
-    members = {member.node: member for member in (*plan.before.members, *plan.after.members)}
-    incoming = Counter(move.to for move in plan.moves)
-    return [
-        PlannedNode(
-            node, member.zone, member.weight, before.get(node, 0), after.get(node, 0), incoming[node],
-            incoming[node] * copy_size_bytes,
-        )
-        for node, member in sorted(members.items())
-    ]  # fmt: skip
-
-
-def _planned_transfers(plan: Plan) -> list[PlannedTransfer]:
-    pairs = Counter((move.sources[0], move.to) for move in plan.moves)
-    return [PlannedTransfer(source, to, count) for (source, to), count in sorted(pairs.items())]
-
-
-def _planned_losses(plan: Plan) -> list[PlannedLoss]:
-    """Return what would be left of the new ring's copies without any one node, and without any one zone."""
-    zones: dict[str, list[str]] = {}
-    for member in plan.after.members:
-        zones.setdefault(member.zone, []).append(member.node)
-    lost = [("node", member.node, [member.node]) for member in plan.after.members]
-    lost += [("zone", zone, nodes) for zone, nodes in sorted(zones.items())]
-    return [
-        PlannedLoss(kind, name, dict(sorted(copies_without(plan.after, nodes).items()))) for kind, name, nodes in lost
-    ]

@@ -10,7 +10,7 @@ from dynafs.ports import Clock
 from dynafs.wire.handshake import CallerHandshake, Hello, ListenerHandshake
 from dynafs.wire.handshake_messages import Refusal
 from dynafs.wire.identity import Identity
-from dynafs.wire.ring import VARIABLE_N_SINCE
+from dynafs.wire.ring import CODE_SINCE
 
 #: Of private keys and nonces, each for one connection.
 RANDOM_SIZE_BYTES = 32
@@ -37,8 +37,8 @@ class Credentials:
         self._secrets, self._clock, self._identity, self._judge = tuple(secrets), clock, identity, judge
         #: returns the version of the ring by which the judge decides
         self.ring_version: Callable[[], int] = lambda: 0
-        #: returns whether the cluster holds data that nodes before `VARIABLE_N_SINCE` would damage
-        self.is_upgrade_final: Callable[[], bool] = lambda: False
+        #: returns the oldest wire version whose nodes would not damage the cluster's data
+        self.wire_version_min: Callable[[], int] = lambda: 0
         #: called when a peer refuses this node's key
         self.on_key_refused: Callable[[Hello, Refusal], None] = lambda *_: None
         #: called with every peer that this node accepts, even if that peer then refuses this node
@@ -70,10 +70,10 @@ class Credentials:
     def check(self, done: Handshake) -> None:
         """Raise RemoteProtocolError when the node at the other end of a handshake must not connect."""
         assert done.theirs is not None
-        if done.theirs.wire_version < VARIABLE_N_SINCE and self.is_upgrade_final():
+        if done.theirs.wire_version < (needed := self.wire_version_min()):
+            used = "erasure-coded chunks" if needed == CODE_SINCE else "versioning or a raised number of copies"
             raise RemoteProtocolError(
-                f"upgrade {done.theirs.node}: the cluster uses versioning or a raised number of copies, which need "
-                f"wire version {VARIABLE_N_SINCE}"
+                f"upgrade {done.theirs.node}: the cluster uses {used}, which need wire version {needed}"
             )
         if problem := self._judge(done.theirs.node, done.theirs.key, done.secret == self._secrets[0]):
             raise RemoteProtocolError(problem)

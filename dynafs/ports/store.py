@@ -19,7 +19,7 @@ from dynafs.ports.rows import (
 )
 from dynafs.ports.spool import Spool
 from dynafs.wire.messages.listings import PathRange
-from dynafs.wire.messages.ring import DiskSpace
+from dynafs.wire.messages.ring import ChunkForms, DiskSpace
 
 
 class Records(Protocol):
@@ -250,6 +250,10 @@ class Segments(Protocol):
 
     async def segment_usage(self) -> list[SegmentUsage]:
         """Return what each segment holds, the oldest first, once the chunks are counted. Raises StoreFailed."""
+        ...
+
+    def chunk_forms(self) -> ChunkForms | None:
+        """Return the sizes of fragments and codable chunks, None until they are counted."""
         ...
 
     def saved_bytes(self) -> int | None:

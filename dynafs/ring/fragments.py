@@ -53,3 +53,8 @@ def slot_of(piece_id: bytes) -> int:
 def is_codable(size_bytes: int) -> bool:
     """Return whether a chunk of this size may be stored as fragments."""
     return size_bytes >= CODED_SIZE_BYTES_MIN
+
+
+def is_smaller_whole(size_bytes: int, stored_bytes: int, n: int) -> bool:
+    """Return whether n compressed copies take no more than fragments may. Parity hardly compresses."""
+    return n * stored_bytes <= OVERHEAD * size_bytes

@@ -34,7 +34,7 @@ def check_code(ring: Ring, changes: Sequence[Change]) -> None:
     code, members, n = code_after(ring.code, changes), changed(ring.members, changes), copies_after(ring.n, changes)
     zones = sorted({member.zone for member in members})
     if len(zones) < ZONES_MIN and (code or (ring.holders and len(zones) < zone_count(ring.members))):
-        remedy = "stage nodes to join, or give each machine a zone of its own with `dynafs ring stage zone`"
+        remedy = "stage nodes to join, or give each machine a zone of its own with `dynafs ring stage zone NODE ZONE`"
         if ring.holders:
             remedy = "stage a node of another zone to join first, or turn the code off and wait for the conversion"
         raise ChangeRefused(

@@ -1,19 +1,22 @@
 """The plan of a ring change: which copies would move, and which risks it has."""
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 
 from blake3 import blake3
 
 from dynafs.ring.change import Change, changed, code_after, copies_after, replacements
+from dynafs.ring.fragments import SLOTS
 from dynafs.ring.holders import place_holders
 from dynafs.ring.placement import place
 from dynafs.ring.ring import Ring
 from dynafs.ring.shares import fair_shares
 
 HASH_SIZE_BYTES = 8
+#: A plan warns of a zone whose share of the slots is this many times its share of the weight.
+SLOT_EXCESS_MIN = 1.25
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +50,21 @@ class Plan:
             sources = tuple(sorted(old, key=lambda node: node not in new))
             moves += [Move(partition, node, sources) for node in new if node not in old]
         return tuple(moves)
+
+    @cached_property
+    def slot_moves(self) -> tuple[Move, ...]:
+        """All slots whose fragments go to another holder. The first table of holders moves none."""
+        return tuple(
+            Move(partition, new, (old,))
+            for partition, holders in enumerate(self.before.holders)
+            for old, new in zip(holders, self.after.holders[partition], strict=True)
+            if new != old
+        )
+
+    @property
+    def changes_code(self) -> bool:
+        """Whether stored data is to be converted."""
+        return self.before.code != self.after.code
 
     @property
     def moves_min(self) -> int:
@@ -82,7 +100,7 @@ class Plan:
         replaced = sum(not set(old) & set(new) for old, new in zip(self.before.owners, ring.owners, strict=True))
         if replaced:
             found.append(f"{replaced} partitions change all their owners at once")
-        return tuple(found)
+        return (*found, *(_overloaded_zones(ring) if ring.code else ()))
 
 
 def make_plan(ring: Ring, changes: Sequence[Change], epoch: int) -> Plan:
@@ -109,6 +127,16 @@ def copies_without(ring: Ring, lost: Sequence[str]) -> dict[int, int]:
         left = sum(node not in gone for node in nodes)
         found[left] = found.get(left, 0) + 1
     return found
+
+
+def _overloaded_zones(ring: Ring) -> Iterator[str]:
+    # Nodes that share a disk count as one.
+    disks = {one.disk_id: one for one in ring.members}.values()
+    for zone in sorted(set(ring.zones.values())):
+        due = sum(one.weight for one in disks if one.zone == zone) / sum(one.weight for one in disks)
+        slots = sum(count for node, count in ring.slot_loads.items() if ring.zones[node] == zone)
+        if (share := slots / (SLOTS * ring.partition_count)) >= SLOT_EXCESS_MIN * due:
+            yield f"zone {zone} gets {share:.0%} of the fragments with {due:.0%} of the weight, so it fills up first"
 
 
 def _crowded(ring: Ring) -> int:

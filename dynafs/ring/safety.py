@@ -1,6 +1,9 @@
-"""Safety checks: whether enough copies remain available without some nodes."""
+"""Safety checks: whether enough copies and fragments remain available without some nodes."""
 
 from collections.abc import Collection, Iterable, Sequence
+
+from dynafs.ring.fragments import DATA_SLOTS, SLOTS
+from dynafs.ring.ring import Ring
 
 
 def count_short(owner_lists: Iterable[Sequence[str]], serving: Collection[str], needed: int) -> tuple[int, int]:
@@ -14,8 +17,9 @@ def count_short(owner_lists: Iterable[Sequence[str]], serving: Collection[str], 
 
 
 def reason_of(
-    when: str, owner_lists: Iterable[Sequence[str]], serving: Collection[str], needed: int, away: Sequence[str]
-) -> str:
+    when: str, owner_lists: Iterable[Sequence[str]], serving: Collection[str], needed: int, away: Sequence[str],
+    pieces: str = "copies",
+) -> str:  # fmt: skip
     """Return the reason why these nodes alone are not enough, empty if they are.
 
     when: start of the sentence. away: nodes that do not serve now, each with its reason.
@@ -24,4 +28,15 @@ def reason_of(
     if not short:
         return ""
     why = f"; {', '.join(away)}" if away else ""
-    return f"{when} {short} partitions have too few copies available: as few as {least}, but {needed} are needed{why}"
+    counts = f"as few as {least}, but {needed} are needed"
+    return f"{when} {short} partitions have too few {pieces} available: {counts}{why}"
+
+
+def undecodable(ring: Ring, intact: Collection[str]) -> int:
+    """Return the number of partitions whose coded chunks these nodes alone cannot decode."""
+    return count_short(ring.holders, intact, DATA_SLOTS)[0]
+
+
+def slots_away(ring: Ring, intact: Collection[str]) -> int:
+    """Return the most slots of any partition that are not on these nodes."""
+    return SLOTS - count_short(ring.holders, intact, SLOTS)[1]

@@ -29,6 +29,7 @@ from dynafs.rebalance.rebalancer import Rebalancer
 from dynafs.ring.transition import RingState, Step
 from dynafs.services.ground import Ground
 from dynafs.services.healing import HealingServices
+from dynafs.wire.messages.ring import CodingStatus
 
 
 class OperationServices(HealingServices):
@@ -59,7 +60,7 @@ class OperationServices(HealingServices):
         )  # fmt: skip
         self.surveyor = StatusSurvey(
             self.cluster, store, clock, self.status, self.disk, self.register, lambda: self.compactor.dead_bytes,
-            jobs.transfers,
+            jobs.transfers, self._coding_status,
         )  # fmt: skip
         self.maintenance = Maintenance(
             self.cluster, self.status, self.surveyor, policies, self._hints, self.inspector, jobs
@@ -96,6 +97,9 @@ class OperationServices(HealingServices):
         )  # fmt: skip
         wake = (self.handoff.on_peer_up, self.anti_entropy.on_peer_up, self.rebalancer.on_peer_up)
         self.watch = PeerWatch(self.cluster, (*wake, self.fragment_refill.wake, self.conversion.wake))
+
+    def _coding_status(self) -> CodingStatus:
+        return CodingStatus(self.fragment_refill.is_refilling, self.conversion.left_bytes, self.conversion.obstacle)
 
     def _on_ring_learned(self, before: RingState, state: RingState) -> None:
         self.rebalancer.job.run_soon()

@@ -3,6 +3,7 @@
 from collections.abc import Collection
 
 from dynafs.errors import StoreFull
+from dynafs.ring.safety import undecodable
 from dynafs.services.operations import OperationServices
 
 
@@ -33,6 +34,12 @@ class Services(OperationServices):
         view = self.cluster.view
         up = {node for node in (self.cluster.me, *self.disk.checked_by) if self.cluster.is_up(node)} - set(without)
         return all(len(up & owners) >= self.own_quorum.at(len(owners)).needed for owners in view.owner_sets)
+
+    def can_stop(self) -> bool:
+        """Return whether the other nodes that are up have enough copies and fragments of every partition."""
+        cluster = self.cluster
+        others = set(filter(cluster.is_up, cluster.others))
+        return self.has_quorum(without=[cluster.me]) and not undecodable(cluster.view.reading_ring, others)
 
     def readiness(self) -> str:
         """Return "ready" if this node should get requests, else the reason why not."""

@@ -13,7 +13,10 @@ from typing import NamedTuple
 
 from dynafs.errors import StoreFailed
 from dynafs.observe import metrics
+from dynafs.ring.fragments import is_codable, is_fragment, is_smaller_whole
+from dynafs.ring.holders import COPIES_MIN
 from dynafs.storage.disk import ChunkPlace, Index, decode_place
+from dynafs.wire.messages.ring import ChunkForms
 
 
 class Live(NamedTuple):
@@ -44,6 +47,7 @@ class SegmentLedger:
         self._opening = self._index.opening
         self._live: dict[int, Live] = {}
         self._after, self._saved_bytes = b"", 0
+        self._forms = ChunkForms()
 
     @property
     def is_complete(self) -> bool:
@@ -55,6 +59,11 @@ class SegmentLedger:
         """What compression saves in all segments, None until they are counted."""
         return self._saved_bytes if self.is_complete else None
 
+    @property
+    def forms(self) -> ChunkForms | None:
+        """The sizes of fragments and codable chunks, None until they are counted."""
+        return self._forms if self.is_complete else None
+
     def count(self, limit: int) -> None:
         """Count up to `limit` more chunks. Raises StoreError."""
         if self._opening != self._index.opening:
@@ -64,7 +73,7 @@ class SegmentLedger:
         rows = islice(self._index.scan("chunks", self._after + b"\0"), limit)
         page = [(chunk_id, decode_place(packed)) for chunk_id, packed in rows]
         for chunk_id, place in page:
-            self._add(place, 1)
+            self._add(chunk_id, place, 1)
             self._after = chunk_id
         self._is_counted = len(page) < limit
         self._publish()
@@ -74,16 +83,26 @@ class SegmentLedger:
         for chunk_id, before, after in changes:
             if self._is_counted or chunk_id <= self._after:
                 if after is not None:
-                    self._add(after, 1)
+                    self._add(chunk_id, after, 1)
                 if before is not None:
-                    self._add(before, -1)
+                    self._add(chunk_id, before, -1)
         self._publish()
 
     def _publish(self) -> None:
         if self._is_counted:
             metrics.compression_saved_bytes.set(self._saved_bytes)
+            metrics.fragment_bytes.set(self._forms.fragment_bytes)
 
-    def _add(self, place: ChunkPlace, sign: int) -> None:
+    def _add_form(self, chunk_id: bytes, place: ChunkPlace, sign: int) -> None:
+        forms, plain_bytes = self._forms, place.chunk_size_bytes
+        stored_bytes = forms.stored_bytes + sign * place.size_bytes
+        if is_fragment(chunk_id):
+            self._forms = ChunkForms(forms.fragment_bytes + sign * plain_bytes, forms.codable_bytes, stored_bytes)
+        elif is_codable(plain_bytes) and not is_smaller_whole(plain_bytes, place.size_bytes, COPIES_MIN):
+            self._forms = ChunkForms(forms.fragment_bytes, forms.codable_bytes + sign * plain_bytes, stored_bytes)
+
+    def _add(self, chunk_id: bytes, place: ChunkPlace, sign: int) -> None:
+        self._add_form(chunk_id, place, sign)
         chunks, stored_bytes, uncompressed_bytes, saved_bytes = self._live.get(place.segment, NOTHING)
         size_bytes, saving_bytes = sign * place.size_bytes, sign * (place.chunk_size_bytes - place.size_bytes)
         uncompressed_bytes += 0 if place.is_compressed else size_bytes

@@ -24,6 +24,7 @@ from dynafs.storage.segment_rewrite import follow_headers, prepare_moves
 from dynafs.storage.segment_samples import Sample, extend_sample, stored_samples
 from dynafs.storage.segments import SegmentFiles
 from dynafs.wire.compression import has_table
+from dynafs.wire.messages.ring import ChunkForms
 
 T = TypeVar("T")
 
@@ -110,6 +111,10 @@ class SegmentTable:
         if not self._ledger.is_complete:
             await self._between_commits(partial(self._ledger.count, limit))
         return self._ledger.is_complete
+
+    def chunk_forms(self) -> ChunkForms | None:
+        """Return the sizes of fragments and codable chunks, None until they are counted."""
+        return self._ledger.forms
 
     def saved_bytes(self) -> int | None:
         """Return what compression saves, None until the chunks are counted."""

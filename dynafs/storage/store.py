@@ -111,7 +111,7 @@ class LocalStore:
         self.segment_sizes = segments.segment_sizes
         self.count_chunks = segments.count_chunks
         self.segment_usage = segments.segment_usage
-        self.saved_bytes = segments.saved_bytes
+        self.saved_bytes, self.chunk_forms = segments.saved_bytes, segments.chunk_forms
         self.watch_segments = segments.watch_segments
         self.sample_segment = segments.sample_segment
         self.live_chunks = segments.live_chunks

@@ -26,7 +26,7 @@ STATE_FORMAT = 1
 #: The same layout. Nodes before wire version 5 refuse it; they would misread the number of copies, history or policies.
 VARIABLE_N_FORMAT, VARIABLE_N_SINCE = 2, 5
 #: The same layout again. Nodes before wire version 6 refuse it; they would drop the holders of fragments.
-CODE_FORMAT = 3
+CODE_FORMAT, CODE_SINCE = 3, 6
 STATE_SIZE_BYTES_MAX = 4 << 20
 MEMBERS_MAX = 4096
 _OWNER_SIZE_BYTES = 2
@@ -83,6 +83,11 @@ class _PackedState(msgspec.Struct, array_like=True):
 
 
 _decoder = msgspec.msgpack.Decoder(_PackedState)
+
+
+def wire_version_min(state: RingState) -> int:
+    """Return the oldest wire version whose nodes would not damage the data of this cluster, 0 for any."""
+    return CODE_SINCE if state.has_used_code else VARIABLE_N_SINCE if state.is_upgrade_final else 0
 
 
 def encode_ring_state(state: RingState) -> bytes:

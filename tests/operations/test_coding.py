@@ -1,19 +1,133 @@
-"""Turning the erasure code on and off, as an operator sees it."""
+"""The erasure code on real nodes, as an operator sees it."""
 
+import json
 import os
+import shutil
+
+import pytest
+from structlog.testing import capture_logs
 
 from dynafs.client import DynafsClient
-from tests.support.coding import convert, pieces, turn_code_off, turn_code_on
+from dynafs.node import Node
+from dynafs.storage.posix_disk import PosixDisk
+from tests.support.coding import convert, pieces, turn_code_on
+from tests.support.lost_nodes import request, run, trust_as_advised, wait_for
+from tests.support.ports import free_port
+from tests.support.waiting import until
 
-BODY = os.urandom(1 << 20)
+MIB = 1 << 20
+BODY = os.urandom(2 * MIB)
 
 
-async def test_stored_data_is_converted_in_both_directions(cluster) -> None:
+async def store(cluster):
     async with DynafsClient(cluster.url()) as client:
-        await client.put("files", "a", BODY)
-        await turn_code_on(cluster)
-        await convert(cluster)
-        assert await pieces(cluster) == (6, 0)
-        await turn_code_off(cluster)
-        await convert(cluster)
-        assert await pieces(cluster) == (0, 3)
+        await client.put("files", "a", BODY, w=3)
+        await client.put("files", "small", BODY[:100_000], w=3)
+
+
+async def test_stored_data_is_converted_in_both_directions(make_cluster) -> None:
+    cluster = make_cluster(healing={"anti_entropy_after_return_s": 0.1, "handoff_interval_s": 0.2})
+    await cluster.start()
+    await store(cluster)
+    assert "must be 4+2 or off" in await run(cluster, "ring stage code 8+3", code=1)
+    assert "fragments need 3 zones" in await run(cluster, "ring stage code 4+2", code=1)
+    for name in ("n1", "n2"):
+        await run(cluster, f"ring stage zone {name} {name}")
+    plan = await run(cluster, "ring stage code 4+2")
+    assert "now: no zone, no machine, no disk then: any 1 zone, no machine, no disk" in plan
+    assert "6.0 MiB on the disks become about 3.0 MiB" in plan
+    assert "nodes of different zones share a disk" in plan
+    await request(cluster, "n2", "/v1/jobs/conversion/pause", "POST")
+    await run(cluster, "ring throttle 50")
+    assert cluster.nodes["n3"].services.conversion.job.status.bytes_per_s_max == 50 * MIB
+    await run(cluster, "ring commit --yes")
+    await wait_for(cluster, "ring status", "converting to fragments: not counted yet; n2: the job `conversion` is paus")
+    await request(cluster, "n2", "/v1/jobs/conversion/resume", "POST")
+    assert "the conversion is finished" in await run(cluster, "ring transfers --wait-converted")
+    assert await pieces(cluster) == (6, 0)
+
+    assert "3.0 MiB on the disks become about 6.0 MiB" in await run(cluster, "ring stage code off")
+    await run(cluster, "ring commit --yes")
+    await run(cluster, "ring transfers --wait-converted")
+    assert await pieces(cluster) == (0, 3)
+    assert json.loads(await run(cluster, "ring status --json"))["coding"] is None
+
+
+async def test_code_stays_on_unless_the_copies_fit(cluster, monkeypatch) -> None:
+    """Each node alone would fit, but they share the file system. The commit checks again."""
+    await store(cluster)
+    await turn_code_on(cluster)
+    await convert(cluster)
+    await run(cluster, "ring stage code off")
+    monkeypatch.setattr(PosixDisk, "room_bytes", lambda _: (100 * MIB, 3 * MIB))
+    refusal = "the disk of n1, n2, n3 would need 3.0 MiB more, and has room for 2.0 MiB"
+    await wait_for(cluster, "ring plan", refusal)
+    assert refusal in await run(cluster, "ring commit --yes", code=1)
+    await run(cluster, "ring clear")
+    assert refusal in await run(cluster, "ring stage code off", code=1)
+    status = await run(cluster, "ring status")
+    assert ("code 4+2" in status, "staged" in status) == (True, False)
+    assert "1.0 MiB more with 3 copies, limited by n1, n2, n3 or for 2.0 MiB of large" in status
+    await cluster.stop("n3")
+    assert "start n3 first" in await run(cluster, "ring stage code off", code=1)
+
+
+async def test_plan_of_a_join_counts_fragments(cluster) -> None:
+    await turn_code_on(cluster)
+    await store(cluster)
+    plan = json.loads(await run(cluster, f"ring stage join n4 --zone z4 --address 127.0.0.1:{free_port()} --json"))
+    assert (plan["coding"]["slot_moves"], plan["nodes"][3]["slots_after"]) == (96, 96)
+    assert plan["moves_bytes"] == pytest.approx((3 * MIB + 300_000) / 4, rel=0.05)
+    assert {one["fragments"] for one in plan["losses"]} == {4}
+    assert "cannot finish without n4" in plan["warnings"][-1]
+
+
+async def test_older_node_cannot_connect_once_a_code_was_used(cluster) -> None:
+    await turn_code_on(cluster)
+    await cluster.stop("n3")
+    cluster.nodes["n3"] = Node(cluster.settings("n3"), wire_version=5)
+    with capture_logs() as logs:
+        await cluster.nodes["n3"].start()
+        await until(lambda: "upgrade n3: the cluster uses erasure-coded chunks" in str(logs))
+    assert "n3 cannot be reached" in await run(cluster, "ring check", code=1)
+
+
+async def test_node_that_rebuilds_its_fragments_does_not_count(make_cluster) -> None:
+    cluster = make_cluster()
+    await cluster.start()
+    await turn_code_on(cluster)
+    await store(cluster)
+    await run(cluster, "node drain n3")
+    await cluster.stop("n3")
+    shutil.rmtree(cluster.path / "n3")
+    await cluster.launch("n3", timeouts={"request_s": 1.0})
+    await request(cluster, "n3", "/v1/jobs/fragments/pause", "POST")
+    await trust_as_advised(cluster, "n3")
+    await wait_for(cluster, "ring check", "n3 lost its disk and is rebuilding its fragments")
+    assert b"dynafs_fragments_refilling 1" in (await request(cluster, "n3", "/metrics"))[1]
+    refusal = "too few fragments available: as few as 2, but 4 are needed; n3 refills its disk"
+    assert refusal in await run(cluster, "node drain n2", code=2)
+    await request(cluster, "n3", "/v1/jobs/fragments/resume", "POST")
+    await wait_for(cluster, "node drain n2", "n2 is out of service")
+
+
+async def test_recovery_is_the_way_out_without_three_slots(make_cluster) -> None:
+    """Five copies and the ring's majority outlast two nodes, but some stripes do not."""
+    cluster = make_cluster(count=5, n=5, r=3, w=3)
+    await cluster.start()
+    await turn_code_on(cluster, zones=5)
+    await store(cluster)
+    await cluster.stop("n5")
+    await until(lambda: not cluster.nodes["n1"].services.can_stop())
+    assert "not needed" in await run(cluster, "ring recover", code=1)
+    await cluster.stop("n4")
+    assert "too few fragments on intact nodes" in await run(cluster, "ring check", code=2)
+    assert b"dynafs_slots_unreachable 0" not in (await request(cluster, "n1", "/metrics"))[1]
+    for name in ("n6", "n7"):
+        cluster.peer_ports[name], cluster.http_ports[name] = free_port(), free_port()
+        await cluster.launch(name, cluster={"members": (), "seeds": (f"127.0.0.1:{cluster.peer_ports['n1']}",)})
+    n6, n7 = (f"127.0.0.1:{cluster.peer_ports[name]}" for name in ("n6", "n7"))
+    assert "dynafs ring recover" in await run(cluster, f"ring stage replace n4 n6 --address {n6}", code=2)
+    assert "too few fragments left" in await run(cluster, f"ring recover n6={n6} n7={n7} --yes")
+    await run(cluster, "ring transfers --wait")
+    assert await request(cluster, "n1", "/v1/files/files/small") == (200, BODY[:100_000])

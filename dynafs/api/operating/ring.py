@@ -10,6 +10,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
+from dynafs.api.operating.coding import CodeStatus, PlannedCode
 from dynafs.api.operating.jobs import RunningTransfer
 from dynafs.api.result import Result, ResultWithKeys
 from dynafs.api.scalars import Copies, Count, CountsByCopies, Number, OffsetMs, UnixMs
@@ -50,6 +51,7 @@ class MemberStatus(Result, frozen=True):
     index_free_bytes: of its separate index device, if it has one.
     saved_bytes: what its chunks would add to `bytes` without compression; null until it has counted them after a start.
     transfers: its jobs that copy data now. machine, disk: where it runs, empty for a node on its own.
+    slots: of fragments, in all partitions. fragment_bytes: without compression; null like `saved_bytes`.
     """
 
     node: str
@@ -74,6 +76,8 @@ class MemberStatus(Result, frozen=True):
     transfers: list[RunningTransfer] = []
     machine: str = ""
     disk: str = ""
+    slots: Count = 0
+    fragment_bytes: Count | None = None
 
 
 class MachineStatus(Result, frozen=True):
@@ -100,6 +104,7 @@ class Capacity(Result, frozen=True):
 
     fits_bytes: of files with `n` copies, until the nodes in `limited_by` reach their hard mark; null if no node reports
     its space. unknown: nodes that do not, so less may fit. shared: groups of nodes on one file system.
+    coded_fits_bytes, coded_limited_by: the same for large files under an erasure code; null and empty without one.
     """
 
     fits_bytes: Count | None
@@ -107,12 +112,14 @@ class Capacity(Result, frozen=True):
     limited_by: list[str]
     unknown: list[str]
     shared: list[list[str]]
+    coded_fits_bytes: Count | None = None
+    coded_limited_by: list[str] = []
 
 
 class RingStatus(ResultWithKeys, frozen=True):
     """All members. hints: stored for nodes that were away. problems: sentences, none when the ring is healthy. keys:
     {node: fingerprint of its key}, also of nodes that wait. staged: changes that are prepared, in words.
-    waiting_machines: {machine: its nodes among `waiting`}."""
+    waiting_machines: {machine: its nodes among `waiting`}. coding: null without a code and without fragments."""
 
     seen_by: str
     version: Count
@@ -131,10 +138,12 @@ class RingStatus(ResultWithKeys, frozen=True):
     capacity: Capacity | None = None
     machines: list[MachineStatus] = []
     waiting_machines: dict[str, list[str]] = {}
+    coding: CodeStatus | None = None
 
 
 class PlannedNode(Result, frozen=True):
-    """A member and its partitions before and after the change. incoming: partitions that it has to fetch."""
+    """A member and its partitions before and after the change. incoming: partitions that it has to fetch.
+    incoming_bytes: of those, and of its new slots of fragments."""
 
     node: str
     zone: str
@@ -143,22 +152,27 @@ class PlannedNode(Result, frozen=True):
     after: Count
     incoming: Count
     incoming_bytes: Count
+    slots_before: Count = 0
+    slots_after: Count = 0
 
 
 class PlannedTransfer(Result, frozen=True):
-    """How many partitions one node fetches from another, while all nodes are up."""
+    """How many partitions one node fetches from another, while all nodes are up. slots: of fragments."""
 
     source: str = msgspec.field(name="from")
     to: str
     copies: Count
+    slots: Count = 0
 
 
 class PlannedLoss(Result, frozen=True):
-    """What is left after the loss of a node or zone. kind: "node" or "zone". copies: {copies left: partitions}."""
+    """What is left after the loss of a node or zone. kind: "node" or "zone". copies: {copies left: partitions}.
+    fragments: the fewest that are left of a coded chunk, null without a code."""
 
     kind: str
     name: str
     copies: CountsByCopies
+    fragments: Count | None = None
 
 
 class PlannedQuorum(Result, frozen=True):
@@ -182,7 +196,8 @@ class RingPlan(ResultWithKeys, frozen=True):
     epoch: of the newest ring, which the plan changes. hash: names the plan for its commit. moves: copies of partitions
     that change their node; moves_min: the least that any plan needs. imbalance: how far the fullest node is above its
     share, 0 for not at all. keys: {new node: fingerprint of the key that the commit accepts}. n, w: after the
-    change. quorums: empty unless n differs from n_before.
+    change. quorums: empty unless n differs from n_before. coding: null unless the ring has or gets fragments;
+    moves_bytes includes those that move.
     """
 
     seen_by: str
@@ -205,6 +220,7 @@ class RingPlan(ResultWithKeys, frozen=True):
     keys: dict[str, str] = {}  # type: ignore[assignment]
     n_before: Copies | None = None
     quorums: list[PlannedQuorum] = []
+    coding: PlannedCode | None = None
 
 
 class TransferProgress(Result, frozen=True):
@@ -220,7 +236,7 @@ class TransferProgress(Result, frozen=True):
 
 
 class RingTransfers(Result, frozen=True):
-    """How far a change of the ring is."""
+    """How far a change of the ring is. coding: null without a code and without fragments."""
 
     seen_by: str
     version: Count
@@ -228,6 +244,7 @@ class RingTransfers(Result, frozen=True):
     epoch: Count
     next_epoch: Count
     nodes: list[TransferProgress]
+    coding: CodeStatus | None = None
 
 
 class PastRing(Result, frozen=True):

@@ -1,7 +1,6 @@
 """The settings files of `dynafs dev`: one for each node of a local cluster, below its data directory."""
 
 import secrets
-import socket
 import tomllib
 from collections.abc import Iterable
 from pathlib import Path
@@ -24,8 +23,9 @@ CLUSTER_ID = "dev"
 
 class DevPlan(msgspec.Struct, frozen=True):
     """The layout of a local cluster, stored in its data directory. port: HTTP port of n1. nodes: initial members.
-    added: nodes that came later. zone: of all nodes. shared_port: HTTP port that all nodes listen on, 0 for none.
-    has_tls: for clients. s3_secret: of the access key for S3 clients, empty if the nodes have no S3 API."""
+    added: nodes that came later. shared_port: HTTP port that all nodes listen on, 0 for none.
+    has_tls: for clients. s3_secret: of the access key for S3 clients, empty if the nodes have no S3 API.
+    zone: of all nodes, in a cluster founded by 0.2.0 or earlier; empty if each has its own, as erasure coding needs."""
 
     nodes: int
     port: int
@@ -40,6 +40,10 @@ class DevPlan(msgspec.Struct, frozen=True):
     def numbers(self) -> range:
         """The numbers of all nodes."""
         return range(1, self.nodes + self.added + 1)
+
+    def zone_of(self, number: int) -> str:
+        """Return the zone in which a node starts."""
+        return self.zone or f"z{number}"
 
 
 def prepare(
@@ -59,8 +63,7 @@ def prepare(
             )
         plan = msgspec.structs.replace(plan, port=port, shared_port=shared_port, has_tls=has_tls)
     else:
-        zone = socket.gethostname()
-        plan = DevPlan(nodes, port, secrets.token_hex(32), zone=zone, shared_port=shared_port, has_tls=has_tls)
+        plan = DevPlan(nodes, port, secrets.token_hex(32), zone="", shared_port=shared_port, has_tls=has_tls)
     if has_s3:
         plan = msgspec.structs.replace(plan, s3_secret=plan.s3_secret or secrets.token_hex(20))
     numbers = plan.numbers
@@ -165,7 +168,7 @@ def node_settings(plan: DevPlan, number: int, data: Path) -> str:
     else:
         members = "".join(_member(i, plan) for i in range(1, plan.nodes + 1))
         cluster = f"n = {n}\nr = {majority}\nw = {majority}\n{members}"
-    data_dir, zone = _quoted(str((data / f"n{number}").resolve())), _quoted(plan.zone)
+    data_dir, zone = _quoted(str((data / f"n{number}").resolve())), _quoted(plan.zone_of(number))
     listen = f'listen = "{peer_address(number, plan.port)}"\nzone = {zone}\n' if number > plan.nodes else ""
     shared = f'shared_listen = "127.0.0.1:{plan.shared_port}"\n' if plan.shared_port else ""
     tls = ""
@@ -182,7 +185,7 @@ def node_settings(plan: DevPlan, number: int, data: Path) -> str:
 
 def _member(number: int, plan: DevPlan) -> str:
     address = peer_address(number, plan.port)
-    return f'\n[[cluster.members]]\nnode = "n{number}"\naddress = "{address}"\nzone = {_quoted(plan.zone)}\n'
+    return f'\n[[cluster.members]]\nnode = "n{number}"\naddress = "{address}"\nzone = {_quoted(plan.zone_of(number))}\n'
 
 
 def peer_address(number: int, port: int) -> str:

@@ -12,11 +12,12 @@ def progress_in_words(one: JobStatus | RunningTransfer) -> str:
     if one.bytes_per_s:
         parts.append(f"{human_size(one.bytes_per_s)}/s")
     if one.left_s is not None:
-        parts.append(f"about {_duration(one.left_s)} left")
+        parts.append(f"about {duration_in_words(one.left_s)} left")
     return ", ".join(parts)
 
 
-def _duration(seconds: int) -> str:
+def duration_in_words(seconds: int) -> str:
+    """Return something like "2 h 5 min"."""
     if seconds < 100:
         return f"{seconds} s"
     hours, minutes = divmod(round(seconds / 60), 60)

@@ -48,4 +48,11 @@ def _consequences(plan: RecoveryPlan) -> list[str]:
             f"{plan.partitions_at_risk} of {plan.partitions} partitions may lose confirmed changes that the survivors "
             "missed: files may be missing or older, and deleted files and revoked keys may return."
         )
+    if plan.partitions_undecodable:
+        lines.append(
+            f"{plan.partitions_undecodable} of {plan.partitions} partitions have too few fragments left. Every file "
+            "with an erasure-coded chunk in them is lost; `dynafs census` lists these files afterwards."
+        )
+    if plan.ends_code:
+        lines.append("Too few zones are left for the erasure code: it is turned off, and whole copies need more space.")
     return [*lines, "This cannot be undone. It replaces any ring change that is staged or under way."]

@@ -10,6 +10,7 @@ from dynafs.api.operating.placement import Places
 from dynafs.api.operating.ring import Capacity, MachineStatus, MemberStatus, RingHistory, RingStatus
 from dynafs.api.times import local_time
 from dynafs.cli.connection import Connection, connected
+from dynafs.cli.operating.coding import conversion_in_words, tolerance_in_words
 from dynafs.cli.operating.progress import progress_in_words
 from dynafs.cli.operating.recovery import recover
 from dynafs.cli.operating.staging import add_staging_commands
@@ -83,6 +84,9 @@ def _print_status(found: RingStatus, *, with_nodes: bool = False) -> None:
             out.say(f"{node.node} is drained: dynafs node resume {node.node}")
         for one in node.transfers:
             out.say(f"{node.node}, {one.job}: {progress_in_words(one)}")
+    if coding := found.coding:
+        out.say(f"code {coding.code or 'off'}; {conversion_in_words(coding)}")
+        out.say(f"with nothing missing, data survives the loss of {tolerance_in_words(coding.survives)}")
     _print_waiting(found)
     if found.staged:
         out.say(f"staged: {', '.join(found.staged)}; `dynafs ring commit` begins, `dynafs ring clear` discards")
@@ -124,6 +128,9 @@ def _print_capacity(found: Capacity, machines: list[MachineStatus]) -> None:
             f"{room if found.fits_bytes else 'no room for more files'} with {found.n} "
             f"{'copy' if found.n == 1 else 'copies'}, limited by {', '.join(found.limited_by)}"
         )
+    if found.coded_fits_bytes:
+        limiting = ", ".join(found.coded_limited_by)
+        out.say(f"or for {human_size(found.coded_fits_bytes)} of large, erasure-coded files, limited by {limiting}")
     for nodes in found.shared:
         if not any(set(nodes) <= set(one.nodes) for one in machines):
             out.say(f"{', '.join(nodes)} share a file system")

@@ -17,6 +17,7 @@ from dynafs.cli.arguments import (
     zone_callback,
 )
 from dynafs.cli.connection import Connection, connected
+from dynafs.cli.operating.coding import print_planned_code
 from dynafs.cli.options import shared_options
 from dynafs.cli.output import human_size
 from dynafs.cli.terminal import out
@@ -184,7 +185,8 @@ def print_plan(found: RingPlan) -> None:
     if found.imbalance >= UNEVEN_MIN:
         out.say(f"the fullest node then has {found.imbalance:.1%} more than its share")
     for row in found.transfers:
-        out.say(f"  {row.copies} copies from {row.source} to {row.to}")
+        slots = f" and {row.slots} slots" if row.slots else ""
+        out.say(f"  {row.copies} copies{slots} from {row.source} to {row.to}")
     _print_quorums(found)
     _print_risks(found)
 
@@ -200,7 +202,8 @@ def print_summary(found: RingPlan) -> None:
 
 def _moves(found: RingPlan) -> str:
     total = found.partitions * found.n
-    return f"{found.moves} of {total} partition copies move, about {human_size(found.moves_bytes)}"
+    slots = f" and {found.coding.slot_moves} slots of fragments" if found.coding and found.coding.slot_moves else ""
+    return f"{found.moves} of {total} partition copies{slots} move, about {human_size(found.moves_bytes)}"
 
 
 def _print_quorums(found: RingPlan) -> None:
@@ -213,11 +216,13 @@ def _print_quorums(found: RingPlan) -> None:
 
 
 def _print_nodes(found: RingPlan) -> None:
-    table = Table("node", "zone", "weight", "copies", "after", "incoming", "about", box=None, pad_edge=False)
+    slots = ("slots", "after") if found.coding else ()
+    table = Table("node", "zone", "weight", "copies", "after", "incoming", "about", *slots, box=None, pad_edge=False)
     for node in found.nodes:
         table.add_row(
             node.node, node.zone, f"{node.weight:g}", str(node.before), str(node.after),
             str(node.incoming), human_size(node.incoming_bytes),
+            *((str(node.slots_before), str(node.slots_after)) if slots else ()),
         )  # fmt: skip
     out.print(table)
 
@@ -232,10 +237,12 @@ def _print_risks(found: RingPlan) -> None:
         command = f"dynafs ring stage copies {COPIES_ADVISED}"
         out.warn(f"every file has one copy, which is lost with its node; {first} run: {command}")
         return
+    if found.coding:
+        print_planned_code(found.coding)
     losses = list(_loss_warnings(found))
     for warning in (*found.warnings, *losses):
         out.warn(warning)
-    if not losses:
+    if not losses and not found.coding:
         out.say(f"after the loss of any one node or zone, {found.w} copies or more are left of all data")
 
 

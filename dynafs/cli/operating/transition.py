@@ -9,6 +9,7 @@ from dynafs.api.operating.nodes import Throttle
 from dynafs.api.operating.ring import RingTransfers, TransferProgress
 from dynafs.cli.arguments import parse_rate
 from dynafs.cli.connection import Connection, connected
+from dynafs.cli.operating.coding import conversion_in_words
 from dynafs.cli.operating.progress import progress_in_words
 from dynafs.cli.operating.staging import print_plan, print_summary
 from dynafs.cli.options import YesOption
@@ -18,6 +19,8 @@ from dynafs.client import DynafsClient
 
 #: Pause between two looks at a change in progress.
 POLL_S = 0.5
+#: Looks at a conversion between two lines about its progress.
+POLLS_PER_LINE = 10
 
 
 def add_transition_commands(app: typer.Typer) -> None:
@@ -62,7 +65,10 @@ def throttle(
         int, typer.Argument(parser=parse_rate, metavar="RATE", help="For each node: MiB/s, or 1GiB/s; 0: no limit.")
     ],
 ) -> None:
-    """Limit how fast nodes fetch data while the ring changes. The limit lasts until they restart."""
+    """Limit how fast nodes fetch data while the ring changes.
+
+    Also limits the conversion to or from an erasure code. The limit lasts until the nodes restart.
+    """
 
     def render(found: Throttle) -> None:
         out.say(f"each node fetches up to {bytes_per_s / (1 << 20):.7g} MiB/s" if bytes_per_s else "no limit")
@@ -81,12 +87,17 @@ def transfers(
     wait: Annotated[
         bool, typer.Option("--wait", help="Wait until the change is complete; show progress bars.")
     ] = False,
+    wait_converted: Annotated[
+        bool, typer.Option("--wait-converted", help="Wait for the change, then for the conversion to or from a code.")
+    ] = False,
 ) -> None:
     """Show the progress of a change of the ring."""
 
     async def work(client: DynafsClient) -> RingTransfers:
         found = await client.transfers()
-        return await _wait(client, found, is_quiet=connection.as_json) if wait and found.step != "stable" else found
+        if (wait or wait_converted) and found.step != "stable":
+            found = await _wait(client, found, is_quiet=connection.as_json)
+        return await _wait_converted(client, found, is_quiet=connection.as_json) if wait_converted else found
 
     connection.report(work, _print_transfers)
 
@@ -106,6 +117,16 @@ async def _wait(client: DynafsClient, found: RingTransfers, *, is_quiet: bool) -
     return found
 
 
+async def _wait_converted(client: DynafsClient, found: RingTransfers, *, is_quiet: bool) -> RingTransfers:
+    polls = 0
+    while found.coding and not found.coding.is_converted:
+        if not is_quiet and polls % POLLS_PER_LINE == 0:
+            err.say(conversion_in_words(found.coding))
+        await asyncio.sleep(POLL_S)
+        found, polls = await client.transfers(), polls + 1
+    return found
+
+
 def _completed(row: TransferProgress) -> float:
     """Return how many partitions' worth a node has: they count as done only at the end of a pull."""
     done = row.done or 0
@@ -117,10 +138,14 @@ def _completed(row: TransferProgress) -> float:
 def _print_transfers(found: RingTransfers) -> None:
     if found.step == "stable":
         out.say(f"no change in progress; the ring is at epoch {found.epoch}")
-        return
-    out.say(f"from epoch {found.epoch} to {found.next_epoch}, {found.step}; `dynafs ring transfers --wait` waits")
+    else:
+        out.say(f"from epoch {found.epoch} to {found.next_epoch}, {found.step}; `dynafs ring transfers --wait` waits")
     if found.step == "moving":
         for row in found.nodes:
             done = "no response" if row.done is None else f"{row.done} done"
             fetching = f"; {progress_in_words(row.transfer)}" if row.transfer else ""
             out.say(f"  {row.node}: {row.partitions} partitions, {done}{fetching}")
+    if found.coding:
+        out.say(conversion_in_words(found.coding))
+        if not found.coding.is_converted:
+            out.say("`dynafs ring transfers --wait-converted` waits for the conversion")

@@ -13,7 +13,7 @@ from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
 from dynafs.ports import Body, Store
 from dynafs.quorum import WriteFold
-from dynafs.ring.fragments import OVERHEAD, PARITY_SLOTS, Place, slot_of
+from dynafs.ring.fragments import PARITY_SLOTS, Place, is_smaller_whole, slot_of
 from dynafs.ring.view import RingView
 from dynafs.wire.compression import estimated_size_bytes
 from dynafs.wire.erasure import encode
@@ -22,11 +22,6 @@ from dynafs.wire.messages import StoreChunk
 #: The last holders are late after this part of the request timeout, or this multiple of the others' time if that is
 #: more. Whole copies double the work, so a cluster that is slow as a whole must not fall back on them.
 LATE_SHARE, LATE_FACTOR = 1 / 4, 3
-
-
-def is_smaller_whole(size_bytes: int, stored_bytes: int, n: int) -> bool:
-    """Return whether n compressed copies take no more than fragments may. Parity hardly compresses."""
-    return n * stored_bytes <= OVERHEAD * size_bytes
 
 
 def stays_whole(body: Body, store: Store, n: int) -> bool:

@@ -8,10 +8,9 @@ from itertools import groupby
 
 import msgspec
 
-from dynafs.coordinator.stripes.write import is_smaller_whole
 from dynafs.jobs.job import Job
 from dynafs.ports import Store, StoredChunk
-from dynafs.ring.fragments import is_codable, is_fragment
+from dynafs.ring.fragments import is_codable, is_fragment, is_smaller_whole
 from dynafs.ring.view import RingView
 
 #: Rows per page of the index.
@@ -47,7 +46,7 @@ class Backlog:
     async def by_segment(self) -> AsyncIterator[list[StoredChunk]]:
         """Yield the pieces of one segment after another; those of a very large one in parts. Raises StoreError."""
         pieces, self.size_bytes = await self._next_after((0, 0))
-        self._job.progress.begin("to fragments" if self._view.is_coding else "to copies", self.size_bytes)
+        self._job.progress.begin("copies" if self._view.is_coding else "fragments", self.size_bytes)
         while pieces:
             for _, some in groupby(pieces, key=lambda one: one.segment):
                 yield list(some)

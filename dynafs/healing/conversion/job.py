@@ -40,6 +40,15 @@ class Conversion:
         self._code = cluster.view.state.ring.code
         self.wake()
 
+    @property
+    def obstacle(self) -> str:
+        """Why the pieces that are left are not being converted, empty if they are."""
+        status = self.job.status
+        if status.is_paused:
+            return "the job `conversion` is paused"
+        is_pending = self.left_bytes and status.state == "idle"
+        return status.last_error or ("the rest waits for the next run, or for collection" if is_pending else "")
+
     def wake(self) -> None:
         """Run soon: the ring or the peers that are up have changed."""
         state = self._cluster.view.state

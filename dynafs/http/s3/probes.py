@@ -47,7 +47,7 @@ def probe_response(services: Services, request: S3Request) -> web.StreamResponse
     status = 200
     if request.path in READINESS:
         if request.query.get("maintenance") == "true":
-            status = 200 if services.has_quorum(without=[services.cluster.me]) else 412
+            status = 200 if services.can_stop() else 412
         elif services.readiness() != "ready":
             status = 503
     return web.Response(status=status, headers={"Cache-Control": "no-store"})

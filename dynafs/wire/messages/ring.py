@@ -79,17 +79,41 @@ class DiskSpace(msgspec.Struct, frozen=True, array_like=True):
     file_system: str
     index_free_bytes: Count | None = None
 
+    @property
+    def host(self) -> str:
+        """Equal for nodes on one kernel, empty if unknown: `file_system` is HOST:DEVICE."""
+        return self.file_system.rpartition(":")[0]
+
+
+class ChunkForms(msgspec.Struct, frozen=True, array_like=True):
+    """The plain sizes of a node's fragments, and of the whole copies that a code would cover. stored_bytes: of both, on
+    disk."""
+
+    fragment_bytes: Count = 0
+    codable_bytes: Count = 0
+    stored_bytes: Count = 0
+
+
+class CodingStatus(msgspec.Struct, frozen=True, array_like=True):
+    """is_refilling: fragments that were lost with a disk may be missing. left_bytes: of the pieces that wait for
+    conversion, None until they are counted. obstacle: why the conversion does not proceed, else empty."""
+
+    is_refilling: bool = False
+    left_bytes: Count | None = None
+    obstacle: str = ""
+
 
 class DiskStatus(msgspec.Struct, frozen=True, array_like=True):
     """dead_bytes: that compaction has yet to free, None if unknown. quarantined: damaged chunks without a replacement.
     index: "damaged" or "failing", empty if it is healthy. space: None before wire version 5. saved_bytes: by
-    compression, None if unknown."""
+    compression, None if unknown; so is `forms`."""
 
     dead_bytes: int | None = None
     quarantined: int = 0
     index: str = ""
     space: DiskSpace | None = None
     saved_bytes: Count | None = None
+    forms: ChunkForms | None = None
 
 
 class TransferStatus(msgspec.Struct, frozen=True, array_like=True):
@@ -133,12 +157,15 @@ class NodeStatus(Message, frozen=True):
     is_full: bool = False
     transfers: tuple[TransferStatus, ...] = ()
     location: tuple[str, str] = ("", "")
+    coding: CodingStatus = CodingStatus()
 
 
 class AskStatus(Question[NodeStatus], frozen=True):
-    """Return the node's status, and which of these nodes it cannot reach."""
+    """Return the node's status, and which of these nodes it cannot reach. needs_forms: count the chunks now, if
+    no job has done so since the start."""
 
     nodes: tuple[str, ...] = ()
+    needs_forms: bool = False
 
 
 class Introduction(Message, frozen=True):

@@ -36,7 +36,8 @@ class NodeRoutes:
 
     async def metrics(self, _: PlainCall) -> web.StreamResponse:
         """Return the metrics in the text format of Prometheus."""
-        self._services.health_metrics.update(is_ready=self._services.readiness() == "ready")
+        is_ready, is_refilling = self._services.readiness() == "ready", self._services.fragment_refill.is_refilling
+        self._services.health_metrics.update(is_ready=is_ready, is_refilling_fragments=is_refilling)
         return web.Response(body=metrics.render(), headers={"Content-Type": "text/plain; version=0.0.4"})
 
     async def activity(self, _: PlainCall) -> web.StreamResponse:
@@ -77,6 +78,8 @@ class NodeRoutes:
         return json_response(await self._services.restart_checks.ask(call.target))
 
     async def throttle(self, call: Call[None, RateQuery, None]) -> web.StreamResponse:
-        """Limit how fast every node fetches data while the ring changes."""
+        """Limit how fast every node fetches data while the ring changes, or converts it afterwards."""
         limit = call.query.bytes_per_s_max
+        # Its failures add nothing: nodes of earlier versions have no such job, and no code either.
+        await self._services.maintenance.limit("conversion", limit)
         return json_response(Throttle(limit, await self._services.maintenance.limit("ring", limit)))

@@ -22,18 +22,21 @@ from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call, PlainCall
 from dynafs.operations.capacity import capacity_of
+from dynafs.operations.code_status import code_status
+from dynafs.operations.data_sizes import PartitionSize, partition_size
 from dynafs.operations.machine_report import machine_statuses
 from dynafs.operations.maintenance import nodes_of
 from dynafs.operations.more_copies import planned_quorums
+from dynafs.operations.plan_report import plan_report
 from dynafs.operations.ring_changes import plan_of
 from dynafs.operations.ring_report import (
     access_key_problems,
     member_statuses,
-    plan_report,
     refusal_problems,
     ring_problems,
     room_problems,
     setting_problems,
+    unreadable_partitions,
 )
 from dynafs.ring.change import Change
 from dynafs.ring.history import Past
@@ -113,7 +116,7 @@ class RingRoutes:
     async def _transfers(self) -> RingTransfers:
         view = self._services.cluster.view
         done = await self._services.rebalancer.progress(view) if view.state.step is Step.MOVING else {}
-        reports = await self._services.surveyor.ask(among=list(done))
+        reports = await self._services.surveyor.ask(among=None if view.has_holders else list(done))
         nodes = [
             TransferProgress(
                 node, len(wanted), len(set(wanted).intersection(done[node])) if node in done else None,
@@ -122,7 +125,15 @@ class RingRoutes:
             )
             for node in view.nodes if (wanted := view.state.gains(node))
         ]  # fmt: skip
-        return RingTransfers(self._me, view.version, view.state.step, view.state.ring.epoch, view.ring.epoch, nodes)
+        return RingTransfers(
+            self._me,
+            view.version,
+            view.state.step,
+            view.state.ring.epoch,
+            view.ring.epoch,
+            nodes,
+            code_status(view, reports),
+        )
 
     async def history(self, _: PlainCall) -> web.StreamResponse:
         """Return the rings that this node has seen."""
@@ -143,6 +154,7 @@ class RingRoutes:
             if not isinstance(kept, str):
                 hints.update({node: count for node, (count, _, _) in kept.items()})
         has_quorum = services.has_quorum(without=[node for node, one in reports.items() if not one.is_whole])
+        has_quorum = has_quorum and not unreadable_partitions(view, reports)
         problems = ring_problems(
             view, reports, hints=hints, has_quorum=has_quorum,
             clock_skew_ms_max=services.settings.cluster.max_clock_skew_ms,
@@ -164,7 +176,7 @@ class RingRoutes:
             view.n, hints.total(), services.newcomers.waiting, has_quorum, problems, members,
             services.trust.fingerprints, [str(change) for change in view.state.staged],
             capacity=capacity_of(view, reports), machines=machine_statuses(members, reports),
-            waiting_machines=services.newcomers.waiting_machines,
+            waiting_machines=services.newcomers.waiting_machines, coding=code_status(view, reports),
         ))  # fmt: skip
 
     async def _state(self) -> RingState:
@@ -178,16 +190,12 @@ class RingRoutes:
         state.check_staged()
         return await self._report(state, await plan_of(state))
 
-    async def _copy_size_bytes(self, state: RingState) -> int:
-        """Estimate the plain size of a partition from this node's data, or on a newcomer from that of the members."""
-        loads = state.ring.loads
-        if owned := loads.get(self._me):
-            return self._services.plain_bytes() // owned
-        reports = await self._services.surveyor.ask()
-        stored = {node: one.plain_bytes for node, one in reports.items() if node in loads and not one.problem}
-        return sum(stored.values()) // max(sum(loads[node] for node in stored), 1)
-
     async def _report(self, state: RingState, plan: Plan) -> RingPlan:
-        w, quorums = await planned_quorums(plan, self._services.policies)
-        copy_size_bytes = await self._copy_size_bytes(state)
-        return plan_report(state, plan, seen_by=self._me, w=w, copy_size_bytes=copy_size_bytes, quorums=quorums)
+        services, owned = self._services, state.ring.loads.get(self._me)
+        w, quorums = await planned_quorums(plan, services.policies)
+        if owned and not plan.after.holders:
+            reports, size = {}, PartitionSize(services.plain_bytes() // owned)
+        else:
+            reports = await services.ring_changes.survey(plan)
+            size = partition_size(state.ring, reports)
+        return plan_report(state, plan, reports, seen_by=self._me, w=w, size=size, quorums=quorums)

@@ -6,6 +6,7 @@ import { counted, size } from "../format.js";
 import { icon } from "../icons.js";
 import { ask, confirmByTyping, note, noteFailure } from "../notes.js";
 import { go } from "../router.js";
+import { asSentence, plannedCode } from "./coding.js";
 import { waitingNames } from "./machines.js";
 import { ringPicture, zonesOf } from "./ring.js";
 
@@ -52,6 +53,7 @@ function stageSection(status, plan, draw) {
       h("button", { class: "plain", onclick: () => stage({ kind: "leave", node: one.node }, draw) }, "Remove"),
     ),
   );
+  const code = plan.coding?.code;
   const staged = plan.staged.map((/** @type {string} */ text) => h("li", {}, icon("check"), text));
   return h(
     "section",
@@ -59,7 +61,8 @@ function stageSection(status, plan, draw) {
     heading(1, "Choose changes"),
     staged.length > 0 && h("ul", { class: "staged" }, staged, h("li", {}, h("button", { class: "plain", onclick: () => clear(draw) }, "Discard these changes"))),
     h("ul", { class: "members" }, rows),
-    h("p", { class: "row" }, `${counted(plan.n, "copy", "copies")} of every file`, h("button", { class: "plain", onclick: () => raiseCopies(plan, draw) }, "More copies…")),
+    h("p", { class: "row" }, `${counted(plan.n, "copy", "copies")} of ${code ? "small and compressible files" : "every file"}`, h("button", { class: "plain", onclick: () => raiseCopies(plan, draw) }, "More copies…")),
+    h("p", { class: "row" }, code ? `Large files use the erasure code ${code}` : "No erasure code", h("button", { class: "plain", onclick: () => stage({ kind: "code", code: code ? "off" : "4+2" }, draw) }, code ? "Turn the code off" : "Use code 4+2")),
     joins.length > 0 ? h("p", { class: "row" }, joins) : h("p", { class: "soft" }, "To add a node, run ", h("code", {}, "dynafs join-token"), " on a member and ", h("code", {}, "dynafs serve --data DIR --join TOKEN"), " on the new machine. It then appears here."),
   );
 }
@@ -113,12 +116,20 @@ function planSection(status, plan) {
     {},
     heading(2, "Review the plan"),
     h("div", { class: "before-after" }, picture("before", "nodes now"), icon("right"), picture("after", "nodes then")),
-    h("p", {}, plan.moves ? `${counted(plan.moves, "copy of a partition moves", "copies of partitions move")}, about ${size(plan.moves_bytes)}. Files stay readable and writable.` : "No data moves."),
+    h("p", {}, movesInWords(plan)),
+    plan.coding && plannedCode(plan.coding),
     plan.quorums.length > 0 && h("p", {}, `Copies go from ${plan.n_before} to ${plan.n} and cannot be lowered again.`),
     plan.quorums.map((/** @type {any} */ one) => h("p", {}, quorumInWords(one))),
-    plan.warnings.map((/** @type {string} */ text) => h("p", { class: "attention" }, text)),
-    h("ul", { class: "losses" }, lossesInWords(plan.losses).map(({ text, isGrave }) => h("li", { class: isGrave ? "attention" : "" }, icon(isGrave ? "warning" : "check"), text))),
+    plan.warnings.map((/** @type {string} */ text) => h("p", { class: "attention" }, asSentence(text))),
+    !plan.coding && h("ul", { class: "losses" }, lossesInWords(plan.losses).map(({ text, isGrave }) => h("li", { class: isGrave ? "attention" : "" }, icon(isGrave ? "warning" : "check"), text))),
   );
+}
+
+/** @param {any} plan */
+function movesInWords({ moves, moves_bytes: bytes, coding }) {
+  const slots = coding?.slot_moves ? `, with ${counted(coding.slot_moves, "slot")} of fragments` : "";
+  if (!moves && !slots) return coding?.effects.length ? "Files stay readable and writable." : "No data moves.";
+  return `${counted(moves, "copy of a partition moves", "copies of partitions move")}${slots}, about ${size(bytes)}. Files stay readable and writable.`;
 }
 
 /** @param {{r: number, w: number, r_before: number, w_before: number, is_default: boolean, bucket_count: number, buckets: string[]}} one */
@@ -156,7 +167,7 @@ function commitSection(plan, draw) {
   const commit = async () => {
     const isDone = await confirmByTyping({
       title: "Change the ring", name: "commit", submit: "Begin to move",
-      text: `${plan.staged.join("; ")}. Until the data has moved, this can be taken back.`,
+      text: `${plan.staged.join("; ")}. ${plan.coding?.effects.length ? "Stored data is converted in the background." : "Until the data has moved, this can be taken back."}`,
       act: () => call("POST", "/v1/ring/commit", { json: { hash: plan.hash } }),
     });
     if (!isDone) return;

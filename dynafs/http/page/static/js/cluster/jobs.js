@@ -19,6 +19,8 @@ const PURPOSES = {
   collection: "Finds contents that no file uses any more",
   compaction: "Gives the space of deleted contents back, and compresses the others",
   census: "Counts the good copies of everything",
+  fragments: "Rebuilds the erasure-coded fragments that this disk lacks",
+  conversion: "Turns whole copies into erasure-coded fragments, or back",
   ring: "Fetches data when the ring changes",
 };
 const MIB = 1024 * 1024;

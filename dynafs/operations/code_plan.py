@@ -1,0 +1,83 @@
+"""The erasure code in the plan of a ring change: what the cluster survives, what it saves, and whether it fits."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+
+from dynafs.api.operating.coding import PlannedCode, Tolerance
+from dynafs.api.sizes import human_size
+from dynafs.errors import ChangeRefused
+from dynafs.operations.data_sizes import partition_size, shortages
+from dynafs.operations.node_status import NodeReport
+from dynafs.ring.change import CODE_OFF
+from dynafs.ring.fragments import CODED_SIZE_BYTES_MIN, OVERHEAD, PARITY_SLOTS
+from dynafs.ring.plan import Plan
+from dynafs.ring.ring import Ring
+from dynafs.ring.survival import domains_of, losses_survived
+
+
+def tolerance_of(ring: Ring, reports: Mapping[str, NodeReport]) -> Tolerance:
+    """Return what a ring survives. Nodes on one kernel or file system fail together, whatever their settings say."""
+    spaces = {node: one.disk.space for node, one in reports.items() if one.disk.space}
+    machines, disks = {}, {}
+    for one in ring.members:
+        space = spaces.get(one.node)
+        machines[one.node] = one.machine, space.host if space else ""
+        disks[one.node] = one.disk_id, space.file_system if space else ""
+    return Tolerance(*(losses_survived(ring, one) for one in (ring.zones, domains_of(machines), domains_of(disks))))
+
+
+def check_room(plan: Plan, reports: Mapping[str, NodeReport]) -> None:
+    """Raise ChangeRefused unless the data is known to fit in the form to which a plan converts it."""
+    what = f"code {plan.after.code or CODE_OFF}"
+    staying = {node: reports[node] for node in plan.after.zones if node in plan.before.zones}
+    if down := [node for node, one in staying.items() if one.problem]:
+        raise ChangeRefused(what, f"start {', '.join(down)} first: the conversion needs every member")
+    if busy := [node for node, one in staying.items() if one.disk.forms is None]:
+        raise ChangeRefused(what, f"the chunks on {', '.join(busy)} are still being counted; try again in a minute")
+    if found := shortages(plan, reports):
+        form = "fragments" if plan.after.code else "copies"
+        raise ChangeRefused(what, f"the {form} would not fit: {'; '.join(found)}; free space or add disks first")
+
+
+def planned_code(plan: Plan, reports: Mapping[str, NodeReport]) -> PlannedCode:
+    """Describe a plan whose ring has holders."""
+    size, after = partition_size(plan.before, reports), plan.after
+    before_bytes = sum(one.forms.stored_bytes for one in reports.values())
+    after_bytes = sum(size.converted_bytes(after, node) for node in after.zones)
+    survives = tolerance_of(after if after.code else replace(after, holders=()), reports)
+    return PlannedCode(
+        plan.before.code, after.code, tolerance_of(plan.before, reports), survives, before_bytes, after_bytes,
+        len(plan.slot_moves), list(_effects(plan, before_bytes, after_bytes)),
+    )  # fmt: skip
+
+
+def _effects(plan: Plan, before_bytes: int, after_bytes: int) -> Iterator[str]:
+    if not plan.changes_code:
+        return
+    before, after = (OVERHEAD if ring.code else ring.n for ring in (plan.before, plan.after))
+    yield f"large files take {after:g} bytes per byte instead of {before:g}"
+    if before_bytes:
+        sizes = f"{human_size(before_bytes)} on the disks become about {human_size(after_bytes)}"
+        yield f"stored data is converted in the background: {sizes}"
+    if plan.after.code:
+        yield (
+            f"nothing is saved on records, on chunks below {CODED_SIZE_BYTES_MIN >> 10} KiB, or on data that "
+            f"compresses well: they keep {plan.after.n} copies"
+        )
+
+
+def code_warnings(plan: Plan, survives: Tolerance, reports: Mapping[str, NodeReport]) -> Iterator[str]:
+    """Yield what gets worse by a plan whose ring has holders, and what it would wait for."""
+    if survives.machines < survives.zones:
+        shared = "disk" if survives.disks < survives.zones else "machine"
+        yield f"nodes of different zones share a {shared}, so these zones fail together"
+    yield from shortages(plan, reports)
+    if down := sorted({move.to for move in plan.slot_moves if reports[move.to].problem}):
+        yield f"the change cannot finish without {', '.join(down)}: every new holder of fragments must be up"
+    if not (plan.changes_code and plan.after.code):
+        return
+    if survives.zones < PARITY_SLOTS:
+        yield "while a zone is down or being rebuilt, one bad sector elsewhere can lose a file"
+    yield f"while a node is down, new data takes {plan.after.n} copies until it is back; keep room for that"
+    yield "large reads and repairs take more processor time and network traffic"
+    yield "after the commit, no node can run 0.2.0 or earlier again, even if the code is turned off"

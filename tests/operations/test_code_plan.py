@@ -1,0 +1,50 @@
+"""What the plan of an erasure code promises, for clusters that one machine cannot run."""
+
+import pytest
+
+from dynafs.api.operating.coding import Tolerance
+from dynafs.errors import ChangeRefused
+from dynafs.operations.code_plan import check_room, planned_code
+from dynafs.operations.node_status import NodeReport
+from dynafs.ring import Member, place
+from dynafs.ring.change import Change
+from dynafs.ring.plan import make_plan
+from dynafs.wire.messages.ring import ChunkForms, DiskSpace, DiskStatus
+
+
+def plan_for(members):
+    return make_plan(place(tuple(members), 64, 3), [Change("code", "", code="4+2")], 2)
+
+
+def report(file_system, stored=0, writable=10**9):
+    space = DiskSpace(stored + writable, writable, writable, file_system)
+    return NodeReport(stored_bytes=stored, disk=DiskStatus(space=space, forms=ChunkForms(0, stored, stored)))
+
+
+@pytest.mark.parametrize(
+    ("machines", "disks", "survives"),
+    [(3, 1, (1, 1, 1)), (5, 1, (1, 1, 1)), (3, 2, (1, 1, 2)), (5, 2, (1, 1, 2)), (6, 1, (2, 2, 2)), (7, 2, (2, 2, 2))],
+)
+def test_survival_by_layout(machines, disks, survives):
+    members = [
+        Member(f"m{m}-{d}", f"m{m}", machine=f"m{m}", disk=f"{d}") for m in range(machines) for d in range(disks)
+    ]
+    found = planned_code(plan_for(members), {})
+    assert (found.survives_before, found.survives) == (Tolerance(2, 2, 2), Tolerance(*survives))
+
+
+@pytest.mark.parametrize(("second", "survives"), [("y:1", (1, 1, 1)), ("x:2", (1, 0, 1)), ("x:1", (1, 0, 0))])
+def test_zones_on_one_machine_or_disk_fail_together(second, survives):
+    reports = {"a": report("x:1"), "b": report(second), "c": report("z:1")}
+    assert planned_code(plan_for(Member(name, name) for name in reports), reports).survives == Tolerance(*survives)
+
+
+def test_small_disk_with_an_equal_share_of_slots_must_have_room():
+    plan = plan_for(Member(name, name, 0.1 if name == "a" else 1) for name in "abcdef")
+    assert "zone a gets 17% of the fragments with 2% of the weight" in plan.warnings[-1]
+    # The others are full, but only shrink.
+    reports = {name: report(name, 1000 * load, 0) for name, load in plan.before.loads.items()}
+    stored = reports["a"].stored_bytes
+    check_room(plan, reports | {"a": report("a", stored, 17_000 - stored)})
+    with pytest.raises(ChangeRefused, match="the fragments would not fit: the disk of a would need"):
+        check_room(plan, reports | {"a": report("a", stored, 15_000 - stored)})
