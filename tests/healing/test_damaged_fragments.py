@@ -1,0 +1,56 @@
+"""Damaged and lost fragments on real disks. Each is the only one of its kind, so it has to be decoded from others."""
+
+import os
+from contextlib import suppress
+from functools import partial
+
+import pytest
+
+from dynafs.errors import StoreError
+from dynafs.ring.fragments import slot_of
+from dynafs.wire.erasure import encode
+from dynafs.wire.segments import chunk_id_of
+from tests.support.coding import turn_code_on
+from tests.support.file_requests import get, put
+from tests.support.stored_files import flip
+from tests.support.waiting import until
+
+BODY = os.urandom(1_000_001)
+CHUNK_ID = chunk_id_of(BODY)
+FRAGMENTS = [bytes(one) for one in encode(CHUNK_ID, BODY)]
+
+
+@pytest.fixture
+async def places(cluster, session):
+    """Store demo/f, and return the places of its fragments."""
+    await turn_code_on(cluster)
+    assert await put(session, cluster.file_url("demo/f?w=3"), BODY) == 201
+    return cluster.nodes["n1"].services.cluster.view.slots(CHUNK_ID)
+
+
+async def is_intact(cluster, place):
+    with suppress(StoreError):
+        return await cluster.nodes[place.node].store.read_chunk(place.piece_id) == FRAGMENTS[slot_of(place.piece_id)]
+
+
+async def test_a_read_replaces_a_damaged_quarter_and_the_scrub_a_damaged_parity(cluster, session, places):
+    for slot, name in enumerate(cluster.names):
+        flip(cluster.path / places[slot].node, "segments/*", FRAGMENTS[slot])
+        assert await get(session, cluster.file_url("demo/f", name)) == (200, BODY)
+        await until(partial(is_intact, cluster, places[slot]))
+    flip(cluster.path / places[5].node, "segments/*", FRAGMENTS[5])
+    job = cluster.nodes[places[5].node].services.jobs["scrub"]
+    job.run_now()
+    await until(lambda: job.status.runs)
+    assert job.status.mended == 1
+    assert await is_intact(cluster, places[5])
+
+
+async def test_the_fragments_of_a_deleted_segment_return_unasked(cluster, places):
+    await cluster.stop("n2")
+    (segment,) = (cluster.path / "n2/segments").iterdir()
+    segment.unlink()
+    await cluster.start("n2", healing={"anti_entropy_after_return_s": 0.1})
+    # A read would tell the node of its loss.
+    await until(lambda: cluster.nodes["n2"].services.jobs["fragments"].status.mended == 2)
+    assert [one for one in places if not await is_intact(cluster, one)] == []
