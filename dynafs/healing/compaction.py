@@ -13,6 +13,9 @@ Above the soft mark, space matters more than write amplification: the emptiest s
 mostly live. Chunks then move from the end of a segment, which is truncated behind them, so that the room for one chunk
 is enough. Above the hard mark the index is compacted as well, because it contains the small files.
 
+A conversion is meant to save space, but may leave a segment mostly live. So compaction owes it the bytes that it has
+dropped, and rewrites the emptiest segments until as many are freed.
+
 The store keeps count of what each segment holds, so a run reads only the segments that it samples or rewrites.
 
 Alternatives: compressing during a PUT would double its processor time at every owner.
@@ -44,8 +47,10 @@ SEAL_SIZE_BYTES_MIN = 1 << 20
 PAGE_SEGMENTS = 1024
 #: Fastest rewriting: a fraction of what disks and hashing can do.
 RATE_BYTES_PER_S_MAX = 64 << 20
-#: Dead share from which a segment is rewritten above the soft mark.
-URGENT_DEAD_SHARE = 0.02
+#: Dead share from which a segment is rewritten above the soft mark, and for a conversion.
+URGENT_DEAD_SHARE, OWED_DEAD_SHARE = 0.02, 0.05
+#: Bytes that a conversion has dropped and that are not freed yet.
+OWED_FACT = "compaction_owed"
 #: Share of a segment that compression must save to be worth a rewrite.
 SAVING_SHARE_MIN = 0.25
 #: Time after which compression continues in a new run, so that dead space does not wait for days behind old data.
@@ -62,7 +67,8 @@ class Compactor:
     def __init__(self, store: Store, jobs: JobRegistry, interval_s: float) -> None:
         self._store = store
         self.job = jobs.add("compaction", self._compact, interval_s, RATE_BYTES_PER_S_MAX)
-        self.job.run_soon(FIRST_RUN_S)
+        self._owed_bytes = int.from_bytes(store.fact(OWED_FACT) or b"")
+        self.job.run_soon(0 if self._owed_bytes else FIRST_RUN_S)
         #: of all segments as of the latest run, None before the first
         self.dead_bytes: int | None = None
         #: {segment: its live chunks} when it looked mostly dead only because their keys are long
@@ -70,18 +76,34 @@ class Compactor:
         if store.is_compressing:
             store.watch_segments(self.job.run_soon, SEAL_SIZE_BYTES_MIN)
 
+    async def free_soon(self, size_bytes: int) -> None:
+        """Free this much that has just become dead, even in segments that are mostly live. Raises StoreError."""
+        self.job.run_soon()
+        await self._add_owed(size_bytes)
+
+    async def _add_owed(self, size_bytes: int) -> None:
+        self._owed_bytes += size_bytes
+        await self._store.put_fact(OWED_FACT, self._owed_bytes.to_bytes(8))
+
     async def _compact(self, job: Job) -> None:
+        owed_bytes = self._owed_bytes
         wasteful, promising = await self._choose(job)
+        owed = await self._choose_owed(job, owed_bytes) if owed_bytes else {}
+        wasteful = [*owed.values(), *(usage for usage in wasteful if usage.number not in owed)]
         for usage in wasteful:
             if usage.is_open:
                 # Before any chunk is moved into it.
                 await self._store.seal_segment(usage.number)
-        removed = {usage.number for usage in wasteful if await _noting(job, self._reclaim(job, usage))}
+        removed = {
+            one.number for one in wasteful if await _noting(job, self._reclaim(job, one, is_owed=one.number in owed))
+        }
         if self._store.reached_mark() in ("hard", "reserve"):
             start: bytes | None = b""
             while start is not None:
                 await job.step()
                 start = await self._store.compact_records(start)
+        if owed_bytes and removed.issuperset(owed):
+            await self._add_owed(-owed_bytes)
         await self._compress_some(job, [usage for usage in promising if usage.number not in removed])
 
     async def _compress_some(self, job: Job, promising: list[SegmentUsage]) -> None:
@@ -110,9 +132,19 @@ class Compactor:
                 await asyncio.sleep(0)
         self._note_dead(dead_bytes)
         pinned = self._store.pinned_segments() if wasteful or promising else set()
-        wasteful.sort(key=lambda usage: usage.stored_bytes / max(usage.size_bytes, 1))
+        wasteful.sort(key=_live_share)
         wasteful, promising = ([one for one in some if one.number not in pinned] for some in (wasteful, promising))
         return wasteful, promising
+
+    async def _choose_owed(self, job: Job, size_bytes: int) -> dict[int, SegmentUsage]:
+        """Return {number: usage} of the emptiest segments that free this much, as far as they are worth a rewrite."""
+        usages, pinned, chosen = await segment_usage(self._store, job), self._store.pinned_segments(), {}
+        worthwhile = (one for one in usages if _dead_bytes(one) > OWED_DEAD_SHARE * one.size_bytes)
+        for usage in sorted(worthwhile, key=_live_share):
+            if size_bytes > 0 and usage.number not in pinned:
+                chosen[usage.number] = usage
+                size_bytes -= usage.size_bytes - usage.stored_bytes
+        return chosen
 
     def _looks_mostly_dead(self, usage: SegmentUsage) -> bool:
         live_bytes_min = usage.stored_bytes + usage.chunks * ENTRY_HEADER_SIZE_BYTES
@@ -122,10 +154,11 @@ class Compactor:
         self.dead_bytes = size_bytes
         metrics.dead_bytes.set(size_bytes)
 
-    async def _reclaim(self, job: Job, usage: SegmentUsage) -> bool:
+    async def _reclaim(self, job: Job, usage: SegmentUsage, *, is_owed: bool) -> bool:
         """Rewrite a segment if its entries confirm that this frees enough; return whether it was removed."""
         live = await self._live_chunks(job, usage.number)
-        if 2 * live.size_bytes > usage.size_bytes and not (self._store.reached_mark() and _has_dead_space(usage)):
+        is_needed = is_owed or (self._store.reached_mark() and _has_dead_space(usage))
+        if 2 * live.size_bytes > usage.size_bytes and not is_needed:
             self._mostly_live[usage.number] = len(live.chunks)
             return False
         return await self._rewrite(job, usage, live.chunks)
@@ -192,6 +225,10 @@ async def _noting(job: Job, work: Awaitable[bool]) -> bool:
 def _dead_bytes(usage: SegmentUsage) -> int:
     """Return how much of a segment is dead for certain."""
     return max(usage.size_bytes - usage.stored_bytes - usage.chunks * OVERHEAD_BYTES_MAX, 0)
+
+
+def _live_share(usage: SegmentUsage) -> float:
+    return usage.stored_bytes / max(usage.size_bytes, 1)
 
 
 def _has_dead_space(usage: SegmentUsage) -> bool:

@@ -31,6 +31,8 @@ PAGE_CHUNKS, REFERENCES_MAX = 64, 16
 TURN_UPLOADS = 64
 #: Part of a disk, just below its hard mark, that a conversion leaves to clients.
 CLIENTS_SHARE = 0.01
+#: The least that it leaves above the soft mark: pieces are still on their way when it stops.
+CLIENTS_BYTES_MIN = 32 << 20
 
 
 def is_within(reference: Reference, now_ms: int, age_ms: float) -> bool:
@@ -81,7 +83,7 @@ class ReferenceService:
 
     def _is_nearly_full(self) -> bool:
         space = self._store.space() if self._store.reached_mark() else None
-        return space is not None and space.writable_bytes < CLIENTS_SHARE * space.total_bytes
+        return space is not None and space.writable_bytes < max(CLIENTS_SHARE * space.total_bytes, CLIENTS_BYTES_MIN)
 
     def _needs_renewal(self, chunk_id: bytes, upload_id: bytes) -> bool:
         held = self._store.reference(chunk_id, upload_id)

@@ -113,4 +113,6 @@ class HealingServices(GatewayServices):
         self._fragments = FragmentService(store, self.fence, self.disk, self.fragment_refill.is_refilling_between)
         pieces = PieceConverter(cluster, store, self.chunks, self._rescue)
         # It restores no redundancy, so it gives way to clients like a check, and never holds up a repair.
-        self.conversion = Conversion(cluster, self.consensus, store, pieces, self._check_window, jobs, healing)
+        self.conversion = Conversion(
+            cluster, self.consensus, store, pieces, self._check_window, self.compactor, jobs, healing
+        )

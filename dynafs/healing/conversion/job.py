@@ -1,10 +1,13 @@
 """The job `conversion`: works through a node's backlog, and ends the code once no member has a fragment."""
 
+import math
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import partial
+from itertools import chain
 
 from dynafs.config import HealingSettings
+from dynafs.healing.compaction import Compactor
 from dynafs.healing.conversion.backlog import Backlog
 from dynafs.healing.conversion.piece import Outcome, PieceConverter
 from dynafs.healing.fill import listed_ids
@@ -20,8 +23,12 @@ from dynafs.ring.fragments import DATA_SLOTS, SLOTS, slot_of, stripe_of
 from dynafs.ring.view import RingView
 from dynafs.wire.messages.fragments import ListFragments
 
-#: After a run that has converted nothing, the pause is at least this multiple of its duration, up to a limit.
+#: After a run that has converted nothing, the pause grows to this multiple of its duration, up to a limit. It starts
+#: short, because a peer that had no space may only have been waiting for its compaction.
 IDLE_FACTOR, IDLE_S_MAX = 50, 3600.0
+#: Bytes in flight, as a part of the space below the hard mark. A holder says that it has room before the pieces of
+#: all its peers arrive, and on a small disk a full window from each would take what is left to clients.
+FLIGHT_SHARE = 1 / 16
 
 
 class Conversion:
@@ -29,10 +36,10 @@ class Conversion:
 
     def __init__(
         self, cluster: Cluster, consensus: RingConsensus, store: Store, pieces: PieceConverter, window: Window,
-        jobs: JobRegistry, settings: HealingSettings,
+        compactor: Compactor, jobs: JobRegistry, settings: HealingSettings,
     ) -> None:  # fmt: skip
         self._cluster, self._consensus, self._store, self._pieces = cluster, consensus, store, pieces
-        self._window, self._jobs, self._settings = window, jobs, settings
+        self._window, self._compactor, self._settings = window, compactor, settings
         self.job = jobs.add("conversion", self._run, None, UNLIMITED)
         #: size of the pieces that are yet to be converted, None until they are counted for the current code
         self.left_bytes: int | None = None
@@ -51,7 +58,7 @@ class Conversion:
 
     def wake(self) -> None:
         """Run soon: the ring or the peers that are up have changed."""
-        state = self._cluster.view.state
+        state, self._active_s = self._cluster.view.state, self._cluster.loop.time()
         if state.newest.code != self._code:
             self.left_bytes = None
         if state.has_used_code:
@@ -68,9 +75,9 @@ class Conversion:
                 await self._give_up_holders(job, view)
         finally:
             if job.status.mended > converted_before:
-                job.run_soon(self._settings.anti_entropy_after_return_s)
+                self.wake()
             elif view.has_holders or self.left_bytes != 0:
-                idle_s = min(IDLE_FACTOR * (loop.time() - began_s), IDLE_S_MAX)
+                idle_s = min(IDLE_FACTOR * (loop.time() - began_s), loop.time() - self._active_s, IDLE_S_MAX)
                 job.run_soon(max(self._settings.handoff_interval_s, idle_s))
 
     async def _convert_all(self, job: Job, view: RingView) -> None:
@@ -82,17 +89,28 @@ class Conversion:
             self._code = view.ring.code
         backlog = Backlog(job, self._store, view)
         async for pieces in backlog.by_segment():
-            outcomes = Counter[Outcome]()
-            await self._window.run(job, self._moves(view, pieces, backlog, outcomes))
-            if outcomes[Outcome.CONVERTED]:
-                self._jobs.run_soon("compaction")
+            stored_bytes = Counter[Outcome]()
+            moves = self._moves(view, pieces, backlog, stored_bytes)
+            for first in moves:
+                await self._window.run(job, self._fitting(chain([first], moves)))
+            if stored_bytes[Outcome.CONVERTED]:
+                await self._compactor.free_soon(stored_bytes[Outcome.CONVERTED])
             if self._cluster.view is not view:
                 return
-            if outcomes[Outcome.CONVERTED] + outcomes[Outcome.COMPRESSIBLE] < len(pieces):
+            if stored_bytes[Outcome.PENDING] or stored_bytes.total() < sum(one.stored_bytes for one in pieces):
                 backlog.note_unsettled(pieces[0].segment)
-            if outcomes[Outcome.COMPRESSIBLE]:
+            if stored_bytes[Outcome.COMPRESSIBLE]:
                 await backlog.note_examined(pieces[-1])
         self._show(view, backlog)
+
+    def _fitting(self, moves: Iterator[Move]) -> Iterator[Move]:
+        """Yield as many moves as may be in flight together, at least one."""
+        space = self._store.space()
+        room_bytes = math.inf if space is None else FLIGHT_SHARE * space.writable_bytes
+        for move in moves:
+            yield move
+            if (room_bytes := room_bytes - move.memory_bytes) <= 0:
+                return
 
     def _show(self, view: RingView, backlog: Backlog) -> None:
         if self._cluster.view is view:
@@ -100,14 +118,17 @@ class Conversion:
             metrics.conversion_left_bytes.set(backlog.size_bytes)
 
     def _moves(
-        self, view: RingView, pieces: Sequence[StoredChunk], backlog: Backlog, outcomes: Counter[Outcome]
+        self, view: RingView, pieces: Sequence[StoredChunk], backlog: Backlog, stored_bytes: Counter[Outcome]
     ) -> Iterator[Move]:
         async def convert(piece: StoredChunk) -> int:
             outcome = await self._pieces.convert(view, piece)
-            outcomes[outcome] += 1
+            stored_bytes[outcome] += piece.stored_bytes
             self.job.status.items += 1
             self.job.status.mended += outcome is Outcome.CONVERTED
-            backlog.size_bytes -= 0 if outcome is Outcome.PENDING else piece.size_bytes
+            if outcome is not Outcome.PENDING:
+                # Not left to the window, which counts failures too: a job that waits would seem to be nearly done.
+                self.job.progress.advance(piece.size_bytes)
+                backlog.size_bytes -= piece.size_bytes
             return piece.size_bytes
 
         for piece in sorted(pieces, key=partial(self._turn, view)):
@@ -115,7 +136,7 @@ class Conversion:
                 return
             self._show(view, backlog)
             chunk_bytes = piece.size_bytes * (1 if view.is_coding else DATA_SLOTS)
-            yield Move(partial(convert, piece), piece.size_bytes, 2 * chunk_bytes, piece.size_bytes)
+            yield Move(partial(convert, piece), piece.size_bytes, 2 * chunk_bytes)
 
     def _turn(self, view: RingView, piece: StoredChunk) -> int:
         """Return a rank that differs between the nodes with pieces of a chunk. Their segments are in about the same
