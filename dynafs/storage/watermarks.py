@@ -77,6 +77,8 @@ class Watermarks:
         """Measure the file system and what is left below the hard mark. None if the disk fails."""
         try:
             total_bytes, free_bytes = self._disk.room_bytes()
+            # The estimate knows nothing of what compaction has just freed, and would soon pass a mark.
+            self._free_bytes = free_bytes
             _, index_free_bytes = self._disk.index_room_bytes() or (None, None)
             below_mark = free_bytes - int(total_bytes * (1 - self._marks["hard"]))
             writable_bytes = 0 if self.level in ("hard", "reserve") else max(below_mark, 0)
