@@ -63,11 +63,11 @@ def flip(directory, pattern, contents):
     assert flipped
 
 
-async def compact(cluster) -> int:
-    """Run compaction on n1, and return what compression saves there."""
-    async with DynafsClient(cluster.url("n1")) as client, asyncio.timeout(WAIT_S_MAX):
+async def compact(cluster, node="n1") -> int:
+    """Run compaction on a node, and return what compression saves there."""
+    async with DynafsClient(cluster.url(node)) as client, asyncio.timeout(WAIT_S_MAX):
         await client.act_on_job("compaction", "start")
         while (job := await client.job("compaction")).state != "idle":
             await asyncio.sleep(0.02)
         assert not job.last_error
-        return (await client.ring_status()).nodes[0].saved_bytes
+        return (await client.ring_status()).nodes[cluster.names.index(node)].saved_bytes
