@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from dynafs.api.sizes import human_size
 from dynafs.operations.node_status import NodeReport
-from dynafs.replica.references import CLIENTS_SHARE
+from dynafs.replica.references import clients_bytes
 from dynafs.ring.fragments import DATA_SLOTS
 from dynafs.ring.plan import Plan
 from dynafs.ring.ring import Ring
@@ -61,7 +61,7 @@ def shortages(plan: Plan, reports: Mapping[str, NodeReport]) -> list[str]:
 
     for nodes in by_file_system(reports):
         spaces = filter(None, (reports[node].disk.space for node in nodes))
-        room_bytes = max(min(one.writable_bytes - int(CLIENTS_SHARE * one.total_bytes) for one in spaces), 0)
+        room_bytes = max(min(one.writable_bytes - clients_bytes(one.total_bytes) for one in spaces), 0)
         if (needed_bytes := sum(map(growth_bytes, nodes))) > room_bytes:
             found.append(
                 f"the disk of {', '.join(nodes)} would need {human_size(needed_bytes)} more, and has room for "

@@ -31,14 +31,19 @@ PAGE_CHUNKS, REFERENCES_MAX = 64, 16
 TURN_UPLOADS = 64
 #: Part of a disk, just below its hard mark, that a conversion leaves to clients.
 CLIENTS_SHARE = 0.01
-#: The least that it leaves above the soft mark: pieces are still on their way when it stops.
-CLIENTS_BYTES_MIN = 32 << 20
+#: It leaves more of a small disk, because pieces are still on their way when it stops.
+CLIENTS_BYTES_MIN, CLIENTS_SHARE_MAX = 32 << 20, 0.05
 
 
 def is_within(reference: Reference, now_ms: int, age_ms: float) -> bool:
     """Return whether a reference was confirmed in the last `age_ms`. False for a time in the future: a clock was
     wrong."""
     return 0 <= now_ms - reference.since_ms <= age_ms
+
+
+def clients_bytes(total_bytes: int) -> int:
+    """Return how much of a disk of this size a conversion leaves to clients."""
+    return int(min(max(CLIENTS_SHARE * total_bytes, CLIENTS_BYTES_MIN), CLIENTS_SHARE_MAX * total_bytes))
 
 
 class ReferenceService:
@@ -83,7 +88,7 @@ class ReferenceService:
 
     def _is_nearly_full(self) -> bool:
         space = self._store.space() if self._store.reached_mark() else None
-        return space is not None and space.writable_bytes < max(CLIENTS_SHARE * space.total_bytes, CLIENTS_BYTES_MIN)
+        return space is not None and space.writable_bytes < clients_bytes(space.total_bytes)
 
     def _needs_renewal(self, chunk_id: bytes, upload_id: bytes) -> bool:
         held = self._store.reference(chunk_id, upload_id)

@@ -59,7 +59,7 @@ async def test_code_stays_on_unless_the_copies_fit(cluster, monkeypatch) -> None
     await turn_code_on(cluster)
     await convert(cluster)
     await run(cluster, "ring stage code off")
-    monkeypatch.setattr(PosixDisk, "room_bytes", lambda _: (100 * MIB, 3 * MIB))
+    monkeypatch.setattr(PosixDisk, "room_bytes", lambda _: (20 * MIB, 3 * MIB))
     refusal = "the disk of n1, n2, n3 would need 3.0 MiB more, and has room for 2.0 MiB"
     await wait_for(cluster, "ring plan", refusal)
     assert refusal in await run(cluster, "ring commit --yes", code=1)
