@@ -222,7 +222,7 @@ class _Wait:
         """Return whether no node stores hints for this one, and all data has all its copies."""
         kept = [row for row in (await self._client.hints()).hints if row.target in self._nodes]
         if kept:
-            count, keepers = sum(row.count for row in kept), ", ".join(sorted(row.keeper for row in kept))
+            count, keepers = sum(row.count for row in kept), ", ".join(sorted({row.keeper for row in kept}))
             self._missing = f"is back, but {keepers} still store {count} hints for it"
             return False
         report = await take_census(self._client, lambda _: None)
