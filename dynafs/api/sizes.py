@@ -1,4 +1,4 @@
-"""Sizes and rates as people type and read them. Options, settings, spec files and the console share this one grammar."""
+"""Sizes and rates as people type and read them. Options, settings, spec files and the console share one grammar."""
 
 import re
 

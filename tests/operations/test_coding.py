@@ -48,7 +48,7 @@ async def test_stored_data_is_converted_in_both_directions(make_cluster) -> None
 
     assert "3.0 MiB on the disks become about 6.0 MiB" in await run(cluster, "ring stage code off")
     await run(cluster, "ring commit --yes")
-    await run(cluster, "ring transfers --wait-converted")
+    assert "all data is stored as whole copies" in await run(cluster, "ring transfers --wait-converted")
     assert await pieces(cluster) == (0, 3)
     assert json.loads(await run(cluster, "ring status --json"))["coding"] is None
 

@@ -124,6 +124,8 @@ async def _wait_converted(client: DynafsClient, found: RingTransfers, *, is_quie
             err.say(conversion_in_words(found.coding))
         await asyncio.sleep(POLL_S)
         found, polls = await client.transfers(), polls + 1
+    if not (found.coding or is_quiet):
+        out.say("all data is stored as whole copies")
     return found
 
 
