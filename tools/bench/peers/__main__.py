@@ -6,6 +6,7 @@
     tools/dev bench peers --against A,B --compare requests,sealed              two commits, only in these groups
     DYNAFS_VENV=/tmp/py314 python3.14 tools/dev shell true                     an environment for the next line
     tools/dev bench peers --cases put_4k,get_4k --only dynafs --pythons /tmp/py314/bin/python
+    tools/dev bench peers --code --only dynafs,minio       with erasure coding, and beside itself with copies
     tools/dev bench peers --load peers.json --write tables.md --chart chart.svg      from saved results
     tools/dev bench native --against HEAD~3                PUTs and GETs of dynafs alone, through its native API
 
@@ -40,6 +41,7 @@ from tools.bench.peers.request_cases import (
     LOADS,
     REQUEST_CASES,
     SEALED_CASES,
+    UNCACHED_CASES,
     UPLOAD_CASES,
     measure_requests,
     measure_without_peers,
@@ -53,12 +55,13 @@ from tools.checkout import ROOT, checked_out, git
 #: {group: its cases, and what measures them}
 GROUPS = {
     "requests": (REQUEST_CASES, measure_requests),
+    "uncached": (UNCACHED_CASES, measure_requests),
     "sealed": (SEALED_CASES, measure_without_peers),
     "uploads": (UPLOAD_CASES, measure_without_peers),
     "disk": (tuple(DISK_CASES), measure_disk),
     "repair": (REPAIR_CASES, measure_repair),
 }
-CASES_WITH_PEERS = (*REQUEST_CASES, *DISK_CASES, "heal_1m")
+CASES_WITH_PEERS = (*REQUEST_CASES, *UNCACHED_CASES, *DISK_CASES, "heal_1m")
 PORTABLE_PYTHON = "warning: this Python lacks preadv2, without which 0.2.0 reads chunks slowly and 0.1.0 not at all"
 PROGRAMS = {"minio": minio_cluster.server_program, "garage": garage_cluster.server_program}
 
@@ -117,13 +120,13 @@ def _measure(arguments: argparse.Namespace) -> Results:
 
 
 def _builds(arguments: argparse.Namespace, work: Path) -> dict[str, Build]:
-    builds = {DYNAFS: Build(ROOT)}
+    builds = {DYNAFS: Build(ROOT, is_coded=arguments.code)} | ({"copies": Build(ROOT)} if arguments.code else {})
     for number, revision in enumerate(arguments.against):
         builds[revision] = Build(checked_out(revision, work / f"source{number}"))
     for python in arguments.pythons:
         name = _version(python)
-        builds[python if name in builds else name] = Build(ROOT, python)
-    for source, python in builds.values():
+        builds[python if name in builds else name] = Build(ROOT, python, arguments.code)
+    for source, python, _ in builds.values():
         # A refill is timed from the node's start, and Python may not be allowed to write bytecode by itself.
         subprocess.run([python, "-m", "compileall", "-q", source / "dynafs"], check=True)
     return builds
@@ -145,11 +148,12 @@ def _arguments() -> argparse.Namespace:
     )
     add, systems, names = parser.add_argument, (DYNAFS, *PEERS), (*GROUPS, *CASES)
     add("--native", action="store_true", help="use the native API: only dynafs, and only PUTs and GETs")
+    add("--code", action="store_true", help="turn on erasure coding; the column 'copies' is dynafs without it")
     add("--cases", type=_some_of(names), help=f"of {', '.join(names)}")
     add("--only", type=_some_of(systems), default=systems, help=f"of {', '.join(systems)}; dynafs always runs")
     add("--against", type=_items, default=[], metavar="REV,...", help="also measure these commits")
     add("--pythons", type=_items, default=[], metavar="PATH,...", help="also run this checkout in these environments")
-    add("--compare", type=_some_of(list(GROUPS)), default=list(GROUPS), help="the groups for --against and --pythons")
+    add("--compare", type=_some_of(list(GROUPS)), default=list(GROUPS), help="groups for --against, --code, --pythons")
     for option in fields(Options):
         meaning = f"{option.metadata['help']} (default: {option.default})"
         add(f"--{option.name.replace('_', '-')}", type=_positive, default=option.default, metavar="N", help=meaning)

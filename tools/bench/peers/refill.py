@@ -12,6 +12,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any, NamedTuple
 
+from dynafs.ring.fragments import is_codable
 from tools.bench.peers.load import send
 from tools.bench.peers.results import CaseFailed
 from tools.bench.peers.stores import DynafsStore, stats_below
@@ -23,7 +24,7 @@ CHUNK_BYTES_MIN = 64 << 10
 
 
 class Mark(NamedTuple):
-    """The bytes that a node had received at some time after its start."""
+    """The bytes of files that a node had restored at some time after its start."""
 
     at_s: float
     size_bytes: int
@@ -69,6 +70,8 @@ class Refill:
     def __init__(self, store: DynafsStore, files: int, chunk_bytes: int) -> None:
         """chunk_bytes: contents of the files that are too large to be stored in their records."""
         self._store, self._files, self._chunk_bytes = store, files, chunk_bytes
+        #: file bytes for each byte on the node: with a code, it has two of the four fragments that a chunk needs
+        self._scale = 2 if store.is_coded and is_codable(chunk_bytes // files) else 1
         self._began_s = time.monotonic()
         self._records_s: float | None = None
         self.marks = [Mark(0, 0)]
@@ -85,7 +88,7 @@ class Refill:
         """Note the progress until cancelled."""
         cluster = self._store.cluster
         while True:
-            size_bytes = sum(one.st_size for one in stats_below(cluster.data(WIPED) / "segments"))
+            size_bytes = self._scale * sum(one.st_size for one in stats_below(cluster.data(WIPED) / "segments"))
             if self._chunk_bytes and size_bytes - self.marks[-1].size_bytes >= CHUNK_BYTES_MIN:
                 self.marks.append(Mark(self.elapsed_s, size_bytes))
             if self._records_s is None and b"node.refilled" in cluster.log(WIPED).read_bytes():

@@ -1,5 +1,6 @@
 """Requests for files and listings. All clusters run at once and take turns; each round reverses their order."""
 
+import asyncio
 import base64
 import hashlib
 import os
@@ -29,6 +30,10 @@ LOADS = {
 LISTINGS = {"list": "", "folders": "&delimiter=/"}
 #: range_cold comes first, while a store has few files to evict.
 REQUEST_CASES = ("range_cold", *LOADS, *LISTINGS, "delete")
+#: In clusters of their own, because the last one kills a node.
+UNCACHED_CASES = ("get_cold", "get_down")
+#: Time for the others to notice that.
+NOTICE_S = 3
 #: These two groups run on dynafs alone, in clusters of their own.
 SEALED_CASES, UPLOAD_CASES = ("put_1m_sealed", "put_16m_sealed"), ("put_many",)
 #: More than one chunk of either size.
@@ -56,7 +61,8 @@ async def measure_requests(cases: Sequence[str], systems: Systems, options: Opti
         await _take_turns(cases, clients, options, results)
         for client in clients:
             with results.attempt(client.store.name, "memory"):
-                results.peak_mib[client.store.name] = max(map(peak_resident_bytes, client.store.pids())) // MIB
+                peak_mib = max(map(peak_resident_bytes, client.store.pids())) // MIB
+                results.peak_mib[client.store.name] = max(peak_mib, results.peak_mib.get(client.store.name, 0))
 
 
 async def measure_without_peers(cases: Sequence[str], systems: Systems, options: Options, results: Results) -> None:
@@ -111,6 +117,8 @@ class Client:
             sample = await self._load(load)
         elif case == "range_cold":
             sample = await self._cold_ranges(LOADS["range_16k"])
+        elif case in UNCACHED_CASES:
+            sample = await self._cold_files(LOADS["get_16m"], is_node_down=case == "get_down")
         elif case == "put_many":
             sample = await self._many_uploads()
         else:
@@ -153,7 +161,7 @@ class Client:
         return keys
 
     async def _cold_ranges(self, load: Load) -> Sample:
-        """Read ranges that are far apart, emptying the page cache before each pass, for half a turn."""
+        """Read ranges that are far apart from disk."""
         store, keys = self.store, await self._files_to_get(load.size_bytes)
         urls = [
             [
@@ -163,6 +171,21 @@ class Client:
             ]
             for node in range(len(store.urls))
         ]
+        return await self._cold_passes(load, urls)
+
+    async def _cold_files(self, load: Load, *, is_node_down: bool) -> Sample:
+        """Read whole files from disk, each through one node."""
+        store, keys = self.store, await self._files_to_get(load.size_bytes)
+        nodes = len(store.urls) - is_node_down
+        if len(store.pids()) > nodes:
+            await store.lose_last_node()
+            await asyncio.sleep(NOTICE_S)
+        urls = [[store.url("GET", f"/{key}", node) for key in keys[node::nodes]] for node in range(nodes)]
+        return await self._cold_passes(load, urls)
+
+    async def _cold_passes(self, load: Load, urls: Sequence[Sequence[str]]) -> Sample:
+        """Request each URL once per pass, emptying the page cache before each, for half a turn."""
+        store = self.store
         before_s, before_bytes = cpu_s(store.pids()), disk_read_bytes(store.pids())
         passes, until_s = list[tuple[int, float]](), time.monotonic() + self._options.seconds / 2
         while not passes or time.monotonic() < until_s:

@@ -35,6 +35,8 @@ ROWS = (
     Row("get_128k", "GET 128 KiB", aim=1.6),
     Row("get_1m", "GET 1 MiB"),
     Row("get_16m", "GET 16 MiB", aim=1.3),
+    Row("get_cold", "GET 16 MiB, uncached"),
+    Row("get_down", "GET 16 MiB, uncached, a node down"),
     Row("range_16k", "GET 16 KiB of 16 MiB, cached"),
     Row("range_cold", "GET 16 KiB of 16 MiB, uncached"),
     Row("list", "list {files:,.0f} files"),

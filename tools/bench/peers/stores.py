@@ -11,8 +11,11 @@ from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
+from dynafs.api.operating.ring_changes import SetCode, SetZone
 from dynafs.cli.nodes.dev_s3 import KEY_ID, s3_lines
 from dynafs.cli.nodes.dev_settings import read_plan
+from dynafs.client import DynafsClient
+from dynafs.ring.fragments import CODE
 from tests.support.processes import ProcessCluster
 from tools.bench import garage_cluster, minio_cluster
 from tools.bench.machine import cpu_s
@@ -41,6 +44,9 @@ class Store(ABC):
 
     @abstractmethod
     def pids(self) -> list[int]: ...
+
+    @abstractmethod
+    async def lose_last_node(self) -> None: ...
 
     def url(self, method: str, target: str, node: int = 0, bucket: str = BUCKET) -> str:
         """Return a presigned URL. target: what follows the bucket."""
@@ -83,6 +89,8 @@ class DynafsStore(Store):
         """is_sealed: the nodes encrypt what they send each other, as they do between machines."""
         sections: dict[str, dict[str, object]] = {"peers": {"seal": '"always"'}} if is_sealed else {}
         self.cluster, self.source = ProcessCluster(folder, nodes, room=0, has_s3=True, **sections), source
+        #: whether to turn on erasure coding at the first start
+        self.is_coded = False
         self.native_urls = [self.cluster.url(node) for node in self.cluster.names]
         urls = [self.cluster.s3_url(node) for node in self.cluster.names]
         super().__init__(name, folder, urls, Signer(KEY_ID, read_plan(folder).s3_secret))
@@ -90,12 +98,29 @@ class DynafsStore(Store):
     async def start(self) -> None:
         await self.cluster.start(source=self.source)
         await s3_lines(self.folder, None)  # creates the access key
+        if self.is_coded:
+            await self._turn_code_on()
+
+    async def _turn_code_on(self) -> None:
+        async with DynafsClient(self.native_urls[0]) as client:
+            if (await client.ring()).epoch > 1:
+                return
+            for node in self.cluster.names:
+                await client.stage(SetZone(node, node))
+            await client.commit_ring((await client.stage(SetCode(CODE))).hash)
+        for url in self.native_urls:
+            async with DynafsClient(url) as client, asyncio.timeout(READY_TIMEOUT_S):
+                while (ring := await client.ring()).epoch == 1 or ring.step != "stable":  # noqa: ASYNC110
+                    await asyncio.sleep(0.2)
 
     async def stop(self) -> None:
         await self.cluster.stop()
 
     def pids(self) -> list[int]:
         return [process.pid for process in self.cluster.processes.values()]
+
+    async def lose_last_node(self) -> None:
+        await self.cluster.kill(self.cluster.names[-1])
 
 
 class NativeStore(DynafsStore):
@@ -127,12 +152,16 @@ class PeerStore(Store):
     def pids(self) -> list[int]:
         return list(self.cluster.processes().values())
 
+    async def lose_last_node(self) -> None:
+        self.cluster.wipe_last()
+
 
 class Build(NamedTuple):
-    """A checkout of dynafs, and the interpreter that runs it."""
+    """A checkout of dynafs, the interpreter that runs it, and whether its clusters use erasure coding."""
 
     source: Path
     python: str = sys.executable
+    is_coded: bool = False
 
 
 class Systems:
@@ -148,7 +177,7 @@ class Systems:
 
     def dynafs(self, name: str, *, is_sealed: bool = False) -> DynafsStore:
         store = self._kind(name, self._new_folder(), self.sources[name].source, is_sealed=is_sealed)
-        store.cluster.python = self.sources[name].python
+        store.cluster.python, store.is_coded = self.sources[name].python, self.sources[name].is_coded
         return store
 
     def peer(self, name: str) -> PeerStore:
