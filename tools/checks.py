@@ -35,6 +35,8 @@ TYPED_TOOLS = (
     "tools/dependencies.py",
     "tools/deploy",
     "tools/faults/private_network.py",
+    "tools/faults/coding.py",
+    "tools/faults/coding_load.py",
     "tools/faults/mixed_load.py",
     "tools/faults/quick_rekey",
     "tools/faults/restarts.py",

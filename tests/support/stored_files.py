@@ -42,7 +42,7 @@ async def ring_check(cluster, code, text=""):
             await asyncio.sleep(0.2)
 
 
-async def command(*arguments, answer=""):
+async def command(*arguments: object, answer: str = "") -> tuple[int, str]:
     """Run `dynafs` in a process of its own; return its exit code and all its output."""
     process = await start_command(*arguments, stdin=PIPE, stdout=PIPE, stderr=STDOUT)
     output, _ = await process.communicate(answer.encode())

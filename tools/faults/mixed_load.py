@@ -16,6 +16,8 @@ from tools.faults.upgrade_load import Load, LoadClient, Nodes, Reply
 
 #: Clients that write each shared file at the same time.
 SHARING = 3
+#: The smallest part of an S3 upload, except for its last.
+PART_BYTES = 5 << 20
 JSON = {"Content-Type": "application/json"}
 
 
@@ -173,9 +175,12 @@ class S3Client(_MixedClient):
         if reply.code:
             return reply
         upload = f"{self._file(path)}?uploadId={_texts('UploadId', reply.body)[0]}"
-        if (reply := await self._send("PUT", f"{upload}&partNumber=1", body)).code:
-            return reply
-        parts = f"<Part><PartNumber>1</PartNumber><ETag>{reply.etag}</ETag></Part>"
+        parts = ""
+        for number, start in enumerate(range(0, len(body) or 1, PART_BYTES), 1):
+            reply = await self._send("PUT", f"{upload}&partNumber={number}", body[start : start + PART_BYTES])
+            if reply.code:
+                return reply
+            parts += f"<Part><PartNumber>{number}</PartNumber><ETag>{reply.etag}</ETag></Part>"
         completion = f"<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>"
         return _late_error(await self._send("POST", upload, completion.encode()))
 

@@ -16,6 +16,8 @@ import asyncio
 import random
 import re
 import sys
+from collections.abc import Sequence
+from itertools import chain
 from pathlib import Path
 
 from botocore.credentials import Credentials
@@ -50,7 +52,7 @@ class Restarts:
         for number, name in enumerate(order):
             await self._restart(name, names[(number + 1) % len(names)], is_drained=number % 2 == 1)
         if is_rolling:
-            await self._restart_rolling()
+            await restart_rolling(self._cluster, self._load, [[name] for name in names])
 
     async def _restart(self, name: str, following: str, *, is_drained: bool) -> None:
         await self._load.withdraw(name)
@@ -64,20 +66,20 @@ class Restarts:
         await self._cluster.wait_ready(name)
         print_step(f"{name} is back. {self._load.found()}")
 
-    async def _restart_rolling(self) -> None:
-        """Clients leave a node one restart ahead, since the command does not wait for them."""
-        names = self._cluster.names
-        await self._load.withdraw(*names[:2])
-        command = ("cluster", "restart", "--rolling", "--yes", "--url", self._cluster.url(names[-1]))
-        process = await asyncio.create_subprocess_exec(
-            sys.executable, "-m", "dynafs", *command, stderr=asyncio.subprocess.PIPE
-        )
-        assert process.stderr is not None
-        async for line in process.stderr:
-            print_step(line.decode().strip())
-            if found := re.match(rb"restarting \S+ \((\d+) of", line):
-                await self._load.withdraw(*names[int(found[1]) - 1 :][:2])
-        check("the rolling restart succeeds", await process.wait() == 0)
+
+async def restart_rolling(cluster: ProcessCluster, load: Load, machines: Sequence[Sequence[str]]) -> None:
+    """Run the command. Clients leave the nodes of a machine one restart ahead, since it does not wait for them."""
+    await load.withdraw(*chain(*machines[:2]))
+    command = ("cluster", "restart", "--rolling", "--yes", "--url", cluster.url(machines[-1][-1]))
+    process = await asyncio.create_subprocess_exec(
+        sys.executable, "-m", "dynafs", *command, stderr=asyncio.subprocess.PIPE
+    )
+    assert process.stderr is not None
+    async for line in process.stderr:
+        print_step(line.decode().strip())
+        if found := re.match(rb"restarting \S+ \((\d+) of", line):
+            await load.withdraw(*chain(*machines[int(found[1]) - 1 :][:2]))
+    check("the rolling restart succeeds", await process.wait() == 0)
 
 
 async def test(cluster: ProcessCluster, stops: int, seed: int) -> None:

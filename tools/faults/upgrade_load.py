@@ -54,6 +54,7 @@ class Reply(NamedTuple):
     code: str = ""
     is_unknown: bool = False
     etag: str = ""
+    version_id: str = ""
 
     @property
     def has_failed(self) -> bool:
@@ -100,6 +101,7 @@ class Load:
     @asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
         """Send requests during a block."""
+        self._is_over.clear()
         async with asyncio.TaskGroup() as group:
             group.create_task(self.run())
             try:
@@ -170,7 +172,8 @@ class Load:
             async with self._session.request(method, url, data=body, headers=headers) as response:
                 received = await response.read()
                 if response.status < 400:
-                    return Reply(response.status, received, etag=response.headers.get("ETag", ""))
+                    etag, version_id = (response.headers.get(name, "") for name in ("ETag", "x-amz-version-id"))
+                    return Reply(response.status, received, etag=etag, version_id=version_id)
                 if response.content_type.endswith("xml"):
                     return Reply(response.status, b"", received.decode(), is_unknown=True)
                 error: dict[str, Any] = (await response.json())["error"]
