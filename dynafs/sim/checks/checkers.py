@@ -8,7 +8,7 @@ from dynafs.coordinator import chunks, records
 from dynafs.files import FileName, Version
 from dynafs.files.name import SYSTEM_BUCKETS, common_prefix
 from dynafs.ring import file_hash
-from dynafs.ring.fragments import Place, is_fragment, slot_of
+from dynafs.ring.fragments import is_fragment, slot_of, stripe_of
 from dynafs.ring.transition import Step
 from dynafs.sim.checks.history import History, LooseWrite, SeenListing
 from dynafs.sim.checks.leftovers import leftovers
@@ -234,14 +234,11 @@ class NothingWasted:
     def check(self, world: World, history: History) -> None:  # noqa: ARG002
         """Read every platter."""
         living, ring = living_chunks(world), world.ring_state.ring
-        if ring.code:
-            due = {place for chunk_id in living for place in due_pieces(world, chunk_id)}
-        else:
-            due = {Place(name, chunk_id) for chunk_id in living for name in world.owners(chunk_id)}
+        stripes = set(map(stripe_of, living))
         for name in world.names:
             kept = world.nodes[name].platter.index.tables["chunks"]
             for chunk_id in kept:
-                if (name, chunk_id) not in due:
+                if stripe_of(chunk_id) not in stripes or name not in world.owners(chunk_id):
                     raise PromiseBroken(self.name, f"{name} stores unused {_named(chunk_id)}")
             for key in world.nodes[name].platter.index.tables["records"]:
                 if name not in world.owners(file_hash(key)):
@@ -250,6 +247,15 @@ class NothingWasted:
                 raise PromiseBroken(self.name, f"{name} still stores hints: {sorted(hints)}")
         if ring.holders and not ring.code:
             raise PromiseBroken(self.name, "the ring keeps its holders after the last fragment")
+        if ring.code:
+            self._check_forms(world, living)
+
+    def _check_forms(self, world: World, living: set[bytes]) -> None:
+        due = {place for chunk_id in living for place in due_pieces(world, chunk_id)}
+        for name, node in world.nodes.items():
+            for piece_id in node.platter.index.tables["chunks"]:
+                if (name, piece_id) not in due:
+                    raise PromiseBroken(self.name, f"{name} stores {_named(piece_id)} beside its other form")
 
 
 class RingSettled:
