@@ -46,6 +46,7 @@ MACHINE_OF = {node: machine for machine, nodes in MACHINES.items() for node in n
 #: Files of each client at the start, and requests that are sent in each state of the cluster.
 FILES, REQUESTS = 20, 80
 WAIT_S_MAX = 180.0
+NO_QUORUM = ": 503 |^entries of a batch delete: .* needs 2 nodes"
 #: Collection must have its chance to remove something that is in use.
 HEALING: dict[str, object] = {
     "handoff_interval_s": 5.0, "anti_entropy_interval_s": 30.0, "anti_entropy_after_return_s": 1.0,
@@ -74,7 +75,7 @@ class Steps:
             yield
             await load.withdraw()
         outcome = f"{load.failures.total()} of {load.requests.total() - before} requests failed"
-        if may_fail and (refusals := [one for one in load.failures if ": 503 " in one]):
+        if may_fail and (refusals := [one for one in load.failures if re.search(NO_QUORUM, one)]):
             print_step(f"expected, such as: {refusals[0]}")
             for one in refusals:
                 del load.failures[one]
