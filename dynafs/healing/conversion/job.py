@@ -77,8 +77,8 @@ class Conversion:
             if job.status.mended > converted_before:
                 self.wake()
             elif view.has_holders or self.left_bytes != 0:
-                idle_s = min(IDLE_FACTOR * (loop.time() - began_s), loop.time() - self._active_s, IDLE_S_MAX)
-                job.run_soon(max(self._settings.handoff_interval_s, idle_s))
+                idle_s = max(min(IDLE_FACTOR * (loop.time() - began_s), IDLE_S_MAX), self._settings.handoff_interval_s)
+                job.run_soon(min(idle_s, max(loop.time() - self._active_s, self._settings.anti_entropy_after_return_s)))
 
     async def _convert_all(self, job: Job, view: RingView) -> None:
         if self._code != view.ring.code:
