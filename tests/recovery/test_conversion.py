@@ -119,7 +119,7 @@ async def test_mixed_segments_shrink_by_a_limited_job_that_is_killed_on_the_way(
         before_bytes = allocated_bytes(cluster)
         await set_code(cluster, "4+2")
         status = await until_job(cluster, "n1", lambda status: status.left_s)
-        assert (status.phase, 0 < status.progress < 1) == ("to fragments", True)
+        assert (status.phase, 0 < status.progress < 1) == ("copies", True)
         assert status.left_s >= 8 * (1 - status.progress) / 2
         await cluster.kill(*cluster.names)
         await cluster.start()
