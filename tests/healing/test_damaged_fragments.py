@@ -34,7 +34,8 @@ async def is_intact(cluster, place):
 
 
 async def test_a_read_replaces_a_damaged_quarter_and_the_scrub_a_damaged_parity(cluster, session, places):
-    for slot, name in enumerate(cluster.names):
+    # Nodes decode their own fragments and the first other ones, so only its holder is sure to read the third quarter.
+    for slot, name in enumerate(sorted(cluster.names, key=lambda one: one == places[2].node)):
         flip(cluster.path / places[slot].node, "segments/*", FRAGMENTS[slot])
         assert await get(session, cluster.file_url("demo/f", name)) == (200, BODY)
         await until(partial(is_intact, cluster, places[slot]))
