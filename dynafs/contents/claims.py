@@ -22,6 +22,7 @@ from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.errors import ChunkUnavailable, WriteQuorumLost
 from dynafs.membership.cluster import Cluster
 from dynafs.quorum import QuorumPolicy, WriteFold
+from dynafs.ring.fragments import is_codable
 
 #: The wait for a holder: the time of moving the chunks at this rate, up to a limit, in whole polls.
 MOVE_BYTES_PER_S, WAIT_S_MAX, POLL_S = 200 << 20, 15.0, 0.1
@@ -99,7 +100,7 @@ class Claims:
         # For the fragments and the decoded chunk. No client can hold up this budget, so the turn comes.
         reservation = await self._sending.take(2 * claim.chunk_size_bytes, may_cut=False, timeout_s=math.inf)
         try:
-            body = await self._chunks.read_without_repair(chunk_id)
+            body = await self._chunks.read_without_repair(chunk_id, is_likely_coded=is_codable(claim.chunk_size_bytes))
         except BaseException as error:
             reservation.release()
             if claim.is_renewal and isinstance(error, ChunkUnavailable):

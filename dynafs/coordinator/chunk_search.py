@@ -40,9 +40,9 @@ class ChunkSearch:
         self._range: tuple[int, int] | None = None
         self.lacking: list[Place] = []
 
-    async def whole(self) -> ChunkBytes:
+    async def whole(self, *, is_likely_coded: bool = False) -> ChunkBytes:
         """Return the verified chunk. Raises ChunkUnavailable, Overloaded."""
-        return await self._find(is_stripe_first=self._expects_stripe())
+        return await self._find(is_stripe_first=is_likely_coded or self._expects_stripe())
 
     async def range(self, start: int, stop: int) -> memoryview:
         """Return its verified bytes from start to stop (exclusive). Raises like `whole`."""

@@ -154,11 +154,14 @@ class ReplicatedChunks:
             self._repair_later(search.lacking, StoreChunk(chunk_id, upload_id, key), None)
         return part
 
-    async def read_without_repair(self, chunk_id: bytes) -> ChunkBytes:
-        """Return the verified chunk or fragment, for callers without a file to refer to. Raises ChunkUnavailable."""
+    async def read_without_repair(self, chunk_id: bytes, *, is_likely_coded: bool = False) -> ChunkBytes:
+        """Return the verified chunk or fragment, for callers without a file to refer to. Raises ChunkUnavailable.
+
+        is_likely_coded: try fragments first. With a hung owner, it takes a whole timeout to find that there is no copy.
+        """
         if is_fragment(chunk_id):
             return await make_fragment(self._sources, chunk_id)
-        return await ChunkSearch(self._sources, chunk_id, is_timed=False).whole()
+        return await ChunkSearch(self._sources, chunk_id, is_timed=False).whole(is_likely_coded=is_likely_coded)
 
     def _repair_later(self, places: Sequence[Place], request: StoreChunk, body: ChunkBytes | None) -> None:
         if request.chunk_id not in self._repairing and not self.repairs.is_full:
@@ -174,7 +177,7 @@ class ReplicatedChunks:
                 return
             if not is_stripe and await converted_among(self._cluster, [chunk_id]):
                 return
-            body = await self.read_without_repair(chunk_id) if body is None else body
+            body = await self.read_without_repair(chunk_id, is_likely_coded=is_stripe) if body is None else body
             await repair_pieces(self._cluster, request, body, places)
         finally:
             self._repairing.discard(chunk_id)

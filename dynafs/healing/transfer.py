@@ -67,7 +67,7 @@ class Transfers:
 
     async def send_fragments(self, job: Job, request: StoreChunk, places: Sequence[Place]) -> int:
         """Rebuild some fragments of a chunk; return its size. Raises DynafsError if it cannot be read."""
-        body = await self._good_copy(request.chunk_id)
+        body = await self.chunks.read_without_repair(request.chunk_id, is_likely_coded=True)
         repaired = await repair_pieces(self._cluster, request, body, places)
         job.status.mended += repaired
         return len(body)

@@ -3,7 +3,7 @@
 In the order of ids, no segment would be half dead before half of all data had both forms.
 """
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from itertools import groupby
 
 import msgspec
@@ -43,13 +43,17 @@ class Backlog:
             return {}
         return {segment: offset for segment, offset in marks.items() if segment in self._sizes}
 
-    async def by_segment(self) -> AsyncIterator[list[StoredChunk]]:
+    async def by_segment(self, is_up: Callable[[str], bool]) -> AsyncIterator[list[StoredChunk]]:
         """Yield the pieces of one segment after another; those of a very large one in parts. Raises StoreError."""
         pieces, self.size_bytes = await self._next_after((0, 0))
         self._job.progress.begin("copies" if self._view.is_coding else "fragments", self.size_bytes)
         while pieces:
+            before_bytes = self.size_bytes
             for _, some in groupby(pieces, key=lambda one: one.segment):
                 yield list(some)
+            if self.size_bytes == before_bytes and not all(map(is_up, self._view.nodes)):
+                # The rest most likely waits for the same node, and each further pass reads the whole index.
+                return
             pieces = (await self._next_after(_position(pieces[-1])))[0] if len(pieces) == BACKLOG_MAX else []
 
     async def _next_after(self, position: tuple[int, int]) -> tuple[list[StoredChunk], int]:

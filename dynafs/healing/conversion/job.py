@@ -88,7 +88,7 @@ class Conversion:
                     await self._store.seal_segment(usage.number)
             self._code = view.ring.code
         backlog = Backlog(job, self._store, view)
-        async for pieces in backlog.by_segment():
+        async for pieces in backlog.by_segment(self._cluster.is_up):
             stored_bytes = Counter[Outcome]()
             moves = self._moves(view, pieces, backlog, stored_bytes)
             for first in moves:
