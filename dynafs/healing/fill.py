@@ -16,7 +16,7 @@ from functools import partial
 from typing import NamedTuple
 
 from dynafs.coordinator.chunk_reads import ChunkBytes, HedgedChunkRead
-from dynafs.errors import ChunkMismatch, ChunkUnavailable, DynafsError, RemoteProtocolError, RingChanged
+from dynafs.errors import ChunkMismatch, ChunkUnavailable, DynafsError, PeerError, RemoteProtocolError, RingChanged
 from dynafs.files.manifest import split_ids
 from dynafs.healing.transfer import OfferedChunk, Transfers, offered_chunks
 from dynafs.jobs.job import Job
@@ -75,7 +75,9 @@ class Fill:
             if (version := self._cluster.view.version) != view.version:
                 raise RingChanged(version)
             replies, stripes = await self._list_all(nodes, ListFragments(after, before, self._ring_version))
-            self._incomplete.update(one for one in run if not self._has_enough_sources(one, replies))
+            for partition in run:
+                if not self._has_enough_sources(partition, replies):
+                    self._postpone(partition, replies, "give them up with `dynafs ring recover`")
             end = min((reply.end for reply in replies.values()), default=before)
             gaps = [self._gap(stripe, listed, replies) for stripe, listed in stripes.items() if stripe < end]
             share = (_fraction(end) - _fraction(after)) * view.partition_count
@@ -121,8 +123,13 @@ class Fill:
             return _Gap(wanted, listed)
         unseen = {piece_id for node, piece_id in places if node not in replies and self._may_return(node)}
         if len(found | unseen) >= DATA_SLOTS:
-            self._incomplete.add(self._view.partition_of(stripe))
+            self._postpone(self._view.partition_of(stripe), replies, "replace it")
         return _Gap([one for one in wanted if one in found], listed)
+
+    def _postpone(self, partition: int, replies: Mapping[str, ListedFragments], remedy: str) -> None:
+        self._incomplete.add(partition)
+        node = min(set(self._view.holders_of(partition)) - replies.keys())
+        self._job.note(PeerError(f"some chunks need the fragments on {node}; if it is gone for good, {remedy}", node))
 
     def _may_return(self, node: str) -> bool:
         return node in self._view.ring.zones or self._cluster.is_up(node)

@@ -53,3 +53,15 @@ async def test_a_conversion_that_waits_for_a_holder_gives_up_after_one_backlog(c
     await cluster.start("n3")
     await convert(cluster)
     await until_equal((count * SLOTS, 0), partial(pieces, cluster))
+
+
+async def test_a_fill_that_cannot_end_names_the_holder_and_the_way_out(cluster):
+    await turn_code_on(cluster)
+    await cluster.stop("n2")
+    await cluster.stop("n3")
+    services = cluster.nodes["n1"].services
+    await until(lambda: not any(map(services.cluster.is_up, ("n2", "n3"))))
+    (job := services.jobs["fragments"]).run_now()
+    await until(lambda: job.status.runs)
+    assert "fragments on n2" in job.status.last_error
+    assert "dynafs ring recover" in job.status.last_error
