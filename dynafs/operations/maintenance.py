@@ -130,7 +130,18 @@ class Maintenance:
             of_ring = [owners for owners in sets if len(owners) == n]
             if reason := reason_of(f"without {name}", of_ring, serving, quorums.needed(n), _away(reports, but=nodes)):
                 return reason
-        rings = (view.reading_ring, view.ring)
+        return self._why_fragments_needed(name, nodes, reports)
+
+    async def others_can_decode(self) -> bool:
+        """Return whether coded chunks can be read without this node. Only a holder knows that it is refilling."""
+        cluster = self._cluster
+        if not cluster.view.has_holders:
+            return True
+        reports = await self._surveyor.ask(among=list(filter(cluster.is_up, cluster.others)))
+        return not self._why_fragments_needed(cluster.me, [cluster.me], reports)
+
+    def _why_fragments_needed(self, name: str, nodes: Sequence[str], reports: Mapping[str, NodeReport]) -> str:
+        rings = (self._cluster.view.reading_ring, self._cluster.view.ring)
         return next(filter(None, (_lack_of_fragments(f"without {name}", one, reports, nodes) for one in rings)), "")
 
     async def _hint_targets(self, nodes: Sequence[str]) -> list[str]:

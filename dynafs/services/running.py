@@ -3,7 +3,6 @@
 from collections.abc import Collection
 
 from dynafs.errors import StoreFull
-from dynafs.ring.safety import undecodable
 from dynafs.services.operations import OperationServices
 
 
@@ -35,11 +34,9 @@ class Services(OperationServices):
         up = {node for node in (self.cluster.me, *self.disk.checked_by) if self.cluster.is_up(node)} - set(without)
         return all(len(up & owners) >= self.own_quorum.at(len(owners)).needed for owners in view.owner_sets)
 
-    def can_stop(self) -> bool:
-        """Return whether the other nodes that are up have enough copies and fragments of every partition."""
-        cluster = self.cluster
-        others = set(filter(cluster.is_up, cluster.others))
-        return self.has_quorum(without=[cluster.me]) and not undecodable(cluster.view.reading_ring, others)
+    async def can_stop(self) -> bool:
+        """Return whether the other nodes have enough copies and fragments of every partition."""
+        return self.has_quorum(without=[self.cluster.me]) and await self.maintenance.others_can_decode()
 
     def readiness(self) -> str:
         """Return "ready" if this node should get requests, else the reason why not."""

@@ -4,6 +4,7 @@ import json
 import os
 import shutil
 
+import aiohttp
 import pytest
 from structlog.testing import capture_logs
 
@@ -93,8 +94,14 @@ async def test_older_node_cannot_connect_once_a_code_was_used(cluster) -> None:
 
 
 async def test_node_that_rebuilds_its_fragments_does_not_count(make_cluster) -> None:
-    cluster = make_cluster()
-    await cluster.start()
+    cluster, s3 = make_cluster(), f"127.0.0.1:{free_port()}"
+
+    async def probe_n2():
+        async with aiohttp.request("GET", f"http://{s3}/minio/health/cluster?maintenance=true") as response:
+            return response.status
+
+    await cluster.launch("n2", s3={"listen": s3})
+    await cluster.start("n1", "n3")
     await turn_code_on(cluster)
     await store(cluster)
     await run(cluster, "node drain n3")
@@ -107,8 +114,12 @@ async def test_node_that_rebuilds_its_fragments_does_not_count(make_cluster) -> 
     assert b"dynafs_fragments_refilling 1" in (await request(cluster, "n3", "/metrics"))[1]
     refusal = "too few fragments available: as few as 2, but 4 are needed; n3 refills its disk"
     assert refusal in await run(cluster, "node drain n2", code=2)
+    await until(lambda: cluster.nodes["n2"].services.has_quorum(without=["n2"]))
+    assert await probe_n2() == 412
+    await run(cluster, "ring check", code=1)  # the Helm chart's check before an upgrade
     await request(cluster, "n3", "/v1/jobs/fragments/resume", "POST")
     await wait_for(cluster, "node drain n2", "n2 is out of service")
+    assert await probe_n2() == 200
 
 
 async def test_recovery_is_the_way_out_without_three_slots(make_cluster) -> None:
@@ -118,7 +129,7 @@ async def test_recovery_is_the_way_out_without_three_slots(make_cluster) -> None
     await turn_code_on(cluster, zones=5)
     await store(cluster)
     await cluster.stop("n5")
-    await until(lambda: not cluster.nodes["n1"].services.can_stop())
+    assert not await cluster.nodes["n1"].services.can_stop()
     assert "not needed" in await run(cluster, "ring recover", code=1)
     await cluster.stop("n4")
     assert "too few fragments on intact nodes" in await run(cluster, "ring check", code=2)

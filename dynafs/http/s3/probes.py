@@ -42,12 +42,12 @@ async def is_probe(services: Services, callers: Callers, request: S3Request, pee
     return False
 
 
-def probe_response(services: Services, request: S3Request) -> web.StreamResponse:
+async def probe_response(services: Services, request: S3Request) -> web.StreamResponse:
     """Return 200, 503 from a node that is not ready, or 412 if it is asked whether it can stop and quorums need it."""
     status = 200
     if request.path in READINESS:
         if request.query.get("maintenance") == "true":
-            status = 200 if services.can_stop() else 412
+            status = 200 if await services.can_stop() else 412
         elif services.readiness() != "ready":
             status = 503
     return web.Response(status=status, headers={"Cache-Control": "no-store"})

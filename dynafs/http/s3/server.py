@@ -111,7 +111,7 @@ class S3Server:
         parsed = parse_request(request.method, request.raw_path, request.headers, self._settings.domains)
         if await is_probe(self._services, self._callers, parsed, request.client):
             self._exchange.admit(request, UNKNOWN, is_limited=False)
-            return probe_response(self._services, parsed)
+            return await probe_response(self._services, parsed)
         route, subject = route_of(parsed), subject_of(request)
         subject.bucket, subject.file = parsed.bucket, parsed.key
         subject.operation = "" if route.operation is None else route.operation.name
