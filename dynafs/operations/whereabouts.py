@@ -3,11 +3,11 @@
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property
-from itertools import combinations
 
 from dynafs.api.operating.placement import Survival
 from dynafs.ring.fragments import DATA_SLOTS, Place, is_fragment, slot_of
 from dynafs.ring.ring import Ring
+from dynafs.ring.survival import pieces_survive
 from dynafs.ring.view import RingView
 
 UNREADABLE = Survival(-1, -1)
@@ -24,13 +24,7 @@ def survival(view: RingView, copies: Iterable[str], fragments: Iterable[Place] =
     owners, slots = list(copies), dict[bytes, list[str]]()
     for node, piece_id in fragments:
         slots.setdefault(piece_id, []).append(node)
-    # It is lost with all of its copies and all but three of its slots.
-    fatal = [set(owners).union(*some) for some in combinations(slots.values(), max(len(slots) - DATA_SLOTS + 1, 0))]
-
-    def losses(domains: Mapping[str, str]) -> int:
-        return min(len({domains.get(node, node) for node in nodes}) for nodes in fatal) - 1
-
-    return Survival(losses(view.disks), losses(view.zones))
+    return Survival(*(pieces_survive(domains, owners, slots.values()) for domains in (view.disks, view.zones)))
 
 
 def weaker(one: Survival | None, other: Survival) -> Survival:

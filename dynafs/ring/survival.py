@@ -1,8 +1,8 @@
-"""How many failure domains a ring can lose at once without losing data."""
+"""How many failure domains can be lost at once without losing data."""
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
-from itertools import accumulate
+from collections.abc import Collection, Iterable, Mapping
+from itertools import combinations
 
 from dynafs.ring.fragments import DATA_SLOTS
 from dynafs.ring.ring import Ring, Table
@@ -19,15 +19,23 @@ def domains_of(labels: Mapping[str, Iterable[str]]) -> dict[str, str]:
     return domains
 
 
+def pieces_survive(domains: Mapping[str, str], copies: Collection[str], slots: Collection[Collection[str]] = ()) -> int:
+    """Return how many domains a record or chunk can lose, whichever they are; -1 if it is unreadable already.
+
+    copies: the nodes with a whole copy. slots: for each distinct fragment, the nodes that have it.
+    """
+    # It is lost with all of its copies and all but three of its slots.
+    fatal = (set(copies).union(*some) for some in combinations(slots, max(len(slots) - DATA_SLOTS + 1, 0)))
+    return min(len({domains.get(node, node) for node in nodes}) for nodes in fatal) - 1
+
+
 def losses_survived(ring: Ring, domains: Mapping[str, str]) -> int:
-    """Return how many domains may be lost, whichever they are, while all data has all its copies and fragments."""
-    copies = _survived(ring.owners, 1, domains)
-    return min(copies, _survived(ring.holders, DATA_SLOTS, domains)) if ring.holders else copies
+    """Return the same for all data of a ring, while it has all its copies and fragments."""
+    whole = [pieces_survive(domains, row) for row in _distinct(ring.owners, domains)]
+    coded = [pieces_survive(domains, (), [[node] for node in row]) for row in _distinct(ring.holders, domains)]
+    return min(whole + coded)
 
 
-def _survived(table: Table, needed: int, domains: Mapping[str, str]) -> int:
-    def of_row(nodes: tuple[str, ...]) -> int:
-        largest_first = sorted(Counter(domains[node] for node in nodes).values(), reverse=True)
-        return sum(len(nodes) - lost >= needed for lost in accumulate(largest_first))
-
-    return min(map(of_row, set(table)))
+def _distinct(table: Table, domains: Mapping[str, str]) -> Iterable[tuple[str, ...]]:
+    """Return one row for each way in which rows spread over domains, such as 2+2+2."""
+    return {tuple(sorted(Counter(domains[node] for node in row).values())): row for row in set(table)}.values()

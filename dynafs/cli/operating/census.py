@@ -93,7 +93,7 @@ def survival_in_words(survives: Survival) -> str:
     if disks <= 0:
         return "cannot be read from the nodes that answer" if disks else "may not survive the loss of another disk"
     of_zones = f" or {zones} zone{'s' * (zones > 1)}" if zones else ", but not of a zone"
-    return f"survives the loss of {disks} more disk{'s' * (disks > 1)}{of_zones}"
+    return f"survives the loss of {disks} more disk{'s' * (disks > 1)}{of_zones}, assuming separate hardware"
 
 
 def _print_report(report: Census) -> None:

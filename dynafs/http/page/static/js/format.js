@@ -54,5 +54,5 @@ export function duration(s) {
 /** @param {{disks: number, zones: number}} survives @returns {string} the rest of a sentence that begins with a file */
 export function survivalInWords({ disks, zones }) {
   if (disks <= 0) return disks ? "cannot be read from the nodes that answer" : "may not survive the loss of another disk";
-  return `survives the loss of ${counted(disks, "more disk")}${zones ? ` or ${counted(zones, "zone")}` : ", but not of a zone"}`;
+  return `survives the loss of ${counted(disks, "more disk")}${zones ? ` or ${counted(zones, "zone")}` : ", but not of a zone"}, assuming separate hardware`;
 }
