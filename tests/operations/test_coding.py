@@ -11,7 +11,7 @@ from structlog.testing import capture_logs
 from dynafs.client import DynafsClient
 from dynafs.node import Node
 from dynafs.storage.posix_disk import PosixDisk
-from tests.support.coding import convert, pieces, turn_code_on
+from tests.support.coding import convert, pieces, turn_code_off, turn_code_on
 from tests.support.lost_nodes import request, run, trust_as_advised, wait_for
 from tests.support.ports import free_port
 from tests.support.waiting import until
@@ -52,6 +52,27 @@ async def test_stored_data_is_converted_in_both_directions(make_cluster) -> None
     assert "all data is stored as whole copies" in await run(cluster, "ring transfers --wait-converted")
     assert await pieces(cluster) == (0, 3)
     assert json.loads(await run(cluster, "ring status --json"))["coding"] is None
+
+
+async def test_released_reference_does_not_delay_the_conversion(cluster) -> None:
+    """A deleted twin leaves one on the chunks of a live file, as the parts of every multipart upload do."""
+    await store(cluster)
+    stores = [node.store for node in cluster.nodes.values()]
+    async with DynafsClient(cluster.url()) as client:
+        for turn, expected in ((turn_code_on, (6, 0)), (turn_code_off, (0, 3))):
+            await client.put("files", "twin", BODY, w=3)
+            ids = [piece.chunk_id for one in stores for piece in await one.scan_chunks(b"", 100)]
+            twins = [
+                (one, found) for one in stores for found in await one.references_to(sorted(set(ids)), 100, b"")
+                if found.key.endswith(b"twin")
+            ]  # fmt: skip
+            await client.delete("files", "twin")
+            for one, found in twins:
+                await until(lambda one=one, found=found: one.reference(found.chunk_id, found.upload_id).is_released)
+            await turn(cluster)
+            await convert(cluster)
+            assert await pieces(cluster) == expected
+            assert await request(cluster, "n2", "/v1/files/files/a") == (200, BODY)
 
 
 async def test_code_stays_on_unless_the_copies_fit(cluster, monkeypatch) -> None:

@@ -44,8 +44,8 @@ class PieceConverter:
         after = b""
         while page := await self._store.references_to([piece.chunk_id], PAGE_REFERENCES, after):
             after = page[-1].upload_id
-            live = [one for one in page if not one.is_released]
-            if live and not await self._hand_over(view, await self._chunk_id(piece), live):
+            is_used = any(not one.is_released for one in page)
+            if is_used and not await self._hand_over(view, await self._chunk_id(piece), page):
                 return Outcome.COMPRESSIBLE
         return Outcome.CONVERTED if self._store.chunk_state(piece.chunk_id) == "missing" else Outcome.PENDING
 
@@ -58,12 +58,16 @@ class PieceConverter:
         return origin_of(await self._chunks.read_without_repair(piece_id)).chunk_id
 
     async def _hand_over(self, view: RingView, chunk_id: bytes, references: Sequence[Reference]) -> bool:
-        """Return False if the chunk is to stay whole."""
+        """Return False if the chunk is to stay whole.
+
+        Released references are dropped with the live ones, or both forms would stay until collection. That cuts no
+        grace short: the other form has a newer reference, and no chunk is collected while a manifest lists it.
+        """
         places = view.slots(chunk_id) if view.is_coding else [Place(one, chunk_id) for one in view.owners(chunk_id)]
         if down := [node for node, _ in places if not self._cluster.is_up(node)]:
             raise PeerUnreachable(down[0], "the conversion waits for it")
         await self._rescue.before_removal()
-        began_s, (first, *others) = self._cluster.loop.time(), references
+        began_s, (first, *others) = self._cluster.loop.time(), (one for one in references if not one.is_released)
         found = await self._confirm(view, places, first)
         if found.lacking and not await self._supply(view, chunk_id, found, first):
             return False
