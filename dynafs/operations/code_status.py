@@ -15,7 +15,10 @@ def code_status(view: RingView, reports: Mapping[str, NodeReport]) -> CodeStatus
     left = {node: _left_bytes(view, one) for node, one in reports.items()}
     unfinished = {node: reports[node] for node in sorted(left) if left[node] != 0}
     waits = [] if view.is_stable else ["the ring is changing"]
-    waits += [f"{node}: {reason}" for node, one in unfinished.items() if (reason := _obstacle(one))]
+    by_reason: dict[str, list[str]] = {}
+    for node, one in unfinished.items():
+        by_reason.setdefault(_obstacle(one), []).append(node)
+    waits += [f"{', '.join(nodes)}: {reason}" for reason, nodes in by_reason.items() if reason]
     transfers = [one.transfer_of("conversion") for one in unfinished.values()]
     times = [one.left_s for one in transfers if one and one.left_s is not None]
     return CodeStatus(
@@ -31,4 +34,4 @@ def _left_bytes(view: RingView, report: NodeReport) -> int | None:
 
 
 def _obstacle(report: NodeReport) -> str:
-    return "it does not answer" if report.problem else report.coding.obstacle
+    return "no response" if report.problem else report.coding.obstacle

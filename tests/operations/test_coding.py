@@ -38,12 +38,14 @@ async def test_stored_data_is_converted_in_both_directions(make_cluster) -> None
     assert "now: no zone, no machine, no disk then: any 1 zone, no machine, no disk" in plan
     assert "6.0 MiB on the disks become about 3.0 MiB" in plan
     assert "nodes of different zones share a disk" in plan
-    await request(cluster, "n2", "/v1/jobs/conversion/pause", "POST")
+    for name in ("n2", "n3"):
+        await request(cluster, name, "/v1/jobs/conversion/pause", "POST")
     await run(cluster, "ring throttle 50")
     assert cluster.nodes["n3"].services.conversion.job.status.bytes_per_s_max == 50 * MIB
     await run(cluster, "ring commit --yes")
-    await wait_for(cluster, "ring status", "converting to fragments: not counted yet; n2: the job `conversion` is paus")
-    await request(cluster, "n2", "/v1/jobs/conversion/resume", "POST")
+    await wait_for(cluster, "ring status", "to fragments: not counted yet; n2, n3: the job `conversion` is paused")
+    for name in ("n2", "n3"):
+        await request(cluster, name, "/v1/jobs/conversion/resume", "POST")
     assert "the conversion is finished" in await run(cluster, "ring transfers --wait-converted")
     assert await pieces(cluster) == (6, 0)
 
