@@ -7,6 +7,7 @@ from itertools import permutations
 from dynafs.files import FileName
 from dynafs.files.history.changes import Purge, SetLegalHold, SetRetention, SetTags
 from dynafs.files.history.locks import Lock, Retention
+from dynafs.files.tags import encoded_tags
 from dynafs.files.versioning import RetentionMode, VersioningMode
 from dynafs.gateway import CopySource
 from dynafs.gateway.history import RestoreOutcome
@@ -144,7 +145,10 @@ async def owners_compete_for_a_history(stage: Stage) -> None:
     async def work(node: str) -> None:
         for step in range(20):
             value, target = f"{node}.{step}", rng.choice(ids[-3:])
-            edits: list[VersionChange] = [SetTags(target, f"by={value}"), SetLegalHold(target, is_on=True)]
+            edits: list[VersionChange] = [
+                SetTags(target, encoded_tags([("by", value)], 1)),
+                SetLegalHold(target, is_on=True),
+            ]
             if rng.random() < 0.6:
                 await client.change(node, "f", rng.choice([*edits, Purge(target), Purge(target)]))
             elif added := await client.put(node, "f", value):

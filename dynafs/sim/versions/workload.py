@@ -8,6 +8,7 @@ from dynafs.files import FileName
 from dynafs.files.history.changes import Purge, SetLegalHold, SetRetention, SetTags
 from dynafs.files.history.locks import NO_LOCK, Lock, Retention
 from dynafs.files.lifecycle import Lifecycle, LifecycleRule
+from dynafs.files.tags import encoded_tags
 from dynafs.files.versioning import RetentionMode, VersioningMode
 from dynafs.gateway import CopySource
 from dynafs.sim.aging import OLD_DAYS, apply_rules, set_rules
@@ -128,7 +129,7 @@ class _Action:
             case "purge":
                 return Purge(version_id, bypasses_governance=rng.random() < 0.3)
             case "tag":
-                return SetTags(version_id, f"by={value}")
+                return SetTags(version_id, encoded_tags([("by", value)], 1))
             case "hold":
                 return SetLegalHold(version_id, is_on=rng.random() < 0.5)
             case _:
