@@ -120,7 +120,12 @@ async def refilling(store: DynafsStore, files: int, chunk_bytes: int) -> AsyncIt
     """Kill a node, empty its disk, start it again and watch it."""
     cluster = store.cluster
     await cluster.kill(WIPED)
+    key = cluster.data(WIPED) / "node.key"
+    # Turning on a code pins the keys, and a new one would wait for an operator's `ring trust`.
+    kept = key.rename(store.folder / key.name) if store.is_coded else None
     cluster.wipe(WIPED)
+    if kept is not None:
+        kept.rename(key)
     cluster.log(WIPED).unlink()
     await store.settle(0)
     refill = Refill(store, files, chunk_bytes)
