@@ -1,0 +1,1 @@
+"""Who learns that a file has changed?"""
