@@ -15,16 +15,16 @@ def check_all_up(cluster: Cluster, doing: str) -> None:
     _refuse(doing, {node: "down" for node in cluster.others if not cluster.is_up(node)})
 
 
-def older_members(cluster: Cluster) -> list[str]:
-    """Return the members that are not known to support `drain_all_members`."""
-    return sorted(node for node in cluster.others if cluster.membership.wire_version(node) < DrainCommits.since)
+def older_members(cluster: Cluster, since: int = DrainCommits.since) -> list[str]:
+    """Return the members that are not known to have a wire version, by default that of `drain_all_members`."""
+    return sorted(node for node in cluster.others if cluster.membership.wire_version(node) < since)
 
 
-def check_all_upgraded(cluster: Cluster, doing: str, feature: str) -> None:
+def check_all_upgraded(cluster: Cluster, doing: str, feature: str, since: int = DrainCommits.since) -> None:
     """Raise NotSafe if a member is down or too old. doing, feature: for the message."""
     check_all_up(cluster, doing)
-    if old := older_members(cluster):
-        raise NotSafe(doing, [f"upgrade {', '.join(old)} first: {feature} needs wire version {DrainCommits.since}"])
+    if old := older_members(cluster, since):
+        raise NotSafe(doing, [f"upgrade {', '.join(old)} first: {feature} needs wire version {since}"])
 
 
 async def drain_all_members(cluster: Cluster, doing: str, bucket: str) -> dict[str, Drained]:

@@ -242,7 +242,7 @@ async def store_ring_state(store: Store, state: RingState) -> None:
         await store.progress.raise_format(RAISED_N_FORMAT)
     if state.ring.has_shared_disks or state.newest.has_shared_disks:
         await store.progress.raise_format(SHARED_DISKS_FORMAT)
-    if state.has_used_code:
+    if state.needs_wire_6:
         await store.progress.raise_format(FRAGMENTS_FORMAT)
     await store.put_fact(STATE_FACT, encode_ring_state(state))
 

@@ -71,7 +71,11 @@ class Credentials:
         """Raise RemoteProtocolError when the node at the other end of a handshake must not connect."""
         assert done.theirs is not None
         if done.theirs.wire_version < (needed := self.wire_version_min()):
-            used = "erasure-coded chunks" if needed == CODE_SINCE else "versioning or a raised number of copies"
+            used = (
+                "erasure-coded chunks or other features of 0.3"
+                if needed == CODE_SINCE
+                else "versioning or a raised number of copies"
+            )
             raise RemoteProtocolError(
                 f"upgrade {done.theirs.node}: the cluster uses {used}, which need wire version {needed}"
             )

@@ -104,7 +104,7 @@ def _check_cluster(plan: Plan, key: AccessKey, changed: Mapping[str, Any]) -> No
             check_storable(plan, f"key {key.id}", policy if is_new else key.parsed_policy, policy)
     if changed.get("username"):
         with plan.checking(*at, "username"):
-            plan.catalog.policies.support.check()
+            plan.catalog.policies.support.check("a policy")
 
 
 def _public_buckets(plan: Plan, anonymous: KeySpec) -> set[str]:

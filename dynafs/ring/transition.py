@@ -61,6 +61,7 @@ class RingState:
     has_raised_n: a transition to more copies has begun at some time, so n may differ from the nodes' settings.
     has_history: versioning was enabled in some bucket at some time, or is about to be.
     has_policies: likewise, a bucket or key got an access policy. has_used_code: likewise, a ring had holders.
+    has_wire_6: likewise, another feature of wire version 6 was turned on (`catalog.upgrade_gate`).
 
     Invariant: `next_ring` is set exactly if the step is not STABLE.
     """
@@ -77,6 +78,7 @@ class RingState:
     has_history: bool = False
     has_policies: bool = False
     has_used_code: bool = False
+    has_wire_6: bool = False
 
     def __post_init__(self) -> None:
         if (self.next_ring is None) != (self.step is Step.STABLE):
@@ -135,7 +137,16 @@ class RingState:
     @property
     def is_upgrade_final(self) -> bool:
         """Whether the cluster has used a feature that nodes before wire version 5 would lose or expose data over."""
-        return self.has_raised_n or self.has_history or self.has_policies or self.has_used_code
+        return self.has_raised_n or self.has_history or self.has_policies or self.needs_wire_6
+
+    @property
+    def needs_wire_6(self) -> bool:
+        """Like `is_upgrade_final`, for nodes before wire version 6."""
+        return self.has_used_code or self.has_wire_6
+
+    def with_wire_6(self) -> "RingState":
+        """Return the state in which the features of wire version 6 may be turned on."""
+        return replace(self, version=self.version + 1, has_wire_6=True)
 
     def with_history(self) -> "RingState":
         """Return the state in which buckets may be versioned."""
@@ -238,7 +249,7 @@ class RingState:
         return RingState(
             self.version + 1, self.ring, Step.MOVING, ring, ring.epoch, keys=keys, has_raised_n=is_raised,
             has_history=self.has_history, has_policies=self.has_policies,
-            has_used_code=self.has_used_code or bool(ring.holders),
+            has_used_code=self.has_used_code or bool(ring.holders), has_wire_6=self.has_wire_6,
         )  # fmt: skip
 
     def expelling(self, node: str, presented: Mapping[str, bytes], gossip_salt: bytes) -> "RingState":

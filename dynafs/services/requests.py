@@ -15,6 +15,7 @@ from dynafs.catalog.policies import BucketPolicies
 from dynafs.catalog.policy_support import PolicySupport
 from dynafs.catalog.public_access import PublicAccess
 from dynafs.catalog.quotas import Quotas
+from dynafs.catalog.upgrade_gate import WIRE_6, UpgradeGate
 from dynafs.catalog.usage import UsageReader
 from dynafs.catalog.versioning import VersioningSwitch
 from dynafs.catalog.versions import VersionLister
@@ -52,6 +53,8 @@ class RequestServices(GroundServices):
 
     def __init__(self, settings: Settings, ground: Ground) -> None:
         super().__init__(settings, ground)
+        #: to pass before anything is stored that nodes before wire version 6 would ignore
+        self.upgrade = UpgradeGate(self.cluster, self.consensus, WIRE_6)
         self._compose_requests()
         self._compose_switch()
         self._serve(self.committer, self.bucket_writes)

@@ -25,7 +25,7 @@ from dynafs.wire.checksummed import unwrap, wrap
 STATE_FORMAT = 1
 #: The same layout. Nodes before wire version 5 refuse it; they would misread the number of copies, history or policies.
 VARIABLE_N_FORMAT, VARIABLE_N_SINCE = 2, 5
-#: The same layout again. Nodes before wire version 6 refuse it; they would drop the holders of fragments.
+#: The same layout again. Nodes before wire version 6 refuse it; they would drop fragments or newer settings.
 CODE_FORMAT, CODE_SINCE = 3, 6
 STATE_SIZE_BYTES_MAX = 4 << 20
 MEMBERS_MAX = 4096
@@ -80,6 +80,7 @@ class _PackedState(msgspec.Struct, array_like=True):
     has_history: bool = False
     has_policies: bool = False
     has_used_code: bool = False
+    has_wire_6: bool = False
 
 
 _decoder = msgspec.msgpack.Decoder(_PackedState)
@@ -87,7 +88,7 @@ _decoder = msgspec.msgpack.Decoder(_PackedState)
 
 def wire_version_min(state: RingState) -> int:
     """Return the oldest wire version whose nodes would not damage the data of this cluster, 0 for any."""
-    return CODE_SINCE if state.has_used_code else VARIABLE_N_SINCE if state.is_upgrade_final else 0
+    return CODE_SINCE if state.needs_wire_6 else VARIABLE_N_SINCE if state.is_upgrade_final else 0
 
 
 def encode_ring_state(state: RingState) -> bytes:
@@ -97,10 +98,10 @@ def encode_ring_state(state: RingState) -> bytes:
     packed = _PackedState(
         state.version, state.step, state.epoch_max, [_pack(ring) for ring in rings], staged, dict(state.keys.pinned),
         sorted(state.keys.expelled), state.keys.gossip_salt, state.is_recovery, state.has_raised_n, state.has_history,
-        state.has_policies, state.has_used_code,
+        state.has_policies, state.has_used_code, state.has_wire_6,
     )  # fmt: skip
     number = VARIABLE_N_FORMAT if state.has_variable_n or state.is_upgrade_final else STATE_FORMAT
-    return wrap(CODE_FORMAT if state.knows_code else number, msgspec.msgpack.encode(packed))
+    return wrap(CODE_FORMAT if state.knows_code or state.has_wire_6 else number, msgspec.msgpack.encode(packed))
 
 
 def decode_ring_state(data: bytes | bytearray | memoryview) -> RingState:
@@ -115,7 +116,7 @@ def decode_ring_state(data: bytes | bytearray | memoryview) -> RingState:
         keys = NodeKeys(packed.keys, frozenset(packed.expelled), packed.gossip_salt)
         return RingState(
             packed.version, rings[0], packed.step, next_ring, packed.epoch_max, staged, keys, packed.is_recovery,
-            packed.has_raised_n, packed.has_history, packed.has_policies, packed.has_used_code,
+            packed.has_raised_n, packed.has_history, packed.has_policies, packed.has_used_code, packed.has_wire_6,
         )  # fmt: skip
     except (msgspec.DecodeError, UnicodeDecodeError, IndexError, RingError) as error:
         raise RemoteProtocolError(f"a ring state cannot be decoded: {error}") from None

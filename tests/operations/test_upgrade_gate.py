@@ -1,0 +1,34 @@
+"""The first use of a feature of wire version 6 makes the upgrade final."""
+
+import pytest
+from structlog.testing import capture_logs
+
+from dynafs.errors import NotSafe
+from dynafs.node import Node
+from tests.support.waiting import until
+
+
+async def restart(cluster, name, wire_version):
+    await cluster.stop(name)
+    cluster.nodes[name] = Node(cluster.settings(name), wire_version=wire_version)
+    await cluster.nodes[name].start()
+
+
+async def test_gate_waits_for_all_members_and_then_keeps_older_ones_out(cluster):
+    services = cluster.nodes["n1"].services
+    peers = services.cluster
+    await restart(cluster, "n3", 5)
+    await until(lambda: peers.is_up("n3") and peers.membership.wire_version("n3") == 5)
+    with pytest.raises(NotSafe, match="upgrade n3 first: something new needs wire version 6"):
+        await services.upgrade.require("something new")
+    assert not peers.view.state.is_upgrade_final
+
+    await restart(cluster, "n3", 6)
+    await until(lambda: peers.is_up("n3") and peers.membership.wire_version("n3") == 6)
+    await services.upgrade.require("something new")
+    assert all(node.services.upgrade.is_enabled for node in cluster.nodes.values())
+
+    with capture_logs() as logs:
+        await restart(cluster, "n3", 5)
+        await until(lambda: "upgrade n3: the cluster uses" in str(logs))
+    await cluster.nodes["n2"].services.upgrade.require("something else")
