@@ -31,6 +31,7 @@ from dynafs.errors import (
 )
 from dynafs.files import BucketPolicy, FileName, Record, StoredPolicy, Version, VersionKind
 from dynafs.files.name import ROWS_PREFIX, SYSTEM_BUCKETS
+from dynafs.files.notifications import CHANGING, Rules, rules_of
 from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
 from dynafs.files.versioning import Versioning, versioning_of
 from dynafs.files.write_condition import IF_ABSENT, WriteCondition
@@ -60,12 +61,13 @@ def created_ms(version: Version) -> int:
 
 
 class _Known(NamedTuple):
-    """What is cached of a bucket. maker: see `MAKER`; empty if there is none. versioning: None if it must be read."""
+    """What is cached of a bucket. maker: see `MAKER`; empty for none. versioning, rules: None if to be read."""
 
     policy: StoredPolicy
     maker: str
     versioning: Versioning | None
     is_unguarded: bool
+    rules: Rules | None
 
 
 class BucketState(NamedTuple):
@@ -206,6 +208,10 @@ class Buckets:
         known = self._known.get(bucket)
         return None if known is None else known.versioning
 
+    def cached_rules(self, bucket: str) -> Rules | None:
+        """Return a bucket's notification rules, None if that takes a read; see `notifications`."""
+        return self._known[bucket].rules if bucket in self._known else None
+
     async def versioning(self, bucket: str) -> Versioning:
         """Return how a bucket keeps history; during a switch, the old way. Commits ask their `CommitGate` instead.
         Raises NotFound, ReadQuorumLost."""
@@ -243,7 +249,9 @@ class Buckets:
             # A single copy may come from a restored disk, so it is not trusted for good.
             is_sure = lost is None or not ring.has_policies or self.is_unguarded(bucket)
             is_unguarded = is_sure and GUARD not in version.metadata
-            self._known[bucket] = _Known(state.policy, version.metadata.get(MAKER, ""), versioning, is_unguarded)
+            is_settled = CHANGING not in version.metadata and not (lost and ring.has_wire_6 and not policy.is_available)
+            rules = rules_of(version.metadata) if is_settled else None
+            self._known[bucket] = _Known(state.policy, version.metadata.get(MAKER, ""), versioning, is_unguarded, rules)
             if len(self._known) > CACHED_MAX:
                 self._known.popitem(last=False)
         return state

@@ -11,7 +11,7 @@ from dynafs.export.merged import MergedSources
 from dynafs.export.source import Source
 from dynafs.files import FileName, Version
 from dynafs.files.manifest import split_ids
-from dynafs.files.name import KEYS_BUCKET, SYSTEM_BUCKETS
+from dynafs.files.name import KEYS_BUCKET, SYSTEM_BUCKETS, TARGETS_BUCKET
 
 
 def changes_undone(data: Path, index_home: Path, checkpoint: Path) -> Iterator[tuple[str, str]]:
@@ -69,6 +69,8 @@ def _shown(key: bytes) -> str:
     name = FileName.from_key(key)
     if name.bucket == KEYS_BUCKET:
         return f"access key {name.path}"
+    if name.bucket == TARGETS_BUCKET:
+        return "the targets of events"
     if name.bucket in SYSTEM_BUCKETS:
         return ""
     return str(name) if name.bucket else f"bucket {name.path}"

@@ -115,3 +115,4 @@ class OperationServices(HealingServices):
         if self._ground.gossip is not None:
             await self._ground.gossip.use_new_secret()
         await self.access_keys.seal_again()
+        await self.targets.seal_again()

@@ -11,10 +11,12 @@ from dynafs.catalog.bucket_writes import BucketWrites
 from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.commit_modes import CommitModes
 from dynafs.catalog.listing import ListingReader
+from dynafs.catalog.notifications import BucketNotifications
 from dynafs.catalog.policies import BucketPolicies
 from dynafs.catalog.policy_support import PolicySupport
 from dynafs.catalog.public_access import PublicAccess
 from dynafs.catalog.quotas import Quotas
+from dynafs.catalog.targets import Targets
 from dynafs.catalog.upgrade_gate import WIRE_6, UpgradeGate
 from dynafs.catalog.usage import UsageReader
 from dynafs.catalog.versioning import VersioningSwitch
@@ -71,6 +73,7 @@ class RequestServices(GroundServices):
         self.chunks = ReplicatedChunks(self.cluster, store, self.chunk_service, HedgeDelay(hedge_min_s))
         self.lister = ListingReader(self.cluster, self.records, limits.listing_rows_max)
         self.committer = self._make_committer()
+        self._sealer = SecretSealer(cluster.secret, [cluster.secret_previous] if cluster.secret_previous else [])
         self.context_tokens = ContextTokens(token_key(cluster.secret, cluster.id))
         self.buckets = Buckets(self.cluster, self.records, self.committer, cluster.n, settings.bucket_policy, clock)
         self.bucket_writes = BucketWrites(self.cluster, self.buckets, self.committer.gate)
@@ -94,6 +97,7 @@ class RequestServices(GroundServices):
         self.usage = UsageReader(self.cluster)
         self.bucket_settings = BucketSettings(self.buckets, self.records, self.committer, clock, self.own_quorum)
         self.quotas = Quotas(self.cluster, self.records, self.bucket_settings, self.usage, self.buckets)
+        self._compose_notifications()
         publisher = Publisher(self.committer, self.files, self.outcomes, self.quotas, clock)
         self.uploader = Uploader(self.committer, publisher, chunker)
         self.versions = VersionLister(self.lister)
@@ -109,14 +113,20 @@ class RequestServices(GroundServices):
             self.uploads.end_all,
         )  # fmt: skip
 
+    def _compose_notifications(self) -> None:
+        """Create what stores targets of events and notification rules."""
+        self.targets = Targets(self.records, self.committer, self.clock, self.own_quorum, self._sealer, self.upgrade)
+        self.notifications = BucketNotifications(
+            self.cluster, self.buckets, self.bucket_settings, self.targets, self.lister, self.clock
+        )
+
     def _compose_access(self) -> None:
         """Create what stores keys, ACLs and policies."""
-        cluster, clock, buckets, settings = self.settings.cluster, self.clock, self.buckets, self.bucket_settings
+        clock, buckets, settings = self.clock, self.buckets, self.bucket_settings
         support = PolicySupport(self.cluster, self.consensus)
         self.access_keys = AccessKeys(
-            self.records, self.committer, self.lister, clock, self.own_quorum,
-            SecretSealer(cluster.secret, [cluster.secret_previous] if cluster.secret_previous else []), support,
-        )  # fmt: skip
+            self.records, self.committer, self.lister, clock, self.own_quorum, self._sealer, support
+        )
         self.public_access = PublicAccess(self.access_keys, buckets, clock, settings)
         self.bucket_access = BucketAccess(self.access_keys, buckets, clock)
         self.bucket_acls = BucketAcls(settings, self.public_access, support)

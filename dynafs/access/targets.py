@@ -1,0 +1,84 @@
+"""Targets of events: webhooks that operators define. No error repeats a URL or a secret."""
+
+import re
+from dataclasses import dataclass, field
+from urllib.parse import urlsplit
+
+from dynafs.errors import RequestInvalid
+
+TARGETS_MAX, URL_SIZE_MAX, SECRET_SIZE_MAX = 20, 1024, 2048
+#: Shown instead of the query of a URL, where some services expect a token.
+HIDDEN_QUERY = "?(hidden)"
+_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_-]{0,62}")
+_ARN = re.compile(rf"arn:minio:sqs:[^:]*:({_NAME.pattern}):webhook")
+
+
+@dataclass(frozen=True, slots=True)
+class Target:
+    """A webhook. is_unreadable: its secret and query were sealed with a cluster secret that this node does not have,
+    so nothing can be sent."""
+
+    name: str
+    url: str = field(repr=False)
+    secret: str = field(default="", repr=False)
+    is_unreadable: bool = False
+
+    @property
+    def shown_url(self) -> str:
+        """The URL without what may be secret."""
+        base, _, query = self.url.partition("?")
+        return base + HIDDEN_QUERY if query else base
+
+    @property
+    def headers(self) -> dict[str, str]:
+        """The header that carries the secret. As in MinIO, a secret of two words has its own scheme."""
+        if not self.secret:
+            return {}
+        return {"Authorization": self.secret if " " in self.secret else f"Bearer {self.secret}"}
+
+
+def target_arn(name: str) -> str:
+    """Return the name of a target in S3's notification rules."""
+    return f"arn:minio:sqs::{name}:webhook"
+
+
+def target_of_arn(arn: str) -> str | None:
+    """Return the name in a target's ARN of any region, None for other text."""
+    found = _ARN.fullmatch(arn)
+    return found[1] if found else None
+
+
+def defined_target(name: str, url: str, secret: str | None, old: Target | None) -> Target:
+    """Return the target that replaces `old`. A URL as it is shown keeps its query, and a secret of None keeps the
+    secret. Raises RequestInvalid."""
+    if not _NAME.fullmatch(name):
+        raise RequestInvalid("name", "use 1 to 63 letters, digits, '_' or '-', not beginning with '-'")
+    if old is not None and url == old.shown_url:
+        url = old.url
+    _check_url(url)
+    if secret is None and old is not None:
+        if old.is_unreadable:
+            raise RequestInvalid("secret", "it was sealed with another cluster secret; give it again")
+        # Otherwise an operator could learn the secret by having it sent elsewhere.
+        if old.secret and url != old.url:
+            raise RequestInvalid("secret", "give it again with a new URL, or remove it")
+        secret = old.secret
+    if secret and (len(secret) > SECRET_SIZE_MAX or not re.fullmatch(r"[!-~]+( [!-~]+)?", secret)):
+        raise RequestInvalid("secret", f"use TOKEN or `SCHEME TOKEN`, at most {SECRET_SIZE_MAX} ASCII characters")
+    return Target(name, url, secret or "")
+
+
+def _check_url(url: str) -> None:
+    if len(url) > URL_SIZE_MAX or not re.fullmatch(r"[!-~]*", url) or "#" in url or "\\" in url:
+        raise RequestInvalid("url", f"use at most {URL_SIZE_MAX} ASCII characters, without spaces, '#' or '\\'")
+    if url.endswith(HIDDEN_QUERY):
+        raise RequestInvalid("url", f"replace {HIDDEN_QUERY} with the real query")
+    try:
+        parts = urlsplit(url)
+        is_valid = parts.scheme in ("http", "https") and (parts.hostname or "").encode("idna") and parts.port != 0
+    except ValueError:
+        is_valid = False
+    if not is_valid:
+        raise RequestInvalid("url", "use http://HOST[:PORT]/PATH or https://HOST[:PORT]/PATH")
+    if "@" in parts.netloc:
+        raise RequestInvalid("url", "leave out user and password; give the secret `Basic BASE64` instead")

@@ -1,0 +1,114 @@
+"""Notification rules of a bucket: which events go to which target. Listeners use the same filters."""
+
+from collections.abc import Iterable, Iterator, Mapping
+from functools import lru_cache
+from itertools import combinations
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta
+
+from dynafs.errors import RequestInvalid
+from dynafs.files.name import PATH_SIZE_BYTES_MAX
+
+#: The bucket's setting that has them, and the one that marks a change in progress (`catalog.notifications`).
+SETTING, CHANGING = "notifications", "notifications_changing"
+RULES_MAX, ID_SIZE_MAX = 50, 255
+
+PUT, POST, COPY = "s3:ObjectCreated:Put", "s3:ObjectCreated:Post", "s3:ObjectCreated:Copy"
+COMPLETE = "s3:ObjectCreated:CompleteMultipartUpload"
+DELETE, MARKER = "s3:ObjectRemoved:Delete", "s3:ObjectRemoved:DeleteMarkerCreated"
+CREATED, REMOVED = "s3:ObjectCreated:*", "s3:ObjectRemoved:*"
+#: Accepted because MinIO's clients ask for them by default. Reads produce no events.
+_NEVER_SENT = ("s3:ObjectAccessed:*", "s3:ObjectAccessed:Get", "s3:ObjectAccessed:Head")
+#: {name in a filter: the events that it selects}
+_SELECTS: Mapping[str, tuple[str, ...]] = {
+    CREATED: (PUT, POST, COPY, COMPLETE),
+    REMOVED: (DELETE, MARKER),
+    **{name: (name,) for name in (PUT, POST, COPY, COMPLETE, DELETE, MARKER)},
+    **dict.fromkeys(_NEVER_SENT, ()),
+}
+# Only describes. `EventFilter.problems` checks it, with a clearer error.
+_EventName = Annotated[str, Meta(extra_json_schema={"enum": list(_SELECTS)})]
+
+
+@lru_cache(maxsize=256)
+def _selected(names: tuple[str, ...]) -> frozenset[str]:
+    return frozenset(event for name in names for event in _SELECTS.get(name, ()))
+
+
+class EventFilter(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """Selects events by their name and by the file's path. prefix, suffix: literal text."""
+
+    events: tuple[_EventName, ...] = (CREATED, REMOVED)
+    prefix: str = ""
+    suffix: str = ""
+
+    def covers(self, path: str) -> bool:
+        """Return whether a path has the prefix and the suffix."""
+        return path.startswith(self.prefix) and path.endswith(self.suffix)
+
+    def matches(self, event: str, path: str) -> bool:
+        """Return whether an event of a file is selected."""
+        return event in _selected(self.events) and self.covers(path)
+
+    def overlaps(self, other: "EventFilter") -> bool:
+        """Return whether an event can match both filters."""
+        return (
+            not _selected(self.events).isdisjoint(_selected(other.events))
+            and (self.prefix.startswith(other.prefix) or other.prefix.startswith(self.prefix))
+            and (self.suffix.endswith(other.suffix) or other.suffix.endswith(self.suffix))
+        )
+
+    def problems(self) -> Iterator[tuple[str, str]]:
+        """Yield (field, what is wrong with it)."""
+        if not 0 < len(self.events) <= len(_SELECTS):
+            yield "events", f"name 1 to {len(_SELECTS)} events, such as {CREATED}"
+        for name in self.events:
+            if name not in _SELECTS:
+                known = ", ".join(one for one, events in _SELECTS.items() if events)
+                yield "events", f"the event {name[:100]!r} is not supported; use {known}"
+        for field, text in (("prefix", self.prefix), ("suffix", self.suffix)):
+            if "\0" in text or len(text.encode(errors="replace")) > PATH_SIZE_BYTES_MAX:
+                yield field, f"a {field} has at most {PATH_SIZE_BYTES_MAX} bytes and no NUL character"
+
+
+class NotificationRule(EventFilter, frozen=True, kw_only=True):
+    """Sends the events that match to a target. id: appears in each event as `configurationId`."""
+
+    target: str
+    id: str = ""
+
+
+Rules = tuple[NotificationRule, ...]
+
+
+def check_rules(rules: Rules) -> None:
+    """Raise RequestInvalid unless a bucket can have these rules. At most one rule per target matches an event."""
+    if len(rules) > RULES_MAX:
+        raise RequestInvalid(SETTING, f"a bucket has at most {RULES_MAX} rules")
+    for number, rule in enumerate(rules, 1):
+        for _, problem in rule.problems():
+            raise RequestInvalid(SETTING, f"rule {number}: {problem}")
+        if len(rule.id) > ID_SIZE_MAX or not rule.id.isprintable():
+            raise RequestInvalid(SETTING, f"rule {number}: an id has at most {ID_SIZE_MAX} printable characters")
+    for (first, one), (second, other) in combinations(enumerate(rules, 1), 2):
+        if one.id and one.id == other.id:
+            raise RequestInvalid(SETTING, f"rules {first} and {second} have the same id")
+        if one.target == other.target and one.overlaps(other):
+            raise RequestInvalid(SETTING, f"rules {first} and {second} overlap: their target would get events twice")
+
+
+def matching(rules: Iterable[NotificationRule], event: str, path: str) -> list[NotificationRule]:
+    """Return the rules that select an event of a file."""
+    return [rule for rule in rules if rule.matches(event, path)]
+
+
+def rules_of(settings: Mapping[str, str]) -> Rules:
+    """Return the rules in a bucket's settings."""
+    return msgspec.json.decode(settings[SETTING], type=Rules) if SETTING in settings else ()
+
+
+def rules_setting(rules: Rules) -> str:
+    """Return rules as a bucket's setting, empty for none."""
+    return msgspec.json.encode(rules).decode() if rules else ""
