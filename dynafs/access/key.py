@@ -7,6 +7,7 @@ import msgspec
 
 from dynafs.access.policy.parser import parse_policy, stored_policy
 from dynafs.access.policy.statements import Policy
+from dynafs.access.provider import Provider, Trust
 from dynafs.access.rights import (
     ALLOWED_BY,
     BUCKET_RIGHTS,
@@ -65,6 +66,7 @@ class AccessKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     grants: {bucket, prefix* or bucket/folder/: rights there}. expires_unix_ms: 0 for never. policy: its text, empty
     for none. username: its name in policies, if that is not its id. expects_deny: its next version may have a Deny.
+    trust, provider: the record is a role or an OpenID Connect provider, which cannot sign but is a parent of sessions.
     """
 
     id: str
@@ -77,6 +79,8 @@ class AccessKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     policy: str = ""
     username: str = ""
     expects_deny: bool = False
+    trust: Trust | None = None
+    provider: Provider | None = None
 
     @property
     def parsed_policy(self) -> Policy | None:

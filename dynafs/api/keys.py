@@ -7,6 +7,7 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from dynafs.access.key import EXISTING_SECRET_PATTERN, GRANTS_MAX, ID_PATTERN, NAME_SIZE_MAX
+from dynafs.access.provider import Trust
 from dynafs.access.rights import BUCKET_RIGHTS, CLUSTER_RIGHTS, BucketRight, ClusterRight
 from dynafs.access.signed_url import LIFETIME_S_MAX
 from dynafs.api.result import Result
@@ -30,6 +31,7 @@ class Key(Result, frozen=True):
     is_unreadable: its secret was sealed with a cluster secret that this node does not have, so it is rejected.
     full_grants: present if it has the right `purge`, which `grants` omits for older clients.
     policy: JSON text, empty for none. username: its name in policies, empty if that is its id.
+    trust: present for a role.
     """
 
     id: str
@@ -42,6 +44,7 @@ class Key(Result, frozen=True):
     full_grants: dict[str, tuple[BucketRight, ...]] | UnsetType = UNSET
     policy: str = ""
     username: str = ""
+    trust: Trust | UnsetType = UNSET
 
 
 class KeyUses(msgspec.Struct, frozen=True):

@@ -9,6 +9,7 @@ from msgspec import UNSET, Meta, UnsetType
 from dynafs.access.rights import BucketRight, ClusterRight
 from dynafs.api.buckets import NewBucket
 from dynafs.api.keys import ExistingSecret, Grants, KeyId, KeyName
+from dynafs.api.oidc import ProviderSpec, RoleSpec
 from dynafs.api.result import Result
 from dynafs.api.scalars import BucketName, Copies, Count
 from dynafs.files.acl_controls import Ownership, Switch
@@ -64,6 +65,8 @@ class Spec(Result, frozen=True, forbid_unknown_fields=True):
 
     buckets: dict[BucketName, BucketSpec] = {}
     access_keys: dict[KeyId, KeySpec] = msgspec.field(default_factory=dict, name="keys")
+    providers: dict[str, ProviderSpec] | UnsetType = UNSET
+    roles: dict[KeyId, RoleSpec] | UnsetType = UNSET
 
 
 class SpecChange(Result, frozen=True):

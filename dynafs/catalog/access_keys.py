@@ -318,7 +318,7 @@ class AccessKeys:
 
 
 def _needs_quorum(key: AccessKey) -> bool:
-    return bool(key.policy) or key.expects_deny
+    return bool(key.policy or key.trust or key.provider) or key.expects_deny
 
 
 def _has_deny(key: AccessKey) -> bool:

@@ -7,9 +7,12 @@ Rule 3: assertions check our own invariants; every failure caused by input, peer
 
 from dynafs.errors.access import (
     Forbidden,
+    IdentityTokenExpired,
+    IdentityTokenInvalid,
     KeyExists,
     OriginRefused,
     PolicyInvalid,
+    ProviderUnavailable,
     PublicAccessBlocked,
     Unauthorized,
 )
@@ -156,6 +159,8 @@ __all__ = [
     "GossipFailed",
     "HeadersTooLarge",
     "HintsFull",
+    "IdentityTokenExpired",
+    "IdentityTokenInvalid",
     "JoinRefused",
     "KeyExists",
     "KeyReused",
@@ -190,6 +195,7 @@ __all__ = [
     "PreconditionFailed",
     "Promised",
     "ProtocolError",
+    "ProviderUnavailable",
     "PublicAccessBlocked",
     "QuorumError",
     "QuotaExceeded",

@@ -60,3 +60,22 @@ class KeyExists(DynafsError):
 
     def __init__(self, key_id: str) -> None:
         super().__init__(f"there is a key {key_id}; revoke it first, or use another id", id=key_id)
+
+
+class IdentityTokenInvalid(Unauthorized):
+    """An OpenID Connect token is malformed, or not signed by a configured provider for this cluster."""
+
+    code = "identity_token_invalid"
+
+
+class IdentityTokenExpired(IdentityTokenInvalid):
+    """An OpenID Connect token is genuine, but has expired."""
+
+    code = "identity_token_expired"
+
+
+class ProviderUnavailable(DynafsError):
+    """An OpenID Connect provider cannot be reached, or its response cannot be used."""
+
+    code = "provider_unavailable"
+    retryable = True

@@ -51,6 +51,7 @@ STATUS: dict[type[errors.DynafsError], int] = {
     errors.HeadersTooLarge: 431,
     errors.NotSupported: 501,
     errors.Overloaded: 503,
+    errors.ProviderUnavailable: 503,
     errors.QuorumError: 503,
     errors.Promised: 503,
     errors.SessionBehind: 503,

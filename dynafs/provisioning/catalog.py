@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from dynafs.access import ANONYMOUS_ID, AccessKey
 from dynafs.access.key import new_anonymous_key
+from dynafs.access.provider import PROVIDER_PREFIX
 from dynafs.catalog.access_keys import AccessKeys
 from dynafs.catalog.bucket_deletion import BucketDeleter
 from dynafs.catalog.bucket_settings import BucketSettings
@@ -13,6 +14,7 @@ from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.policies import BucketPolicies
 from dynafs.catalog.public_access import PublicAccess
 from dynafs.catalog.quotas import Quotas
+from dynafs.catalog.upgrade_gate import UpgradeGate
 from dynafs.catalog.versioning import VersioningSwitch
 from dynafs.errors import NotFound
 from dynafs.files import BucketPolicy
@@ -38,6 +40,8 @@ class State(NamedTuple):
     default: BucketPolicy
     buckets: dict[str, ExistingBucket]
     keys: dict[str, AccessKey]
+    providers: dict[str, AccessKey]
+    roles: dict[str, AccessKey]
 
 
 class Catalog(NamedTuple):
@@ -54,6 +58,7 @@ class Catalog(NamedTuple):
     keys: AccessKeys
     versioning: VersioningSwitch
     policies: BucketPolicies
+    upgrade: UpgradeGate
 
     async def read(self) -> State:
         """Return the current state, past all caches. Raises ReadQuorumLost."""
@@ -68,5 +73,8 @@ class Catalog(NamedTuple):
                     buckets[name] = ExistingBucket(self.buckets.in_effect(one.policy), one.version.metadata)
                 elif not isinstance(one, NotFound):
                     raise one
-        keys = {ANONYMOUS_ID: new_anonymous_key(0)} | {key.id: key for key in await self.keys.all()}
-        return State(self.cluster.view.n, self.buckets.default, buckets, keys)
+        stored = await self.keys.all()
+        providers = {key.id.removeprefix(PROVIDER_PREFIX): key for key in stored if key.provider}
+        roles = {key.id: key for key in stored if key.trust}
+        keys = {ANONYMOUS_ID: new_anonymous_key(0)} | {key.id: key for key in stored if not (key.provider or key.trust)}
+        return State(self.cluster.view.n, self.buckets.default, buckets, keys, providers, roles)

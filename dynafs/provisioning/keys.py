@@ -17,7 +17,7 @@ from dynafs.access import ANONYMOUS_ID, AccessKey, check_key_id
 from dynafs.access.key import FIRST_KEY_ID, SECRET_PATTERN, check_existing_secret, new_anonymous_key
 from dynafs.access.policy.document import is_reformatted
 from dynafs.access.rights import given_by
-from dynafs.api.spec import KeySpec, SpecChange
+from dynafs.api.spec import KeySpec, Place, SpecChange
 from dynafs.errors import NotFound, RequestInvalid
 from dynafs.gateway.authorization import ROOT_KEY
 from dynafs.provisioning.catalog import State
@@ -42,6 +42,8 @@ def plan_keys(plan: Plan, caller: AccessKey) -> None:
         with plan.checking("keys", key_id):
             if check_key_id(key_id) == ROOT_KEY.id:
                 raise RequestInvalid("id", f"the id {key_id} is reserved")
+            if key_id in plan.state.roles:
+                raise RequestInvalid("id", f"{key_id} is the name of a role; give the key another id")
             _plan_key(plan, key_id, spec)
     for key_id in plan.state.keys:
         at = ("keys", key_id)
@@ -56,32 +58,45 @@ def _plan_key(plan: Plan, key_id: str, spec: KeySpec) -> None:
     blank = new_anonymous_key(now_ms) if key_id == ANONYMOUS_ID else AccessKey(id=key_id, created_unix_ms=now_ms)
     key = plan.state.keys.get(key_id, blank)
     elsewhere = _public_buckets(plan, spec) if key.is_anonymous else set()
-    given, changed = given_fields(spec), {}
     changes = [SpecChange("add", at)] if key is blank else []
-    for field, current in _fields_of(key, elsewhere).items():
-        with plan.checking(*at, field):
-            wanted = UNSET
-            if field in given:
-                wanted = _fields_of(_with_fields(key, {field: given[field]}, elsewhere), elsewhere)[field]
-            if change := plan.difference((*at, field), current, wanted):
-                changes.append(change)
-                changed[field] = change.after
-    _check_cluster(plan, key, changed)
+    changed = changed_fields(plan, at, key, given_fields(spec), changes, elsewhere)
     secret = _new_secret(plan, key, spec)
     if secret and key is not blank:
         changes.append(SpecChange("change", (*at, "secret")))
     if key.is_anonymous:
-        plan.anonymous = _with_fields(key, changed, elsewhere)
+        plan.anonymous = with_fields(key, changed, elsewhere)
 
     def updated(latest: AccessKey | None) -> AccessKey:
         if latest is None and not (key is blank or key.is_anonymous):
             raise NotFound("key", key_id)  # revoked since it was read
-        found = _with_fields(latest or blank, changed, elsewhere)
+        found = with_fields(latest or blank, changed, elsewhere)
         return keys.with_secret(found, secret) if secret else found
 
     if changes:
-        widens = key is blank or _may_widen(key, _with_fields(key, changed, elsewhere))
+        widens = key is blank or _may_widen(key, with_fields(key, changed, elsewhere))
         plan.steps.append(Step(changes, partial(keys.change, key_id, updated), widens=widens))
+
+
+def changed_fields(
+    plan: Plan,
+    at: Place,
+    key: AccessKey,
+    given: Mapping[str, Any],
+    changes: list[SpecChange],
+    elsewhere: Container[str] = (),
+) -> dict[str, Any]:
+    """Return the new values for a key or role, and append the differences to `changes`."""
+    changed = {}
+    for field, current in _fields_of(key, elsewhere).items():
+        with plan.checking(*at, field):
+            wanted = UNSET
+            if field in given:
+                wanted = _fields_of(with_fields(key, {field: given[field]}, elsewhere), elsewhere)[field]
+            if change := plan.difference((*at, field), current, wanted):
+                changes.append(change)
+                changed[field] = change.after
+    _check_cluster(plan, at, key, changed)
+    return changed
 
 
 def _may_widen(old: AccessKey, new: AccessKey) -> bool:
@@ -94,9 +109,9 @@ def _may_widen(old: AccessKey, new: AccessKey) -> bool:
     return has_more or is_extended or old.username != new.username
 
 
-def _check_cluster(plan: Plan, key: AccessKey, changed: Mapping[str, Any]) -> None:
+def _check_cluster(plan: Plan, at: Place, key: AccessKey, changed: Mapping[str, Any]) -> None:
     """Refuse changes that need all members, while one is down or too old."""
-    at, is_new = ("keys", key.id), key.id not in plan.state.keys
+    is_new = key.id not in plan.state.keys and key.id not in plan.state.roles
     if "policy" in changed:
         with plan.checking(*at, "policy"):
             policy = key.with_policy(changed["policy"] or "").parsed_policy
@@ -145,7 +160,7 @@ def _fields_of(key: AccessKey, elsewhere: Container[str]) -> dict[str, Any]:
     }
 
 
-def _with_fields(key: AccessKey, fields: Mapping[str, Any], elsewhere: Container[str]) -> AccessKey:
+def with_fields(key: AccessKey, fields: Mapping[str, Any], elsewhere: Container[str]) -> AccessKey:
     """Return a key with these fields of a spec; None empties one. Raises RequestInvalid."""
     replace = msgspec.structs.replace
     if "name" in fields:

@@ -11,6 +11,7 @@ from dynafs.errors import DynafsError, Forbidden, NotFound, RequestInvalid
 from dynafs.provisioning.buckets import export_bucket, plan_buckets
 from dynafs.provisioning.catalog import Catalog
 from dynafs.provisioning.keys import export_key, plan_keys
+from dynafs.provisioning.oidc import export_provider, export_role, plan_oidc
 from dynafs.provisioning.plan import Plan
 
 #: A request starts no further step after this time, so that it ends before clients and proxies give up.
@@ -34,7 +35,17 @@ class Provisioner:
         }
         if keys[ANONYMOUS_ID] == KeySpec():
             del keys[ANONYMOUS_ID]
-        return Spec({name: export_bucket(state, name) for name in state.buckets}, keys)
+        providers = {
+            name: export_provider(key, self._catalog.keys.secret_of(key) if with_secrets else None)
+            for name, key in state.providers.items()
+        }
+        roles = {name: export_role(state, key) for name, key in state.roles.items()}
+        return Spec(
+            {name: export_bucket(state, name) for name in state.buckets},
+            keys,
+            providers=providers or msgspec.UNSET,
+            roles=roles or msgspec.UNSET,
+        )
 
     async def plan(self, spec: Spec, caller: AccessKey, *, prune: bool, context: RequestContext = NO_CONTEXT) -> Plan:
         """Return the steps to a spec. Raises RequestInvalid with all `problems` as evidence, ReadQuorumLost."""
@@ -42,6 +53,7 @@ class Provisioner:
         if prune and not (spec.buckets or spec.access_keys):
             raise RequestInvalid("prune", "the spec is empty, so this would remove every bucket and key")
         plan_keys(plan, caller)
+        plan_oidc(plan)
         await plan_buckets(plan)
         for step in plan.steps:
             with plan.checking(*step.changes[0].at):

@@ -33,6 +33,6 @@ class GatewayServices(RequestServices):
         self.authorize = self.authorizer.authorize
         catalog = Catalog(
             self.cluster, self.clock, self.gateway, self.buckets, self.bucket_settings, self.quotas, self.public_access,
-            self.bucket_deleter, self.access_keys, self.versioning, self.bucket_policies,
+            self.bucket_deleter, self.access_keys, self.versioning, self.bucket_policies, self.upgrade,
         )  # fmt: skip
         self.provisioner = Provisioner(catalog, self.authorize)

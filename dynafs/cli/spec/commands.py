@@ -13,6 +13,7 @@ import typer
 from msgspec import UNSET
 
 from dynafs.access.key import ANONYMOUS_ID, ID_PATTERN, SECRET_SIZE_BYTES
+from dynafs.access.provider import PROVIDER_PREFIX
 from dynafs.api.spec import SPEC_SIZE_BYTES_MAX, Spec, SpecOutcome, SpecRemark
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.options import YesOption
@@ -202,6 +203,7 @@ def _export_secrets(spec: Spec, folder: Path, start: Path | None) -> dict[str, s
     found = {key_id: key.secret for key_id, key in spec.access_keys.items() if key.secret is not UNSET}
     for key_id in sorted(spec.access_keys.keys() - {*found, ANONYMOUS_ID}):
         err.warn(f"the secret of {key_id} cannot be opened with this cluster.secret and is left out")
+    found |= {PROVIDER_PREFIX + name: one.secret for name, one in (spec.providers or {}).items() if one.secret}
     save_secrets(folder, found)
     named = folder.resolve() if start is None else Path(os.path.relpath(folder.resolve(), start.resolve()))
     return {key_id: str(named / key_id) for key_id in found}

@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from dynafs.api.durations import parse_days, parse_duration
+from dynafs.api.oidc import ProviderSpec, RoleSpec
 from dynafs.api.policy_problems import problems_of
 from dynafs.api.sizes import parse_size_bytes
 from dynafs.api.spec import BucketSpec, KeySpec, Place, Spec, SpecRemark
@@ -22,7 +23,7 @@ from dynafs.cli.spec.toml_text import dotted, line_numbers
 from dynafs.config.user_files import user_path
 from dynafs.errors import RequestInvalid
 
-S = TypeVar("S", BucketSpec, KeySpec)
+S = TypeVar("S", bound=msgspec.Struct)
 
 #: {field of the API: the settings of a file that can give it}
 _SOURCES = {"secret": ("secret_file", "secret_env"), "policy": ("policy", "policy_file")}
@@ -42,9 +43,14 @@ class SpecFile:
         except (ValueError, RecursionError) as error:
             self._refuse((), f"not valid TOML: {error}")
             self._text, tables = "", {}
-        self.spec = Spec(self._section(tables, "buckets", BucketSpec), self._section(tables, "keys", KeySpec))
+        self.spec = Spec(
+            self._section(tables, "buckets", BucketSpec),
+            self._section(tables, "keys", KeySpec),
+            providers=self._section(tables, "providers", ProviderSpec) or msgspec.UNSET,
+            roles=self._section(tables, "roles", RoleSpec) or msgspec.UNSET,
+        )
         for other in tables:
-            self._refuse((other,), "unknown table; use [buckets.NAME] and [keys.ID]")
+            self._refuse((other,), "unknown table; use [buckets.NAME] and [keys.ID], or providers and roles")
 
     def describe(self, remarks: Iterable[SpecRemark]) -> list[str]:
         """Return remarks as FILE:LINE: PLACE: MESSAGE, in the order of the file."""

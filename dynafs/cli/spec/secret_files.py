@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from dynafs.access import check_key_id
+from dynafs.access.provider import PROVIDER_PREFIX, check_provider_name
 from dynafs.config.problems import Problems
 from dynafs.config.secret_files import read_secret
 from dynafs.errors import ConfigError
@@ -26,7 +27,9 @@ def save_secrets(folder: Path, secrets: Mapping[str, str]) -> None:
     """Write secrets, given by key id. Raises OSError."""
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     for key_id, secret in secrets.items():
-        replace_file(folder / check_key_id(key_id), f"{secret}\n")
+        check = check_provider_name if key_id.startswith(PROVIDER_PREFIX) else check_key_id
+        check(key_id.removeprefix(PROVIDER_PREFIX))
+        replace_file(folder / key_id, f"{secret}\n")
 
 
 def replace_file(path: Path, text: str) -> None:

@@ -6,6 +6,7 @@ from typing import Any
 
 import msgspec
 
+from dynafs.access.provider import PROVIDER_PREFIX
 from dynafs.api.spec import Spec, SpecChange
 from dynafs.cli.spec.toml_text import dotted, inline, verbatim
 
@@ -18,7 +19,7 @@ def spec_text(spec: Spec, secret_files: Mapping[str, str]) -> str:
     for section, entries in msgspec.to_builtins(spec, builtin_types=(date, datetime)).items():
         for name, fields in entries.items():
             if fields.pop("secret", None):
-                fields["secret_file"] = secret_files[name]
+                fields["secret_file"] = secret_files[PROVIDER_PREFIX + name if section == "providers" else name]
             policy = [f"policy = {verbatim(fields.pop('policy'))}"] if "policy" in fields else []
             lines += ["", f"[{dotted((section, name))}]", *_assignments(fields), *policy]
             for field, value in fields.items():

@@ -205,7 +205,7 @@ class Callers:
     def _usable(self, known: KnownKey | None) -> KnownKey | None:
         """Return the key if it has a secret and has not expired."""
         is_usable = known is not None and known.secret and not known.key.is_expired(self._clock.wall_ms())
-        return known if is_usable else None
+        return known if known and is_usable and known.key.trust is None and known.key.provider is None else None
 
 
 def _is_same(given: str, right: str) -> bool:

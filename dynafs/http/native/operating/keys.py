@@ -36,7 +36,8 @@ class KeyRoutes:
 
     async def list_all(self, _: PlainCall) -> web.StreamResponse:
         """List all keys."""
-        return json_response(Keys([self._shown(one) for one in await self._keys.all()], await self._usage.ask()))
+        found = [self._shown(one) for one in await self._keys.all() if one.provider is None]
+        return json_response(Keys(found, await self._usage.ask()))
 
     async def show(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Show one key."""
@@ -130,5 +131,5 @@ class KeyRoutes:
     def _shown(self, key: AccessKey) -> Key:
         return Key(
             key.id, key.name, key.created_unix_ms, key.expires_unix_ms, key.grants, key.rights,
-            self._keys.is_unreadable(key), policy=key.policy, username=key.username,
+            self._keys.is_unreadable(key), policy=key.policy, username=key.username, trust=key.trust or msgspec.UNSET,
         )  # fmt: skip

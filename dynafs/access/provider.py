@@ -1,0 +1,104 @@
+"""OpenID Connect providers, and the rules by which their users get roles."""
+
+import re
+from collections.abc import Mapping
+from contextlib import suppress
+from ipaddress import ip_address
+from urllib.parse import urlsplit
+
+import msgspec
+
+from dynafs.errors import RequestInvalid
+
+DEFAULT_PROVIDER = "default"
+PROVIDERS_MAX = 20
+#: A provider is stored like a key, under an id that no key can have.
+PROVIDER_PREFIX = "oidc:"
+NAME_PATTERN = re.compile(r"[a-z0-9][a-z0-9_-]{0,31}")
+ANY_VALUE = "*"
+MATCH_SIZE_BYTES_MAX = 8192
+
+
+class Provider(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """role_claim: the claim that names roles. console: the login page offers it. ca: PEM, empty for the system's."""
+
+    issuer: str
+    client_id: str
+    scopes: tuple[str, ...] = ("profile", "email")
+    role_claim: str = "policy"
+    console: bool = True
+    ca: str = ""
+
+
+class Trust(msgspec.Struct, frozen=True):
+    """Who gets a role: the users of a provider who have one of the values for each claim in `match`. If that is empty,
+    those whose role claim names the role."""
+
+    provider: str = DEFAULT_PROVIDER
+    match: dict[str, tuple[str, ...]] = {}
+
+    def admits(self, role: str, claims: Mapping[str, object], role_claim: str) -> bool:
+        """Return whether the verified claims of one of the provider's users earn the role."""
+        if not self.match:
+            named = _claim(claims, role_claim)
+            # Not within a list, where a group called "x,admin" would give a role.
+            return role in (map(str.strip, named.split(",")) if isinstance(named, str) else _texts(named))
+        return all(
+            any(ANY_VALUE in wanted or one in wanted for one in claim_values(claims, name))
+            for name, wanted in self.match.items()
+        )
+
+
+def claim_values(claims: Mapping[str, object], name: str) -> tuple[str, ...]:
+    """Return a claim as texts. Dots reach into objects, as in Keycloak's `realm_access.roles`."""
+    if name == "email" and claims.get("email_verified") in (False, "false"):
+        return ()
+    return _texts(_claim(claims, name))
+
+
+def _claim(claims: object, name: str) -> object:
+    if not isinstance(claims, dict):
+        return None
+    if name in claims:
+        return claims[name]
+    outer = max((one for one in claims if name.startswith(f"{one}.")), key=len, default=None)
+    return None if outer is None else _claim(claims[outer], name[len(outer) + 1 :])
+
+
+def _texts(value: object) -> tuple[str, ...]:
+    values = [one for one in (value if isinstance(value, list) else [value]) if isinstance(one, str | int)]
+    return tuple(one if isinstance(one, str) else str(one).lower() for one in values if one != "")
+
+
+def client_secret_in(stored: str) -> str:
+    """Return the client secret within a provider's stored secret, which is RANDOM:CLIENT_SECRET."""
+    return stored.partition(":")[2]
+
+
+def check_provider_name(name: str) -> str:
+    """Return the name. Raises RequestInvalid."""
+    if not NAME_PATTERN.fullmatch(name):
+        raise RequestInvalid("provider", "a provider's name has up to 32 lower-case letters, digits, '_' or '-'")
+    return name
+
+
+def check_trust(trust: Trust) -> Trust:
+    """Return the rule. Raises RequestInvalid."""
+    check_provider_name(trust.provider)
+    if not all(name and values and all(values) for name, values in trust.match.items()):
+        raise RequestInvalid("match", 'give each claim a value, as in { groups = ["staff"] }')
+    if len(msgspec.json.encode(trust.match)) > MATCH_SIZE_BYTES_MAX:
+        raise RequestInvalid("match", f"claims and values take at most {MATCH_SIZE_BYTES_MAX} bytes")
+    return trust
+
+
+def is_protected(url: str, *, allows_loopback: bool = True) -> bool:
+    """Return whether a URL is well-formed, and nobody on the network can change its responses."""
+    with suppress(ValueError):
+        parts = urlsplit(url)
+        if not re.fullmatch(r"[!-~]+", url) or not parts.hostname or parts.port == 0 or "@" in parts.netloc:
+            return False
+        if parts.scheme == "http" and allows_loopback:
+            return parts.hostname == "localhost" or ip_address(parts.hostname).is_loopback
+        return parts.scheme == "https"
+    return False

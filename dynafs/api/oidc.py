@@ -1,0 +1,63 @@
+"""Single sign-on: providers and roles."""
+
+from datetime import datetime
+from typing import Annotated
+
+import msgspec
+from msgspec import UNSET, Meta, UnsetType
+
+from dynafs.access.provider import Provider
+from dynafs.access.rights import ClusterRight
+from dynafs.api.keys import Grants, KeyName
+
+_Word = Annotated[str, Meta(min_length=1, max_length=255)]
+
+
+class ProviderSpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A provider; see `Provider`. Fields that are not given stay as they are. secret: the client's, empty for none."""
+
+    issuer: _Word | UnsetType = UNSET
+    client_id: _Word | UnsetType = UNSET
+    secret: Annotated[str, Meta(max_length=1024)] | UnsetType = UNSET
+    scopes: Annotated[tuple[_Word, ...], Meta(max_length=20)] | UnsetType = UNSET
+    role_claim: _Word | UnsetType = UNSET
+    console: bool | UnsetType = UNSET
+    ca: Annotated[str, Meta(max_length=16 << 10)] | UnsetType = UNSET
+
+
+class RoleSpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """Rights as in `KeySpec`, for users of a provider. provider, match: as in `Trust`."""
+
+    name: KeyName | UnsetType = UNSET
+    provider: str | UnsetType = UNSET
+    match: dict[str, tuple[str, ...]] | UnsetType = UNSET
+    grants: Grants | UnsetType = UNSET
+    rights: tuple[ClusterRight, ...] | UnsetType = UNSET
+    expires: Annotated[datetime, Meta(tz=True)] | UnsetType | None = UNSET
+    policy: str | UnsetType = UNSET
+
+
+class ProviderStatus(msgspec.Struct, frozen=True):
+    """problem: why this node cannot get the provider's keys; empty if it can."""
+
+    name: str
+    settings: Provider
+    problem: str
+
+
+class Providers(msgspec.Struct, frozen=True):
+    """All providers, without their secrets."""
+
+    providers: list[ProviderStatus]
+
+
+class LoginChoices(msgspec.Struct, frozen=True):
+    """The names of the providers that the console's login page offers."""
+
+    providers: list[str]
+
+
+class RevokedUser(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """user: the `sub`, `preferred_username` or `email` of a user."""
+
+    user: _Word

@@ -1,0 +1,161 @@
+"""Providers and roles in a spec.
+
+Sessions depend on the secrets of their provider and roles. A change to who may log in draws a new one, which ends the
+sessions that were issued under the old rule.
+"""
+
+import ssl
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+import msgspec
+from msgspec import UNSET
+from msgspec.structs import asdict, replace
+
+from dynafs.access import ANONYMOUS_ID, AccessKey, check_key_id
+from dynafs.access.key import FIRST_KEY_ID, ROOT_KEY, SECRET_SIZE_BYTES
+from dynafs.access.provider import (
+    PROVIDER_PREFIX,
+    PROVIDERS_MAX,
+    Provider,
+    Trust,
+    check_provider_name,
+    check_trust,
+    client_secret_in,
+    is_protected,
+)
+from dynafs.api.oidc import ProviderSpec, RoleSpec
+from dynafs.api.spec import Place, SpecChange
+from dynafs.errors import KeyExists, NotFound, RequestInvalid
+from dynafs.provisioning.catalog import State
+from dynafs.provisioning.keys import changed_fields, export_key, with_fields
+from dynafs.provisioning.plan import Plan, Step, given_fields
+
+_FEATURE = "single sign-on"
+_NO_PROVIDER = Provider(issuer="", client_id="")
+
+
+def export_provider(key: AccessKey, secret: str | None) -> ProviderSpec:
+    """Return the spec of a provider. secret: that of its record."""
+    return ProviderSpec(**msgspec.to_builtins(key.provider), secret=client_secret_in(secret or "") or UNSET)
+
+
+def export_role(state: State, key: AccessKey) -> RoleSpec:
+    """Return the spec of a role."""
+    assert key.trust is not None
+    return RoleSpec(**asdict(key.trust), **given_fields(export_key(state, key, None)))
+
+
+def plan_oidc(plan: Plan) -> None:
+    """Add the steps for all providers and roles."""
+    providers, roles = plan.spec.providers or {}, plan.spec.roles or {}
+    remaining = {*providers, *(() if plan.prune else plan.state.providers)}
+    if providers and len(remaining) > PROVIDERS_MAX:
+        plan.refuse(("providers",), f"a cluster has at most {PROVIDERS_MAX} providers")
+    for section, stored, wanted in (("providers", plan.state.providers, providers), ("roles", plan.state.roles, roles)):
+        for name, key in stored.items():
+            if name not in wanted and plan.removes(at := (section, name)):
+                plan.steps.append(Step([SpecChange("remove", at)], partial(plan.catalog.keys.revoke, key.id)))
+    for name, provider in providers.items():
+        with plan.checking("providers", name):
+            _plan_provider(plan, check_provider_name(name), provider)
+    for name, role in roles.items():
+        with plan.checking("roles", name):
+            _plan_role(plan, check_key_id(name), role, remaining)
+
+
+def _plan_provider(plan: Plan, name: str, spec: ProviderSpec) -> None:
+    at, keys, key = ("providers", name), plan.catalog.keys, plan.state.providers.get(name)
+    old = (key.provider if key else None) or _NO_PROVIDER
+    changes, settings = _changed_settings(plan, at, old, _NO_PROVIDER, spec)
+    _check_provider(replace(old, **settings))
+    stored = keys.secret_of(key) if key else None
+    old_secret = client_secret_in(stored or "")
+    if old_secret and "issuer" in settings and spec.secret is UNSET:
+        raise RequestInvalid("secret", "give the client secret again, since it will be sent to another issuer")
+    secret = old_secret if spec.secret is UNSET else spec.secret
+    has_new_secret = stored is None or secret != old_secret
+    if has_new_secret:
+        changes.insert(0, SpecChange("change", (*at, "secret")) if key else SpecChange("add", at))
+
+    def updated(latest: AccessKey) -> AccessKey:
+        found = replace(latest, provider=replace(latest.provider or old, **settings))
+        ends_sessions = has_new_secret or settings.keys() & {"issuer", "client_id", "role_claim"}
+        return keys.with_secret(found, f"{_random_secret(plan)}:{secret}") if ends_sessions else found
+
+    _add_step(plan, PROVIDER_PREFIX + name, changes, updated, is_new=key is None)
+
+
+def _check_provider(provider: Provider) -> None:
+    if not provider.issuer or not provider.client_id:
+        raise RequestInvalid("provider", "a provider needs issuer and client_id")
+    if not is_protected(provider.issuer) or any(one in provider.issuer for one in ("?", "#", "/.well-known/")):
+        reason = "use the https:// URL that tokens have as `iss`, without /.well-known/...; http:// only on loopback"
+        raise RequestInvalid("issuer", reason, at=["issuer"])
+    if provider.ca:
+        try:
+            ssl.create_default_context(cadata=provider.ca)
+        except (ssl.SSLError, TypeError, ValueError):
+            raise RequestInvalid("ca", "this is not a certificate in PEM format", at=["ca"]) from None
+
+
+def _plan_role(plan: Plan, name: str, spec: RoleSpec, providers: set[str]) -> None:
+    if name in (ROOT_KEY.id, ANONYMOUS_ID, FIRST_KEY_ID, *plan.state.keys, *plan.spec.access_keys):
+        raise RequestInvalid("id", f"{name} is the id of a key; give the role another name")
+    at, keys, is_new = ("roles", name), plan.catalog.keys, name not in plan.state.roles
+    key = plan.state.roles.get(name, AccessKey(id=name))
+    old = key.trust or Trust()
+    changes, settings = _changed_settings(plan, at, old, Trust(), spec)
+    trust = check_trust(replace(old, **settings))
+    if trust.provider not in providers:
+        plan.warn(at, f"nobody gets this role until there is a provider named {trust.provider}")
+    changed = changed_fields(plan, at, key, given_fields(spec), changes)
+    if needs_secret := keys.secret_of(key) is None:
+        changes.insert(0, SpecChange("add" if is_new else "change", at))
+
+    def updated(latest: AccessKey) -> AccessKey:
+        if latest.sealed_secret and latest.trust is None:
+            raise KeyExists(name)
+        found = replace(with_fields(latest, changed, ()), trust=replace(latest.trust or old, **settings))
+        return keys.with_secret(found, _random_secret(plan)) if needs_secret or settings else found
+
+    _add_step(plan, name, changes, updated, is_new=is_new)
+
+
+def _changed_settings(
+    plan: Plan, at: Place, old: msgspec.Struct, default: msgspec.Struct, spec: msgspec.Struct
+) -> tuple[list[SpecChange], dict[str, Any]]:
+    """Return the changes and the new values. Pruning resets a setting to its default."""
+    changes, settings = [], {}
+    for field, before in asdict(old).items():
+        after, usual = getattr(spec, field), getattr(default, field)
+        if after is UNSET:
+            after = usual if before != usual and plan.removes((*at, field)) else before
+        if after != before:
+            settings[field] = after
+            changes.append(SpecChange("change", (*at, field), None if before == usual else before, after))
+    return changes, settings
+
+
+def _add_step(
+    plan: Plan, key_id: str, changes: list[SpecChange], update: Callable[[AccessKey], AccessKey], *, is_new: bool
+) -> None:
+    catalog = plan.catalog
+
+    def updated(latest: AccessKey | None) -> AccessKey:
+        if latest is None and not is_new:
+            raise NotFound("key", key_id)  # removed since it was read
+        return update(latest or AccessKey(id=key_id, created_unix_ms=catalog.clock.wall_ms()))
+
+    async def store() -> None:
+        await catalog.upgrade.require(_FEATURE)
+        await catalog.keys.change(key_id, updated)
+
+    if changes:
+        catalog.upgrade.check(_FEATURE)
+        plan.steps.append(Step(changes, store, widens=True))
+
+
+def _random_secret(plan: Plan) -> str:
+    return plan.catalog.clock.random_bytes(SECRET_SIZE_BYTES).hex()
