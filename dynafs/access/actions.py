@@ -97,6 +97,8 @@ class Action(Enum):
     GET_CHUNK = "dynafs:GetChunk", Right.OPERATE
     INSPECT = "dynafs:Inspect", Right.INSPECT
     OPERATE = "dynafs:Operate", Right.OPERATE
+    #: Whatever makes or changes a credential. No session may, since the result would outlive it.
+    MANAGE_KEYS = "dynafs:ManageKeys", Right.OPERATE
     EXPORT_SECRETS = "dynafs:ExportSecrets", Right.TOKEN
     #: A join token yields the cluster's secrets, which would outlive the revocation of an access key.
     ISSUE_JOIN_TOKEN = "dynafs:IssueJoinToken", Right.TOKEN

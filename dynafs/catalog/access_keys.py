@@ -54,10 +54,11 @@ ATTEMPTS_MAX = 20
 
 
 class KnownKey(NamedTuple):
-    """A key and its secret. secret: empty for the anonymous key."""
+    """A key and its secret. secret: empty for the anonymous key. doubt: why it was read without a quorum."""
 
     key: AccessKey
     secret: str
+    doubt: ReadQuorumLost | None = None
 
 
 class _CachedKey(NamedTuple):
@@ -112,6 +113,13 @@ class AccessKeys:
             return None
         return await self._reads.run(key_id, self._read)
 
+    async def confirmed(self, key_id: str, *, is_fresh: bool = False) -> KnownKey | None:
+        """Like `find`, but a partitioned node does not trust its own copy. is_fresh: bypass the cache."""
+        known = await (self._read(key_id) if is_fresh else self.find(key_id))
+        if known is not None and known.doubt is not None:
+            raise known.doubt.with_traceback(None)
+        return known
+
     async def _is_invented(self, key_id: str) -> bool:
         """Return whether there is no such key, without a read of its record. False as long as few ids are unknown."""
         if self._clock.monotonic_s() >= self._unknown_until_s:
@@ -130,11 +138,12 @@ class AccessKeys:
         return self._listed.ids is not None and key_id not in self._listed.ids
 
     async def _read(self, key_id: str) -> KnownKey | None:
-        began_s = self._clock.monotonic_s()
+        began_s, doubt = self._clock.monotonic_s(), None
         record_key = FileName.of_access_key(key_id).key
         try:
             record = await self._records.read(record_key, self._policy)
-        except ReadQuorumLost:
+        except ReadQuorumLost as error:
+            doubt = error
             # A partitioned node accepts any copy of a key, as in available buckets. Without a copy, the error is the
             # lost quorum, not a missing key. So it is for a key with a policy, which may have changed.
             record = await self._records.read(record_key, ANY_COPY)
@@ -142,6 +151,8 @@ class AccessKeys:
                 raise
         newest = record.newest
         known = self._opened(newest.inline) if newest is not None and newest.inline is not None else None
+        if known is not None and doubt is not None:
+            known = known._replace(doubt=doubt)
         self._cache(key_id, known, began_s)
         return known
 
@@ -284,6 +295,11 @@ class AccessKeys:
         """Return a key with this secret sealed into it."""
         sealed = self._sealer.seal(key.id, secret, self._clock.random_bytes(NONCE_SIZE_BYTES))
         return msgspec.structs.replace(key, sealed_secret=sealed)
+
+    async def end_sessions(self, key_id: str) -> None:
+        """End all sessions of a key, which are bound to its sealed secret. Raises NotFound, QuorumError."""
+        if await self.change(key_id, self._sealed_again) is None:
+            raise NotFound("key", key_id)
 
     async def revoke(self, key_id: str) -> None:
         """Revoke a key. Other nodes reject it after at most `LIFETIME_S`. Raises NotFound, WriteQuorumLost."""

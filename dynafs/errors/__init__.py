@@ -14,6 +14,8 @@ from dynafs.errors.access import (
     PolicyInvalid,
     ProviderUnavailable,
     PublicAccessBlocked,
+    SessionRefused,
+    SessionTooLarge,
     Unauthorized,
 )
 from dynafs.errors.client import (
@@ -222,6 +224,8 @@ __all__ = [
     "ServerRefused",
     "ServerUnreachable",
     "SessionBehind",
+    "SessionRefused",
+    "SessionTooLarge",
     "SiblingsFound",
     "SourceChanged",
     "StagedUnusable",

@@ -1,6 +1,7 @@
 """Authentication and origin errors."""
 
 from collections.abc import Sequence
+from typing import Literal
 
 from dynafs.errors.requests import RequestInvalid
 from dynafs.errors.root import DynafsError
@@ -79,3 +80,24 @@ class ProviderUnavailable(DynafsError):
 
     code = "provider_unavailable"
     retryable = True
+
+
+class SessionRefused(Unauthorized):
+    """Temporary credentials are not valid; `reason` is missing or invalid for their token, else expired or revoked."""
+
+    def __init__(self, reason: Literal["missing", "invalid", "expired", "revoked"]) -> None:
+        message = {
+            "missing": "a temporary key needs its session token",
+            "invalid": "the session token is malformed, or was not issued for this key",
+            "expired": "the session has expired; get new credentials",
+            "revoked": "the session was ended, or its parent key was revoked",
+        }[reason]
+        super().__init__(message, is_wrong=reason != "expired", reason=reason)
+        self.reason = reason
+
+
+class SessionTooLarge(RequestInvalid):
+    """The policy, roles and claims of a session do not fit into a token."""
+
+    def __init__(self, size_bytes: int, size_bytes_max: int) -> None:
+        super().__init__("session", f"its token would have {size_bytes} bytes; the limit is {size_bytes_max}")

@@ -8,9 +8,10 @@ from dynafs.access.key import ROOT_KEY
 from dynafs.access.policy import NO_CONTEXT, Decision, Policy, RequestContext
 from dynafs.access.policy.bucket_rules import NO_RULES, BucketRules, rules_of
 from dynafs.access.policy.evaluation import UNMATCHED, decided_by, evaluate, facts_of
-from dynafs.access.policy.reach import denying_reads, is_listed, may_list_buckets, named_folders
+from dynafs.access.policy.reach import denying_reads, is_listed, is_within_session, may_list_buckets, named_folders
 from dynafs.access.policy.request import Request
 from dynafs.access.rights import IN_BUCKETS
+from dynafs.access.session import SessionKey, limit_of
 from dynafs.catalog.bucket_access import BucketAccess
 from dynafs.catalog.buckets import MAKER
 from dynafs.catalog.policies import BucketPolicies
@@ -46,6 +47,8 @@ class Authorizer:
         """Return whether the key's own grant allows an action on a file, and no policy can have a say. This is the
         common case, and needs no context and no further checks. False leaves the answer to `decide`."""
         if key.policy or action.target != "file" or action.needs_key or self._policies.may_deny(bucket):
+            return False
+        if isinstance(key, SessionKey) and key.limit:
             return False
         return key is ROOT_KEY or key.granting(action.right, bucket, path) is not None
 
@@ -113,14 +116,14 @@ class Authorizer:
             return decision
         # Each step reads more, so a grant does not depend on records that could only add to it.
         rules = (await self._policies.find(bucket)).rules if self._policies.may_deny(bucket) else NO_RULES
-        if key.policy or rules.policy:
+        if key.policy or rules.policy or isinstance(key, SessionKey):
             if action in _ON_FILE and await self._names_file_itself(request):
                 on_file = await self.decide(key, _ON_FILE[action], bucket, path, context, file=file)
                 if on_file.is_denied:
                     return on_file
             await self._read_tags(key, request, rules)
         decision = evaluate(key, request, rules)
-        if decision.is_allowed or decision.is_denied:
+        if decision.is_allowed or decision.is_denied or decision.source == "session":
             return decision
         everyone, maker = None, ""
         if not key.is_anonymous:
@@ -144,12 +147,12 @@ class Authorizer:
 
     async def _read_tags(self, key: AccessKey, request: Request, rules: BucketRules) -> None:
         """Add the file's tags to a request whose decision depends on them."""
-        own, shared = key.parsed_policy, rules.policy
-        asks = (own and own.reads_file_tags) or (shared and shared.reads_file_tags)
+        own, shared, limit = key.parsed_policy, rules.policy, limit_of(key)
+        asks = (own and own.reads_file_tags) or (shared and shared.reads_file_tags) or (limit and limit.reads_file_tags)
         if not asks or request.tags is not None or request.path is None or request.action.target != "file":
             return
         version_ids, facts = request.context("s3:versionid"), facts_of(key, request)
-        if version_ids is not None and any(one.needs_tags(facts) for one in (own, shared) if one):
+        if version_ids is not None and any(one.needs_tags(facts) for one in (own, shared, limit) if one):
             try:
                 name = FileName.parse(request.bucket, request.path)
                 request.tags = tags_of(await self._files.newest(name, *version_ids[:1]))
@@ -171,7 +174,9 @@ class Authorizer:
         """Return the policies behind a decision that was just made in a bucket. Raises ReadQuorumLost."""
         is_guarded = self._policies.may_deny(bucket)
         rules = (await self._policies.find(bucket)).rules if is_guarded else self._policies.last_known(bucket)
-        return tuple(filter(None, (key.parsed_policy, rules.policy)))
+        return tuple(
+            filter(None, (key.parsed_policy, rules.policy, key.limit if isinstance(key, SessionKey) else None))
+        )
 
     async def listed(
         self, key: AccessKey, rows: Iterable[tuple[str, Version]], context: RequestContext = NO_CONTEXT
@@ -182,6 +187,7 @@ class Authorizer:
             (name, one)
             for name, one in rows
             if one.metadata.get(MAKER) == key.id or is_listed(key, name, one.metadata, context, now_ms)
+            if is_within_session(key, name, context, now_ms)
         ]
 
     def check_bucket_list(self, key: AccessKey, listed: Iterable[str], context: RequestContext) -> None:

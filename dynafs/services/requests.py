@@ -16,6 +16,7 @@ from dynafs.catalog.policies import BucketPolicies
 from dynafs.catalog.policy_support import PolicySupport
 from dynafs.catalog.public_access import PublicAccess
 from dynafs.catalog.quotas import Quotas
+from dynafs.catalog.sessions import Sessions
 from dynafs.catalog.targets import Targets
 from dynafs.catalog.upgrade_gate import WIRE_6, UpgradeGate
 from dynafs.catalog.usage import UsageReader
@@ -127,6 +128,7 @@ class RequestServices(GroundServices):
         self.access_keys = AccessKeys(
             self.records, self.committer, self.lister, clock, self.own_quorum, self._sealer, support
         )
+        self.sessions = Sessions(self.access_keys, clock, self.settings.cluster.secret)
         self.public_access = PublicAccess(self.access_keys, buckets, clock, settings)
         self.bucket_access = BucketAccess(self.access_keys, buckets, clock)
         self.bucket_acls = BucketAcls(settings, self.public_access, support)

@@ -2,7 +2,9 @@
 
 from typing import Literal, NamedTuple
 
-Source = Literal["operator", "grant", "owner", "acl", "key_policy", "bucket_policy", "public_access_block", "default"]
+Source = Literal[
+    "operator", "grant", "owner", "acl", "key_policy", "bucket_policy", "session", "public_access_block", "default"
+]
 
 
 class Decision(NamedTuple):
@@ -18,7 +20,7 @@ class Decision(NamedTuple):
     @property
     def is_denied(self) -> bool:
         """Whether a Deny has decided, which nothing can overrule."""
-        return not self.is_allowed and self.source in ("key_policy", "bucket_policy")
+        return not self.is_allowed and self.statement is not None and self.source != "public_access_block"
 
     @property
     def reason(self) -> str:
@@ -33,6 +35,9 @@ class Decision(NamedTuple):
             "acl": f"the public grant on {self.scope} allows it",
             "key_policy": f"{statement} of the key's policy {verb} it",
             "bucket_policy": f"{statement} of {policy} {verb} it",
+            "session": f"{statement} of the session policy denies it"
+            if self.is_denied
+            else "the session may not do this",
             "public_access_block": f"RestrictPublicBuckets disables {statement} of the bucket's policy",
             "default": "every key may do this" if self.is_allowed else "no grant or policy allows it",
         }[self.source]

@@ -1,4 +1,7 @@
-"""The decision on a request: any Deny wins, then any grant or Allow suffices, and all else is refused."""
+"""The decision on a request: any Deny wins, then any grant or Allow suffices, and all else is refused.
+
+A session gets the decision of its parents, unless its own policy does not allow the request.
+"""
 
 from dynafs.access.actions import Action
 from dynafs.access.key import ROOT_KEY, AccessKey
@@ -7,6 +10,7 @@ from dynafs.access.policy.decision import Decision, Source
 from dynafs.access.policy.request import Facts, Request
 from dynafs.access.policy.statements import Policy, Statement
 from dynafs.access.rights import IN_BUCKETS, Right
+from dynafs.access.session import SessionKey
 
 #: Operators always may take these, so that no policy can lock them out.
 _ON_POLICIES = (Action.GET_POLICY, Action.PUT_POLICY, Action.DELETE_POLICY)
@@ -14,6 +18,7 @@ _ON_POLICIES = (Action.GET_POLICY, Action.PUT_POLICY, Action.DELETE_POLICY)
 _PROBES = (Action.HEAD_BUCKET, Action.GET_LOCATION, Action.GET_VERSIONING)
 _OPERATOR, _OWNER = Decision(is_allowed=True, source="operator"), Decision(is_allowed=True, source="owner")
 UNMATCHED = Decision(is_allowed=False, source="default")
+_BEYOND_SESSION = Decision(is_allowed=False, source="session")
 
 
 def evaluate(
@@ -23,19 +28,36 @@ def evaluate(
     action, own = request.action, key.parsed_policy
     if action in _ON_POLICIES and key.allows(Right.OPERATE):
         return _OPERATOR
-    if own is None and rules.policy is None:
+    if own is None and rules.policy is None and not isinstance(key, SessionKey):
         return _granted(key, request, everyone, maker) or UNMATCHED
     facts = facts_of(key, request)
     if own and (found := own.denying(facts)):
         return decided_by("key_policy", found)
     if rules.policy and (found := rules.policy.denying(facts)):
         return decided_by("bucket_policy", found)
+    if isinstance(key, SessionKey) and (refusal := _refused_to_session(key, facts)):
+        return refusal
     return _granted(key, request, everyone, maker) or _allowed(facts, own, rules)
 
 
 def facts_of(key: AccessKey, request: Request) -> Facts:
     """Return what statements see of a key's request."""
-    return Facts(request, key.id, "" if key.is_anonymous else key.username or key.id)
+    facts = Facts(request, key.id, "" if key.is_anonymous else key.username or key.id)
+    if isinstance(key, SessionKey):
+        facts.names += key.principals
+        facts.claims = key.session.terms.claims
+    return facts
+
+
+def _refused_to_session(key: SessionKey, facts: Facts) -> Decision | None:
+    action = facts.request.action
+    if action is Action.MANAGE_KEYS:
+        return _BEYOND_SESSION
+    if key.limit is None:
+        return None
+    if key.limit.has_deny and (found := key.limit.denying(facts)):
+        return decided_by("session", found)
+    return None if action.right in (Right.ANY, Right.OPEN) or key.limit.allowing(facts) else _BEYOND_SESSION
 
 
 def decided_by(source: Source, statement: Statement) -> Decision:

@@ -64,6 +64,12 @@ def stored_policy(text: str, bucket: str | None = None) -> Policy:
         return Policy(text, [denial], is_readable=False)
 
 
+@lru_cache(maxsize=4096)
+def session_policy(text: str) -> Policy:
+    """Return the policy that narrows a session. Raises PolicyInvalid."""
+    return parse_policy(text)
+
+
 class _Parser:
     """Compiles the statements of one policy."""
 

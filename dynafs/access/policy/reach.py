@@ -12,6 +12,7 @@ from dynafs.access.policy.patterns import patterns_for
 from dynafs.access.policy.request import Request
 from dynafs.access.policy.statements import Policy, Statement
 from dynafs.access.rights import Right
+from dynafs.access.session import limit_of
 
 
 def is_listed(key: AccessKey, bucket: str, settings: Mapping[str, str], context: RequestContext, now_ms: int) -> bool:
@@ -25,11 +26,19 @@ def is_listed(key: AccessKey, bucket: str, settings: Mapping[str, str], context:
     return bool(policy and policy.allowing(listing, skips_public=True))
 
 
+def is_within_session(key: AccessKey, bucket: str, context: RequestContext, now_ms: int) -> bool:
+    """Return whether the session policy, if there is one, lets a list of buckets show one."""
+    if (limit := limit_of(key)) is None:
+        return True
+    listing = facts_of(key, Request(Action.LIST_FILES, bucket, None, context, now_ms))
+    return bool(limit.allowing(listing)) or _reveals(key, limit, [bucket], context, now_ms)
+
+
 def may_list_buckets(key: AccessKey, listed: Iterable[str], context: RequestContext, now_ms: int) -> bool:
     """Return whether S3's ListBuckets answers a key. One that has only a policy is refused where Amazon and MinIO both
     refuse it. listed: the buckets that it would see."""
-    own = key.parsed_policy
-    return own is None or bool(key.grants) or _reveals(key, own, listed, context, now_ms)
+    policies, buckets = (None if key.grants else key.parsed_policy, limit_of(key)), list(listed)
+    return all(_reveals(key, one, buckets, context, now_ms) for one in policies if one)
 
 
 def _reveals(key: AccessKey, own: Policy, buckets: Iterable[str], context: RequestContext, now_ms: int) -> bool:

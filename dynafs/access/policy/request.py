@@ -43,9 +43,13 @@ class Facts(dict[str, Sequence[str] | None]):
     resource: the ARN without its constant start, None for a file that is not named yet.
     """
 
+    #: Those of a web identity.
+    claims: Mapping[str, Sequence[str]] = {}
+
     def __init__(self, request: Request, key_id: str, user: str) -> None:
         """user: empty for a request without a key."""
-        self.request, self.names, self.user = request, ("*", key_id, user), user
+        self.request, self.user = request, user
+        self.names: tuple[str, ...] = ("*", key_id, user)
         self.resource: str | None = request.bucket
         if request.action.target == "file":
             self.resource = None if request.path is None else f"{request.bucket}/{request.path}"

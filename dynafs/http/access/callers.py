@@ -3,6 +3,9 @@
 A request presents a key by `Authorization`, by a signed URL, or by the session cookie of the console. Without any of
 these it is served as the anonymous key, which may do what operators granted it; on a node without `http.token`, which
 listens for this machine alone or was started with `--insecure`, as one that may do everything.
+
+Temporary credentials pass as a key whose secret is SECRET.TOKEN. Links and cookies, which show no secret, name the key
+ID.TOKEN.
 """
 
 import hmac
@@ -15,10 +18,12 @@ from aiohttp import web
 from dynafs.access import ANONYMOUS_ID, AccessKey, Credential, Right, SignedUrl, read_credential
 from dynafs.access.credential import readings_of
 from dynafs.access.key import check_key_id
+from dynafs.access.session import ID_PREFIX, SessionKey
 from dynafs.access.signed_url import SIGNATURE_FIELDS, SIGNED_AT
 from dynafs.catalog.access_keys import AccessKeys, KnownKey
 from dynafs.catalog.buckets import MAKER
-from dynafs.errors import QuorumError, RequestInvalid, Unauthorized
+from dynafs.catalog.sessions import Sessions
+from dynafs.errors import QuorumError, RequestInvalid, SessionRefused, Unauthorized
 from dynafs.gateway.authorization import NO_KEY, ROOT_KEY
 from dynafs.http.access.session import Session, seal_key, session_cookie, session_of
 from dynafs.http.routing.parameters import query_pairs
@@ -43,6 +48,12 @@ class Caller(NamedTuple):
     def has_own_key(self) -> bool:
         """Whether the request has an access key, which is neither http.token nor the anonymous one."""
         return self.key.id not in (TOKEN_ID, ANONYMOUS_ID)
+
+    @property
+    def reference(self) -> str:
+        """What `Callers.holder` finds this caller by. It can contain a session token, so it is not for logs."""
+        key = self.key
+        return f"{key.session.id}.{key.token}" if isinstance(key, SessionKey) else key.id
 
     def share(self, address: str) -> str:
         """Return as what its requests count when clients share memory: its access key, however many addresses use it;
@@ -75,11 +86,13 @@ class Callers:
     def of(cls, services: Services) -> Self:
         """Return what finds the callers of a node."""
         settings = services.settings
-        return cls(services.access_keys, services.clock, settings.http.token, settings.cluster.secret)
+        return cls(
+            services.access_keys, services.clock, settings.http.token, settings.cluster.secret, services.sessions
+        )
 
-    def __init__(self, keys: AccessKeys, clock: Clock, token: str, cluster_secret: str) -> None:
+    def __init__(self, keys: AccessKeys, clock: Clock, token: str, cluster_secret: str, sessions: Sessions) -> None:
         """token: http.token, empty when requests need none."""
-        self._keys, self._clock, self._token = keys, clock, token
+        self._keys, self._clock, self._token, self._sessions = keys, clock, token, sessions
         signing = hmac.digest(cluster_secret.encode(), PURPOSE + token.encode(), "sha256").hex()
         self._everything = Caller(ROOT_KEY, signing)
         self._seal_key = seal_key(cluster_secret)
@@ -102,6 +115,11 @@ class Callers:
         value = value.strip(" ")
         if self._is_token(value):
             return self._everything
+        if value.startswith(ID_PREFIX):
+            key_id, _, rest = value.partition(".")
+            secret, _, token = rest.partition(".")
+            found = self._sessions.recent(key_id, token)
+            return Caller(found.key, found.secret) if found is not None and _is_same(secret, found.secret) else None
         for key_id, secret in readings_of(value):
             known = self._usable(self._keys.recent(key_id))
             if known is not None and _is_same(secret, known.secret):
@@ -135,6 +153,11 @@ class Callers:
         if credential is not None:
             if credential.key_id in ("", TOKEN_ID) and self._token and _is_same(credential.secret, self._token):
                 return self._everything
+            if credential.key_id.startswith(ID_PREFIX):
+                secret, _, token = credential.secret.partition(".")
+                found = await self._sessions.find(credential.key_id, token)
+                if _is_same(secret, found.secret):
+                    return Caller(found.key, found.secret)
             for key_id, secret in readings_of(".".join(credential)):
                 known = await self._valid(key_id)
                 if known is not None and _is_same(secret, known.secret):
@@ -145,7 +168,7 @@ class Callers:
         """Return a caller that was found earlier, with its key as it is now. Raises Unauthorized, ReadQuorumLost."""
         if not caller.is_known:
             return await self.everyone()
-        found = await self.holder(caller.key.id)
+        found = await self.holder(caller.reference)
         if found is None or found.secret != caller.secret:
             raise Unauthorized("the key was revoked or has expired during the request", is_wrong=True)
         return found
@@ -153,7 +176,7 @@ class Callers:
     def session_cookie(self, caller: Caller, *, is_secure: bool) -> str:
         """Return the value of Set-Cookie that begins a session of a caller. is_secure: the browser came by TLS."""
         now_ms = self._clock.wall_ms()
-        return session_cookie(caller.key.id, caller.secret, self._seal_key, now_ms, is_secure=is_secure)
+        return session_cookie(caller.reference, caller.secret, self._seal_key, now_ms, is_secure=is_secure)
 
     async def without_credential(self) -> Caller:
         """Return the caller of a request that presents nothing."""
@@ -184,12 +207,23 @@ class Callers:
 
     async def _of_session(self, session: Session) -> Caller | None:
         """Return the caller of a session; None for one that ended, so that the console asks for a key."""
-        caller = await self.holder(session.key_id)
+        try:
+            caller = await self.holder(session.key_id)
+        except SessionRefused:
+            return None
         is_valid = caller is not None and session.is_valid(caller.secret, self._clock.wall_ms())
         return caller if is_valid else None
 
-    async def holder(self, key_id: str) -> Caller | None:
-        """Return the caller with this key, to check a signature with its secret; None if it cannot sign."""
+    async def holder(self, key_id: str, token: str = "") -> Caller | None:
+        """Return the caller with this key, to check a signature with its secret; None if it cannot sign.
+
+        token: of a temporary key; other keys ignore it. Raises SessionRefused, ReadQuorumLost.
+        """
+        if key_id.startswith(ID_PREFIX):
+            if not token:
+                key_id, _, token = key_id.partition(".")
+            found = self._sessions.recent(key_id, token) or await self._sessions.find(key_id, token)
+            return Caller(found.key, found.secret)
         if key_id == TOKEN_ID:
             return self._everything
         known = await self._valid(key_id)

@@ -110,7 +110,7 @@ class Access(NamedTuple):
         if not await self.has_policies(bucket):
             return True
         decision = await self._decide(extra, bucket, None if extra.target == "bucket" else path, file)
-        if decision.is_allowed or decision.is_denied:
+        if decision.is_allowed or decision.is_denied or decision.source == "session":
             return decision.is_allowed
         decision = await self._decide(done, bucket, path, file)
         return decision.is_allowed and decision.source not in _BY_POLICY

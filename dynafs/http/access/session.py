@@ -16,7 +16,7 @@ SESSION_COOKIE = "dynafs-session"
 LIFETIME_S = 12 * 3600
 PURPOSE = b"dynafs: sessions of the console, 1"
 SEAL_PURPOSE = b"dynafs: seals of sessions, 1"
-_COOKIE = re.compile(rf"(?:^|; ?){SESSION_COOKIE}=([A-Za-z0-9_.@+-]+)(?:;|$)")
+_COOKIE = re.compile(rf"(?:^|; ?){SESSION_COOKIE}=([A-Za-z0-9_.@+~-]+)(?:;|$)")
 
 
 class Session(NamedTuple):

@@ -24,6 +24,8 @@ from dynafs.http.s3.signature import (
 )
 
 DEFAULT_REGION = "us-east-1"
+#: A header, which `parse_request` also takes from the query, or a field of a form.
+SESSION_TOKEN = "x-amz-security-token"  # noqa: S105
 
 
 class Sender(msgspec.Struct, frozen=True):
@@ -56,12 +58,18 @@ class Authenticator:
             case Scheme.NONE:
                 return Sender(await self._callers.everyone(), _unsigned_payload(headers), is_signed=False)
 
+    async def of_sts(self, request: S3Request, body_sha256: str) -> Caller:
+        """Return the caller of an STS request, whose signature always covers its body. Raises like `find`."""
+        is_link = request.scheme is Scheme.V4_QUERY
+        claim = query_claim(request.pairs, "sts") if is_link else header_claim(request.headers, "sts")
+        return (await self._signed(request, claim, body_sha256)).caller
+
     async def _signed(self, request: S3Request, claim: Claim, kind: str | None) -> Sender:
         if kind is None:
             raise S3Error("InvalidRequest", "Missing required header for this request: x-amz-content-sha256")
         check_payload_kind(kind)
         claim.check_time(time.time())
-        caller = await self.holder(claim.key_id)
+        caller = await self.holder(claim.key_id, request.headers.get(SESSION_TOKEN, ""))
         if not is_signed(claim, caller.secret, request, kind):
             refuse_signature()
         check_signed_headers(claim, request)
@@ -73,16 +81,16 @@ class Authenticator:
 
     async def _signed_by_old(self, request: S3Request, claim: OldClaim) -> Sender:
         """Return the sender of a request that is signed by version 2."""
-        caller = await self.holder(claim.key_id)
+        caller = await self.holder(claim.key_id, request.headers.get(SESSION_TOKEN, ""))
         if not claim.is_signed(caller.secret, request):
             refuse_signature()
         return Sender(caller, _unsigned_payload(request.headers))
 
-    async def holder(self, key_id: str) -> Caller:
+    async def holder(self, key_id: str, token: str) -> Caller:
         """Return the caller with this key, to check a signature with its secret. Raises SignatureRefused,
-        ReadQuorumLost."""
+        SessionRefused, ReadQuorumLost."""
         try:
-            caller = await self._callers.holder(key_id)
+            caller = await self._callers.holder(key_id, token)
         except RequestInvalid:
             caller = None
         if caller is None:

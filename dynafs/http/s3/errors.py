@@ -93,6 +93,12 @@ class Refusal(NamedTuple):
 
 
 _NOT_FOUND = {"bucket": "NoSuchBucket", "file": "NoSuchKey", "upload": "NoSuchUpload", "version": "NoSuchVersion"}
+_SESSIONS = {
+    "missing": (403, "InvalidAccessKeyId"),
+    "invalid": (400, "InvalidToken"),
+    "expired": (400, "ExpiredToken"),
+    "revoked": (403, "InvalidAccessKeyId"),
+}
 #: {class: (status, code)}; the nearest class counts.
 _REFUSALS: Mapping[type[errors.DynafsError], tuple[int, str]] = {
     errors.Forbidden: (403, "AccessDenied"),
@@ -137,8 +143,7 @@ def refusal_of(error: errors.DynafsError) -> Refusal:
     if isinstance(error, S3Error | SignatureRefused):
         return Refusal(STATUS.get(error.s3_code, 403), error.s3_code, error.message)
     if isinstance(error, errors.Unauthorized):
-        reason = error.message if error.is_wrong else "sign the request with an access key"
-        return Refusal(403, "AccessDenied", f"Access Denied: {reason}")
+        return _unauthorized(error)
     if isinstance(error, errors.NotFound):
         return Refusal(404, _NOT_FOUND.get(str(error.evidence["what"]), "NoSuchKey"), error.message)
     if isinstance(error, errors.NameInvalid):
@@ -160,6 +165,13 @@ def refusal_of(error: errors.DynafsError) -> Refusal:
         if status == 503
         else Refusal(500, "InternalError", error.message)
     )
+
+
+def _unauthorized(error: errors.Unauthorized) -> Refusal:
+    if isinstance(error, errors.SessionRefused):
+        return Refusal(*_SESSIONS[error.reason], error.message)
+    reason = error.message if error.is_wrong else "sign the request with an access key"
+    return Refusal(403, "AccessDenied", f"Access Denied: {reason}")
 
 
 def _name_code(error: errors.NameInvalid) -> str:

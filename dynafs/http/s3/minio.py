@@ -34,8 +34,6 @@ async def check_is_s3(services: Services, request: S3Request) -> None:
     for name in request.query:
         if name in operations:
             raise S3Error("NotImplemented", operations[name])
-    if request.method == "POST" and not request.bucket:
-        raise S3Error("NotImplemented", "STS and IAM are not supported; create access keys with `dynafs key create`")
     if not request.is_virtual_hosted and _API_PATH.match(request.path) and not await _names_file(services, request):
         raise S3Error(
             "NotImplemented",

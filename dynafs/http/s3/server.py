@@ -21,6 +21,7 @@ from dynafs.http.fields import check_transfer_coding
 from dynafs.http.plain.direct_connection import DirectConnection
 from dynafs.http.plain.whole_files import WholeFiles
 from dynafs.http.request import ClientRequest
+from dynafs.http.s3 import sts
 from dynafs.http.s3.authentication import Authenticator
 from dynafs.http.s3.call import S3Call
 from dynafs.http.s3.errors import error_parts
@@ -78,6 +79,7 @@ class S3Server:
         self._authenticator, self._router = Authenticator(own.callers), S3Router(services)
         self._pages = Pages(services)
         self._forms = FormUploads(services, own.exchange, own.callers)
+        self._sts = sts.StsEndpoint(services, own.exchange, self._authenticator)
         http, requests = services.settings.http, own.exchange.requests
         plain = S3Reads(services, own.exchange, own.callers)
         direct = partial(_Connection, take=WholeFiles(services, plain, requests).take)
@@ -121,6 +123,8 @@ class S3Server:
         if "Origin" in request.headers:
             request[PAGE_FIELDS] = await self._pages.fields_for(parsed.headers, request.method, parsed.bucket)
         await check_is_s3(self._services, parsed)
+        if not parsed.bucket and sts.is_sts(parsed):
+            return await self._sts.answer(request, parsed)
         if is_form(parsed):
             subject.operation = "PostObject"
             return await self._forms.post(request, parsed)
@@ -131,6 +135,8 @@ class S3Server:
         return await self._router.dispatch(route, S3Call(request, parsed, sender, access))
 
     def _refuse(self, request: ClientRequest, error: DynafsError) -> web.StreamResponse:
+        if sts.IS_STS in request:
+            return sts.error_response(error, request.request_id)
         path = request.raw_path.partition("?")[0]
         status, fields, body = error_parts(error, path, request.request_id)
         if request.method == "HEAD" or status == HTTPStatus.NOT_MODIFIED:

@@ -47,10 +47,11 @@ class Scope(NamedTuple):
     time: str
     date: str
     region: str
+    service: str = "s3"
 
     def __str__(self) -> str:
         """Return the credential scope."""
-        return f"{self.date}/{self.region}/s3/aws4_request"
+        return f"{self.date}/{self.region}/{self.service}/aws4_request"
 
 
 class Claim(msgspec.Struct, frozen=True):
@@ -109,7 +110,7 @@ def _canonical_value(headers: Headers, name: str) -> str:
     return _SPACES.sub(" ", text) if "  " in text else text
 
 
-def header_claim(headers: Headers) -> Claim:
+def header_claim(headers: Headers, service: str = "s3") -> Claim:
     """Return the claim in an Authorization header of version 4. Raises S3Error."""
     scheme, _, rest = headers.get("Authorization", "").partition(" ")
     repeated, _, last = rest.rpartition(",")
@@ -118,7 +119,7 @@ def header_claim(headers: Headers) -> Claim:
     if scheme != ALGORITHM or not {"Credential", "SignedHeaders", "Signature"} <= fields.keys():
         raise S3Error("AuthorizationHeaderMalformed", f"use {ALGORITHM} with Credential, SignedHeaders and Signature")
     time = headers.get("X-Amz-Date") or _time_of(headers.get("Date", ""))
-    key_id, scope = credential_in(fields["Credential"], time, "AuthorizationHeaderMalformed")
+    key_id, scope = credential_in(fields["Credential"], time, "AuthorizationHeaderMalformed", service)
     return Claim(key_id, scope, _names(fields["SignedHeaders"]), fields["Signature"])
 
 
@@ -128,7 +129,7 @@ def _assignments(text: str) -> Mapping[str, str]:
     return dict(part.strip().partition("=")[::2] for part in text.split(","))
 
 
-def query_claim(query: Sequence[tuple[str, str]]) -> Claim:
+def query_claim(query: Sequence[tuple[str, str]], service: str = "s3") -> Claim:
     """Return the claim in the query of a URL presigned by version 4. Raises S3Error."""
     fields, code = dict(query), "AuthorizationQueryParametersError"
     if missing := [name for name in V4_QUERY_FIELDS if name not in fields]:
@@ -138,14 +139,14 @@ def query_claim(query: Sequence[tuple[str, str]]) -> Claim:
     lifetime = fields["X-Amz-Expires"]
     if not (lifetime.isascii() and lifetime.isdigit() and len(lifetime) < 9 and int(lifetime) <= LIFETIME_S_MAX):
         raise S3Error("AccessDenied", f"X-Amz-Expires must be between 0 and {LIFETIME_S_MAX} seconds")
-    key_id, scope = credential_in(fields["X-Amz-Credential"], fields["X-Amz-Date"], code)
+    key_id, scope = credential_in(fields["X-Amz-Credential"], fields["X-Amz-Date"], code, service)
     signed = _names(fields["X-Amz-SignedHeaders"])
     return Claim(key_id, scope, signed, fields["X-Amz-Signature"], int(lifetime))
 
 
 def is_signed(claim: Claim, secret: str, request: S3Request, payload: str) -> bool:
     """Return whether the key's secret signed this request. payload: the value of X-Amz-Content-Sha256."""
-    key = signing_key(secret, claim.scope.date, claim.scope.region)
+    key = signing_key(secret, claim.scope.date, claim.scope.region, claim.scope.service)
     query = canonical_query([one for one in request.pairs if one[0] != "X-Amz-Signature"])
     sent = {name: _canonical_value(request.headers, name) for name in claim.signed}
 
@@ -177,10 +178,10 @@ def sign(key: bytes, text: str) -> str:
 
 
 @lru_cache(maxsize=1024)
-def signing_key(secret: str, date: str, region: str) -> bytes:
+def signing_key(secret: str, date: str, region: str, service: str = "s3") -> bytes:
     """Return the key that signs requests of one day in one region."""
     key = f"AWS4{secret}".encode()
-    for part in (date, region, "s3", "aws4_request"):
+    for part in (date, region, service, "aws4_request"):
         key = mac_of(key, part.encode("utf-8", "surrogateescape"))
     return key
 
@@ -209,13 +210,13 @@ def _unix_s(time: str) -> float:
 
 
 @lru_cache(maxsize=QUERY_FIELDS_CACHED_MAX)
-def credential_in(text: str, time: str, code: str) -> tuple[str, Scope]:
+def credential_in(text: str, time: str, code: str, service: str = "s3") -> tuple[str, Scope]:
     """Return the id and the scope of a credential of version 4. time: of the signature. Raises S3Error with `code`."""
     parts = text.rsplit("/", 4)
     # Responses name the region.
-    if len(parts) != 5 or parts[3:] != ["s3", "aws4_request"] or not parts[2].isprintable():
-        raise S3Error(code, "the credential has the form KEY/YYYYMMDD/REGION/s3/aws4_request")
-    return parts[0], Scope(time, parts[1], parts[2])
+    if len(parts) != 5 or parts[3:] != [service, "aws4_request"] or not parts[2].isprintable():
+        raise S3Error(code, f"the credential has the form KEY/YYYYMMDD/REGION/{service}/aws4_request")
+    return parts[0], Scope(time, parts[1], parts[2], service)
 
 
 @lru_cache(maxsize=1024)

@@ -10,6 +10,7 @@ from aiohttp import web
 from dynafs.access import Action, BucketRight, Credential, Right, sign_url
 from dynafs.access.policy.condition_keys import SIGNATURE_AGE
 from dynafs.access.rights import names_of
+from dynafs.access.session import SessionKey
 from dynafs.access.signed_url import SIGNED_AT
 from dynafs.api.keys import Login, Session, SignedUrl, UrlToSign
 from dynafs.errors import RequestInvalid, Unauthorized
@@ -78,10 +79,12 @@ class SessionRoutes:
             raise Unauthorized("signing a URL takes a key: the URL holds as long as its key")
         now_s = int(time.time())
         expires_s = now_s + wanted.lasts_s
+        if isinstance(caller.key, SessionKey):
+            expires_s = min(expires_s, caller.key.expires_unix_ms // 1000)
         # Only where it is needed, since nodes of 0.2.0 refuse this field.
         if await access.tests(name.bucket, SIGNATURE_AGE):
             query[SIGNED_AT] = str(now_s)
-        url = sign_url(caller.key.id, caller.secret, wanted.method, f"/v1/files/{name}", expires_s, query)
+        url = sign_url(caller.reference, caller.secret, wanted.method, f"/v1/files/{name}", expires_s, query)
         return json_response(SignedUrl(url, expires_s * 1000), 201)
 
     def _shown(self, caller: Caller, request: web.BaseRequest) -> Session:

@@ -30,7 +30,7 @@ from dynafs.http.fields import Headers
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.request import ClientRequest
 from dynafs.http.responses import stored_file
-from dynafs.http.s3.authentication import Authenticator, refuse_signature
+from dynafs.http.s3.authentication import SESSION_TOKEN, Authenticator, refuse_signature
 from dynafs.http.s3.bodies import checked
 from dynafs.http.s3.call import attributes_of, location_of, write_condition_of, written, xml_response
 from dynafs.http.s3.documents import parse
@@ -83,7 +83,7 @@ class FormUploads:
         fields, form = await SentForm.read(request, parsed.headers["Content-Type"], pace)
         subject_of(request).file = fields.get("key", "")
         claim = FormClaim.of(fields)
-        caller = await self._caller_of(claim)
+        caller = await self._caller_of(claim, fields.get(SESSION_TOKEN, ""))
         self._exchange.admit(request, caller)
         headers = CIMultiDict({ACL_HEADER if field == "acl" else field: value for field, value in fields.items()})
         access = access_of(self._services, caller, request.client, parsed, "PostObject", headers)
@@ -103,11 +103,11 @@ class FormUploads:
         request[DETAILS] = [stored_file(name, receipt)]
         return _response(request, parsed, fields, receipt.version, encryption_field(self._services.settings.s3))
 
-    async def _caller_of(self, claim: FormClaim | None) -> Caller:
+    async def _caller_of(self, claim: FormClaim | None, token: str) -> Caller:
         """Return the caller whose key signed a form, or everyone. Raises SignatureRefused."""
         if claim is None:
             return await self._callers.everyone()
-        caller = await self._authenticator.holder(claim.key_id)
+        caller = await self._authenticator.holder(claim.key_id, token)
         if not claim.is_signed(caller.secret):
             refuse_signature()
         return caller

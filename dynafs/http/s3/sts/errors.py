@@ -1,0 +1,50 @@
+"""Errors of STS. Their codes and their XML differ from those of S3, and SDKs read only these."""
+
+from aiohttp import web
+
+from dynafs.errors import DynafsError, PolicyInvalid, RateLimited, SessionTooLarge
+from dynafs.http.s3.documents import PROLOG, Content, rendered
+from dynafs.http.s3.errors import Refusal, refusal_of
+
+VERSION = "2011-06-15"
+#: {code of S3: (status, code) of STS}
+_CODES = {
+    "AuthorizationHeaderMalformed": (400, "IncompleteSignature"),
+    "AuthorizationQueryParametersError": (400, "IncompleteSignature"),
+    "InternalError": (500, "InternalFailure"),
+    "InvalidAccessKeyId": (403, "InvalidClientTokenId"),
+    "InvalidArgument": (400, "ValidationError"),
+    "InvalidToken": (403, "InvalidClientTokenId"),
+    "RequestTimeTooSkewed": (400, "RequestExpired"),
+    "SlowDown": (503, "ServiceUnavailable"),
+}
+_BY_CLASS: dict[type[DynafsError], str] = {
+    PolicyInvalid: "MalformedPolicyDocument",
+    RateLimited: "Throttling",
+    SessionTooLarge: "PackedPolicyTooLarge",
+}
+
+
+class StsError(DynafsError):
+    """An STS request is refused with one of Amazon's codes."""
+
+    code = "sts_refused"
+
+    def __init__(self, sts_code: str, message: str, status: int = 400) -> None:
+        super().__init__(message, sts_code=sts_code)
+        self.refusal = Refusal(status, sts_code, message)
+
+
+def sts_response(root: str, content: Content, status: int = 200) -> web.Response:
+    """Return a document in the namespace of STS, which minio-go insists on."""
+    text = f'{PROLOG}<{root} xmlns="https://sts.amazonaws.com/doc/{VERSION}/">{rendered(content)}</{root}>'
+    headers = {"Content-Type": "text/xml", "Cache-Control": "no-store"}
+    return web.Response(status=status, headers=headers, body=text.encode("utf-8", "replace"))
+
+
+def error_response(error: DynafsError, request_id: str) -> web.Response:
+    """Return the response for any error of an STS request."""
+    status, code, message = error.refusal if isinstance(error, StsError) else refusal_of(error)
+    status, code = (400, _BY_CLASS[type(error)]) if type(error) in _BY_CLASS else _CODES.get(code, (status, code))
+    shown = {"Type": "Sender" if status < 500 else "Receiver", "Code": code, "Message": message}
+    return sts_response("ErrorResponse", {"Error": shown, "RequestId": request_id}, status)
