@@ -8,7 +8,7 @@ from dynafs.ring import Ring, file_hash, partition_of
 from dynafs.ring.fragments import DATA_SLOTS, SLOTS, Place, is_fragment
 from dynafs.ring.transition import RingState
 from dynafs.sim.checks.history import History
-from dynafs.sim.coding.pieces import intact_body, slot_places
+from dynafs.sim.coding.pieces import intact_body, slot_places, unindexed_pieces
 from dynafs.sim.environment.world import SimNode, World
 from dynafs.sim.errors import PromiseBroken
 from dynafs.wire.records import decode_record
@@ -54,14 +54,18 @@ class _Disk:
         """Read the platter; return whether anything has changed."""
         platter, tables = self._node.platter, self._node.platter.index.tables
         if platter is not self._platter:
-            self._lost |= {*self._platter.index.tables["chunks"], *self._platter.rotted}
+            self._lost |= {
+                *self._platter.index.tables["chunks"],
+                *self._platter.rotted,
+                *unindexed_pieces(self._platter),
+            }
             self._platter, self._is_refilling = platter, False
         is_changed = self._ends_refill() or tables["records"] != self.records
         self.records = dict(tables["records"])
         if not after_fault and tables["chunks"] == self._rows:
             return is_changed
         self._rows, before = dict(tables["chunks"]), self.intact
-        self.intact = {one for one in self._rows if intact_body(platter, one) is not None}
+        self.intact = {one for one in self._rows if intact_body(platter, one) is not None} | unindexed_pieces(platter)
         for one in self.intact - before:
             if is_fragment(one) and self.is_excused(one):
                 self._history.count("fragments rebuilt")
