@@ -87,8 +87,10 @@ class Compactor:
 
     async def _compact(self, job: Job) -> None:
         owed_bytes = self._owed_bytes
-        wasteful, promising = await self._choose(job)
-        owed = await self._choose_owed(job, owed_bytes) if owed_bytes else {}
+        # Once for both choices, or more dead bytes could be freed than were counted.
+        usages = await segment_usage(self._store, job)
+        wasteful, promising = await self._choose(job, usages)
+        owed = self._choose_owed(usages, owed_bytes) if owed_bytes else {}
         wasteful = [*owed.values(), *(usage for usage in wasteful if usage.number not in owed)]
         for usage in wasteful:
             if usage.is_open:
@@ -117,11 +119,11 @@ class Compactor:
                 job.run_soon()
                 return
 
-    async def _choose(self, job: Job) -> tuple[list[SegmentUsage], list[SegmentUsage]]:
+    async def _choose(self, job: Job, usages: list[SegmentUsage]) -> tuple[list[SegmentUsage], list[SegmentUsage]]:
         """Return the segments with dead space to free, the emptiest first, and those that may compress well."""
         wasteful, promising, dead_bytes = [], [], 0
         is_urgent = bool(self._store.reached_mark())
-        for count, usage in enumerate(await segment_usage(self._store, job), 1):
+        for count, usage in enumerate(usages, 1):
             dead_bytes += _dead_bytes(usage)
             if not usage.is_open or usage.size_bytes >= SEAL_SIZE_BYTES_MIN:
                 if self._looks_mostly_dead(usage) or (is_urgent and _has_dead_space(usage)):
@@ -136,9 +138,9 @@ class Compactor:
         wasteful, promising = ([one for one in some if one.number not in pinned] for some in (wasteful, promising))
         return wasteful, promising
 
-    async def _choose_owed(self, job: Job, size_bytes: int) -> dict[int, SegmentUsage]:
+    def _choose_owed(self, usages: list[SegmentUsage], size_bytes: int) -> dict[int, SegmentUsage]:
         """Return {number: usage} of the emptiest segments that free this much, as far as they are worth a rewrite."""
-        usages, pinned, chosen = await segment_usage(self._store, job), self._store.pinned_segments(), {}
+        pinned, chosen = self._store.pinned_segments(), {}
         worthwhile = (one for one in usages if _dead_bytes(one) > OWED_DEAD_SHARE * one.size_bytes)
         for usage in sorted(worthwhile, key=_live_share):
             if size_bytes > 0 and usage.number not in pinned:
