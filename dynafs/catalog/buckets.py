@@ -29,7 +29,7 @@ from dynafs.errors import (
     PreconditionFailed,
     ReadQuorumLost,
 )
-from dynafs.files import BucketPolicy, FileName, Record, StoredPolicy, Version, VersionKind
+from dynafs.files import BucketPolicy, FileName, Record, StoredPolicy, Version, VersionKind, acls
 from dynafs.files.name import ROWS_PREFIX, SYSTEM_BUCKETS
 from dynafs.files.notifications import CHANGING, Rules, rules_of
 from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
@@ -67,6 +67,7 @@ class _Known(NamedTuple):
     maker: str
     versioning: Versioning | None
     is_unguarded: bool
+    may_have_acls: bool
     rules: Rules | None
 
 
@@ -198,6 +199,10 @@ class Buckets:
         known = self._known.get(bucket)
         return known.maker if known is not None else (await self.read(bucket)).version.metadata.get(MAKER, "")
 
+    def may_have_acls(self, bucket: str) -> bool:
+        """Return False if a bucket is known, without a read, never to have followed the ACLs of its files."""
+        return bucket not in self._known or self._known[bucket].may_have_acls
+
     def is_unguarded(self, bucket: str) -> bool:
         """Return whether a bucket is known, without a read, to have no `GUARD`."""
         known = self._known.get(bucket)
@@ -251,7 +256,11 @@ class Buckets:
             is_unguarded = is_sure and GUARD not in version.metadata
             is_settled = CHANGING not in version.metadata and not (lost and ring.has_wire_6 and not policy.is_available)
             rules = rules_of(version.metadata) if is_settled else None
-            self._known[bucket] = _Known(state.policy, version.metadata.get(MAKER, ""), versioning, is_unguarded, rules)
+            may_have_acls = acls.SETTING in version.metadata
+            may_have_acls |= lost is not None and ring.has_wire_6 and self.may_have_acls(bucket)
+            self._known[bucket] = _Known(
+                state.policy, version.metadata.get(MAKER, ""), versioning, is_unguarded, may_have_acls, rules
+            )
             if len(self._known) > CACHED_MAX:
                 self._known.popitem(last=False)
         return state

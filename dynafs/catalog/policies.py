@@ -27,6 +27,7 @@ from dynafs.catalog.buckets import GUARD, Buckets
 from dynafs.catalog.policy_support import PolicySupport
 from dynafs.catalog.public_access import PublicAccess
 from dynafs.errors import BucketInUse, NotFound, Overloaded, PolicyInvalid, PublicAccessBlocked, ReadQuorumLost
+from dynafs.files import acls
 from dynafs.files.acl_controls import LEGACY_POLICY, switches_of
 from dynafs.files.write_condition import WriteCondition
 from dynafs.jobs.tasks import SharedTasks
@@ -77,6 +78,7 @@ class BucketPolicies:
         self._cached: OrderedDict[str, _Cached] = OrderedDict()
         self._reads = SharedTasks[KnownRules]()
         self._changes = 0
+        self.may_have_acls = buckets.may_have_acls
         settings.observers.append(self._drop)
 
     def may_deny(self, bucket: str) -> bool:
@@ -89,6 +91,10 @@ class BucketPolicies:
         if cached is not None and cached.drops == self._buckets.drops and self._clock.monotonic_s() < cached.until_s:
             return cached.known
         return await self._reads.run(bucket, self._fetch) if self.support.may_be_enabled else KnownRules()
+
+    async def acl_rules(self, bucket: str) -> BucketRules:
+        """Like `find`, for a question about the ACLs of files alone: most buckets need no read for that."""
+        return (await self.find(bucket)).rules if self._buckets.may_have_acls(bucket) else NO_RULES
 
     def last_known(self, bucket: str) -> BucketRules:
         """Return the rules that `find` last read, however old."""
@@ -106,7 +112,8 @@ class BucketPolicies:
         elif GUARD in state.version.metadata:
             raise state.lost
         else:
-            known = KnownRules(doubt=state.lost)
+            has_acls = acls.SETTING in state.version.metadata
+            known = KnownRules(BucketRules(file_acls="private-only") if has_acls else NO_RULES, state.lost)
         is_current = changes == self._changes and not state.is_closing
         self._cached[bucket] = _Cached(known, began_s + LIFETIME_S if is_current else 0, drops)
         if len(self._cached) > CACHED_MAX:

@@ -25,7 +25,9 @@ from dynafs.contents.references import all_chunk_ids
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.errors import FileChanged, NotFound, PreconditionFailed, RequestInvalid
 from dynafs.files import Record, Version, VersionKind
+from dynafs.files.acls import PUBLIC_READ, Acl, acl_of
 from dynafs.files.version import (
+    ACL_FIELD,
     CHECKSUM_FIELDS,
     CONTENT_FIELDS,
     HEADER_FIELDS,
@@ -50,6 +52,7 @@ class Attributes(NamedTuple):
     tags: str | None = None
     keeps_date: bool = False
     checksum: dict[str, str] | None = None
+    acl: Acl | None = None
 
     def of(self, version: Version) -> Version:
         """Return a version with these attributes."""
@@ -59,17 +62,18 @@ class Attributes(NamedTuple):
         if self.metadata is not None or self.header_fields is not None:
             metadata = version.user_metadata if self.metadata is None else self.metadata
             fields = version.fields_in(HEADER_FIELDS) if self.header_fields is None else self.header_fields
-            found = {**metadata, **fields, **version.fields_in(CONTENT_FIELDS | {TAGS_FIELD})}
+            found = {**metadata, **fields, **version.fields_in(CONTENT_FIELDS | {TAGS_FIELD, ACL_FIELD})}
         if self.checksum:
             outdated = CHECKSUM_FIELDS | {PART_CHECKSUMS_FIELD}
             found = {name: value for name, value in found.items() if name not in outdated} | self.checksum
         found.pop(MODIFIED_FIELD, None)
         if self.keeps_date:
             found[MODIFIED_FIELD] = str(version.modified_ms)
-        if self.tags is not None:
-            found.pop(TAGS_FIELD, None)
-        if self.tags:
-            found[TAGS_FIELD] = self.tags
+        for field, value in (TAGS_FIELD, self.tags), (ACL_FIELD, self.acl):
+            if value is not None:
+                found.pop(field, None)
+            if value:
+                found[field] = value
         return msgspec.structs.replace(version, metadata=found)
 
 
@@ -96,6 +100,9 @@ async def copy_file(
     what `Assembly.commit` raises.
     """
     moved, receipt = None, None
+    is_renamed = is_move and source.name.bucket == target.name.bucket
+    if not is_renamed and source.name != target.name:
+        attributes = partial(_of_new_file, attributes)
     if target.request is not None:
         receipt = await services.outcomes.find(target.request)
     if receipt is None:
@@ -104,7 +111,6 @@ async def copy_file(
             raise RequestInvalid(
                 "from_path", f"{source.name} has {len(record.files)} concurrent versions; store one of them first"
             )
-        is_renamed = is_move and source.name.bucket == target.name.bucket
         version, target = record.files[0], target._replace(is_renamed=is_renamed)
         if is_move:
             seen = record.shown_context(SEEN_SIZE_BYTES_MAX) if source.keeps_both else {}
@@ -135,6 +141,12 @@ def _replacing_only(record: Record, target: Target) -> Target:
     if condition.upload_id is None:
         condition = msgspec.structs.replace(condition, upload_id=record.files[0].upload_id)
     return target._replace(condition=condition)
+
+
+async def _of_new_file(attributes: CopyAttributes, version: Version) -> Attributes:
+    """A new file inherits `private`, but is public only if its writer says so, and may."""
+    given = attributes if isinstance(attributes, Attributes) else await attributes(version)
+    return given._replace(acl="") if given.acl is None and acl_of(version) == PUBLIC_READ else given
 
 
 async def _with_attributes(version: Version, attributes: CopyAttributes) -> Version:

@@ -8,6 +8,7 @@ from dynafs.access.key import ROOT_KEY
 from dynafs.access.policy import NO_CONTEXT, Decision, Policy, RequestContext
 from dynafs.access.policy.bucket_rules import NO_RULES, BucketRules, rules_of
 from dynafs.access.policy.evaluation import UNMATCHED, decided_by, evaluate, facts_of
+from dynafs.access.policy.file_acls import SETTING_ACLS, depends_on_acl, on_private_file, on_public_file
 from dynafs.access.policy.reach import denying_reads, is_listed, is_within_session, may_list_buckets, named_folders
 from dynafs.access.policy.request import Request
 from dynafs.access.rights import IN_BUCKETS
@@ -17,6 +18,7 @@ from dynafs.catalog.buckets import MAKER
 from dynafs.catalog.policies import BucketPolicies
 from dynafs.errors import Forbidden, NotFound, ReadQuorumLost, RequestInvalid, Unauthorized, VersionIsMarker
 from dynafs.files import FileName, Version
+from dynafs.files.acls import PRIVATE, PUBLIC_READ, Acl, acl_of
 from dynafs.files.history.ids import NULL_ID
 from dynafs.files.tags import tags_of
 from dynafs.gateway.files import FileGateway
@@ -49,6 +51,8 @@ class Authorizer:
         if key.policy or action.target != "file" or action.needs_key or self._policies.may_deny(bucket):
             return False
         if isinstance(key, SessionKey) and key.limit:
+            return False
+        if key.id == ANONYMOUS_ID and self._policies.may_have_acls(bucket):
             return False
         return key is ROOT_KEY or key.granting(action.right, bucket, path) is not None
 
@@ -106,7 +110,7 @@ class Authorizer:
 
         bucket: empty for the cluster. path: of the file, or the prefix of a listing. It is None for the bucket itself,
         and in an early check of a request whose names are not parsed yet; each of them is authorized again. file: the
-        version whose tags count; without it, they are read if a statement needs them.
+        version whose tags and ACL count; without it, they are read if they matter.
         """
         request = Request(action, bucket, path, context, self._clock.wall_ms(), None if file is None else tags_of(file))
         if action.target == "cluster":
@@ -114,6 +118,13 @@ class Authorizer:
             if decision.is_allowed and action is Action.GET_CHUNK:
                 return await self._denying_chunks(key, request) or decision
             return decision
+        decision = await self._decide_in_bucket(key, request, file)
+        if self._policies.may_have_acls(bucket) and depends_on_acl(action, decision):
+            return await self._with_acl(key, request, file, decision)
+        return decision
+
+    async def _decide_in_bucket(self, key: AccessKey, request: Request, file: Version | None) -> Decision:
+        action, bucket, path, context = request.action, request.bucket, request.path, request.context
         # Each step reads more, so a grant does not depend on records that could only add to it.
         rules = (await self._policies.find(bucket)).rules if self._policies.may_deny(bucket) else NO_RULES
         if key.policy or rules.policy or isinstance(key, SessionKey):
@@ -138,6 +149,34 @@ class Authorizer:
         await self._read_tags(key, request, rules)
         return evaluate(key, request, rules, everyone, maker)
 
+    async def _with_acl(self, key: AccessKey, request: Request, file: Version | None, decision: Decision) -> Decision:
+        """Return a decision as the file's ACL leaves it."""
+        rules, doubt = await self._policies.find(request.bucket)
+        if not rules.follows_acls:
+            return decision
+        if request.action in SETTING_ACLS:
+            acl: Acl = PRIVATE
+        else:
+            file = file or await self._named_file(request)
+            acl = "" if file is None else acl_of(file)
+        if not decision.is_allowed:
+            return on_public_file(rules) if acl == PUBLIC_READ else decision
+        if acl != PRIVATE:
+            return decision
+        await self._read_tags(key, request, rules)
+        decision = on_private_file(key, request, rules, await self._access.maker(request.bucket))
+        if doubt is not None and not decision.is_allowed:
+            raise doubt.with_traceback(None)
+        return decision
+
+    async def _named_file(self, request: Request) -> Version | None:
+        """Return the version that a request is for; None if there is none, or a later check will name it."""
+        version_ids = request.context("s3:versionid")
+        if request.path is not None and version_ids is not None:
+            with suppress(NotFound, VersionIsMarker, RequestInvalid):
+                return await self._files.newest(FileName.parse(request.bucket, request.path), *version_ids[:1])
+        return None
+
     async def _names_file_itself(self, request: Request) -> bool:
         """Return whether a request is for the null version in a bucket that never had versions."""
         with suppress(NotFound):
@@ -153,11 +192,8 @@ class Authorizer:
             return
         version_ids, facts = request.context("s3:versionid"), facts_of(key, request)
         if version_ids is not None and any(one.needs_tags(facts) for one in (own, shared, limit) if one):
-            try:
-                name = FileName.parse(request.bucket, request.path)
-                request.tags = tags_of(await self._files.newest(name, *version_ids[:1]))
-            except (NotFound, VersionIsMarker, RequestInvalid):
-                request.tags = {}
+            file = await self._named_file(request)
+            request.tags = {} if file is None else tags_of(file)
 
     async def _denying_chunks(self, key: AccessKey, request: Request) -> Decision | None:
         """Return a Deny on reading any file, since a chunk does not tell which files it belongs to."""

@@ -16,7 +16,7 @@ from dynafs.contents.publish import Recheck
 from dynafs.contents.upload import Uploader
 from dynafs.errors import OutcomeUnknown, PreconditionFailed, RequestInvalid
 from dynafs.files import FileName, Record, Version
-from dynafs.files.history.changes import Change, Purge, SetTags
+from dynafs.files.history.changes import Change, Purge, SetAcl, SetTags
 from dynafs.files.history.ids import check_version_id
 from dynafs.files.history.locks import NO_LOCK, Lock
 from dynafs.files.history.rule import check_lockable
@@ -156,23 +156,26 @@ class FileGateway:
         return Written(receipt, policy.is_available)
 
     async def change(self, name: FileName, change: Change, override: QuorumOverride = NO_OVERRIDE) -> Version:
-        """Remove a version for good, or change its tags or its lock in place; return that version. A file in an
+        """Remove a version for good, or change its tags, ACL or lock in place; return that version. A file in an
         unversioned bucket counts as the null version. Raises VersionIdInvalid, and what `Committer.change` raises."""
         if change.version_id is not None:
             check_version_id(change.version_id)
         quorum = self._buckets.quorum(await self._buckets.find(name.bucket), *override, is_write=True)
         versioning = await self._buckets.versioning(name.bucket)
-        if not isinstance(change, Purge | SetTags):
+        if not isinstance(change, Purge | SetTags | SetAcl):
             check_lockable(name.bucket, versioning)
         elif not versioning.is_versioned:
             return await self._change_plain(name, change, override)
         return (await self._assembly.committer.change(name.key, change, quorum)).version
 
-    async def _change_plain(self, name: FileName, change: Purge | SetTags, override: QuorumOverride) -> Version:
-        if isinstance(change, SetTags):
+    async def _change_plain(
+        self, name: FileName, change: Purge | SetTags | SetAcl, override: QuorumOverride
+    ) -> Version:
+        if isinstance(change, SetTags | SetAcl):
             if change.version_id is not None:
                 await self.newest(name, change.version_id)
-            return (await self.amend(name, Attributes(tags=change.tags, keeps_date=True))).receipt.version
+            given = Attributes(tags=change.tags) if isinstance(change, SetTags) else Attributes(acl=change.acl)
+            return (await self.amend(name, given._replace(keeps_date=True))).receipt.version
         version = await self.newest(name, change.version_id)
         if change.guard is not None:
             raise PreconditionFailed("version", version.etag)

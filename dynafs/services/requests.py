@@ -10,6 +10,7 @@ from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.catalog.bucket_writes import BucketWrites
 from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.commit_modes import CommitModes
+from dynafs.catalog.file_acls import FileAclSwitch
 from dynafs.catalog.listing import ListingReader
 from dynafs.catalog.notifications import BucketNotifications
 from dynafs.catalog.policies import BucketPolicies
@@ -132,6 +133,7 @@ class RequestServices(GroundServices):
         self.public_access = PublicAccess(self.access_keys, buckets, clock, settings)
         self.bucket_access = BucketAccess(self.access_keys, buckets, clock)
         self.bucket_acls = BucketAcls(settings, self.public_access, support)
+        self.file_acls = FileAclSwitch(self.cluster, settings, self.upgrade, support)
         self.bucket_policies = BucketPolicies(self.cluster, support, buckets, settings, self.public_access, clock)
 
     def _make_committer(self) -> Committer:

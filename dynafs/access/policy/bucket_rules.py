@@ -7,6 +7,7 @@ import msgspec
 
 from dynafs.access.policy.parser import stored_policy
 from dynafs.access.policy.statements import Policy
+from dynafs.files import acls
 from dynafs.files.acl_controls import switches_of
 
 #: The bucket's setting with the text of its policy, as a JSON string.
@@ -14,10 +15,22 @@ POLICY = "access_policy"
 
 
 class BucketRules(NamedTuple):
-    """is_restricted: RestrictPublicBuckets is on."""
+    """is_restricted: RestrictPublicBuckets is on. file_acls: None if they were never turned on."""
 
     policy: Policy | None = None
     is_restricted: bool = False
+    file_acls: acls.AclMode | None = None
+    acl_block: acls.AclBlock = ""
+
+    @property
+    def follows_acls(self) -> bool:
+        """Whether the ACLs of files count."""
+        return self.file_acls not in (None, "off")
+
+    @property
+    def has_public_files(self) -> bool:
+        """Whether `public-read` opens a file."""
+        return self.file_acls == "on" and not self.acl_block
 
     @property
     def is_public(self) -> bool:
@@ -40,6 +53,10 @@ def policy_text(settings: Mapping[str, str], name: str = POLICY) -> str:
 
 def rules_of(bucket: str, settings: Mapping[str, str]) -> BucketRules:
     """Return the rules in a bucket's settings."""
-    if POLICY not in settings:
-        return NO_RULES
-    return BucketRules(stored_policy(policy_text(settings), bucket), "RestrictPublicBuckets" in switches_of(settings))
+    rules = NO_RULES
+    if POLICY in settings:
+        policy = stored_policy(policy_text(settings), bucket)
+        rules = BucketRules(policy, "RestrictPublicBuckets" in switches_of(settings))
+    if acls.SETTING in settings:
+        rules = rules._replace(file_acls=acls.mode_of(settings), acl_block=acls.block_of(settings))
+    return rules

@@ -3,13 +3,24 @@
 from typing import Literal, NamedTuple
 
 Source = Literal[
-    "operator", "grant", "owner", "acl", "key_policy", "bucket_policy", "session", "public_access_block", "default"
+    "operator",
+    "grant",
+    "owner",
+    "acl",
+    "key_policy",
+    "bucket_policy",
+    "session",
+    "public_access_block",
+    "public_file",
+    "private_file",
+    "setting_acl",
+    "default",
 ]
 
 
 class Decision(NamedTuple):
     """statement, sid: index from 0 and name of the deciding statement. scope: of the deciding grant, or the bucket of
-    the statement if the request names none."""
+    the statement if the request names none, or what suspends the ACL of a public file."""
 
     is_allowed: bool
     source: Source
@@ -39,5 +50,8 @@ class Decision(NamedTuple):
             if self.is_denied
             else "the session may not do this",
             "public_access_block": f"RestrictPublicBuckets disables {statement} of the bucket's policy",
+            "public_file": "the file's ACL is public-read" + (self.scope and f", but {self.scope} suspends that"),
+            "private_file": "the file's ACL is private, so public grants and statements do not apply",
+            "setting_acl": "public grants and statements do not allow setting the ACL of a file",
             "default": "every key may do this" if self.is_allowed else "no grant or policy allows it",
         }[self.source]

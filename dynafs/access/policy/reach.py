@@ -49,8 +49,8 @@ def _reveals(key: AccessKey, own: Policy, buckets: Iterable[str], context: Reque
 
 def public_rights(bucket: str, rules: BucketRules) -> frozenset[Right]:
     """Return the rights that a bucket's policy allows everyone in the whole bucket without a condition."""
-    policy, is_restricted = rules
-    if policy is None or is_restricted:
+    policy = rules.policy
+    if policy is None or rules.is_restricted:
         return frozenset()
     found = set()
     for action in (Action.GET_FILE, Action.LIST_FILES, Action.PUT_FILE):

@@ -4,6 +4,7 @@ from enum import StrEnum
 
 import msgspec
 
+from dynafs.files.acls import Acl
 from dynafs.files.history.locks import Retention
 from dynafs.files.version import Version
 from dynafs.files.write_condition import WriteCondition
@@ -42,6 +43,13 @@ class SetTags(msgspec.Struct, frozen=True, tag=True):
     tags: str
 
 
+class SetAcl(msgspec.Struct, frozen=True, tag=True):
+    """Replace the ACL of a version. Since wire version 6."""
+
+    version_id: str | None
+    acl: Acl
+
+
 class SetRetention(msgspec.Struct, frozen=True, tag=True):
     """Replace the retention of a version; None removes it."""
 
@@ -70,6 +78,6 @@ class Recount(msgspec.Struct, frozen=True, tag=True):
     has_row: bool
 
 
-Amendment = SetTags | SetRetention | SetLegalHold
+Amendment = SetTags | SetAcl | SetRetention | SetLegalHold
 #: A change of an existing version.
 Change = Purge | Amendment | Recount

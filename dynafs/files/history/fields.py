@@ -7,12 +7,26 @@ from dynafs.files.history.locks import NO_LOCK, Lock
 
 class Note(msgspec.Struct, frozen=True, array_like=True):
     """A change of a row that has taken effect in the head, and may not have reached the row yet: it is removed, or has
-    these tags and this lock."""
+    these labels and this lock.
+
+    labels: its tags, or its tags and its ACL. A field for the ACL would change the bytes of every note, and replicas
+    compare records by a digest of their bytes.
+    """
 
     row_id: str
     is_removed: bool = False
-    tags: str = ""
+    labels: str | tuple[str, str] = ""
     lock: Lock = NO_LOCK
+
+    @property
+    def tags(self) -> str:
+        """As they are stored."""
+        return self.labels if isinstance(self.labels, str) else self.labels[0]
+
+    @property
+    def acl(self) -> str:
+        """Empty for none."""
+        return "" if isinstance(self.labels, str) else self.labels[1]
 
 
 class History(msgspec.Struct, frozen=True, array_like=True):

@@ -4,8 +4,7 @@ from msgspec.structs import replace
 
 from dynafs.files.history.fields import History, Note
 from dynafs.files.history.ids import NULL_ID
-from dynafs.files.history.locks import Lock
-from dynafs.files.version import TAGS_FIELD, UNSTAMPED, Version, VersionKind
+from dynafs.files.version import ACL_FIELD, TAGS_FIELD, UNSTAMPED, Version, VersionKind
 
 
 def row_of(head: Version) -> Version:
@@ -37,7 +36,7 @@ def with_note(row: Version | None, note: Note, revision: int) -> Version | None:
     if note.is_removed:
         # Even without a row: a delayed write of it may still arrive.
         return Version(UNSTAMPED, VersionKind.TOMBSTONE, history=History(revision))
-    return None if row is None or not row.is_file else amended(row, note.tags, note.lock, revision)
+    return None if row is None or not row.is_file else amended(row, note, revision)
 
 
 def is_below(row: Version | None, revision: int) -> bool:
@@ -45,13 +44,14 @@ def is_below(row: Version | None, revision: int) -> bool:
     return row is None or row.history is None or row.history.revision < revision
 
 
-def amended(version: Version, tags: str, lock: Lock, revision: int) -> Version:
-    """Return a version that has a history with other tags and another lock."""
+def amended(version: Version, note: Note, revision: int) -> Version:
+    """Return a version that has a history with the tags, the lock and the ACL of a note."""
     assert version.history is not None
-    metadata = {**version.metadata, TAGS_FIELD: tags}
-    if not tags:
-        del metadata[TAGS_FIELD]
-    return replace(version, metadata=metadata, history=replace(version.history, revision=revision, lock=lock))
+    metadata = {**version.metadata, TAGS_FIELD: note.tags, ACL_FIELD: note.acl}
+    for field in (TAGS_FIELD, ACL_FIELD):
+        if not metadata[field]:
+            del metadata[field]
+    return replace(version, metadata=metadata, history=replace(version.history, revision=revision, lock=note.lock))
 
 
 def resolve(head: Version, version_id: str) -> str:

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from dynafs.causality.stamp import hybrid_time
 from dynafs.errors import LockNotEnabled, NotFound, PreconditionFailed, VersionIsMarker, VersionLocked
+from dynafs.files.acls import acl_of
 from dynafs.files.history.changes import (
     Add,
     Amendment,
@@ -14,6 +15,7 @@ from dynafs.files.history.changes import (
     Guard,
     Purge,
     Recount,
+    SetAcl,
     SetLegalHold,
     SetRetention,
     SetTags,
@@ -180,15 +182,17 @@ class Rule:
         return Step(version, version, row_of(head) if head.is_version and not change.has_row else None)
 
     def amend(self, target: Version, change: Amendment) -> Step:
-        """Change the tags or the lock of a version. Raises VersionIsMarker, LockNotEnabled, RetentionInvalid,
+        """Change the tags, the ACL or the lock of a version. Raises VersionIsMarker, LockNotEnabled, RetentionInvalid,
         VersionLocked."""
         check_is_file(self._name, target)
-        tags, lock = target.metadata.get(TAGS_FIELD, ""), target.lock
-        if not isinstance(change, SetTags):
+        tags, lock, acl = target.metadata.get(TAGS_FIELD, ""), target.lock, acl_of(target)
+        if not isinstance(change, SetTags | SetAcl):
             check_lockable(self._name.bucket, self._versioning)
         match change:
             case SetTags():
                 tags = change.tags
+            case SetAcl():
+                acl = change.acl
             case SetLegalHold():
                 lock = replace(lock, legal_hold=change.is_on)
             case SetRetention():
@@ -196,10 +200,10 @@ class Rule:
                     change.retention.check(self._now.earliest_ms)
                 self._check_retention(target, change.retention, bypasses_governance=change.bypasses_governance)
                 lock = replace(lock, retention=change.retention)
-        version = amended(target, tags, lock, self._next.revision)
+        note = Note(target.internal_id, labels=(tags, acl) if acl else tags, lock=lock)
+        version = amended(target, note, self._next.revision)
         if self._is_current(target):
             return Step(version, version)
-        note = Note(target.internal_id, tags=tags, lock=lock)
         return Step(replace(self._head, history=replace(self._next, note=note)), version)
 
     def _is_current(self, version: Version) -> bool:

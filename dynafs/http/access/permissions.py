@@ -82,8 +82,12 @@ class Access(NamedTuple):
         return (await self._decide(action, bucket, path, file)).is_allowed
 
     async def has_policies(self, bucket: str) -> bool:
-        """Return whether a policy applies. If none does, checks of each file can be skipped."""
+        """Return whether a policy applies."""
         return bool(await self.services.authorizer.policies(await self.permit.key(), bucket))
+
+    async def differs_by_file(self, bucket: str) -> bool:
+        """Return whether a policy or the ACLs of files may apply. If not, checks of each file can be skipped."""
+        return await self.has_policies(bucket) or (await self.services.bucket_policies.acl_rules(bucket)).follows_acls
 
     async def tests(self, bucket: str, *prefixes: str) -> bool:
         """Return whether a policy that applies has a condition on a key with one of these prefixes."""
@@ -143,13 +147,13 @@ class Access(NamedTuple):
             await self._replace(context=context).require(Action.PUT_FILE, session.bucket, session.path)
 
     async def confirm(self, action: Action, name: FileName, *versions: Version) -> None:
-        """Authorize a read again, for the versions that it has found. They need not be the one whose tags were checked:
+        """Authorize a read again, for the versions that it has found. They need not be the one that was checked:
         the file may have been replaced since, have siblings, or be chosen by a time."""
+        matters = self.services.buckets.may_have_acls(name.bucket)
         for policy in await self.services.authorizer.policies(await self.permit.key(), name.bucket):
-            if policy.reads_file_tags or action not in _READS:
-                for version in versions:
-                    await self.require(action, name.bucket, name.path, file=version)
-                return
+            matters = matters or policy.reads_file_tags or action not in _READS
+        for version in versions if matters else ():
+            await self.require(action, name.bucket, name.path, file=version)
 
     async def visible_lock(self, name: FileName, version: Version) -> Lock:
         """Return those parts of a version's lock that may be read."""

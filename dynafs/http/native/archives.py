@@ -73,7 +73,7 @@ class _Source:
     async def authorize(self, prefix: str, names: list[str]) -> None:
         """Refuse an archive with a forbidden file before it begins, while the client can still be told why."""
         access, count = self._access, 0
-        if not await access.has_policies(self._bucket) and await access.allows(
+        if not await access.differs_by_file(self._bucket) and await access.allows(
             Action.READ_BUCKET, self._bucket, prefix
         ):
             return

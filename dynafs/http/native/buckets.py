@@ -199,7 +199,7 @@ class BucketRoutes:
         after = position_of(query.cursor)
         page = await services.gateway.list(bucket, query.prefix, query.delimiter, after, limit, quorum)
         rows = page.files
-        if await access.has_policies(bucket):
+        if await access.differs_by_file(bucket):
             rows = [(path, await as_listed(access, Action.LIST_FILES, bucket, path, one)) for path, one in rows]
         files = [listed_file(path, version, page.siblings.get(path, 0)) for path, version in rows]
         return json_response(FilePage(bucket, files, page.prefixes, cursor_of(page.after)))

@@ -6,6 +6,7 @@ from dynafs.access import Action
 from dynafs.access.policy.condition_keys import SIGNATURE_AGE
 from dynafs.access.signed_url import SIGNED_AT
 from dynafs.files import Version
+from dynafs.files.acls import PRIVATE, acl_of
 from dynafs.gateway import Attributes
 from dynafs.http.access.callers import Caller
 from dynafs.http.access.conditions import (
@@ -51,10 +52,11 @@ def access_of(
 
 
 async def as_listed(access: Access, listing: Action, bucket: str, path: str, version: Version) -> Version:
-    """Return a listed version, without its metadata if policies keep the caller from getting it."""
+    """Return a listed version, without its metadata if policies or its ACL keep the caller from getting it."""
     if not (version.user_metadata or version.header_fields):
         return version
     reading = Action.GET_FILE if listing is Action.LIST_FILES else Action.GET_VERSION
-    if await access.includes(listing, reading, bucket, path, file=version):
+    is_hidden = acl_of(version) == PRIVATE and not await access.allows(reading, bucket, path, file=version)
+    if not is_hidden and await access.includes(listing, reading, bucket, path, file=version):
         return version
     return Attributes(metadata={}, header_fields={}, keeps_date=True).of(version)

@@ -1,10 +1,11 @@
 """Version ids in S3 requests and responses."""
 
-from collections.abc import AsyncIterator, Iterator, Mapping
+from collections.abc import AsyncIterator, Awaitable, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager
 
 from dynafs.access import Action
-from dynafs.errors import NotFound, VersionIsMarker
+from dynafs.errors import NotFound, OutcomeUnknown, PreconditionFailed, VersionIsMarker
+from dynafs.files import Version
 from dynafs.files.history.ids import NULL_ID
 from dynafs.gateway import CopySource
 from dynafs.http.access.permissions import Access
@@ -75,3 +76,14 @@ def refusing_current_marker() -> Iterator[None]:
         if not error.marker_id:
             raise
         raise VersionIsMarker(str(error.evidence["name"]), error.marker_id, 0) from None
+
+
+async def changed_in_place(services: Services, bucket: str, change: Awaitable[Version]) -> dict[str, str]:
+    """Store tags or an ACL with the contents that the file has, whatever other clients store meanwhile, and return the
+    response headers. In a last-writer-wins bucket, the later of two changes wins. Raises S3Error."""
+    try:
+        with refusing_current_marker():
+            version = await change
+    except (PreconditionFailed, OutcomeUnknown):
+        raise S3Error("OperationAborted", "other clients write this file; try again") from None
+    return await version_field(services, bucket, version.version_id)

@@ -37,7 +37,7 @@ from dynafs.http.s3.files.copy_checksums import copied_checksum, may_checksum_pa
 from dynafs.http.s3.files.parts import described
 from dynafs.http.s3.listing import ListingQuery
 from dynafs.http.s3.permissions import CHECKED_ELSEWHERE
-from dynafs.http.s3.subresources.acl import check_file_acl
+from dynafs.http.s3.subresources.acl import acl_field, given_acl
 from dynafs.http.s3.subresources.lifecycle import abortion_of
 from dynafs.http.s3.subresources.locks import given_lock
 from dynafs.http.s3.subresources.tags import given_field
@@ -70,15 +70,17 @@ class MultipartOperations:
             call, attributes, tags = await attributes_in_body(call, self._services)
         else:
             attributes, tags = attributes_of(call.headers), given_field(call.headers)
-        await call.access.deferring(*CHECKED_ELSEWHERE["CreateMultipartUpload"]).check_completion(name)
+        early = call.access.deferring(*CHECKED_ELSEWHERE["CreateMultipartUpload"])
+        await early.check_completion(name)
         check_write(call.headers, self._services.settings.s3)
-        await check_file_acl(self._services, call.bucket, call.headers)
+        acl = acl_field(await given_acl(early, name, call.headers))
         kind, checksum_fields = _checksum_type(call.headers), _checksum_fields(call.headers)
         metadata = {
             **(attributes.metadata or {}),
             **(attributes.header_fields or {}),
             **kind,
             **tags,
+            **acl,
         }
         info = BodyInfo(None, attributes.content_type or "", metadata, has_md5_etag=True)
         algorithm = checksum_fields.get("X-Amz-Checksum-Algorithm", "").lower()

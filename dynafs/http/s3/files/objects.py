@@ -43,7 +43,7 @@ from dynafs.http.s3.files.copy_checksums import copied_checksum
 from dynafs.http.s3.files.parts import is_multipart, part_checksum, parts_of
 from dynafs.http.s3.files.write_options import put_options
 from dynafs.http.s3.parsing import CONTROL, OVERRIDES
-from dynafs.http.s3.subresources.acl import check_file_acl
+from dynafs.http.s3.subresources.acl import given_acl
 from dynafs.http.s3.subresources.lifecycle import expiration_of
 from dynafs.http.s3.subresources.locks import given_lock, lock_fields
 from dynafs.http.s3.subresources.tags import COUNT_HEADER, HEADER, given_tags
@@ -162,7 +162,7 @@ class ObjectOperations:
         """Copy a file, without moving its contents; onto itself, to change its metadata or restore a version."""
         services, name, headers = self._services, call.name, call.headers
         check_write(headers, services.settings.s3)
-        await check_file_acl(services, call.bucket, call.headers)
+        acl = await given_acl(call.access, name, headers)
         source = await source_of(call, services)
         directive = headers.get("X-Amz-Metadata-Directive", "COPY").upper()
         if directive not in ("COPY", "REPLACE"):
@@ -177,7 +177,7 @@ class ObjectOperations:
             )
         lock = await given_lock(call.access, name, headers)
         write = write_of(call, headers["X-Amz-Copy-Source"], lock=lock)
-        given = attributes_of(headers) if directive == "REPLACE" else UNCHANGED
+        given = (attributes_of(headers) if directive == "REPLACE" else UNCHANGED)._replace(acl=acl or None)
         if has_new_tags:
             given = given._replace(tags=given_tags(headers))
         attributes = partial(self._copy_attributes, call, source, given)

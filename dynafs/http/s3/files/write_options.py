@@ -3,7 +3,7 @@
 from dynafs.files import FileName
 from dynafs.files.history.locks import NO_LOCK, Lock
 from dynafs.http.s3.call import S3Call, attributes_of
-from dynafs.http.s3.subresources.acl import check_file_acl
+from dynafs.http.s3.subresources.acl import acl_field, given_acl
 from dynafs.http.s3.subresources.locks import given_lock
 from dynafs.http.s3.subresources.tags import given_field
 from dynafs.http.s3.unsupported import check_write
@@ -16,6 +16,6 @@ async def put_options(services: Services, call: S3Call, name: FileName) -> tuple
         return {}, NO_LOCK
     options = call.parsed.options
     check_write(options, services.settings.s3)
-    await check_file_acl(services, name.bucket, options)
+    acl = acl_field(await given_acl(call.access, name, options))
     lock, attributes = await given_lock(call.access, name, options), attributes_of(options)
-    return {**(attributes.metadata or {}), **(attributes.header_fields or {}), **given_field(options)}, lock
+    return {**(attributes.metadata or {}), **(attributes.header_fields or {}), **given_field(options), **acl}, lock

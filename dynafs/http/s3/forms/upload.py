@@ -40,7 +40,7 @@ from dynafs.http.s3.forms.policy import Policy
 from dynafs.http.s3.parsing import S3Request
 from dynafs.http.s3.permissions import AGELESS, access_of, signature_facts
 from dynafs.http.s3.subresources.acl import HEADER as ACL_HEADER
-from dynafs.http.s3.subresources.acl import check_file_acl
+from dynafs.http.s3.subresources.acl import acl_field, given_acl
 from dynafs.http.s3.subresources.locks import given_lock
 from dynafs.http.s3.subresources.tags import tags_in
 from dynafs.http.s3.unsupported import check_write, encryption_field
@@ -124,9 +124,9 @@ class FormUploads:
         for action in (Action.PUT_FILE, Action.PUT_FILE_TAGS) if tags else (Action.PUT_FILE,):
             await access.require(action, name.bucket, name.path)
         check_write(headers, services.settings.s3)
-        await check_file_acl(services, name.bucket, headers)
+        acl = acl_field(await given_acl(access, name, headers))
         attributes, condition = attributes_of(headers), write_condition_of(headers)
-        metadata = {**(attributes.metadata or {}), **(attributes.header_fields or {}), **tags}
+        metadata = {**(attributes.metadata or {}), **(attributes.header_fields or {}), **tags, **acl}
         lock = await given_lock(access, name, headers)
         write = Write(name, condition, replaces=Replaces.CURRENT, lock=lock, recheck=access.permit.recheck)
         info = BodyInfo(None, attributes.content_type or "", metadata, client=pace, has_md5_etag=True)

@@ -1,6 +1,6 @@
 """ACLs. That of a bucket says whether everyone may read it, see `catalog.public_access`.
 
-Those of files are accepted and change nothing: many clients send one with every file, while rights belong to buckets.
+Those of files count only in buckets that ask for it (`files.acls`), since many clients send `private` with every file.
 """
 
 from collections.abc import Iterator, Mapping
@@ -8,12 +8,18 @@ from collections.abc import Iterator, Mapping
 from aiohttp import web
 
 from dynafs.access import Action, BucketRight, Right
+from dynafs.files import FileName
+from dynafs.files.acls import PRIVATE, PUBLIC_READ, Acl, acl_of
+from dynafs.files.version import ACL_FIELD
+from dynafs.http.access.audit import DETAILS
+from dynafs.http.access.permissions import Access
+from dynafs.http.acls import check_may_set, reading_acl, replace_acl
 from dynafs.http.fields import Headers
 from dynafs.http.s3.call import OWNER, S3Call, xml_response
 from dynafs.http.s3.documents import Content, Element, parse
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.subresources.public_access_block import check_may_be_public, set_public_rights
-from dynafs.http.s3.versions import action_on, version_field
+from dynafs.http.s3.versions import action_on, changed_in_place, version_field
 from dynafs.services import Services
 
 HEADER = "X-Amz-Acl"
@@ -61,20 +67,30 @@ class AclOperations:
 
     async def show(self, call: S3Call) -> web.StreamResponse:
         """Show the owner of a file, and whether everyone may read it."""
-        fields = await self._version_field(call)
+        services = self._services
+        version = await services.gateway.newest(call.name, call.version_id)
+        await call.access.confirm(reading_acl(call.version_id), call.name, version)
+        fields = await version_field(services, call.bucket, version.version_id)
+        rules, acl = await services.bucket_policies.acl_rules(call.bucket), acl_of(version)
+        if rules.follows_acls:
+            # The document cannot tell a file's own ACL from what it has by its bucket.
+            fields[ACL_FIELD] = acl or "none"
+            if acl:
+                return _acl(["READ"] * (acl == PUBLIC_READ), fields)
         needed = action_on(Action.GET_FILE, call.version_id).right
-        return _acl(["READ"] * (needed in await self._services.public_access.rights(call.bucket)), fields)
+        return _acl(["READ"] * (needed in await services.public_access.rights(call.bucket)), fields)
 
     async def replace(self, call: S3Call) -> web.StreamResponse:
-        """Change nothing, if the file exists."""
-        body = await call.body(self._services)[0].whole(self._services.seats)
+        """Replace the ACL of a file, unless its bucket ignores that."""
+        services = self._services
+        body = await call.body(services)[0].whole(services.seats)
         _check_is_given(call.headers, body)
-        await check_file_acl(self._services, call.bucket, call.headers, body)
-        return web.Response(headers=await self._version_field(call))
-
-    async def _version_field(self, call: S3Call) -> dict[str, str]:
-        version = await self._services.gateway.newest(call.name, call.version_id)
-        return await version_field(self._services, call.bucket, version.version_id)
+        if acl := await _file_acl(services, call.bucket, call.headers, body):
+            call.request[DETAILS] = {"acl": acl, "version_id": call.version_id}
+            change = replace_acl(call.access, call.name, call.version_id, acl)
+            return web.Response(headers=await changed_in_place(services, call.bucket, change))
+        version = await services.gateway.newest(call.name, call.version_id)
+        return web.Response(headers=await version_field(services, call.bucket, version.version_id))
 
 
 def public_rights(headers: Headers) -> tuple[BucketRight, ...]:
@@ -105,8 +121,23 @@ def _check_name(headers: Headers) -> str:
     return name
 
 
-async def check_file_acl(services: Services, bucket: str, headers: Headers, body: bytes = b"") -> None:
-    """Raise S3Error for an ACL of a file that does not exist, or that is public while the bucket refuses those.
+async def given_acl(access: Access, name: FileName, headers: Headers) -> Acl:
+    """Return the ACL to store with a new file. Raises DynafsError for an invalid or forbidden one."""
+    if not headers.get(HEADER) and not _grants_of(headers):
+        return ""
+    acl = await _file_acl(access.services, name.bucket, headers)
+    if acl == PUBLIC_READ:
+        await check_may_set(access, name, None, acl)
+    return acl
+
+
+def acl_field(acl: Acl) -> dict[str, str]:
+    """Return the metadata for an ACL."""
+    return {ACL_FIELD: acl} if acl else {}
+
+
+async def _file_acl(services: Services, bucket: str, headers: Headers, body: bytes = b"") -> Acl:
+    """Return a request's ACL for a file, empty if the bucket ignores it. Raises S3Error, PublicAccessBlocked.
 
     body: an AccessControlPolicy document, which counts without a canned ACL.
     """
@@ -116,6 +147,14 @@ async def check_file_acl(services: Services, bucket: str, headers: Headers, body
         is_public |= any(grantee.get("URI") in _PUBLIC_GROUPS for grantee, _ in _grants_in(parse(body)))
     if is_public:
         await check_may_be_public(services, bucket)
+    rules = await services.bucket_policies.acl_rules(bucket)
+    if not rules.follows_acls:
+        # A file that is made private while ACLs are off must not be public once they are on again.
+        return "" if is_public or rules.file_acls is None else PRIVATE
+    rights = _rights_in(parse(body)) if body and HEADER not in headers else CANNED.get(_check_name(headers))
+    if rights not in ((), ("read",)) or _grants_of(headers):
+        raise S3Error("NotImplemented", f"the ACL of a file is {PRIVATE} or {PUBLIC_READ} here; name it in x-amz-acl")
+    return PUBLIC_READ if rights else PRIVATE
 
 
 def _grants_in(document: Element) -> Iterator[tuple[Element, str | None]]:
@@ -148,7 +187,7 @@ def _rights_in(document: Element) -> tuple[BucketRight, ...]:
 def _refusal(what: str) -> S3Error:
     return S3Error(
         "NotImplemented",
-        f"{what[:300]}: ACLs of buckets are {', '.join(CANNED)} here; for all else, grant rights to access keys: "
+        f"{what[:300]}: ACLs are {', '.join(CANNED)} here; for all else, grant rights to access keys: "
         "`dynafs key allow`",
     )
 

@@ -1,17 +1,13 @@
 """Operations on tags. Changing those of a file keeps its version id, its ETag and its date."""
 
-from collections.abc import Awaitable
-
 from aiohttp import web
 
-from dynafs.errors import OutcomeUnknown, PreconditionFailed
-from dynafs.files import Version
 from dynafs.files.tags import BUCKET_TAGS_MAX, FILE_TAGS_MAX, SETTING, decoded_tags, tags_of
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.subresources.tags import tag_set, tags_in
-from dynafs.http.s3.versions import refusing_current_marker, version_field
+from dynafs.http.s3.versions import changed_in_place, refusing_current_marker, version_field
 from dynafs.http.tags import remove_tags, replace_tags, tagged_version
 from dynafs.services import Services
 
@@ -33,21 +29,12 @@ class TaggingOperations:
         """Replace the tags of a file."""
         tags = tags_in(await call.document(self._services, "Tagging"), FILE_TAGS_MAX)
         change = replace_tags(call.access, call.name, call.version_id, tags)
-        return web.Response(headers=await self._store(call, change))
+        return web.Response(headers=await changed_in_place(self._services, call.bucket, change))
 
     async def remove(self, call: S3Call) -> web.StreamResponse:
         """Remove the tags of a file."""
-        return ReadyResponse(204, await self._store(call, remove_tags(call.access, call.name, call.version_id)))
-
-    async def _store(self, call: S3Call, change: Awaitable[Version]) -> dict[str, str]:
-        """Store tags with the contents that the file has, whatever other clients store meanwhile, and return the
-        response headers. In a last-writer-wins bucket, the later of two changes wins. Raises S3Error."""
-        try:
-            with refusing_current_marker():
-                version = await change
-        except (PreconditionFailed, OutcomeUnknown):
-            raise S3Error("OperationAborted", "other clients write this file; try again") from None
-        return await version_field(self._services, call.bucket, version.version_id)
+        change = remove_tags(call.access, call.name, call.version_id)
+        return ReadyResponse(204, await changed_in_place(self._services, call.bucket, change))
 
     async def show_of_bucket(self, call: S3Call) -> web.StreamResponse:
         """Show the tags of a bucket."""

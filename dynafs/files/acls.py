@@ -1,0 +1,44 @@
+"""ACLs of single files, and the setting that makes a bucket follow them."""
+
+from collections.abc import Mapping
+from typing import Final, Literal
+
+import msgspec
+
+from dynafs.files.acl_controls import OWNERSHIP, switches_of
+from dynafs.files.version import ACL_FIELD, Version
+
+#: The bucket's setting with its mode. It is never removed again, see `catalog.file_acls`.
+SETTING = "file_acls"
+PRIVATE: Final = "private"
+PUBLIC_READ: Final = "public-read"
+
+#: A file without an ACL is as public as its bucket.
+Acl = Literal["", "private", "public-read"]
+#: private-only: `public-read` is stored, but opens nothing.
+AclMode = Literal["off", "private-only", "on"]
+AclBlock = Literal["", "IgnorePublicAcls", "BucketOwnerEnforced"]
+
+
+def acl_of(version: Version) -> Acl:
+    """Return the stored ACL of a file."""
+    stored = version.metadata.get(ACL_FIELD)
+    return "" if not stored else PUBLIC_READ if stored == PUBLIC_READ else PRIVATE
+
+
+def stored_mode(mode: AclMode) -> str:
+    """Return the value of the setting."""
+    return f'"{mode}"'
+
+
+def mode_of(settings: Mapping[str, str]) -> AclMode:
+    """Return the mode that was chosen for a bucket."""
+    mode: AclMode = msgspec.json.decode(settings.get(SETTING, '"off"'))
+    return mode
+
+
+def block_of(settings: Mapping[str, str]) -> AclBlock:
+    """Return which other setting of a bucket suspends `public-read`."""
+    if "IgnorePublicAcls" in switches_of(settings):
+        return "IgnorePublicAcls"
+    return "BucketOwnerEnforced" if settings.get(OWNERSHIP) == '"BucketOwnerEnforced"' else ""
