@@ -44,7 +44,8 @@ class Bucket(Result, frozen=True):
     missing.
 
     public: what everyone may do in it without a key; null while that cannot be read. full_lifecycle: present if
-    rules have clauses about versions, which `lifecycle` omits for older clients.
+    rules have clauses about versions, which `lifecycle` omits for older clients. lifecycle_with_filters: all rules,
+    present if some filter by tag or size; the other two fields omit those rules.
 
     has_public_folders: some folder has a grant for everyone. has_public_policy: its access policy has a public
     statement in effect that needs no key. has_deny: that policy has a Deny, which may restrict public access.
@@ -63,6 +64,7 @@ class Bucket(Result, frozen=True):
     has_public_folders: bool = False
     has_public_policy: bool = False
     has_deny: bool = False
+    lifecycle_with_filters: Lifecycle | UnsetType = UNSET
 
 
 class Buckets(Result, frozen=True):

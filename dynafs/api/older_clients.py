@@ -1,11 +1,12 @@
-"""Values that clients of 0.1.0 cannot decode: the right `purge`, and lifecycle clauses about versions.
+"""Values that older clients cannot decode: the right `purge` and lifecycle clauses about versions (0.1.0), and
+lifecycle filters by tag or size (0.2.0).
 
-Those clients reject a whole response for one such value, but ignore unknown fields. So a field `x` is sent without
-them, and `full_x` beside it if anything was left out. Newer clients put `full_x` back in its place.
+Those clients reject a whole response for one such value, but ignore unknown fields. So a field is sent without
+them, and a second one beside it if anything was left out. Newer clients put that back in its place.
 """
 
 from collections.abc import Callable, Mapping
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from msgspec import UNSET
 from msgspec.structs import replace
@@ -15,7 +16,12 @@ from dynafs.api.keys import Key, Keys, MadeKey, Session
 from dynafs.files.lifecycle import Lifecycle
 
 T = TypeVar("T")
-_Narrowing = Callable[[Any], object]
+
+
+class _Narrowing(NamedTuple):
+    name: str
+    full_name: str
+    narrow: Callable[[Any], object]
 
 
 def _rights(rights: tuple[str, ...]) -> tuple[str, ...]:
@@ -31,10 +37,20 @@ def _lifecycle(lifecycle: Lifecycle) -> Lifecycle:
     return Lifecycle(tuple(one for one in rules if one.has_action))
 
 
-_FIELDS: Mapping[type, Mapping[str, _Narrowing]] = {
-    Bucket: {"lifecycle": _lifecycle},
-    Key: {"grants": _grants},
-    Session: {"grants": _grants, "bucket_rights": _rights},
+def _prefix_rules(lifecycle: Lifecycle) -> Lifecycle:
+    """Omit whole rules: written back without its filter, a rule would delete more."""
+    return Lifecycle(tuple(one for one in lifecycle.rules if not one.has_tag_or_size))
+
+
+_GRANTS = _Narrowing("grants", "full_grants", _grants)
+#: From the newest release to the oldest.
+_FIELDS: Mapping[type, tuple[_Narrowing, ...]] = {
+    Bucket: (
+        _Narrowing("lifecycle", "lifecycle_with_filters", _prefix_rules),
+        _Narrowing("lifecycle", "full_lifecycle", _lifecycle),
+    ),
+    Key: (_GRANTS,),
+    Session: (_GRANTS, _Narrowing("bucket_rights", "full_bucket_rights", _rights)),
 }
 _CONTAINERS: Mapping[type, str] = {Buckets: "buckets", Keys: "keys", MadeKey: "key"}
 
@@ -50,21 +66,24 @@ def widened(body: T) -> T:
     return found
 
 
-def _split(body: Any, name: str, narrow: _Narrowing) -> Any:
-    full = getattr(body, name)
-    return body if (known := narrow(full)) == full else replace(body, **{name: known, f"full_{name}": full})
+def _split(body: Any) -> Any:
+    for name, full_name, narrow in _FIELDS[type(body)]:
+        full = getattr(body, name)
+        if (known := narrow(full)) != full:
+            body = replace(body, **{name: known, full_name: full})
+    return body
 
 
-def _join(body: Any, name: str, _: _Narrowing) -> Any:
-    full = getattr(body, f"full_{name}")
-    return body if full is UNSET else replace(body, **{name: full, f"full_{name}": UNSET})
+def _join(body: Any) -> Any:
+    for name, full_name, _ in reversed(_FIELDS[type(body)]):
+        if (full := getattr(body, full_name)) is not UNSET:
+            body = replace(body, **{name: full, full_name: UNSET})
+    return body
 
 
-def _converted(body: Any, convert: Callable[[Any, str, _Narrowing], Any]) -> Any:
+def _converted(body: Any, convert: Callable[[Any], Any]) -> Any:
     if isinstance(body, list):
         return [_converted(one, convert) for one in body]
     if inner := _CONTAINERS.get(type(body)):
         return replace(body, **{inner: _converted(getattr(body, inner), convert)})
-    for name, narrow in _FIELDS.get(type(body), {}).items():
-        body = convert(body, name, narrow)
-    return body
+    return convert(body) if type(body) in _FIELDS else body

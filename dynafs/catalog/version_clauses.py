@@ -1,9 +1,12 @@
-"""Lifecycle clauses about versions during a rolling upgrade."""
+"""Lifecycle clauses that older nodes lack, during a rolling upgrade."""
 
 from dynafs.errors import NotSafe
 from dynafs.files.lifecycle import Lifecycle
 from dynafs.membership.cluster import Cluster
 from dynafs.wire.messages import CommitChange
+
+#: The feature's name in refusals of the upgrade gate.
+A_FILTER = "a lifecycle filter by tag or size"
 
 
 def check_rules_readable(cluster: Cluster, lifecycle: Lifecycle) -> None:

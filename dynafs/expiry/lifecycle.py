@@ -9,6 +9,8 @@ is up. It deletes exactly the version that it has judged, so a newer one stays, 
 nothing, because other nodes check it first. In a versioned bucket this adds a delete marker; the nodes divide its
 noncurrent versions among them by ranges of names (`versions`).
 
+Tags of a versioned file change in place, so the delete also requires the tags that made the file due.
+
 Alternatives: listing a bucket at a quorum finds the same files, but each node would ask all others for all rows.
 
 Tested in the simulator: clients replace files while all nodes apply a rule to them.
@@ -17,10 +19,11 @@ Tested in the simulator: clients replace files while all nodes apply a rule to t
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable
 
-from dynafs.catalog.bucket_settings import BucketSettings
+from dynafs.catalog.bucket_settings import BucketSettings, stored_setting
 from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.listing import ListingReader
-from dynafs.catalog.version_clauses import check_rules_readable
+from dynafs.catalog.upgrade_gate import UpgradeGate
+from dynafs.catalog.version_clauses import A_FILTER, check_rules_readable
 from dynafs.catalog.versions import VersionLister
 from dynafs.contents.files import FileReader
 from dynafs.coordinator.commit import Committer
@@ -67,9 +70,10 @@ class LifecycleKeeper:
         jobs: JobRegistry,
         policy: QuorumPolicy,
         versions: VersionLister,
+        upgrade: UpgradeGate,
     ) -> None:
         """policy: quorum of the records of buckets."""
-        self._cluster, self._lister, self._policy = cluster, lister, policy
+        self._cluster, self._lister, self._policy, self._upgrade = cluster, lister, policy, upgrade
         self._buckets, self._settings, self._versions = buckets, settings, versions
         self._files, self._uploads, self._committer = files, uploads, committer
         self.job = jobs.add("lifecycle", self._apply, INTERVAL_S)
@@ -84,7 +88,10 @@ class LifecycleKeeper:
         those that would delete files of an available bucket, NotSafe, and what `BucketSettings.change` raises."""
         rules.check_for(await self._buckets.find(bucket))
         check_rules_readable(self._cluster, rules)
-        await self._settings.change(bucket, SETTING, rules.stored, condition)
+        stored = stored_setting(SETTING, rules.stored)
+        if rules.has_tag_or_size:
+            await self._upgrade.require(A_FILTER)
+        await self._settings.change(bucket, SETTING, stored, condition)
 
     async def _apply(self, job: Job) -> None:
         after: bytes | None = b""
@@ -102,7 +109,7 @@ class LifecycleKeeper:
         try:
             for prefix in rules.file_prefixes():
                 async for path, version in self._own.under(bucket, prefix):
-                    if await self._has_passed(rules.file_due(path, version.modified_ms)):
+                    if await self._has_passed(rules.file_due(path, version.modified_ms, version)):
                         await self._try(self._delete(FileName(bucket, path), version), "files", job, deleted)
             for prefix in rules.upload_prefixes():
                 async for name, _ in self._own.under(UPLOADS_BUCKET, f"{bucket}\0{prefix}"):
@@ -153,11 +160,13 @@ class LifecycleKeeper:
 
     async def _delete(self, name: FileName, version: Version) -> None:
         """Delete a file if this is its version, and still due. Raises NotFound, PreconditionFailed, QuorumError."""
-        due = (await self._rules_now(name.bucket)).file_due(name.path, version.modified_ms)
-        if not await self._has_passed(due):
+        rules = await self._rules_now(name.bucket)
+        due = rules.file_due(name.path, version.modified_ms, version)
+        if due is None or not await self._has_passed(due):
             raise NotFound("file", str(name))
         policy = self._buckets.quorum(await self._buckets.find(name.bucket), is_write=True)
-        await self._files.delete_if(name, policy, WriteCondition(upload_id=version.upload_id))
+        condition = WriteCondition(upload_id=version.upload_id, tags=rules.rule(due.rule_id).tags)
+        await self._files.delete_if(name, policy, condition)
 
     async def _purge(self, candidate: Candidate) -> None:
         """Remove a version if it is still due. Raises NotFound, PreconditionFailed, VersionLocked, QuorumError."""

@@ -2,7 +2,7 @@
 
 A version's time starts when its successor was created, and a rule may keep a number of newer versions, so versions are
 judged in the order of a quorum listing. The listing may be outdated by the time of the removal. The owner of the file
-therefore checks the locks, and that the version has not been current since.
+therefore checks the locks, and that the version has been neither current nor tagged since.
 
 The nodes share this listing without coordination. The hash of a name makes about one file in `SLICE_RECORDS` a
 boundary. Its first owner finds it in its own index, and lists from there up to the next boundary. The first owner of
@@ -45,7 +45,7 @@ class Candidate(NamedTuple):
         """Return when it is removed: not before its retention ends, and never under a legal hold."""
         if self.replaced_ms is None:
             return rules.marker_due(self.name.path, self.version.modified_ms)
-        due, lock = rules.version_due(self.name.path, self.replaced_ms, self.newer), self.version.lock
+        due, lock = rules.version_due(self.name.path, self.replaced_ms, self.newer, self.version), self.version.lock
         if due is None or lock.legal_hold:
             return None
         return due if lock.retention is None else max(due, Due(lock.retention.until_ms, due.rule_id))

@@ -3,14 +3,15 @@
 from msgspec.structs import replace
 
 from dynafs.errors import RequestInvalid
-from dynafs.files.lifecycle import RULES_MAX, Lifecycle, LifecycleRule
+from dynafs.files.lifecycle import RULES_MAX, FileFilter, Lifecycle, LifecycleRule
 
 KEEP_RULE_ID = "keep-versions"
 
 
 def keep_rule(lifecycle: Lifecycle) -> LifecycleRule | None:
     """Return the rule, None unless it is in force for the whole bucket."""
-    return next((one for one in lifecycle.rules if one.id == KEEP_RULE_ID and one.is_enabled and not one.prefix), None)
+    general = (one for one in lifecycle.rules if one.is_enabled and one.filter == FileFilter())
+    return next((one for one in general if one.id == KEEP_RULE_ID), None)
 
 
 def with_keep_days(lifecycle: Lifecycle, days: int | None) -> Lifecycle:
@@ -21,7 +22,7 @@ def with_keep_days(lifecycle: Lifecycle, days: int | None) -> Lifecycle:
     if not new.has_action:
         return Lifecycle(others)
     if any(one.id == KEEP_RULE_ID for one in others):
-        raise RequestInvalid("keep_days", f"the lifecycle rule {KEEP_RULE_ID} is disabled or has a prefix; rename it")
+        raise RequestInvalid("keep_days", f"the lifecycle rule {KEEP_RULE_ID} is disabled or has a filter; rename it")
     if len(others) >= RULES_MAX:
         raise RequestInvalid("keep_days", f"this takes a lifecycle rule, and the bucket already has {RULES_MAX}")
     return Lifecycle((*others, new))

@@ -11,6 +11,8 @@ from msgspec import Meta
 
 from dynafs.errors import NotSupported, RequestInvalid
 from dynafs.files.policy import BucketPolicy
+from dynafs.files.tags import FILE_TAGS_MAX, encoded_tags, has_tags
+from dynafs.files.version import Version
 
 #: The bucket's setting that has them.
 SETTING = "lifecycle"
@@ -20,6 +22,19 @@ RULE_ID_SIZE_MAX, PREFIX_SIZE_MAX = 255, 1024
 Days = Annotated[int, Meta(ge=1, le=36_500)]
 KEPT_VERSIONS_MAX = 100
 KeptVersions = Annotated[int, Meta(ge=1, le=KEPT_VERSIONS_MAX)]
+#: 1000 TiB, which JavaScript still counts exactly.
+SIZE_BYTES_MAX = 1000 << 40
+SizeOver = Annotated[int, Meta(ge=0, le=SIZE_BYTES_MAX)]
+SizeUnder = Annotated[int, Meta(ge=1, le=SIZE_BYTES_MAX)]
+
+
+class FileFilter(NamedTuple):
+    """The fields of a rule that select its files."""
+
+    prefix: str = ""
+    tags: dict[str, str] | None = None
+    size_bytes_over: int | None = None
+    size_bytes_under: int | None = None
 
 
 class LifecycleRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -32,6 +47,8 @@ class LifecycleRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
     For versioned buckets: noncurrent_days: days after it was replaced or deleted at which a version is removed.
     keep_noncurrent: so many of a file's newest noncurrent versions stay, however old they are. expire_markers: remove
     a delete marker once it is all that is left of a file.
+
+    tags: only files that have all of these. size_bytes_over: only larger files. size_bytes_under: only smaller files.
     """
 
     id: Annotated[str, Meta(min_length=1, max_length=RULE_ID_SIZE_MAX)]
@@ -44,6 +61,31 @@ class LifecycleRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
     noncurrent_days: Days | None = None
     keep_noncurrent: KeptVersions | None = None
     expire_markers: bool | None = None
+    tags: Annotated[dict[str, str], Meta(min_length=1, max_length=FILE_TAGS_MAX)] | None = None
+    size_bytes_over: SizeOver | None = None
+    size_bytes_under: SizeUnder | None = None
+
+    @property
+    def filter(self) -> FileFilter:
+        """Which files it is for."""
+        return FileFilter(self.prefix, self.tags, self.size_bytes_over, self.size_bytes_under)
+
+    @property
+    def has_tag_or_size(self) -> bool:
+        """Whether it selects files by more than their path."""
+        return self.tags is not None or self.size_bytes_over is not None or self.size_bytes_under is not None
+
+    def covers(self, path: str, version: Version | None) -> bool:
+        """Return whether it is for this version. A delete marker has neither tags nor a size."""
+        if not path.startswith(self.prefix):
+            return False
+        return not self.has_tag_or_size or (
+            version is not None
+            and not version.is_marker
+            and (self.size_bytes_over is None or version.size_bytes > self.size_bytes_over)
+            and (self.size_bytes_under is None or version.size_bytes < self.size_bytes_under)
+            and has_tags(version, self.tags)
+        )
 
     @property
     def has_action(self) -> bool:
@@ -66,6 +108,11 @@ class LifecycleRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
         """Whether it removes noncurrent versions."""
         return self.is_enabled and (self.noncurrent_days is not None or self.keep_noncurrent is not None)
 
+    @property
+    def removes_markers(self) -> bool:
+        """Whether it removes delete markers that have no older versions."""
+        return not self.has_tag_or_size and (self.expires_files or (self.is_enabled and bool(self.expire_markers)))
+
     def problems(self) -> Iterator[tuple[str, str]]:
         """Yield (field, what is wrong with it)."""
         if len(self.prefix) > PREFIX_SIZE_MAX:
@@ -74,6 +121,19 @@ class LifecycleRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
             yield "expire_on", f"rule {self.id!r} has expire_days and expire_on; use one of them"
         if not self.has_action:
             yield "expire_days", f"rule {self.id!r} does nothing; set expire_days, for example"
+        yield from self.filter_problems()
+
+    def filter_problems(self) -> Iterator[tuple[str, str]]:
+        """Yield those problems that come from tags and sizes."""
+        try:
+            encoded_tags((self.tags or {}).items(), FILE_TAGS_MAX)
+        except RequestInvalid as error:
+            yield "tags", f"in rule {self.id!r}, {error.reason}"
+        if self.size_bytes_under is not None and self.size_bytes_under <= (self.size_bytes_over or 0):
+            yield "size_bytes_under", f"the upper size limit of rule {self.id!r} must be above its lower one"
+        for field, things in (("abort_uploads_days", "incomplete uploads"), ("expire_markers", "delete markers")):
+            if self.has_tag_or_size and getattr(self, field):
+                yield field, f"rule {self.id!r} filters by tag or size, so {things} need a rule of their own"
 
     def expires_ms(self, modified_ms: int) -> int:
         """Return the Unix milliseconds at which a file that was written at some time is due. The rule expires files."""
@@ -132,13 +192,14 @@ class Lifecycle(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
                     at=[index, "expire_on" if rule.expire_on else "expire_days"],
                 )
 
-    def changed(self, prefix: str, **fields: int | None) -> "Lifecycle":
-        """Return the rules with other values in the first one for exactly this prefix, which may be a new one. It is
-        enabled, and days replace a date. A rule without any action is left out. Among several rules for the prefix,
+    def changed(self, prefix: str | FileFilter, **fields: int | None) -> "Lifecycle":
+        """Return the rules with other values in the first one for exactly these files, which may be a new one. It is
+        enabled, and days replace a date. A rule without any action is left out. Among several rules for the files,
         those that have one of these values come first."""
-        same = (rule for rule in self.rules if rule.prefix == prefix)
+        files = FileFilter(prefix) if isinstance(prefix, str) else prefix
+        same = (rule for rule in self.rules if rule.filter == files)
         old = max(same, key=lambda rule: any(getattr(rule, name) for name in fields), default=None)
-        rule = old or LifecycleRule(id=free_id(one.id for one in self.rules), prefix=prefix)
+        rule = old or LifecycleRule(id=free_id(one.id for one in self.rules), **files._asdict())
         expire_on = None if "expire_days" in fields else rule.expire_on
         new = msgspec.structs.replace(rule, is_enabled=True, expire_on=expire_on, **fields)
         rules = (*self.rules, new) if old is None else tuple(new if one is old else one for one in self.rules)
@@ -149,23 +210,34 @@ class Lifecycle(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         """Whether a rule deletes files."""
         return any(rule.expires_files for rule in self.rules)
 
-    def file_due(self, path: str, modified_ms: int) -> Due | None:
-        """Return when a file is deleted, None if no rule applies. modified_ms: of its last write."""
+    @property
+    def has_tag_or_size(self) -> bool:
+        """Whether a rule selects files by more than their path."""
+        return any(rule.has_tag_or_size for rule in self.rules)
+
+    def rule(self, rule_id: str) -> LifecycleRule:
+        """Return the rule that a `Due` names."""
+        return next(rule for rule in self.rules if rule.id == rule_id)
+
+    def file_due(self, path: str, modified_ms: int, version: Version | None = None) -> Due | None:
+        """Return when a file is deleted, None if no rule applies. modified_ms: of its last write. version: without
+        it, rules with tags or sizes do not apply."""
         return _earliest(
             Due(rule.expires_ms(modified_ms), rule.id)
             for rule in self.rules
-            if rule.expires_files and path.startswith(rule.prefix)
+            if rule.expires_files and rule.covers(path, version)
         )
 
-    def version_due(self, path: str, replaced_ms: int, newer: int) -> Due | None:
+    def version_due(self, path: str, replaced_ms: int, newer: int, version: Version | None = None) -> Due | None:
         """Return when a noncurrent version is removed, None if no rule applies.
 
         replaced_ms: when its successor was created. newer: the number of newer noncurrent versions of the file.
+        version: as in `file_due`.
         """
         return _earliest(
             Due(_end_of_days(replaced_ms, rule.noncurrent_days) if rule.noncurrent_days else 0, rule.id)
             for rule in self.rules
-            if rule.expires_versions and path.startswith(rule.prefix) and newer >= (rule.keep_noncurrent or 0)
+            if rule.expires_versions and rule.covers(path, version) and newer >= (rule.keep_noncurrent or 0)
         )
 
     def marker_due(self, path: str, created_ms: int) -> Due | None:
@@ -174,7 +246,7 @@ class Lifecycle(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return _earliest(
             Due(0 if rule.expire_markers else rule.expires_ms(created_ms), rule.id)
             for rule in self.rules
-            if (rule.expires_files or (rule.is_enabled and rule.expire_markers)) and path.startswith(rule.prefix)
+            if rule.removes_markers and path.startswith(rule.prefix)
         )
 
     def upload_due(self, path: str, began_ms: int) -> Due | None:
@@ -191,11 +263,7 @@ class Lifecycle(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     def history_prefixes(self) -> list[str]:
         """Return the same for files whose noncurrent versions or delete markers are removed."""
-        return _shortest(
-            rule.prefix
-            for rule in self.rules
-            if rule.expires_files or rule.expires_versions or (rule.is_enabled and rule.expire_markers)
-        )
+        return _shortest(rule.prefix for rule in self.rules if rule.expires_versions or rule.removes_markers)
 
     def upload_prefixes(self) -> list[str]:
         """Return the same for uploads."""

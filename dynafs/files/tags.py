@@ -39,6 +39,11 @@ def decoded_tags(stored: str) -> Mapping[str, str]:
     return _decoder.decode(stored) if stored else {}
 
 
+def has_tags(version: Version, wanted: Mapping[str, str] | None) -> bool:
+    """Return whether a file has all these tags, and possibly others."""
+    return not wanted or wanted.items() <= tags_of(version).items()
+
+
 def tags_of(version: Version) -> Mapping[str, str]:
     """Return the tags of a file."""
     return decoded_tags(version.metadata.get(TAGS_FIELD, ""))

@@ -6,6 +6,7 @@ import msgspec
 
 from dynafs.errors import PreconditionFailed, RequestInvalid
 from dynafs.files.conditions import names_etag
+from dynafs.files.tags import has_tags
 from dynafs.files.version import Version
 
 _TAG = r'(?:W/)?"[!#-~]*"'
@@ -16,11 +17,13 @@ class WriteCondition(msgspec.Struct, frozen=True, array_like=True):
     """The values of If-Match and If-None-Match: "*" or a list of entity tags, None if the field is absent.
 
     upload_id: of the only version that may be replaced, for writes by the cluster itself; None for any.
+    tags: that this version must still have. Nodes before wire version 6 ignore them.
     """
 
     if_match: str | None = None
     if_none_match: str | None = None
     upload_id: bytes | None = None
+    tags: dict[str, str] | None = None
 
     def check(self) -> None:
         """Raise RequestInvalid for a value that names no tags: a write must not pass because of a typing error."""
@@ -33,6 +36,8 @@ class WriteCondition(msgspec.Struct, frozen=True, array_like=True):
         etag = newest.etag if newest is not None and newest.is_file else None
         failure = self.failure_of_etag(etag)
         if failure is None and self.upload_id is not None and (newest is None or newest.upload_id != self.upload_id):
+            return PreconditionFailed("version", etag)
+        if failure is None and self.tags and (newest is None or not has_tags(newest, self.tags)):
             return PreconditionFailed("version", etag)
         return failure
 

@@ -13,7 +13,7 @@ from dynafs.api.spec import BucketSpec, SpecChange
 from dynafs.catalog.acls import IGNORED_ACL
 from dynafs.catalog.bucket_settings import stored_setting
 from dynafs.catalog.buckets import MAKER
-from dynafs.catalog.version_clauses import check_rules_readable
+from dynafs.catalog.version_clauses import A_FILTER, check_rules_readable
 from dynafs.errors import RequestInvalid
 from dynafs.files import BucketPolicy
 from dynafs.files.acl_controls import SWITCHES
@@ -83,7 +83,10 @@ def _plan_bucket(plan: Plan, name: str, spec: BucketSpec) -> None:
                 plan.steps.append(Step([change], store, setting.action, name))
                 settings = {**settings, field: stored}
     with plan.checking(*at, "lifecycle"):
-        check_rules_readable(plan.catalog.cluster, Lifecycle(spec.lifecycle or ()))
+        rules = Lifecycle(spec.lifecycle or ())
+        check_rules_readable(plan.catalog.cluster, rules)
+        if rules.has_tag_or_size:
+            plan.catalog.upgrade.check(A_FILTER)
     with plan.checking(*at, "public"):
         _plan_public(plan, name, spec, settings)
 
@@ -139,5 +142,7 @@ async def _store(catalog: Catalog, bucket: str, setting: str, stored: str) -> No
     if setting == SWITCHES and "IgnorePublicAcls" not in stored:
         # Only `public` makes a bucket public here. A suspended ACL would return with the next change of the block.
         await catalog.settings.change(bucket, IGNORED_ACL, "")
+    if Lifecycle.of({setting: stored} if stored else {}).has_tag_or_size:
+        await catalog.upgrade.require(A_FILTER)
     await catalog.settings.change(bucket, setting, stored)
     catalog.quotas.drop(bucket)

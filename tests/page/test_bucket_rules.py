@@ -75,3 +75,23 @@ async def test_lifecycle_shows_the_clauses_for_old_versions(open_page, expect):
     await page.get_by_label("Old versions to keep").fill("5")
     await expect(page.get_by_role("dialog")).to_contain_text(re.compile(r"for good 7 days after .* the newest 5"))
     assert await saved(page, expect, "thinned/lifecycle") == [{**rule, "keep_noncurrent": 5}]
+
+
+async def test_lifecycle_filters_by_tag_and_size(open_page, expect):
+    page = await open_page("/")
+    rule = {"id": "big", "expire_days": 7, "size_bytes_over": 0, "tags": {"a": "b"}}
+    await put(page, "sifted", {})
+    await put(page, "sifted/lifecycle", {"rules": [rule]})
+    await page.goto("/ui/files/sifted/")
+    await page.get_by_role("button", name="Lifecycle").click()
+    tags = page.get_by_label("all these tags")
+    await expect(tags).to_have_value("a=b")
+    await expect(page.get_by_label("Larger than")).to_have_value("0")
+    await page.get_by_label("Smaller than").fill("2048")
+    await tags.fill("deleted")
+    await page.get_by_role("button", name="Save rules").click()
+    await expect(tags).to_be_focused()
+    await tags.fill("a=b=c\nempty=\n")
+    await expect(page.get_by_role("dialog")).to_contain_text("Deletes files that are tagged “a=b=c” and")
+    changed = {"tags": {"a": "b=c", "empty": ""}, "size_bytes_under": 2048}
+    assert await saved(page, expect, "sifted/lifecycle") == [rule | changed]

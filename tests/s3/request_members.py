@@ -116,6 +116,10 @@ CHECKED = {
     **dict.fromkeys(("IfMatchInitiatedTime", "IfMatchLastModifiedTime", "LastModifiedTime"), (PAST, FAILED)),
     **dict.fromkeys(("IfMatchSize", "Objects.Size"), (99, FAILED)),
     **dict.fromkeys(("GetObject.PartNumber", "HeadObject.PartNumber", "Parts.PartNumber"), (2, "InvalidPart|400")),
+    # The plain rule aborts uploads, which have neither tags nor a size; see test_lifecycle_filters.py.
+    **dict.fromkeys(("Tag.Key", "And.Tags.Key"), (None, "InvalidRequest")),
+    **dict.fromkeys(("ObjectSizeGreaterThan", "ObjectSizeLessThan"), (None, "InvalidRequest")),
+    **dict.fromkeys(("Tag.Value", "And.Tags.Value"), (None, "MalformedXML")),
     "Bucket": ("missing", "NoSuchBucket|NoSuchUpload|404"),
     "ChecksumAlgorithm": ("SHA1", "BadDigest"),  # the test's client damages this checksum
     "ChecksumType": ("FULL_OBJECT", "BadDigest"),
@@ -154,7 +158,6 @@ REFUSED = {
         "ObjectLockEventHold", "ObjectLockEventHoldDurationDays", "ObjectLockEventHoldDurationYears",
         "GrantFullControl", "GrantRead", "GrantReadACP", "GrantWrite", "GrantWriteACP", "Grantee.URI",
         "CreateBucketConfiguration.Location", "CreateBucketConfiguration.Bucket",
-        "Filter.And", "Filter.Tag", "ObjectSizeGreaterThan", "ObjectSizeLessThan",
         "Transitions", "NoncurrentVersionTransitions",
         "WebsiteRedirectLocation", "WriteOffsetBytes",
     )),

@@ -105,7 +105,6 @@ REFUSED: list[tuple[dict[str, Any], str]] = [
     ({"NoncurrentVersionExpiration": {"NoncurrentDays": 0}}, "InvalidArgument.*NoncurrentDays"),
     ({"NoncurrentVersionExpiration": {"NewerNoncurrentVersions": 101}}, "InvalidArgument.*at most 100"),
     ({"NoncurrentVersionExpiration": {}}, "MalformedXML.*NoncurrentDays"),
-    ({"Filter": {"Tag": {"Key": "a", "Value": "b"}}}, "NotImplemented.*Tag"),
     ({"Expiration": {"Days": 0}}, "InvalidArgument.*Days"),
     ({"Expiration": {"Date": BEFORE + timedelta(hours=1)}}, "InvalidArgument.*midnight"),
     ({"Status": "Suspended"}, "MalformedXML.*Status"),  # valid for versioning only

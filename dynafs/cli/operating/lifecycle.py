@@ -6,13 +6,21 @@ import typer
 
 from dynafs.api.buckets import Bucket
 from dynafs.api.durations import parse_days
+from dynafs.api.sizes import human_size, parse_size_bytes
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.output import usage_errors
 from dynafs.cli.targets import BucketArgument
 from dynafs.cli.terminal import out
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
-from dynafs.files.lifecycle import KEPT_VERSIONS_MAX, Lifecycle, LifecycleRule
+from dynafs.files.lifecycle import KEPT_VERSIONS_MAX, FileFilter, Lifecycle, LifecycleRule
+
+_Tags = Annotated[
+    list[str] | None,
+    typer.Option("--tag", metavar="KEY=VALUE", help="Only files with this tag; repeat to require more."),
+]
+_Over = Annotated[str | None, typer.Option("--larger-than", metavar="SIZE", help="Only larger files, such as 100MiB.")]
+_Under = Annotated[str | None, typer.Option("--smaller-than", metavar="SIZE", help="Only smaller files.")]
 
 
 @connected
@@ -46,14 +54,18 @@ def lifecycle(
         bool | None,
         typer.Option("--expire-markers/--keep-markers", help="Remove delete markers that have no older versions."),
     ] = None,
+    tags: _Tags = None,
+    larger_than: _Over = None,
+    smaller_than: _Under = None,
 ) -> None:
-    """Show the rules that delete a bucket's files, or change the rule for a prefix.
+    """Show the rules that delete a bucket's files, or change the rule for a prefix, tags and sizes.
 
     Days end at midnight UTC. A file that is written again stays as long again. Without --noncurrent-days,
     --keep-noncurrent removes all further versions at once.
     """
     given = {"expire_days": expire_days, "abort_uploads_days": abort_days, "noncurrent_days": noncurrent_days}
     with usage_errors():
+        files = _parse_filter(prefix, tags or [], larger_than, smaller_than)
         changes = {name: _parse_days(text, f"--{name.replace('_', '-')}") for name, text in given.items() if text}
     if keep_noncurrent:
         changes["keep_noncurrent"] = _parse_versions(keep_noncurrent)
@@ -67,7 +79,7 @@ def lifecycle(
         found = await client.bucket(bucket)
         if not found.lifecycle.rules:
             await _check_visible(client, found)
-        return await client.set_lifecycle(bucket, found.lifecycle.changed(prefix, **changes)) if changes else found
+        return await client.set_lifecycle(bucket, found.lifecycle.changed(files, **changes)) if changes else found
 
     connection.report(work, _print_rules)
 
@@ -80,6 +92,19 @@ async def _check_visible(client: DynafsClient, bucket: Bucket) -> None:
         # A public `read` shows the rules in the description, although this route refuses it.
         if error.status == 403 and "read" not in (bucket.public or ()):
             raise
+
+
+def _parse_filter(prefix: str, pairs: list[str], over: str | None, under: str | None) -> FileFilter:
+    """An empty option is an error: an unset shell variable must not widen the rule."""
+    tags: dict[str, str] = {}
+    for pair in pairs:
+        key, equals, value = pair.partition("=")
+        if not equals or key in tags:
+            raise typer.BadParameter(f"--tag {pair[:50]!r}: write KEY=VALUE, and each key once")
+        tags[key] = value
+    sizes = {"--larger-than": over, "--smaller-than": under}
+    limits = (None if text is None else parse_size_bytes(text, option) for option, text in sizes.items())
+    return FileFilter(prefix, tags or None, *limits)
 
 
 def _parse_days(text: str, option: str) -> int | None:
@@ -96,9 +121,19 @@ def _parse_versions(text: str) -> int | None:
 
 def _print_rules(found: Bucket) -> None:
     for rule in found.lifecycle.rules:
-        out.say(f"{rule.prefix or 'all files'}  {_in_words(rule)}{'' if rule.is_enabled else '  (disabled)'}")
+        out.say(f"{_files_in_words(rule)}  {_in_words(rule)}{'' if rule.is_enabled else '  (disabled)'}")
     if not found.lifecycle.rules:
         out.say("no rules: files stay until they are deleted")
+
+
+def _files_in_words(rule: LifecycleRule) -> str:
+    conditions = [f"tagged {key}={value}" for key, value in (rule.tags or {}).items()]
+    for word, size_bytes in (("larger", rule.size_bytes_over), ("smaller", rule.size_bytes_under)):
+        if size_bytes is not None:
+            # Exact, because it takes the same size to change the rule.
+            size = human_size(size_bytes)
+            conditions.append(f"{word} than {size if parse_size_bytes(size) == size_bytes else f'{size_bytes} B'}")
+    return f"{rule.prefix or 'files'} {' and '.join(conditions)}" if conditions else rule.prefix or "all files"
 
 
 def _in_words(rule: LifecycleRule) -> str:

@@ -3,9 +3,10 @@
 import asyncio
 
 from dynafs.files import FileName
-from dynafs.files.history.changes import Purge, SetLegalHold
+from dynafs.files.history.changes import Purge, SetLegalHold, SetTags
 from dynafs.files.history.locks import Lock, Retention
 from dynafs.files.lifecycle import DAY_MS, Lifecycle, LifecycleRule
+from dynafs.files.tags import FILE_TAGS_MAX, encoded_tags
 from dynafs.files.versioning import RetentionMode, VersioningMode
 from dynafs.sim.aging import apply_rules, set_rules
 from dynafs.sim.checks.checkers import Converged, TombstonesGone
@@ -152,3 +153,41 @@ async def versions_change_after_they_are_judged(stage: Stage) -> None:
     await _expect_versions(
         client, a=["new"], b=["new"], locked=["new", "old"], promoted=["old"], replaced=["newer", "old"]
     )
+
+
+async def _tag(client: VersionClient, path: str, version_id: str, **tags: str) -> None:
+    change = SetTags(version_id, encoded_tags(tags.items(), FILE_TAGS_MAX))
+    expect(await client.change("n1", path, change), f"the tags of {path} cannot be set")
+
+
+@scenario()
+async def tags_change_after_they_are_judged(stage: Stage) -> None:
+    """The job has read tagged versions, first noncurrent and then current ones. Some lose the tag before their turn."""
+    world, client = stage.world, await versioned_client(stage, is_checked=False)
+    # Each node begins with files that stay due, and is stopped there.
+    due, saved = [f"a{number}" for number in range(18)], [f"z{number}" for number in range(3)]
+    old, new = [{path: await client.put("n1", path, value) for path in due + saved} for value in ("old", "new")]
+    rule = LifecycleRule(id="tagged", tags={"deleted": "true"}, expire_days=1, noncurrent_days=1)
+    await set_rules(world, stage.history, BUCKET, Lifecycle((rule,)))
+    for ids, left in ((old, ["new"]), (new, [MARKER, "new"])):
+        await _expire(stage, 3)
+        for path, version_id in ids.items():
+            await _tag(client, path, version_id, deleted="true")
+        await asyncio.sleep(1.0)
+        await _stop_after_a_deletion(stage)
+        for path in saved:
+            await _tag(client, path, ids[path], deleted="false")
+        resume_jobs(stage)
+        await asyncio.sleep(5.0)
+        await _expect_versions(client, **dict.fromkeys(due, left), **{path: ["new", "old"] for path in saved})
+
+
+async def _stop_after_a_deletion(stage: Stage) -> None:
+    jobs = [node.services.lifecycle.job for node in stage.world.nodes.values()]
+    before = [job.status.items for job in jobs]
+    for job in jobs:
+        job.run_now()
+    async with asyncio.timeout(10.0):
+        while [job.status.items for job in jobs] == before:  # noqa: ASYNC110
+            await asyncio.sleep(0.001)
+    stop_jobs(stage, "lifecycle")

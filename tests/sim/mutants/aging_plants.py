@@ -3,13 +3,18 @@
 from collections.abc import Callable
 from typing import Any
 
+from msgspec.structs import replace
+
 from dynafs.coordinator.commit import Committer
 from dynafs.coordinator.decision import Decider, Goal
 from dynafs.expiry.lifecycle import LifecycleKeeper
 from dynafs.files import FileName, Version
+from dynafs.files.write_condition import WriteCondition
 from dynafs.multipart.upload_sessions import UploadSessions
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring.view import RingView
+
+_failure = WriteCondition.failure
 
 
 async def _delete_whatever_is_there(self: LifecycleKeeper, name: FileName, version: Version) -> None:
@@ -17,6 +22,11 @@ async def _delete_whatever_is_there(self: LifecycleKeeper, name: FileName, versi
     await self._rules_now(name.bucket)
     policy = self._buckets.quorum(await self._buckets.find(name.bucket), is_write=True)
     await self._files.delete(name, policy)
+
+
+def _ignore_tags(self: WriteCondition, newest: Version | None) -> Exception | None:
+    """Take the upload id for proof that a file still has its tags."""
+    return _failure(replace(self, tags=None), newest)
 
 
 async def _trust_own_clock(self: Committer, key: bytes, policy: QuorumPolicy) -> int:
@@ -38,6 +48,7 @@ async def _delete_parts_first(self: UploadSessions, upload_id: str) -> None:
 
 AGING_PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     "replaced-file-expires": [(LifecycleKeeper, "_delete", _delete_whatever_is_there)],
+    "untagged-file-expires": [(WriteCondition, "failure", _ignore_tags)],
     "expired-by-unchecked-clock": [
         (Committer, "checked_wall_ms", _trust_own_clock),
         (Decider, "_check_clock", _decide_by_own_clock),

@@ -80,7 +80,7 @@ class ObjectOperations:
             raise S3Error("MissingContentLength", "You must provide the Content-Length HTTP header.")
         info = BodyInfo(body.size_bytes, content_type, metadata, body.expected, pace, has_md5_etag=True)
         version = (await written(services.gateway.put(write, info, body.pieces()), name)).receipt.version
-        fields = new_version_field(version.version_id) | await expiration_of(services, name, version.modified_ms)
+        fields = new_version_field(version.version_id) | await expiration_of(services, name, version)
         return ReadyResponse(
             200, {"ETag": shown_etag(services, version), **checksums_of(version), **self._encrypted, **fields}
         )
@@ -133,7 +133,7 @@ class ObjectOperations:
         if version.history is not None:
             fields |= lock_fields(await access.visible_lock(name, version))
         if version_id is None:  # the date would be wrong for a noncurrent version
-            fields |= await expiration_of(services, name, version.modified_ms)
+            fields |= await expiration_of(services, name, version)
         return version, fields
 
     def _fields(self, version: Version, sender: authentication.Sender, query: Mapping[str, str]) -> dict[str, str]:
@@ -188,7 +188,7 @@ class ObjectOperations:
                 copied = await written(services.gateway.copy(source, write, attributes), name)
         version = copied.receipt.version
         fields = await version_field(services, source.name.bucket, copied.source_version_id, SOURCE_VERSION_HEADER)
-        fields |= new_version_field(version.version_id) | await expiration_of(services, name, version.modified_ms)
+        fields |= new_version_field(version.version_id) | await expiration_of(services, name, version)
         return xml_response(
             "CopyObjectResult", {
                 "LastModified": iso_time(version.modified_ms), "ETag": shown_etag(services, version),

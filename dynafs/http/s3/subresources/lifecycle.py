@@ -3,13 +3,15 @@
 import msgspec
 from aiohttp import web
 
-from dynafs.files import FileName
+from dynafs.files import FileName, Version
 from dynafs.files.lifecycle import SETTING, Lifecycle
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.errors import S3Error
+from dynafs.http.s3.subresources.lifecycle_filters import AndForm
 from dynafs.http.s3.subresources.lifecycle_rules import (
     abort_fields,
+    and_forms_in,
     empty_filters_in,
     expiration_field,
     rules_in,
@@ -28,10 +30,12 @@ class Notation(msgspec.Struct, frozen=True, omit_defaults=True):
     """Details of a configuration that have no effect. Terraform polls until it reads them back as it has sent them.
 
     minimum: see `MINIMUM_HEADER`. empty_filters: the IDs of rules whose Filter has no Prefix, not even an empty one.
+    and_forms: by the IDs of rules whose Filter has an And.
     """
 
     minimum: str = DEFAULT_MINIMUM
     empty_filters: tuple[str, ...] = ()
+    and_forms: dict[str, AndForm] = {}
 
 
 class LifecycleOperations:
@@ -47,7 +51,10 @@ class LifecycleOperations:
         if not found.rules:
             raise S3Error("NoSuchLifecycleConfiguration", "The lifecycle configuration does not exist")
         notation = msgspec.json.decode(settings.get(NOTATION_SETTING, "{}"), type=Notation)
-        rules = [shown(rule, has_empty_filter=rule.id in notation.empty_filters) for rule in found.rules]
+        rules = [
+            shown(rule, notation.and_forms.get(rule.id), has_empty_filter=rule.id in notation.empty_filters)
+            for rule in found.rules
+        ]
         return xml_response("LifecycleConfiguration", {"Rule": rules}, headers={MINIMUM_HEADER: notation.minimum})
 
     async def replace(self, call: S3Call) -> web.StreamResponse:
@@ -59,7 +66,7 @@ class LifecycleOperations:
         if minimum not in MINIMUMS:
             raise S3Error("InvalidArgument", f"{MINIMUM_HEADER} is {' or '.join(MINIMUMS)}")
         await self._services.lifecycle.set(call.bucket, rules)
-        notation = Notation(minimum, empty_filters_in(document, rules))
+        notation = Notation(minimum, empty_filters_in(document, rules), and_forms_in(document, rules))
         stored = "" if notation == Notation() else msgspec.json.encode(notation).decode()
         await self._services.bucket_settings.change(call.bucket, NOTATION_SETTING, stored)
         return web.Response(headers={MINIMUM_HEADER: minimum})
@@ -70,13 +77,13 @@ class LifecycleOperations:
         return ReadyResponse(204, {})
 
 
-async def expiration_of(services: Services, name: FileName, modified_ms: int) -> dict[str, str]:
+async def expiration_of(services: Services, name: FileName, version: Version) -> dict[str, str]:
     """Return the header field that shows when a file is deleted; none without a rule for it."""
     if (await services.buckets.find(name.bucket)).is_available:
         # No rule deletes its files, and it can be read while the rules cannot.
         return {}
     lifecycle = await services.lifecycle.find(name.bucket)
-    due = lifecycle.file_due(name.path, modified_ms) if lifecycle.rules else None
+    due = lifecycle.file_due(name.path, version.modified_ms, version) if lifecycle.rules else None
     return {} if due is None else expiration_field(due)
 
 

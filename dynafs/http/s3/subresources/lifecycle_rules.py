@@ -14,6 +14,7 @@ from dynafs.files.lifecycle import (
     RULES_MAX,
     Days,
     Due,
+    FileFilter,
     KeptVersions,
     Lifecycle,
     LifecycleRule,
@@ -22,23 +23,20 @@ from dynafs.files.lifecycle import (
 from dynafs.http.responses import http_date
 from dynafs.http.s3.documents import Content, Element
 from dynafs.http.s3.errors import S3Error
+from dynafs.http.s3.subresources.lifecycle_filters import AndForm, and_form_in, filter_in, shown_filter
 
 #: Header fields that show when a file is deleted, and when an upload is.
 EXPIRATION, ABORT_DATE, ABORT_RULE = "X-Amz-Expiration", "X-Amz-Abort-Date", "X-Amz-Abort-Rule-Id"
-#: Elements of a rule, of its filter and of its expiration.
+#: Elements of a rule and of its expiration.
 _RULE = frozenset(
     {"ID", "Prefix", "Filter", "Status", "Expiration", "AbortIncompleteMultipartUpload", "NoncurrentVersionExpiration"}
 )
-_FILTER, _EXPIRATION = frozenset({"Prefix"}), frozenset({"Days", "Date", "ExpiredObjectDeleteMarker"})
+_EXPIRATION = frozenset({"Days", "Date", "ExpiredObjectDeleteMarker"})
 _NONCURRENT = frozenset({"NoncurrentDays", "NewerNoncurrentVersions"})
 _ABORTION = frozenset({"DaysAfterInitiation"})
 #: {element that is not supported: what to use instead}
 _INSTEAD: Mapping[str, str] = {
-    "And": "use a rule for each prefix",
     "NoncurrentVersionTransition": "all versions stay on the disks of the nodes; leave it out",
-    "ObjectSizeGreaterThan": "choose files by prefix",
-    "ObjectSizeLessThan": "choose files by prefix",
-    "Tag": "choose files by prefix",
     "Transition": "all files stay on the disks of the nodes; leave it out",
 }
 
@@ -65,6 +63,12 @@ def empty_filters_in(document: Element, found: Lifecycle) -> tuple[str, ...]:
     return tuple(rule.id for rule, element in pairs for one in element.all("Filter") if not one.children)
 
 
+def and_forms_in(document: Element, found: Lifecycle) -> dict[str, AndForm]:
+    """Return the form of each And, by the ID of its rule. found: the rules in this document."""
+    pairs = zip(found.rules, document.all("Rule"), strict=True)
+    return {rule.id: form for rule, element in pairs for one in element.all("Filter") if (form := and_form_in(one))}
+
+
 def _rule_in(element: Element, rule_id: str) -> LifecycleRule:
     _check_names(element, _RULE)
     status, filters, prefixes = element.get("Status"), element.all("Filter"), element.all("Prefix")
@@ -74,8 +78,7 @@ def _rule_in(element: Element, rule_id: str) -> LifecycleRule:
         raise S3Error("MalformedXML", "a rule has a Filter, or a Prefix outside of one; an empty one is for all files")
     if len(rule_id) > RULE_ID_SIZE_MAX:
         raise S3Error("InvalidArgument", f"ID length should not exceed allowed limit of {RULE_ID_SIZE_MAX}")
-    for one in filters:
-        _check_names(one, _FILTER)
+    files = filter_in(filters[0]) if filters else FileFilter(prefixes[0].text)
     days = date = abort = markers = noncurrent_days = kept = None
     for one in element.all("Expiration"):
         _check_names(one, _EXPIRATION)
@@ -86,14 +89,15 @@ def _rule_in(element: Element, rule_id: str) -> LifecycleRule:
     for one in element.all("AbortIncompleteMultipartUpload"):
         _check_names(one, _ABORTION)
         abort = _days_in(one, "DaysAfterInitiation")
-    prefix = (filters[0].get("Prefix") or "") if filters else prefixes[0].text
     rule = LifecycleRule(
-        id=rule_id, prefix=prefix, is_enabled=status == "Enabled", expire_days=days, expire_on=date,
+        id=rule_id, is_enabled=status == "Enabled", expire_days=days, expire_on=date,
         abort_uploads_days=abort, is_filter=bool(filters), noncurrent_days=noncurrent_days, keep_noncurrent=kept,
-        expire_markers=markers,
+        expire_markers=markers, **files._asdict(),
     )  # fmt: skip
     if not rule.has_action:
         raise S3Error("InvalidRequest", "At least one action needs to be specified in a rule")
+    for _, problem in rule.filter_problems():
+        raise S3Error("InvalidRequest", problem)
     return rule
 
 
@@ -148,16 +152,16 @@ def _date_in(element: Element) -> date | None:
     return found.date()
 
 
-def shown(rule: LifecycleRule, *, has_empty_filter: bool = False) -> Mapping[str, Content]:
+def shown(rule: LifecycleRule, form: AndForm | None = None, *, has_empty_filter: bool = False) -> Mapping[str, Content]:
     """Return a rule as its client wrote it."""
     expiration = {"Days": rule.expire_days, "Date": None if rule.expire_on is None else f"{rule.expire_on}T00:00:00Z"}
     expiration["ExpiredObjectDeleteMarker"] = rule.expire_markers
     noncurrent = {"NoncurrentDays": rule.noncurrent_days, "NewerNoncurrentVersions": rule.keep_noncurrent}
     has_expiration = any(value is not None for value in expiration.values())
     abort = None if rule.abort_uploads_days is None else {"DaysAfterInitiation": rule.abort_uploads_days}
-    prefix = None if has_empty_filter and not rule.prefix else rule.prefix
+    files = shown_filter(rule.filter, form, is_empty=has_empty_filter)
     return {
-        "ID": rule.id, **({"Filter": {"Prefix": prefix}} if rule.is_filter else {"Prefix": rule.prefix}),
+        "ID": rule.id, **({"Filter": files} if rule.is_filter or rule.has_tag_or_size else {"Prefix": rule.prefix}),
         "Status": "Enabled" if rule.is_enabled else "Disabled", "Expiration": expiration if has_expiration else None,
         "NoncurrentVersionExpiration": noncurrent if any(noncurrent.values()) else None,
         "AbortIncompleteMultipartUpload": abort,

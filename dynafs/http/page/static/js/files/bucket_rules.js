@@ -2,7 +2,7 @@
 
 import { h } from "../element.js";
 import { field as labelled } from "../fields.js";
-import { counted } from "../format.js";
+import { counted, size } from "../format.js";
 import { fate } from "./history/wording.js";
 import { editRules } from "./rule_editor.js";
 
@@ -10,6 +10,7 @@ import { editRules } from "./rule_editor.js";
 
 const METHODS = ["GET", "HEAD", "PUT", "POST", "DELETE"];
 const DAYS = { type: "number", min: 1, max: 36500, placeholder: "Never" };
+const BYTES = { type: "number", max: 1000 * 2 ** 40, placeholder: "Any size" };
 const VERBATIM = { autocomplete: "off", autocapitalize: "off", spellcheck: "false" };
 
 /** @param {string} bucket @param {import("./history/requests.js").Versioning} versioning */
@@ -25,6 +26,9 @@ export function editLifecycle(bucket, versioning) {
     fields: (rule) => [
       input(rule, "id", "Name", { required: true, maxlength: 255 }),
       input(rule, "prefix", "Path prefix", { placeholder: "All files", maxlength: 1024 }),
+      input(rule, "size_bytes_over", "Larger than, in bytes", { ...BYTES, min: 0 }),
+      input(rule, "size_bytes_under", "Smaller than, in bytes", { ...BYTES, min: 1 }),
+      requiredTags(rule),
       input(rule, "expire_days", "Expire after days", DAYS),
       input(rule, "expire_on", "Or expire on a date", { type: "date", max: "9999-12-31" }),
       input(rule, "noncurrent_days", "Remove old versions after days", DAYS),
@@ -45,17 +49,50 @@ function freeId(rules) {
 }
 
 /** @param {Rule} rule */
-function deletionInWords({ prefix, is_enabled: isEnabled = true, expire_days: days, expire_on: date }) {
+function requiredTags(rule) {
+  const oninput = () => {
+    const lines = control.value.split("\n").filter((line) => line.trim());
+    const tags = Object.fromEntries(lines.map((line) => line.split(/=(.*)/, 2).map((one) => one.trim())));
+    const isValid = Object.keys(tags).length === lines.length && lines.every((line) => line.includes("="));
+    control.setCustomValidity(isValid ? "" : "Write key=value on each line, and each key once.");
+    // The node refuses empty tags, so a typing error cannot widen the rule even after the form is redrawn.
+    rule.tags = !lines.length ? undefined : isValid ? tags : {};
+  };
+  const pairs = tagPairs(rule);
+  const control = h("textarea", { ...VERBATIM, rows: Math.max(pairs.length, 2), placeholder: "One per line, such as deleted=true", value: pairs.join("\n"), oninput });
+  return field("tags", "Only files with all these tags", control, "wide");
+}
+
+/** @param {Rule} rule */
+function tagPairs(rule) {
+  return Object.entries(rule.tags ?? {}).map((pair) => pair.join("="));
+}
+
+/** The rule's filter as a relative clause, empty without one. @param {Rule} rule */
+function filterInWords(rule) {
+  const conditions = [
+    rule.prefix && `begin with “${rule.prefix}”`,
+    ...tagPairs(rule).map((pair) => `are tagged “${pair}”`),
+    rule.size_bytes_over !== undefined && `are larger than ${size(rule.size_bytes_over)}`,
+    rule.size_bytes_under !== undefined && `are smaller than ${size(rule.size_bytes_under)}`,
+  ].filter(Boolean);
+  return conditions.length ? ` that ${conditions.join(" and ")}` : "";
+}
+
+/** @param {Rule} rule */
+function deletionInWords(rule) {
+  const { is_enabled: isEnabled = true, expire_days: days, expire_on: date } = rule;
   if (!isEnabled || !(days || date)) return "";
-  const files = prefix ? `files that begin with “${prefix}”` : "all files";
+  const files = filterInWords(rule) ? `files${filterInWords(rule)}` : "all files";
   return `Deletes ${files} ${days ? `${counted(days, "day")} after their last write` : `from ${date} on, even new ones`}.`;
 }
 
 /** @param {Rule} rule */
-function removalInWords({ is_enabled: isEnabled = true, noncurrent_days: days, keep_noncurrent: kept }) {
+function removalInWords(rule) {
+  const { is_enabled: isEnabled = true, noncurrent_days: days, keep_noncurrent: kept } = rule;
   if (!isEnabled || !(days || kept)) return "";
   const when = days ? ` ${counted(days, "day")} after they were replaced or deleted` : "";
-  return `Removes old versions for good${when}${kept ? `, except for the newest ${kept} of each file` : ""}.`;
+  return `Removes old versions${filterInWords(rule)} for good${when}${kept ? `, except for the newest ${kept} of each file` : ""}.`;
 }
 
 /** @param {string} bucket */
