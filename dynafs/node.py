@@ -16,6 +16,7 @@ from dynafs.config.client_addresses import client_address
 from dynafs.errors import GossipFailed, StoreRefused
 from dynafs.healing.checkpointing import Checkpointer
 from dynafs.http import HttpServer, take_descriptors
+from dynafs.http.webhooks import HttpWebhooks
 from dynafs.membership import Discovery, DiskHistory, Gossip, Liveness, RingRegister, SelfStatus
 from dynafs.membership.discovery import ClusterParameters, find_cluster
 from dynafs.membership.disk_history import STATE_FACT, first_state
@@ -76,7 +77,7 @@ class Node:
         Nothing is opened before `start`.
         """
         self.settings, self._wire_version = settings, wire_version
-        self.clock = SystemClock()
+        self.clock, self.webhooks = SystemClock(), HttpWebhooks()
         location = Location(settings.node.machine, settings.node.disk)
         self.status = SelfStatus(self.clock.wall_ms(), restart, check_restart, location)
         cluster = settings.cluster
@@ -203,8 +204,8 @@ class Node:
         observer = GossipObserver(self.pool.hurry, self._on_gossip, membership.avoid, membership.note_draining)
         self.gossip = Gossip(node.name, cluster.id, self._secrets, register.state.keys.gossip_salt, info, observer)
         return Ground(
-            self.clock, self.store, self.pool, disk, register, membership, self.status, self.keys, self.gossip,
-            self._on_members,
+            self.clock, self.store, self.pool, disk, register, membership, self.status, self.keys, self.webhooks,
+            self.gossip, self._on_members,
         )  # fmt: skip
 
     async def _find_cluster(self) -> None:
@@ -352,7 +353,7 @@ class Node:
             timeouts = self.settings.timeouts
             await self.services.committer.finish(min(timeouts.shutdown_s, 2 * timeouts.request_s))
             await self.listener.dismiss_callers(min(timeouts.shutdown_s, timeouts.ping_timeout_s))
-        await self._close("own_address", "discovery", "gossip", "listener", "services", "pool", "store")
+        await self._close("own_address", "discovery", "gossip", "listener", "services", "webhooks", "pool", "store")
         log.info("node.stopped")
 
     async def _close(self, *parts: str) -> None:

@@ -174,10 +174,11 @@ async def _delete_copied(
             raise FileChanged(str(source.name))
         await _delete_only(services, source, version, moved.context)
     except NotFound:
-        return  # another client has deleted it
+        await services.publisher.announce_again(source)  # an earlier attempt or another client has deleted it
     except PreconditionFailed as error:
         if error.evidence["etag"] is not None:  # without one, another client has deleted it
             raise FileChanged(str(source.name)) from None
+        await services.publisher.announce_again(source)
 
 
 def _delete_only(services: AssemblyServices, source: Target, version: Version, seen: Context) -> Awaitable[Receipt]:
@@ -187,6 +188,4 @@ def _delete_only(services: AssemblyServices, source: Target, version: Version, s
     if not source.policy.is_available:
         return services.publisher.delete(source._replace(condition=WriteCondition(upload_id=version.upload_id)))
     delete = partial(services.backdated.delete, source.name.key, version.stamp, source.policy)
-    if source.request is None:
-        return delete()
-    return services.outcomes.write_once(source.request, source.name, Version(UNSTAMPED, VersionKind.TOMBSTONE), delete)
+    return services.publisher.once(source, Version(UNSTAMPED, VersionKind.TOMBSTONE), delete)

@@ -39,8 +39,8 @@ from dynafs.errors import (
     OutcomeUnknown,
     PreconditionFailed,
     RequestUnderWay,
-    WriteQuorumLost,
 )
+from dynafs.events.announcer import Announcer, Cause, durable, may_be_written
 from dynafs.files import FileName, Version, VersionKind
 from dynafs.files.version import etag_of
 from dynafs.files.write_condition import IF_ABSENT, WriteCondition
@@ -71,11 +71,13 @@ class MoveSource(msgspec.Struct, frozen=True, omit_defaults=True):
 
 class RequestKey(NamedTuple):
     """The key of a request that may be repeated. id: of its record, different for each client. digest: of what is
-    requested; empty if the version that it writes shows that. source: what this attempt of a move copies."""
+    requested; empty if the version that it writes shows that. source: what this attempt of a move copies.
+    cause: of its event, if it has one."""
 
     id: str
     digest: bytes = b""
     source: MoveSource | None = None
+    cause: Cause | None = None
 
     @classmethod
     def of(cls, client: str, key: str, *request: object) -> Self:
@@ -87,7 +89,7 @@ class Attempt(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The record of a key: the latest attempt to carry out its request.
 
     before: stamp of the version that the file had. result: the version that the attempt wrote, without its bytes.
-    source: of a move; releases up to 0.2.0 ignore it, and do not write it.
+    source, cause: as in `RequestKey`; releases up to 0.2.0 ignore them, and do not write them.
     """
 
     bucket: str
@@ -99,6 +101,7 @@ class Attempt(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     result: Version | None = None
     stored_on: list[str] = []
     source: MoveSource | None = None
+    cause: Cause | None = None
 
     @property
     def name(self) -> FileName:
@@ -137,9 +140,10 @@ class Outcomes:
         clock: Clock,
         policy: QuorumPolicy,
         timeout_s: float,
+        events: Announcer,
     ) -> None:
         """quorum_of: returns the quorum of a file. policy: of the records of keys. timeout_s: of requests to peers."""
-        self._records, self._committer, self._quorum_of = records, committer, quorum_of
+        self._records, self._committer, self._quorum_of, self._events = records, committer, quorum_of, events
         self._clock, self._policy, self._under_way_s = clock, policy, UNDER_WAY_TIMEOUTS * timeout_s
         #: {ETag of a record without a result: monotonic time at which this node read it first}
         self._seen_since_s: OrderedDict[str, float] = OrderedDict()
@@ -165,7 +169,7 @@ class Outcomes:
         attempt = Attempt(
             bucket=name.bucket, path=name.path, digest=digest, upload_id=draft.upload_id,
             began_unix_ms=self._clock.wall_ms(), before=None if before is None else before.stamp,
-            source=request.source,
+            source=request.source, cause=request.cause,
         )  # fmt: skip
         begun, began_s = _draft(attempt), self._clock.monotonic_s()
         try:
@@ -179,7 +183,7 @@ class Outcomes:
         try:
             receipt = await write()
         except DynafsError as error:
-            if not _may_be_written(error):
+            if not may_be_written(error):
                 await self._finish(request.id, kept, Version(UNSTAMPED, VersionKind.TOMBSTONE))
             raise
         await self._finish(request.id, kept, _draft(attempt.done(receipt)))
@@ -217,6 +221,7 @@ class Outcomes:
         record = await self._records.read(attempt.name.key, policy)
         for version in record.versions:
             if version.upload_id == attempt.upload_id:
+                await self._announce(attempt, version, policy)
                 return Receipt(version, [])
         if not has_ended:
             raise RequestUnderWay
@@ -225,6 +230,11 @@ class Outcomes:
             # In an available bucket, a node that does not reply may have the version.
             raise OutcomeUnknown
         return None
+
+    async def _announce(self, attempt: Attempt, version: Version, policy: QuorumPolicy) -> None:
+        """Store the event of an attempt without a result, which may have stopped right after its commit."""
+        if attempt.cause is not None:
+            await durable((await self._events.prepare(attempt.name, attempt.cause, policy)).written(version))
 
     def _has_ended(self, kept: _Kept) -> bool:
         """Return whether an attempt without a result can no longer be under way."""
@@ -259,10 +269,3 @@ def _draft(attempt: Attempt) -> Version:
 
 def _digest(*parts: object) -> bytes:
     return blake3(msgspec.msgpack.encode(parts)).digest(DIGEST_SIZE_BYTES)
-
-
-def _may_be_written(error: DynafsError) -> bool:
-    """Return whether a write that failed with this error may take effect."""
-    if isinstance(error, WriteQuorumLost):
-        return error.evidence["outcome"] != "not_written"
-    return isinstance(error, OutcomeUnknown)

@@ -1,4 +1,4 @@
-"""The commit sequence of every write to a file: idempotency, quota, commit, and cleanup of unused chunks."""
+"""The commit sequence of every write to a file: idempotency, quota, commit, event, and cleanup of unused chunks."""
 
 from collections.abc import Awaitable, Callable
 from functools import partial
@@ -23,6 +23,8 @@ from dynafs.errors import (
     RequestUnderWay,
     WriteQuorumLost,
 )
+from dynafs.events.announcer import Announcer, Cause, Commit
+from dynafs.events.event import Actor, FindActor
 from dynafs.files import FileName, Version, VersionKind
 from dynafs.files.history.changes import Add
 from dynafs.files.history.fields import History
@@ -43,7 +45,8 @@ class Target(NamedTuple):
     idempotency key. replaces: context of the versions to replace in a keep-both bucket; with None, a new version
     replaces nothing and a delete everything. is_renamed: another name of this bucket is deleted for it, which may free
     quota. lock: of the new version. marks_missing: the bucket is versioned, and a delete adds a marker even if
-    there is no file. is_restored: see `Quotas.check`.
+    there is no file. is_restored: see `Quotas.check`. event: the name of a stored file's event, empty if neither that
+    nor a delete has one.
     """
 
     name: FileName
@@ -57,6 +60,8 @@ class Target(NamedTuple):
     marks_missing: bool = False
     is_restored: bool = False
     recheck: Recheck | None = None
+    event: str = ""
+    actor: FindActor = Actor
 
 
 class Held(NamedTuple):
@@ -70,10 +75,16 @@ class Publisher:
     """Makes new versions and deletes visible. One per node."""
 
     def __init__(
-        self, committer: Committer, files: FileReader, outcomes: Outcomes, quotas: Quotas, clock: Clock
+        self,
+        committer: Committer,
+        files: FileReader,
+        outcomes: Outcomes,
+        quotas: Quotas,
+        clock: Clock,
+        events: Announcer,
     ) -> None:
         self._committer, self._files, self._outcomes = committer, files, outcomes
-        self._quotas, self._clock = quotas, clock
+        self._quotas, self._clock, self.events = quotas, clock, events
 
     async def precheck(self, target: Target, size_bytes: int) -> None:
         """Refuse a write that cannot succeed, before the client sends its body. Raises QuotaExceeded,
@@ -103,15 +114,13 @@ class Publisher:
             if target.recheck is not None:
                 await target.recheck()
             is_begun = True
-            if target.request is None:
-                return await self._commit(target, draft, lease, context)
             commit = partial(self._commit, target, draft, lease, context)
-            receipt = await self._outcomes.write_once(target.request, target.name, draft, commit)
+            receipt = await self.once(target, draft, commit)
         except DynafsError as error:
             if held is not None and (not is_begun or _is_not_written(error)):
                 held.release()
             raise
-        if held is not None and receipt.version.upload_id != draft.upload_id:
+        if held is not None and target.request is not None and receipt.version.upload_id != draft.upload_id:
             held.release()
         return receipt
 
@@ -119,11 +128,29 @@ class Publisher:
         """Write a tombstone over a file, whatever the quota. Raises NotFound, and otherwise like `publish`."""
         if target.recheck is not None:
             await target.recheck()
+        upload_id = b"" if target.request is None else self._clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
+        tombstone = Version(UNSTAMPED, VersionKind.TOMBSTONE, upload_id)
+        return await self.once(target, tombstone, partial(self._delete, target, upload_id))
+
+    def once(self, target: Target, draft: Version, commit: Commit) -> Awaitable[Receipt]:
+        """Commit a draft and store its event, unless the request was carried out before."""
+        cause = None
+        if target.event and self.events.is_wanted(target.name.bucket):
+            cause = Cause(target.event, target.actor())
+            commit = partial(self._announced, target, cause, draft, commit)
         if target.request is None:
-            return await self._delete(target)
-        tombstone = Version(UNSTAMPED, VersionKind.TOMBSTONE, self._clock.random_bytes(UPLOAD_ID_SIZE_BYTES))
-        delete = partial(self._delete, target, tombstone.upload_id)
-        return await self._outcomes.write_once(target.request, target.name, tombstone, delete)
+            return commit()
+        return self._outcomes.write_once(target.request._replace(cause=cause), target.name, draft, commit)
+
+    async def announce_again(self, target: Target, upload_id: bytes = b"") -> None:
+        """See `Announcement.repeat`."""
+        if self.events.is_wanted(target.name.bucket):
+            announcement = await self.events.prepare(target.name, Cause(target.event, target.actor()), target.policy)
+            await announcement.repeat(upload_id)
+
+    async def _announced(self, target: Target, cause: Cause, draft: Version, commit: Commit) -> Receipt:
+        announcement = await self.events.prepare(target.name, cause, target.policy)
+        return await announcement.of_write(commit, draft.upload_id if draft.is_file else b"")
 
     async def _commit(
         self, target: Target, draft: Version, lease: Lease | None, context: Awaitable[Context] | None

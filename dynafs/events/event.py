@@ -1,5 +1,6 @@
 """An event, and its JSON as MinIO writes it. Pure."""
 
+from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from typing import Any, NamedTuple, Self
 from urllib.parse import quote_plus
@@ -8,11 +9,9 @@ import msgspec
 
 from dynafs.files import FileName, Version
 from dynafs.files.conditions import NOT_MD5
+from dynafs.files.notifications import DELETE, MARKER
 from dynafs.files.version import ETAG_DIGEST
 
-PUT, POST, COPY = "s3:ObjectCreated:Put", "s3:ObjectCreated:Post", "s3:ObjectCreated:Copy"
-COMPLETE = "s3:ObjectCreated:CompleteMultipartUpload"
-DELETE, DELETE_MARKER = "s3:ObjectRemoved:Delete", "s3:ObjectRemoved:DeleteMarkerCreated"
 TEST = "s3:TestEvent"
 
 _EPOCH = datetime.fromtimestamp(0, UTC)
@@ -24,6 +23,10 @@ class Actor(NamedTuple):
     principal: str = ""
     address: str = ""
     user_agent: str = ""
+
+
+#: Called only if a change has an event, so that other requests do not pay for it.
+FindActor = Callable[[], Actor]
 
 
 class Event(msgspec.Struct, frozen=True, array_like=True):
@@ -50,7 +53,7 @@ class Event(msgspec.Struct, frozen=True, array_like=True):
         """Return the event for a version that was written: a file, a tombstone or a delete marker."""
         sequencer = version.stamp.time if version.history is None else version.number
         if not version.is_file:
-            name = DELETE_MARKER if version.is_marker else DELETE
+            name = MARKER if version.is_marker else DELETE
             return cls(name, file.bucket, file.path, unix_ms, sequencer, version.version_id, actor)
         etag = version.etag if ETAG_DIGEST in version.metadata or "-" in version.etag else version.etag + NOT_MD5
         return cls(

@@ -18,6 +18,7 @@ Tested in the simulator: clients replace files while all nodes apply a rule to t
 
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable
+from functools import partial
 
 from dynafs.catalog.bucket_settings import BucketSettings, stored_setting
 from dynafs.catalog.buckets import Buckets
@@ -28,11 +29,14 @@ from dynafs.catalog.versions import VersionLister
 from dynafs.contents.files import FileReader
 from dynafs.coordinator.commit import Committer
 from dynafs.errors import DynafsError, NotFound, PreconditionFailed, VersionLocked
+from dynafs.events.announcer import Announcer, Cause, Commit
+from dynafs.events.event import Actor
 from dynafs.expiry.own_files import OwnFiles
 from dynafs.expiry.versions import Candidate, candidates, own_ranges
 from dynafs.files import FileName, Version
 from dynafs.files.lifecycle import SETTING, Due, Lifecycle
 from dynafs.files.name import UPLOADS_BUCKET
+from dynafs.files.notifications import DELETE
 from dynafs.files.write_condition import WriteCondition
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.membership.cluster import Cluster
@@ -52,6 +56,7 @@ PAGE_BUCKETS = 256
 PAUSE_S = 0.005
 #: The owners of this record check the clock.
 _CLOCK_KEY = FileName("", "clock").key
+_CAUSE = Cause(DELETE, Actor("dynafs:lifecycle"))
 
 
 class LifecycleKeeper:
@@ -71,11 +76,12 @@ class LifecycleKeeper:
         policy: QuorumPolicy,
         versions: VersionLister,
         upgrade: UpgradeGate,
+        events: Announcer,
     ) -> None:
         """policy: quorum of the records of buckets."""
         self._cluster, self._lister, self._policy, self._upgrade = cluster, lister, policy, upgrade
         self._buckets, self._settings, self._versions = buckets, settings, versions
-        self._files, self._uploads, self._committer = files, uploads, committer
+        self._files, self._uploads, self._committer, self._events = files, uploads, committer, events
         self.job = jobs.add("lifecycle", self._apply, INTERVAL_S)
         self._own = OwnFiles(cluster, store, self.job)
 
@@ -166,7 +172,7 @@ class LifecycleKeeper:
             raise NotFound("file", str(name))
         policy = self._buckets.quorum(await self._buckets.find(name.bucket), is_write=True)
         condition = WriteCondition(upload_id=version.upload_id, tags=rules.rule(due.rule_id).tags)
-        await self._files.delete_if(name, policy, condition)
+        await self._remove(name, policy, partial(self._files.delete_if, name, policy, condition))
 
     async def _purge(self, candidate: Candidate) -> None:
         """Remove a version if it is still due. Raises NotFound, PreconditionFailed, VersionLocked, QuorumError."""
@@ -174,7 +180,11 @@ class LifecycleKeeper:
         if not await self._has_passed(candidate.due(await self._rules_now(name.bucket))):
             raise NotFound("version", str(name))
         policy = self._buckets.quorum(await self._buckets.find(name.bucket), is_write=True)
-        await self._committer.change(name.key, candidate.purge, policy)
+        purge = candidate.purge
+        await self._remove(name, policy, partial(self._committer.change, name.key, purge, policy), purge.version_id)
+
+    async def _remove(self, name: FileName, policy: QuorumPolicy, commit: Commit, version_id: str = "") -> None:
+        await (await self._events.prepare(name, _CAUSE, policy)).of_removal(commit, version_id)
 
     async def _abort(self, bucket: str, one: OpenUpload) -> None:
         """Delete an upload if it is not complete, and still due. Raises NotFound, QuorumError."""

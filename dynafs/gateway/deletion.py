@@ -7,9 +7,13 @@ from typing import NamedTuple, Protocol
 from dynafs.catalog.buckets import Buckets
 from dynafs.contents.publish import Recheck
 from dynafs.coordinator.batch_delete import Batch, BatchDeleter
-from dynafs.errors import DynafsError, OutcomeUnknown
+from dynafs.coordinator.forwarding import Receipt
+from dynafs.errors import DynafsError, NotFound, OutcomeUnknown
+from dynafs.events.announcer import Announcement, Announcer, Cause, durable
+from dynafs.events.event import Actor, FindActor
 from dynafs.files import FileName, Version
 from dynafs.files.history.changes import Purge
+from dynafs.files.notifications import DELETE
 from dynafs.gateway.files import FileGateway
 from dynafs.gateway.requests import NO_OVERRIDE, QuorumOverride, Write
 from dynafs.jobs.tasks import gather_bounded
@@ -20,11 +24,12 @@ DELETES_AT_ONCE, BATCHED_FILES_MAX = 16, 400
 
 
 class Removal(NamedTuple):
-    """The removal of one version of a file, for good. recheck: as in `Write`."""
+    """The removal of one version of a file, for good. recheck, actor: as in `Write`."""
 
     name: FileName
     purge: Purge
     recheck: Recheck | None = None
+    actor: FindActor = Actor
 
 
 class Entry(Protocol):
@@ -51,14 +56,14 @@ _Left = dict[bytes, tuple[Entry, Write | Removal]]
 class DeletionGateway:
     """Gives each entry the outcome that `FileGateway.delete` or `change` would. Plain deletes share their messages."""
 
-    def __init__(self, buckets: Buckets, files: FileGateway, batches: BatchDeleter) -> None:
-        self._buckets, self._files, self._batches = buckets, files, batches
+    def __init__(self, buckets: Buckets, files: FileGateway, batches: BatchDeleter, events: Announcer) -> None:
+        self._buckets, self._files, self._batches, self._events = buckets, files, batches, events
 
     async def delete(self, wanted: Write | Removal, override: QuorumOverride = NO_OVERRIDE) -> Version:
         """Carry out one delete; return its tombstone or marker, or the removed version. Raises like `FileGateway`."""
         if isinstance(wanted, Removal):
             await _recheck(wanted)
-            return await self._files.change(wanted.name, wanted.purge, override)
+            return await self._files.change(wanted.name, wanted.purge, override, wanted.actor)
         return (await self._files.delete(wanted._replace(quorum=override))).receipt.version
 
     async def delete_many(self, bucket: str, entries: Sequence[Entry], override: QuorumOverride = NO_OVERRIDE) -> bool:
@@ -85,19 +90,48 @@ class DeletionGateway:
         versioning = self._buckets.cached_versioning(bucket)
         if versioning is not None and versioning.is_versioned:
             return  # spares the reads; it is the gate of each batch that decides
+        is_announced = self._events.is_wanted(bucket)
 
         async def delete(batch: Batch) -> None:
+            announcements: dict[bytes, Announcement] = {}
             try:
                 for key in batch.keys:
-                    await _recheck(left[key][1])
+                    await _recheck(wanted := left[key][1])
+                    if is_announced:
+                        cause = Cause(DELETE, wanted.actor())
+                        announcements[key] = await self._events.prepare(wanted.name, cause, quorum)
             except DynafsError:
                 return  # single deletes give each entry its own outcome
-            for key, outcome in (await self._batches.delete(batch)).items():
+            deleting = self._delete_announced(batch, announcements) if is_announced else self._batches.delete(batch)
+            for key, outcome in (await deleting).items():
                 left.pop(key)[0].end(outcome if isinstance(outcome, DynafsError) else outcome.version)
 
         batches = self._batches.batches((key for key, (_, wanted) in left.items() if _is_plain(wanted)), quorum)
         largest = max((len(batch.keys) for batch in batches), default=1)
         await gather_bounded(map(delete, batches), min(len(batches), DELETES_AT_ONCE, BATCHED_FILES_MAX // largest))
+
+    async def _delete_announced(
+        self, batch: Batch, announcements: dict[bytes, Announcement]
+    ) -> dict[bytes, Receipt | DynafsError]:
+        """Delete a batch and store its events. Missing files are left to single deletes, which look for a retry."""
+        try:
+            outcomes = dict(await self._batches.delete(batch))
+        except BaseException as error:
+            for announcement in announcements.values():
+                announcement.failed(error)
+            raise
+        stored = {}
+        for key, outcome in outcomes.items():
+            if isinstance(outcome, DynafsError):
+                announcements[key].failed(outcome)
+            else:
+                stored[key] = announcements[key].written(outcome.version)
+        for key, one in stored.items():
+            try:
+                await durable(one)
+            except DynafsError as error:
+                outcomes[key] = error
+        return {key: outcome for key, outcome in outcomes.items() if not isinstance(outcome, NotFound)}
 
     async def _delete_one(self, key: bytes, left: _Left, override: QuorumOverride) -> None:
         """End one entry, and take it out of `left`."""

@@ -14,12 +14,15 @@ from dynafs.contents.moves import Attributes, CopyAttributes, copy_file
 from dynafs.contents.own_writes import OwnWriteReader, wanted_write
 from dynafs.contents.publish import Recheck
 from dynafs.contents.upload import Uploader
-from dynafs.errors import OutcomeUnknown, PreconditionFailed, RequestInvalid
+from dynafs.errors import NotFound, OutcomeUnknown, PreconditionFailed, RequestInvalid
+from dynafs.events.announcer import Cause
+from dynafs.events.event import Actor, FindActor
 from dynafs.files import FileName, Record, Version
 from dynafs.files.history.changes import Change, Purge, SetAcl, SetTags
 from dynafs.files.history.ids import check_version_id
 from dynafs.files.history.locks import NO_LOCK, Lock
 from dynafs.files.history.rule import check_lockable
+from dynafs.files.notifications import COPY, DELETE
 from dynafs.files.ranges import ByteRange
 from dynafs.gateway.planner import Planner
 from dynafs.gateway.requests import NO_OVERRIDE, CopySource, QuorumOverride, Replaces, Write, Written
@@ -120,7 +123,7 @@ class FileGateway:
             raise RequestInvalid("version_id", "a move takes the current version; copy an older one instead")
         # Before the guard, so that a copy from a missing bucket does not create the target's.
         origin = await self._planner.target(
-            Write(source.name, request=source.request), await self._buckets.find(source.name.bucket)
+            Write(source.name, request=source.request, actor=write.actor), await self._buckets.find(source.name.bucket)
         )
 
         async def read() -> Record:
@@ -130,19 +133,25 @@ class FileGateway:
             return record
 
         async with self._planner.guard(write) as policy:
-            target = await self._planner.target(write, policy)
+            target = await self._planner.target(write._replace(event=write.event and COPY), policy)
             receipt = await copy_file(
                 self._assembly, origin, target, read, attributes, is_move=source.is_moved, is_by_id=is_by_id
             )
             return Written(receipt, policy.is_available, source_id)
 
     async def amend(
-        self, name: FileName, attributes: CopyAttributes, lock: Lock = NO_LOCK, recheck: Recheck | None = None
+        self,
+        name: FileName,
+        attributes: CopyAttributes,
+        lock: Lock = NO_LOCK,
+        recheck: Recheck | None = None,
+        copier: FindActor | None = None,
     ) -> Written:
         """Change the attributes of a file, and retry if another client replaces it meanwhile. In a versioned bucket
         this adds a version, with this lock. Raises the last attempt's PreconditionFailed or OutcomeUnknown, and
-        otherwise like `copy`."""
-        attempt = partial(self.copy, CopySource(name), Write(name, lock=lock, recheck=recheck), attributes)
+        otherwise like `copy`. copier: the client, if it has asked for a copy; only that has an event."""
+        write = Write(name, lock=lock, recheck=recheck, event=COPY if copier else "", actor=copier or Actor)
+        attempt = partial(self.copy, CopySource(name), write, attributes)
         for _ in range(AMEND_ATTEMPTS_MAX - 1):
             with suppress(PreconditionFailed, OutcomeUnknown):
                 return await attempt()
@@ -152,10 +161,22 @@ class FileGateway:
         """Delete a file; a versioned bucket keeps it under a delete marker. Raises what `Publisher.delete` raises."""
         # No guard: a tombstone in a deleted bucket loses nothing.
         policy = await self._buckets.find(write.name.bucket)
-        receipt = await self._assembly.publisher.delete(await self._planner.target(write, policy))
-        return Written(receipt, policy.is_available)
+        publisher, target = self._assembly.publisher, await self._planner.target(write, policy)
+        try:
+            return Written(await publisher.delete(target), policy.is_available)
+        except (NotFound, PreconditionFailed):
+            if write.marks_missing:  # its client is told of success if there is no file
+                await publisher.announce_again(target)
+            raise
 
-    async def change(self, name: FileName, change: Change, override: QuorumOverride = NO_OVERRIDE) -> Version:
+    async def announce_again(self, write: Write, version: Version | None) -> None:
+        """Send the event of a write that turns out to be done: of this version, or with None of a delete."""
+        target = await self._planner.target(write, await self._buckets.find(write.name.bucket))
+        await self._assembly.publisher.announce_again(target, version.upload_id if version else b"")
+
+    async def change(
+        self, name: FileName, change: Change, override: QuorumOverride = NO_OVERRIDE, actor: FindActor = Actor
+    ) -> Version:
         """Remove a version for good, or change its tags, ACL or lock in place; return that version. A file in an
         unversioned bucket counts as the null version. Raises VersionIdInvalid, and what `Committer.change` raises."""
         if change.version_id is not None:
@@ -165,11 +186,15 @@ class FileGateway:
         if not isinstance(change, Purge | SetTags | SetAcl):
             check_lockable(name.bucket, versioning)
         elif not versioning.is_versioned:
-            return await self._change_plain(name, change, override)
-        return (await self._assembly.committer.change(name.key, change, quorum)).version
+            return await self._change_plain(name, change, override, actor)
+        commit = partial(self._assembly.committer.change, name.key, change, quorum)
+        if isinstance(change, Purge) and (events := self._assembly.publisher.events).is_wanted(name.bucket):
+            announcement = await events.prepare(name, Cause(DELETE, actor()), quorum)
+            return (await announcement.of_removal(commit, change.version_id)).version
+        return (await commit()).version
 
     async def _change_plain(
-        self, name: FileName, change: Purge | SetTags | SetAcl, override: QuorumOverride
+        self, name: FileName, change: Purge | SetTags | SetAcl, override: QuorumOverride, actor: FindActor
     ) -> Version:
         if isinstance(change, SetTags | SetAcl):
             if change.version_id is not None:
@@ -179,5 +204,5 @@ class FileGateway:
         version = await self.newest(name, change.version_id)
         if change.guard is not None:
             raise PreconditionFailed("version", version.etag)
-        await self.delete(Write(name, change.condition, replaces=Replaces.CURRENT, quorum=override))
+        await self.delete(Write(name, change.condition, replaces=Replaces.CURRENT, quorum=override, actor=actor))
         return version

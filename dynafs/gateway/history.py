@@ -12,6 +12,7 @@ from dynafs.catalog.point_in_time import Moment, PastReader
 from dynafs.catalog.versions import START, ListedVersion, Position, VersionLister, VersionListing
 from dynafs.coordinator.history.clocks import OwnerClocks
 from dynafs.errors import BucketStateInvalid, Forbidden, NotFound, RequestInvalid, Unauthorized
+from dynafs.events.event import Actor, FindActor
 from dynafs.files import FileName
 from dynafs.files.lifecycle import Lifecycle
 from dynafs.gateway.files import FileGateway
@@ -50,6 +51,7 @@ class Restore(NamedTuple):
     path: str
     at_ms: int
     is_dry_run: bool = False
+    actor: FindActor = Actor
 
     @property
     def folder(self) -> str:
@@ -133,7 +135,7 @@ class HistoryGateway:
             with suppress(Forbidden, Unauthorized):  # the user of folder "a/" must not learn of a file "a"
                 await authorize(Action.LIST_VERSIONS, wanted.bucket, wanted.path)
                 files.insert(0, itself)
-        restorer = Restorer(self._files, wanted.bucket, authorize, wanted.is_dry_run, started_ms)
+        restorer = Restorer(self._files, wanted.bucket, authorize, wanted.is_dry_run, started_ms, wanted.actor)
         end_s = self._clock.monotonic_s() + RESTORE_PAGE_S
         in_time = takewhile(lambda one: one is files[0] or self._clock.monotonic_s() < end_s, files[:limit])
         results = await gather_bounded(map(restorer.restore, in_time), min(len(files), RESTORED_AT_ONCE))

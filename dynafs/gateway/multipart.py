@@ -2,6 +2,7 @@
 
 from dynafs.contents.chunker import BodyInfo
 from dynafs.files.history.locks import NO_LOCK
+from dynafs.files.notifications import COMPLETE
 from dynafs.gateway.planner import Planner
 from dynafs.gateway.requests import Write
 from dynafs.multipart.open_uploads import OpenUploads
@@ -48,7 +49,7 @@ class MultipartGateway:
         Raises what `UploadSessions.complete` raises."""
         # An upload does not bring back a bucket that was deleted after it began.
         async with self._planner.guard(write._replace(creates_bucket=False)) as policy:
-            target = await self._planner.target(write, policy)
+            target = await self._planner.target(write._replace(event=COMPLETE), policy)
             if session.lock is not None:
                 # It was checked when the upload began; its date may have passed since.
                 target = target._replace(lock=session.lock)

@@ -33,7 +33,7 @@ class Planner:
     async def target(self, write: Write, policy: StoredPolicy) -> Target:
         """Return the target of a write in a bucket of this policy. Raises PolicyRefused, ReadQuorumLost, and like
         `check_lock`."""
-        name, condition, request, replaces, (r, w, consistency), _, lock, marks_missing, recheck = write
+        name, condition, request, replaces, (r, w, consistency), _, lock, marks_missing, recheck, event, actor = write
         quorum = self._buckets.quorum(policy, r, w, consistency, is_write=True)
         if replaces is Replaces.CURRENT:
             replaces = await self._current(name, quorum) if policy.keeps_both else None
@@ -42,7 +42,7 @@ class Planner:
         marks_missing = marks_missing and (await self._buckets.versioning(name.bucket)).is_versioned
         return Target(
             name, quorum, policy.keeps_both, condition, request, replaces,
-            lock=lock, marks_missing=marks_missing, recheck=recheck,
+            lock=lock, marks_missing=marks_missing, recheck=recheck, event=event, actor=actor,
         )  # fmt: skip
 
     async def check_lock(self, write: Write) -> None:

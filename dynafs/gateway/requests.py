@@ -7,8 +7,10 @@ from dynafs.causality import Context
 from dynafs.contents.outcomes import RequestKey
 from dynafs.contents.publish import Recheck
 from dynafs.coordinator.forwarding import Receipt
+from dynafs.events.event import Actor, FindActor
 from dynafs.files import FileName
 from dynafs.files.history.locks import NO_LOCK, Lock
+from dynafs.files.notifications import PUT
 from dynafs.files.write_condition import WriteCondition
 
 
@@ -37,7 +39,7 @@ class Write(NamedTuple):
     or the current ones; with None, a write adds a sibling and a delete removes all versions. creates_bucket: a missing
     bucket is created with the default policy, except by a delete or a multipart completion. lock: of the new version;
     without a retention it gets the bucket's default. marks_missing: in a versioned bucket, a delete adds a marker even
-    if there is no file. recheck: see `Recheck`.
+    if there is no file. recheck: see `Recheck`. event: see `Target`; a copy or a completion replaces the default.
     """
 
     name: FileName
@@ -49,6 +51,8 @@ class Write(NamedTuple):
     lock: Lock = NO_LOCK
     marks_missing: bool = False
     recheck: Recheck | None = None
+    event: str = PUT
+    actor: FindActor = Actor
 
 
 class CopySource(NamedTuple):

@@ -15,7 +15,9 @@ from dynafs.access import Action
 from dynafs.catalog.point_in_time import PastFile
 from dynafs.contents.moves import UNCHANGED
 from dynafs.errors import DynafsError, NotFound, OutcomeUnknown, Overloaded, PeerError, PreconditionFailed, QuorumError
+from dynafs.events.event import FindActor
 from dynafs.files import FileName, Version
+from dynafs.files.notifications import COPY
 from dynafs.files.write_condition import WriteCondition
 from dynafs.gateway.files import FileGateway
 from dynafs.gateway.requests import CopySource, Write
@@ -65,6 +67,7 @@ class Restorer(NamedTuple):
     authorize: Authorize
     is_dry_run: bool
     started_ms: int | None
+    actor: FindActor
 
     async def restore(self, file: PastFile) -> Restored:
         """Give a file its earlier state. Errors are in the result."""
@@ -101,7 +104,8 @@ class Restorer(NamedTuple):
     async def _write(self, file: PastFile) -> str:
         """Add the version or marker, and return its id."""
         name = FileName(self.bucket, file.path)
-        write = Write(name, WriteCondition(upload_id=file.head.upload_id), recheck=partial(self._admit, file))
+        condition = WriteCondition(upload_id=file.head.upload_id)
+        write = Write(name, condition, recheck=partial(self._admit, file), event=COPY, actor=self.actor)
         try:
             if file.then is None:
                 written = await self.gateway.delete(write)
@@ -112,6 +116,7 @@ class Restorer(NamedTuple):
             # An earlier attempt, or another restore, may have done it.
             current, current_id = await self._current(name)
             if _is_restored(file, current):
+                await self.gateway.announce_again(write, current)
                 return current_id
             raise
         return written.receipt.version.version_id

@@ -3,7 +3,6 @@
 from dynafs.catalog.point_in_time import PastReader
 from dynafs.config import Settings
 from dynafs.contents.own_writes import OwnWriteReader
-from dynafs.events.feed import EventFeed
 from dynafs.gateway import Authorizer, FileGateway, MultipartGateway
 from dynafs.gateway.deletion import DeletionGateway
 from dynafs.gateway.history import HistoryGateway
@@ -19,11 +18,10 @@ class GatewayServices(RequestServices):
 
     def __init__(self, settings: Settings, ground: Ground) -> None:
         super().__init__(settings, ground)
-        self.event_feed = EventFeed()
         planner = Planner(self.bucket_writes, self.records, self.clock, self._ground.chunk_size_bytes)
         own_writes = OwnWriteReader(self.cluster, self.records)
         self.gateway = FileGateway(self.buckets, planner, self.uploader, self.assembly, own_writes, self.lister)
-        self.deletion = DeletionGateway(self.buckets, self.gateway, self.committer.batch_deleter)
+        self.deletion = DeletionGateway(self.buckets, self.gateway, self.committer.batch_deleter, self.announcer)
         past = PastReader(self.lister, self.versions)
         self.history = HistoryGateway(
             self.buckets, self.bucket_settings, self.versions, past, self.gateway, self.clock, self._owner_clocks

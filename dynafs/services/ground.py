@@ -16,6 +16,7 @@ from dynafs.membership.peer_keys import PeerKeys
 from dynafs.membership.rollback_watch import RollbackWatch
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Clock, Peers, Store
+from dynafs.ports.webhooks import Webhooks
 from dynafs.replica.chunks import ChunkService
 from dynafs.replica.disk_gate import DiskGate
 from dynafs.replica.fence import Fence
@@ -37,6 +38,7 @@ class Ground(NamedTuple):
     membership: Liveness
     status: SelfStatus
     keys: PeerKeys
+    webhooks: Webhooks
     gossip: Gossip | None = None
     connect: Callable[[Mapping[str, str]], None] = lambda _: None
     chunk_size_bytes: int | None = None

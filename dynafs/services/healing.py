@@ -83,7 +83,7 @@ class HealingServices(GatewayServices):
         self.expiry = LeftoverKeeper(self.cluster, store, self.files, self.committer, jobs, self.own_quorum)
         self.lifecycle = LifecycleKeeper(
             self.cluster, store, self.lister, self.buckets, self.bucket_settings, self.files, self.uploads,
-            self.committer, jobs, self.own_quorum, self.versions, self.upgrade,
+            self.committer, jobs, self.own_quorum, self.versions, self.upgrade, self.announcer,
         )  # fmt: skip
         self.reaper = TombstoneReaper(self.cluster, store, self.disk, self._promises, clock, healing.tombstone_grace_s)
         transfers, is_refilling = self._transfers, self._bulk_refill.is_fetching

@@ -44,6 +44,12 @@ from dynafs.coordinator.history.rows import Rows
 from dynafs.coordinator.history.writer import HistoryWriter
 from dynafs.coordinator.promised_records import PromisedRecords
 from dynafs.coordinator.records import ReplicatedRecords
+from dynafs.events.announcer import Announcer
+from dynafs.events.courier import Courier
+from dynafs.events.feed import EventFeed
+from dynafs.events.intents import IntentJudge
+from dynafs.events.pages import Pages
+from dynafs.events.queues import Queues
 from dynafs.multipart.open_uploads import OpenUploads
 from dynafs.multipart.upload_sessions import UploadSessions
 from dynafs.replica.promises import PromiseBook
@@ -93,16 +99,18 @@ class RequestServices(GroundServices):
         )  # fmt: skip
         #: quorum of the cluster's own records
         self.own_quorum = self.buckets.own_quorum
-        self.outcomes = Outcomes(
-            self.records, self.committer, self.buckets.quorum_of, clock, self.own_quorum, settings.timeouts.request_s
-        )
         self.usage = UsageReader(self.cluster)
         self.bucket_settings = BucketSettings(self.buckets, self.records, self.committer, clock, self.own_quorum)
         self.quotas = Quotas(self.cluster, self.records, self.bucket_settings, self.usage, self.buckets)
-        self._compose_notifications()
-        publisher = Publisher(self.committer, self.files, self.outcomes, self.quotas, clock)
-        self.uploader = Uploader(self.committer, publisher, chunker)
         self.versions = VersionLister(self.lister)
+        self._compose_notifications()
+        self._compose_events()
+        self.outcomes = Outcomes(
+            self.records, self.committer, self.buckets.quorum_of, clock, self.own_quorum, settings.timeouts.request_s,
+            self.announcer,
+        )  # fmt: skip
+        publisher = Publisher(self.committer, self.files, self.outcomes, self.quotas, clock, self.announcer)
+        self.uploader = Uploader(self.committer, publisher, chunker)
         self._compose_access()
         self.assembly = AssemblyServices(
             self.files, self.chunks, self.references, self.committer, BackdatedDeleter(self.cluster, clock), publisher,
@@ -120,6 +128,21 @@ class RequestServices(GroundServices):
         self.targets = Targets(self.records, self.committer, self.clock, self.own_quorum, self._sealer, self.upgrade)
         self.notifications = BucketNotifications(
             self.cluster, self.buckets, self.bucket_settings, self.targets, self.lister, self.clock
+        )
+
+    def _compose_events(self) -> None:
+        """Create what produces, stores and delivers events."""
+        clock, quorum = self.clock, self.own_quorum
+        self.event_feed = EventFeed()
+        self.courier = Courier(self.targets, self._ground.webhooks, clock)
+        self.event_queues = Queues(
+            self._store, Pages(self.cluster, self.records, clock, quorum),
+            lambda queue, entry: self.announcer.deliver(queue, entry),  # noqa: PLW0108  created below
+            clock, self.lister, quorum,
+        )  # fmt: skip
+        judge = IntentJudge(self.buckets, self.records, self.versions)
+        self.announcer: Announcer = Announcer(
+            self.notifications, self.event_feed, self.event_queues, judge, self.courier, clock
         )
 
     def _compose_access(self) -> None:

@@ -17,6 +17,8 @@ class Services(OperationServices):
         self.refill.start()
         self.watch.start()
         self.jobs.start()
+        self._start_events()
+        self.register.observe(self._start_events)
         if self.disk.is_complete:
             self.walker.resume(self.settings.healing.anti_entropy_after_return_s)
         if not self.cluster.is_member:
@@ -24,6 +26,10 @@ class Services(OperationServices):
             self.walker.job.run_soon()
         if self.settings.cluster.secret_previous:
             self.secret_change.start()
+
+    def _start_events(self, *_: object) -> None:
+        if self.upgrade.is_enabled:  # before that, there can be no target
+            self.event_queues.start()
 
     def has_quorum(self, without: Collection[str] = ()) -> bool:
         """Return whether this node can serve the cluster's default R and W: it may answer reads, has asked its peers
@@ -74,6 +80,7 @@ class Services(OperationServices):
         await self.secret_change.close()
         await self.watch.close()
         await self.jobs.close()
+        await self.event_queues.close()
         await self.shared_pass.close()
         await self.refill.close()
         await self._promised.tasks.cancel()

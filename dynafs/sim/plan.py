@@ -88,6 +88,7 @@ class Plan(msgspec.Struct, frozen=True):
     changes: of the ring. aging: bucket with old files, which a rule deletes; empty for none. prelude: steps before any
     fault; only plans for a versioned bucket have them (`versions.plan`). has_last_loss: after repair, as many disks are
     destroyed at once as the code allows. stock: the form of some files that are stored first; empty for none.
+    has_events: its buckets send events to a webhook.
     """
 
     options: WorldOptions
@@ -100,6 +101,7 @@ class Plan(msgspec.Struct, frozen=True):
     prelude: tuple[Step, ...] = ()
     has_last_loss: bool = False
     stock: Literal["", "copies", "stripes"] = ""
+    has_events: bool = False
 
     @property
     def size(self) -> tuple[int, int, int]:

@@ -11,6 +11,7 @@ from dynafs.config.sections import DAY_S
 from dynafs.coordinator.backdated_delete import BACKDATED_MS_MAX
 from dynafs.errors import DynafsError
 from dynafs.files import BucketPolicy
+from dynafs.files.name import EVENTS_BUCKET
 from dynafs.sim.aging import apply_rules, store_old_files
 from dynafs.sim.assembling import copy, put_in_parts
 from dynafs.sim.checks.checkers import (
@@ -40,6 +41,8 @@ from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.trace import Trace
 from dynafs.sim.environment.world import HEALING, World
 from dynafs.sim.errors import PromiseBroken, SimulationError, SimulationStuck
+from dynafs.sim.events.checker import EventsDelivered
+from dynafs.sim.events.workload import subscribe_plan
 from dynafs.sim.faults import FaultInjector
 from dynafs.sim.guard import sealed
 from dynafs.sim.operators import Decisions, finish_raises, operate
@@ -90,6 +93,8 @@ def run_plan(plan: Plan, show: Callable[[str], None] | None = None) -> Outcome:
     async def script(world: World, history: History) -> None:
         history.available.update(plan.available)
         await _make_buckets(world, plan)
+        if plan.has_events:
+            await subscribe_plan(world, history, plan)
         if plan.aging:
             await store_old_files(world, history, plan.aging)
         if plan.prelude:
@@ -165,7 +170,7 @@ def bug_in(world: World) -> str:
 
 
 def _check_all(faults: list[str], world: World, history: History, watch: "asyncio.Task[None]") -> None:
-    for checker in all_checkers(faults):
+    for checker in (*all_checkers(faults), EventsDelivered()):
         checker.check(world, history)
     if watch.done():
         watch.result()
@@ -231,6 +236,9 @@ async def settle(world: World, history: History) -> None:
     await _repair(world, history)
     await _read_all(world, history)
     await read_all_versions(world, history)
+    if history.subscribed:
+        await wait_for(EventsDelivered(), CONVERGE_MAX_S, world, history)
+        history.counts["events received"] = sum(map(len, world.webhooks.received.values()))
     # Reads find chunks that are corrupt and replace them.
     await wait_for(Converged(), CONVERGE_MAX_S, world, history)
     await _wait_quiet(world)
@@ -337,7 +345,7 @@ async def _retry(read: Callable[[], Awaitable[bool]], problem: str) -> None:
 async def _wait_for_clocks(world: World, history: History) -> None:
     """Wait until the true time has passed all stamps from clocks that were ahead; until then owners reject them, and a
     node that lost its disk while its clock was ahead rejects all others."""
-    files = {*history.files, *records_in(world, history.versioned)}
+    files = {*history.files, *records_in(world, {*history.versioned, EVENTS_BUCKET})}
     stamps = [version.stamp for name in files if (version := newest_of(world, name)) is not None]
     stamps += [Stamp(world.nodes[name].services.disk.lost_before, name) for name in world.names]
     ahead_ms = max(stamp.wall_ms for stamp in stamps) - world.nodes[world.names[0]].clock.wall_ms()

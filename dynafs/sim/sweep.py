@@ -18,6 +18,7 @@ from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
 from dynafs.sim.coding.plan import draw_coded_plan
+from dynafs.sim.events.workload import draw_event_plan
 from dynafs.sim.plan import Plan, draw_plan
 from dynafs.sim.planting import planted
 from dynafs.sim.run import Outcome, run_plan
@@ -37,9 +38,12 @@ class Workload(StrEnum):
     COPIES = " --copies"
     VERSIONS = " --versions"
     CODE = " --code"
+    EVENTS = " --events"
 
     def draw(self, seed: int) -> Plan:
         """Return the plan of a seed."""
+        if self is Workload.EVENTS:
+            return draw_event_plan(seed)
         if self is Workload.CODE:
             return draw_coded_plan(seed)
         if self is Workload.VERSIONS:

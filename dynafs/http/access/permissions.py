@@ -8,7 +8,8 @@ from dynafs.access import AccessKey, Action, Right
 from dynafs.access.policy import Decision, RequestContext
 from dynafs.access.policy.condition_keys import CREATES_FILE
 from dynafs.access.policy.reach import public_rights
-from dynafs.errors import DynafsError, Forbidden, NameInvalid, NotFound, Unauthorized
+from dynafs.errors import DynafsError, Forbidden, NameInvalid, NotFound, RequestInvalid, Unauthorized
+from dynafs.events.event import Actor
 from dynafs.files import FileName, Version, VersionKind
 from dynafs.files.history.ids import NULL_ID
 from dynafs.files.history.locks import NO_LOCK, Lock
@@ -32,6 +33,7 @@ from dynafs.http.access.permit import Permit
 from dynafs.multipart.upload_sessions import UploadSession
 from dynafs.services import Services
 
+USER_AGENT_SIZE_MAX = 128
 _BY_POLICY = ("key_policy", "bucket_policy")
 _READS = (Action.GET_FILE, Action.GET_FILE_METADATA)
 
@@ -47,6 +49,14 @@ class Access(NamedTuple):
     def key(self) -> AccessKey:
         """The key of the latest check."""
         return self.permit.caller.key
+
+    def actor(self) -> Actor:
+        """Return who makes the request, for its events."""
+        address: Values = None
+        with suppress(RequestInvalid):  # a proxy's malformed header
+            address = self.context("aws:sourceip")
+        agent = "".join(self.context("aws:useragent") or ())[:USER_AGENT_SIZE_MAX]
+        return Actor(self.key.id, "".join(address or ()), agent.encode(errors="replace").decode())
 
     def for_one_file(self) -> "Access":
         """Return the same for one of the many files of a request: its permit repeats the checks of that file alone."""

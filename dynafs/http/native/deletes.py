@@ -85,10 +85,11 @@ class _Entry:
         if version_id is None:
             if wanted.bypass_governance:
                 raise RequestInvalid("bypass_governance", "it applies to the removal of a version; add version_id")
-            return Write(name, condition, recheck=access.permit.recheck)
+            return Write(name, condition, recheck=access.permit.recheck, actor=access.actor)
         if wanted.bypass_governance:
             await access.require(Action.BYPASS_GOVERNANCE, call.target, self.path)
-        return Removal(name, Purge(version_id, wanted.bypass_governance, condition=condition), access.permit.recheck)
+        purge = Purge(version_id, wanted.bypass_governance, condition=condition)
+        return Removal(name, purge, access.permit.recheck, access.actor)
 
     def end(self, outcome: Version | DynafsError) -> None:
         request, wanted = self._call.request, self._wanted

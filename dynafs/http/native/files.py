@@ -9,6 +9,7 @@ from dynafs.access import Action
 from dynafs.admission.reservation import Client
 from dynafs.api.headers import CONTEXT, SESSION, VERSION
 from dynafs.errors import NotFound, RequestInvalid
+from dynafs.events.event import FindActor
 from dynafs.files import FileName, Record, Version
 from dynafs.files.conditions import Validators, needs_contents, select_ranges
 from dynafs.files.ranges import ByteRange
@@ -60,11 +61,18 @@ class FileRoutes:
         return ReadyResponse(201, *self._stored(name, written, session))
 
     async def put_plain(
-        self, name: FileName, headers: Headers, body: bytes, client: Client, *, creates_bucket: bool = True
+        self,
+        name: FileName,
+        headers: Headers,
+        body: bytes,
+        client: Client,
+        actor: FindActor,
+        *,
+        creates_bucket: bool = True,
     ) -> tuple[dict[str, str], bytes]:
         """Store a small body that is here already, and whose headers say at most what type it has and what it may
         replace; return the fields and the body of the response."""
-        write = Write(name, write_condition_of(headers), creates_bucket=creates_bucket)
+        write = Write(name, write_condition_of(headers), creates_bucket=creates_bucket, actor=actor)
         info = BodyInfo(len(body), content_type_of(headers, name.path), client=client)
         return self._stored(name, await self._services.gateway.put(write, info, body), SessionToken())
 

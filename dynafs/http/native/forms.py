@@ -10,6 +10,7 @@ from dynafs.api.headers import CONTEXT, METADATA_PREFIX, SESSION
 from dynafs.errors import DynafsError, NameInvalid, RequestInvalid
 from dynafs.files import FileName
 from dynafs.files.name import check_bucket
+from dynafs.files.notifications import POST
 from dynafs.http.access.audit import DETAILS, subject_of
 from dynafs.http.access.callers import share_of
 from dynafs.http.access.conditions import (
@@ -89,7 +90,7 @@ class FormRoutes:
                 key = request_key(request, part=f"/{len(stored) + 1}" if stored else "")
                 write = await write_of(access, name, part.headers, key, call.query)
                 info = body_info_of(name, part.headers, None, pace)
-                receipt, is_available, _ = await services.gateway.put(write, info, form.pieces())
+                receipt, is_available, _ = await services.gateway.put(write._replace(event=POST), info, form.pieces())
                 stored.append(stored_file(name, receipt))
                 token = token.merge(OwnWrite.of(name.key, receipt.version.stamp))
         except DynafsError as error:

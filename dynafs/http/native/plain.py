@@ -7,6 +7,7 @@ from functools import partial
 
 from dynafs.access import Action
 from dynafs.errors import DynafsError, Forbidden, NameInvalid, NotFound, Unauthorized
+from dynafs.events.event import Actor
 from dynafs.files import FileName, Version
 from dynafs.http.access.audit import Sent
 from dynafs.http.access.callers import Caller
@@ -143,4 +144,10 @@ class NativeWrites:
             await access.require(Action.PUT_FILE, name.bucket, name.path)
             creates_bucket = await access.may_create_bucket(name)
         client = Pace(caller.share(connection.address), self._settings)
-        return await self._routes.put_plain(name, write.headers, write.body, client, creates_bucket=creates_bucket)
+
+        def actor() -> Actor:
+            return access_of(self._services, caller, connection, write.headers).actor()
+
+        return await self._routes.put_plain(
+            name, write.headers, write.body, client, actor, creates_bucket=creates_bucket
+        )

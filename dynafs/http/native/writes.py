@@ -19,7 +19,9 @@ async def write_of(
     quorum = NO_OVERRIDE if query is None else QuorumOverride(query.r, query.w, query.consistency)
     seen = context_of(headers, access.services.context_tokens, name)
     condition, creates_bucket = write_condition_of(headers), await access.may_create_bucket(name)
-    return Write(name, condition, request, seen, quorum, creates_bucket, recheck=access.permit.recheck)
+    return Write(
+        name, condition, request, seen, quorum, creates_bucket, recheck=access.permit.recheck, actor=access.actor
+    )
 
 
 def body_info_of(name: FileName, headers: Headers, size_bytes: int | None, client: Client) -> BodyInfo:

@@ -57,6 +57,8 @@ class History:
     versioned: dict[str, BucketLog] = field(default_factory=dict)
     #: {value: the names between which clients move its file}; these are not among `files`
     moved: dict[str, list[FileName]] = field(default_factory=dict)
+    #: {bucket: the URLs that get all its events}
+    subscribed: dict[str, list[str]] = field(default_factory=dict)
     #: {kind of outcome: count}, for the summary
     counts: dict[str, int] = field(default_factory=dict)
 

@@ -36,6 +36,7 @@ from dynafs.sim.environment.network import Network
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.peers import SimPeers
 from dynafs.sim.environment.trace import Trace
+from dynafs.sim.environment.webhooks import SimWebhooks
 from dynafs.sim.errors import SimulationStuck
 from dynafs.storage import LocalStore
 
@@ -112,7 +113,7 @@ class SimNode:
         status = SelfStatus(self.clock.wall_ms())
         ground = Ground(
             self.clock, self.store, self.peers, disk, register, self.membership, status, PeerKeys(register.state),
-            chunk_size_bytes=CHUNK_SIZE_BYTES,
+            world.webhooks, chunk_size_bytes=CHUNK_SIZE_BYTES,
         )  # fmt: skip
         self.services = Services(settings, ground)
         self.peers.start(self.services.gate.handle)
@@ -150,6 +151,7 @@ class World:
         self.healing = HEALING
         self.loop = asyncio.get_running_loop()
         self.network = Network(options.seed, replace(options.network), trace)
+        self.webhooks = SimWebhooks()
         self.names = [f"n{i}" for i in range(1, options.nodes + 1)]
         self.founded = ring_for(options.founders or options.nodes, options.n, options.partitions, options.zones)
         #: {node: zone}, empty in a world without zones
@@ -243,6 +245,7 @@ class World:
     def end_faults(self) -> None:
         """Repair network, disks and clocks, and start all nodes."""
         self.network.heal()
+        self.webhooks.heal()
         conditions = self.network.conditions
         conditions.lost = conditions.repeated = conditions.late = 0.0
         for node in self.nodes.values():

@@ -52,6 +52,7 @@ from tests.sim.mutants.compression_plants import COMPRESSION_PLANTS
 from tests.sim.mutants.condition_plants import CONDITION_PLANTS
 from tests.sim.mutants.copies_plants import COPIES_PLANTS
 from tests.sim.mutants.disk_plants import DISK_PLANTS
+from tests.sim.mutants.event_plants import EVENT_PLANTS
 from tests.sim.mutants.former_plants import FORMER_PLANTS
 from tests.sim.mutants.large_cluster_plants import LARGE_CLUSTER_PLANTS
 from tests.sim.mutants.move_plants import MOVE_PLANTS
@@ -301,6 +302,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     **UPKEEP_PLANTS,
     **ASSEMBLING_PLANTS,
     **BATCH_PLANTS,
+    **EVENT_PLANTS,
     **BUCKET_PLANTS,
     **BLIND_PLANTS,
     **CODING_PLANTS,

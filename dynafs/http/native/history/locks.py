@@ -60,7 +60,8 @@ class LockRoutes:
         if request_key(request) is not None:
             raise RequestInvalid("Idempotency-Key", "removing a version takes no key; a repeated request gets 404")
         change = Purge(version_id, query.bypass_governance, condition=write_condition_of(request.headers))
-        removed = await self._services.gateway.change(name, change, QuorumOverride(query.r, query.w, query.consistency))
+        override = QuorumOverride(query.r, query.w, query.consistency)
+        removed = await self._services.gateway.change(name, change, override, call.access.actor)
         subject_of(request).deleted.append(str(name))
         return _changed(removed)
 

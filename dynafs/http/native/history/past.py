@@ -87,7 +87,7 @@ class RestoreRoutes:
             await call.access.deferring(VERSION_ID).require(Action.GET_VERSION, bucket)
             # A version created in the millisecond of `started_ms` would survive the undo.
             await asyncio.sleep(0.002)
-        wanted = Restore(bucket, body.path, position.at_ms, body.dry_run)
+        wanted = Restore(bucket, body.path, position.at_ms, body.dry_run, call.access.actor)
         created_ms = await services.history.created_ms(bucket)
         page = await services.history.restore(wanted, position.after, body.limit, call.access.require)
         changes = [_change(one) for one in page.files if one.outcome != "unchanged"]

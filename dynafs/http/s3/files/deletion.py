@@ -120,15 +120,15 @@ class _Deletion:
     async def plan(self, wanted: DeleteCondition, request: RequestKey | None = None) -> Write | Removal:
         """Return what the gateway has to do. Pass an error to `result_of`, too."""
         call, name, version_id = self._call, self._name, self._version_id
-        recheck = call.access.permit.recheck
+        recheck, actor = call.access.permit.recheck, call.access.actor
         if version_id is None:
-            return Write(name, await self._condition(wanted), request, marks_missing=True, recheck=recheck)
+            return Write(name, await self._condition(wanted), request, marks_missing=True, recheck=recheck, actor=actor)
         self._bypasses = await bypasses_governance(call.access.on_version(version_id), name, call.headers)
         if self._bypasses:
             # So that the permit repeats this check, too.
             await call.access.on_version(version_id).require(Action.BYPASS_GOVERNANCE, name.bucket, name.path)
         self._is_versioned = await is_versioned(self._services, name.bucket)
-        return Removal(name, Purge(version_id, self._bypasses, condition=await self._condition(wanted)), recheck)
+        return Removal(name, Purge(version_id, self._bypasses, condition=await self._condition(wanted)), recheck, actor)
 
     async def _condition(self, wanted: DeleteCondition) -> WriteCondition | None:
         """Return the condition for the commit, which cannot compare sizes or dates itself."""

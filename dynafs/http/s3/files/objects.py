@@ -183,7 +183,7 @@ class ObjectOperations:
         attributes = partial(self._copy_attributes, call, source, given)
         async with reading_copy_source(call.access, source):
             if is_in_place and write.condition is None:
-                copied = await written(services.gateway.amend(name, attributes, lock, write.recheck), name)
+                copied = await written(services.gateway.amend(name, attributes, lock, write.recheck, write.actor), name)
             else:
                 copied = await written(services.gateway.copy(source, write, attributes), name)
         version = copied.receipt.version

@@ -12,6 +12,7 @@ from dynafs.access import Action
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.errors import NotSupported
 from dynafs.files import FileName, Version
+from dynafs.files.notifications import POST
 from dynafs.files.tags import FILE_TAGS_MAX
 from dynafs.files.version import TAGS_FIELD
 from dynafs.gateway import BodyInfo, Replaces, Write
@@ -128,7 +129,15 @@ class FormUploads:
         attributes, condition = attributes_of(headers), write_condition_of(headers)
         metadata = {**(attributes.metadata or {}), **(attributes.header_fields or {}), **tags, **acl}
         lock = await given_lock(access, name, headers)
-        write = Write(name, condition, replaces=Replaces.CURRENT, lock=lock, recheck=access.permit.recheck)
+        write = Write(
+            name,
+            condition,
+            replaces=Replaces.CURRENT,
+            lock=lock,
+            recheck=access.permit.recheck,
+            event=POST,
+            actor=access.actor,
+        )
         info = BodyInfo(None, attributes.content_type or "", metadata, client=pace, has_md5_etag=True)
         return (await written(services.gateway.put(write, info, checked(contents, headers, metadata)), name)).receipt
 

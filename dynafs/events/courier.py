@@ -1,0 +1,47 @@
+"""Sends single events to targets."""
+
+from dynafs.access.targets import Target
+from dynafs.catalog.targets import Targets
+from dynafs.events.event import TEST, Actor, Event
+from dynafs.events.pages import Entry
+from dynafs.observe import metrics
+from dynafs.observe.events import get_logger
+from dynafs.ports import Clock
+from dynafs.ports.webhooks import Webhooks
+
+log = get_logger()
+
+#: Between two warnings about one target.
+WARNING_PAUSE_S = 60.0
+
+
+class Courier:
+    """Calls return why a target has not accepted an event, empty if it has. They raise ReadQuorumLost."""
+
+    def __init__(self, targets: Targets, webhooks: Webhooks, clock: Clock) -> None:
+        self._targets, self._webhooks, self._clock = targets, webhooks, clock
+        self._quiet_until_s: dict[str, float] = {}
+
+    async def deliver(self, name: str, entry: Entry) -> str:
+        """Send an event. One for a target that was removed is discarded."""
+        target = await self._targets.find(name)
+        if target is None:
+            metrics.event_deliveries.labels(name, "discarded").inc()
+            return ""
+        error = await self._post(target, entry)
+        metrics.event_deliveries.labels(name, "failed" if error else "delivered").inc()
+        if error and (now_s := self._clock.monotonic_s()) >= self._quiet_until_s.get(name, now_s):
+            self._quiet_until_s[name] = now_s + WARNING_PAUSE_S
+            log.warning("target.failing", target=name, reason=error)
+        return error
+
+    async def send_test(self, name: str, actor: Actor) -> str:
+        """Send an `s3:TestEvent` from this node, once. Raises NotFound."""
+        event = Event(TEST, "dynafs-test", "test", self._clock.wall_ms(), actor=actor)
+        return await self._post(await self._targets.show(name), Entry(event))
+
+    async def _post(self, target: Target, entry: Entry) -> str:
+        if target.is_unreadable:
+            return "its secret was sealed with another cluster secret; set the target again"
+        body = entry.event.webhook_body("", entry.rule_id or "Config")
+        return await self._webhooks.post(target.url, target.headers, body)

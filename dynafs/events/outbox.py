@@ -1,0 +1,166 @@
+"""The new entries of one queue at one node: stores them by group commit, and delivers them from memory.
+
+While its target keeps up, the open page holds only the entries in flight, and never fills. A page that does fill is
+left to `backlog` once each of its entries has been tried.
+"""
+
+import asyncio
+from collections import deque
+from collections.abc import Callable, Coroutine
+from dataclasses import dataclass, field
+from typing import Any
+
+import msgspec
+
+from dynafs.causality.stamp import hybrid_time
+from dynafs.errors import Overloaded, WriteQuorumLost
+from dynafs.events.pages import SENDS_AT_ONCE, Deliver, Entry, Pages, page_version
+from dynafs.observe import metrics
+from dynafs.ports import Clock
+
+#: A page is full at this size. Each group commit writes the open one whole.
+EVENT_PAGE_BYTES = 16 << 10
+#: Pages in memory from which on new entries are left to the backlog, and from which on none are taken.
+SENDING_PAGES_MAX, HELD_PAGES_MAX = 64, 1024
+#: Pause before a store that no client waits for, and between retries of the open page's entries.
+TIDY_S, RETRY_S = 0.5, 3.0
+#: After the clock was set back by this much, other nodes may reject the stamps of a page as too far ahead.
+CLOCK_STEP_MS = 10_000
+
+#: Resolves to None once an entry is durable, else to the reason why it is not.
+Stored = asyncio.Future[WriteQuorumLost | None]
+
+
+@dataclass(eq=False, slots=True)
+class _Page:
+    """time: of its latest stamp. waiters: with the number of copies that each needs."""
+
+    path: str
+    time: int = 0
+    slots: "dict[Slot, None]" = field(default_factory=dict)
+    size_bytes: int = 0
+    is_dirty: bool = False
+    waiters: list[tuple[Stored, int]] = field(default_factory=list)
+    wakeup: asyncio.Event = field(default_factory=asyncio.Event)
+
+
+@dataclass(eq=False, slots=True)
+class Slot:
+    """An entry in a page. is_busy: it is being delivered, or the caller of `add` still has it."""
+
+    entry: Entry
+    data: msgspec.Raw
+    page: _Page
+    stored: Stored
+    is_busy: bool = True
+
+
+class Outbox:
+    """Has tasks only while it has entries."""
+
+    def __init__(
+        self,
+        queue: str,
+        pages: Pages,
+        deliver: Deliver,
+        clock: Clock,
+        begin: Callable[[Coroutine[Any, Any, None]], None],
+    ) -> None:
+        """begin: starts a task."""
+        self._queue, self._pages, self._deliver, self._clock, self._begin = queue, pages, deliver, clock, begin
+        self._loop = asyncio.get_running_loop()
+        self._open = _Page(pages.new_path(queue))
+        self._held: dict[_Page, None] = {}
+        self._unsent = deque[Slot]()
+        self._senders, self._error = 0, ""
+
+    def held_paths(self) -> set[str]:
+        """Return the pages that this node is still working on."""
+        return {page.path for page in self._held}
+
+    def add(self, entry: Entry, copies: int) -> Slot:
+        """Begin to store an entry at so many nodes. Pass the result to `send` or `remove`. Raises WriteQuorumLost."""
+        if self._open.size_bytes >= EVENT_PAGE_BYTES:
+            if len(self._held) >= HELD_PAGES_MAX:
+                metrics.events_dropped.labels(self._queue).inc()
+                raise WriteQuorumLost(copies, [], {"its event": Overloaded.code})
+            self._open = _Page(self._pages.new_path(self._queue))
+        page = self._open
+        slot = Slot(entry, msgspec.Raw(msgspec.msgpack.encode(entry)), page, self._loop.create_future())
+        page.slots[slot], page.is_dirty = None, True
+        page.size_bytes += len(slot.data)
+        page.waiters.append((slot.stored, copies))
+        page.wakeup.set()
+        if page not in self._held:
+            self._held[page] = None
+            self._begin(self._keep(page))
+        return slot
+
+    def send(self, slot: Slot) -> None:
+        """Have an entry delivered."""
+        slot.is_busy = len(self._held) <= SENDING_PAGES_MAX
+        if slot.is_busy:
+            self._unsent.append(slot)
+            if self._senders < SENDS_AT_ONCE:
+                self._senders += 1
+                self._begin(self._send_all())
+
+    def remove(self, slot: Slot) -> None:
+        """Leave an entry out of the next store of its page."""
+        del slot.page.slots[slot]
+        slot.page.size_bytes -= len(slot.data)
+        slot.page.is_dirty = True
+
+    async def _send_all(self) -> None:
+        try:
+            while self._unsent:
+                slot = self._unsent.popleft()
+                try:
+                    error = await self._deliver(self._queue, slot.entry)
+                finally:
+                    slot.is_busy = False
+                if not error:
+                    self.remove(slot)
+                elif error != self._error:
+                    slot.page.is_dirty = True  # operators read the error in the page
+                self._error = error
+        finally:
+            self._senders -= 1
+
+    async def _keep(self, page: _Page) -> None:
+        """Store a page whenever it has changed, until nothing is left to do for it."""
+        retry_s = self._loop.time() + RETRY_S
+        try:
+            while page.is_dirty or any(page is self._open or slot.is_busy for slot in page.slots):
+                if not page.waiters:
+                    page.wakeup.clear()
+                    timer = self._loop.call_later(TIDY_S, page.wakeup.set)
+                    await page.wakeup.wait()
+                    timer.cancel()
+                if page.is_dirty:
+                    await self._store(page)
+                if page is self._open and self._loop.time() >= retry_s:
+                    retry_s = self._loop.time() + RETRY_S
+                    for slot in [slot for slot in page.slots if not slot.is_busy]:
+                        self.send(slot)
+        finally:
+            del self._held[page]
+
+    async def _store(self, page: _Page) -> None:
+        waiters, page.waiters, page.is_dirty = page.waiters, [], False
+        copies, now_ms = max([copies for _, copies in waiters], default=1), self._clock.wall_ms()
+        if page.time > hybrid_time(now_ms + CLOCK_STEP_MS):
+            page.path, page.time = self._pages.new_path(self._queue), 0
+        page.time = max(page.time + 2, hybrid_time(now_ms))
+        oldest_ms = next(iter(page.slots)).entry.event.unix_ms if page.slots else 0
+        version = page_version(page.time, [slot.data for slot in page.slots], oldest_ms, self._error)
+        failure = None
+        try:
+            await self._pages.store(page.path, version, copies)
+        except WriteQuorumLost as error:
+            failure, page.is_dirty = error, True
+        for stored, needed in waiters:
+            if failure is not None and needed < copies:
+                page.waiters.append((stored, needed))
+            elif not stored.done():
+                stored.set_result(failure)

@@ -1,0 +1,62 @@
+"""All queues of one node: their outboxes, their backlog, and the tasks of both."""
+
+import asyncio
+import sys
+
+from dynafs.catalog.listing import ListingReader
+from dynafs.events.backlog import BacklogKeeper
+from dynafs.events.outbox import Outbox
+from dynafs.events.pages import INTENTS, Backlog, Deliver, Pages, queue_of
+from dynafs.files.name import EVENTS_BUCKET
+from dynafs.jobs.tasks import BoundedTasks
+from dynafs.observe.supervision import supervised
+from dynafs.ports import Clock, Store
+from dynafs.quorum import QuorumPolicy
+
+PAGE_ROWS = 1000
+
+
+class Queues:
+    """Does nothing until it is started or given an entry."""
+
+    def __init__(
+        self, store: Store, pages: Pages, deliver: Deliver, clock: Clock, lister: ListingReader, quorum: QuorumPolicy
+    ) -> None:
+        """quorum: of the cluster's own records."""
+        self.pages, self._deliver, self._clock, self._lister, self._quorum = pages, deliver, clock, lister, quorum
+        self._tasks = BoundedTasks("delivery of events", sys.maxsize)  # each queue limits its own
+        self._outboxes: dict[str, Outbox] = {}
+        self._keeper = BacklogKeeper(store, pages, deliver, clock, self._tasks, self._held_paths)
+        self._scanning: asyncio.Task[None] | None = None
+
+    def outbox(self, queue: str) -> Outbox:
+        """Return the outbox of a target, or of `INTENTS`."""
+        if queue not in self._outboxes:
+            self._outboxes[queue] = Outbox(queue, self.pages, self._deliver, self._clock, self._tasks.begin)
+        return self._outboxes[queue]
+
+    def _held_paths(self) -> set[str]:
+        return {path for outbox in self._outboxes.values() for path in outbox.held_paths()}
+
+    async def backlogs(self) -> dict[str, Backlog]:
+        """Return what waits in the whole cluster, for each target that has a backlog. Raises ReadQuorumLost."""
+        found: dict[str, Backlog] = {}
+        after: bytes | None = None if self._scanning is None else b""  # older nodes do not know the bucket
+        while after is not None:
+            listing = await self._lister.page(EVENTS_BUCKET, "", "", after, PAGE_ROWS, self._quorum)
+            for path, page in listing.files:
+                if (queue := queue_of(path)) != INTENTS:
+                    found[queue] = found.get(queue, Backlog()).plus(page)
+            after = listing.after
+        return found
+
+    def start(self) -> None:
+        """Start to work on the backlog, unless that has begun."""
+        self._scanning = self._scanning or supervised("watch for waiting events", self._keeper.run)
+
+    async def close(self) -> None:
+        """Stop all work. Other nodes, or this one after its next start, deliver what is stored."""
+        if self._scanning is not None:
+            self._scanning.cancel()
+            await asyncio.gather(self._scanning, return_exceptions=True)
+        await self._tasks.cancel()

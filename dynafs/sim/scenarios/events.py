@@ -1,0 +1,206 @@
+"""Bucket events, while nodes crash at the worst moments and targets fail."""
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+
+from dynafs.contents.outcomes import RequestKey
+from dynafs.errors import NotFound
+from dynafs.files import BucketPolicy
+from dynafs.files.history.changes import Purge
+from dynafs.files.history.locks import Lock
+from dynafs.files.name import EVENTS_BUCKET
+from dynafs.files.versioning import VersioningMode
+from dynafs.gateway import Write
+from dynafs.sim.aging import apply_rules, grow_old, set_rules
+from dynafs.sim.checks.checkers import newest_of, records_in
+from dynafs.sim.client import SimClient, Target
+from dynafs.sim.deleting import delete_many
+from dynafs.sim.environment.options import WorldOptions
+from dynafs.sim.events.workload import subscribe, url_of
+from dynafs.sim.scenarios.stage import Stage, expect, scenario, until
+from dynafs.sim.versions.client import VersionClient
+
+HOOK = url_of("hook")
+WORLD = WorldOptions(partitions=4)
+SMALL_PAGES = {"EVENT_PAGE_BYTES": 300}
+
+
+async def _subscribe(stage: Stage, *others: str) -> None:
+    await subscribe(stage.world, stage.history, ["demo"], ["hook", *others])
+
+
+def _values(stage: Stage) -> set[str | None]:
+    return {one.value for one in stage.world.webhooks.received[HOOK]}
+
+
+async def _soon(condition: Callable[[], object]) -> None:
+    """Wait for up to 40 s."""
+    await until(condition, 0.002)
+
+
+def _crash_after_commit(stage: Stage, node: str) -> None:
+    """Kill a node between its next commit and the store of the event."""
+    world = stage.world
+
+    def crash(_: object) -> None:
+        world.loop.call_soon(world.kill, node)
+
+    world.nodes[node].services.event_feed.subscribe("demo", crash)
+
+
+async def _restart(stage: Stage) -> None:
+    stage.world.start()
+    await stage.world.wait_connected()
+
+
+@scenario(WORLD, faults=("power_cut", "lost_disk"))
+async def events_outlive_their_node(stage: Stage) -> None:
+    """All nodes lose power as soon as a change is acknowledged. The others deliver for its node, whose disk is gone."""
+    world = stage.world
+    await _subscribe(stage)
+    world.webhooks.silent.add(HOOK)
+    for path in "abcd":
+        await stage.put("n1", path, path)
+    expect(not await SimClient(world, stage.history).put("n1", Target("demo", "a"), "no", 30, is_swap=True), "refused")
+    await delete_many(stage.client, "n1", [Target("demo", path) for path in "abc"])
+    world.cut_power(*world.names)
+    await _restart(stage)
+    for name in ("n2", "n3"):
+        world.nodes[name].disk.conditions.sync_s = 0.1
+    await stage.put("n1", "last", "last")
+    world.cut_power(*world.names)
+    world.nodes["n1"].replace_disk()
+    world.webhooks.heal()
+    world.start("n2", "n3")
+    await _soon(lambda: {*"abcd"} <= _values(stage))
+
+
+@scenario(WORLD)
+async def retries_make_up_for_events(stage: Stage) -> None:
+    """A node crashes right after a commit. The retry, which writes nothing, is acknowledged only with an event."""
+    await _subscribe(stage)
+    target, key = Target("demo", "f"), RequestKey.of("client", "key")
+    _crash_after_commit(stage, "n1")
+    expect(not await stage.client.put("n1", target, "once", 30, request=key), "the node has crashed")
+    expect(await stage.client.put("n2", target, "once", 30, request=key), "the retry finds the version")
+    await _restart(stage)
+    _crash_after_commit(stage, "n1")
+    expect(not await stage.client.delete("n1", target), "the node has crashed")
+    with suppress(NotFound):  # which S3 reports as success
+        await stage.client.ask("n2", lambda services: services.gateway.delete(Write(target.file, marks_missing=True)))
+    await _soon(lambda: None in _values(stage))
+
+
+@scenario(WORLD)
+async def event_of_a_client_that_left(stage: Stage) -> None:
+    """A client disconnects during its commit. The write stands, so it has an event."""
+    await _subscribe(stage)
+    await stage.put("n1", "first", "first")
+    for node in stage.world.nodes.values():
+        node.disk.conditions.sync_s = 1.0
+    impatient = SimClient(stage.world, stage.history, patience_s=0.1)
+    expect(not await impatient.put("n1", Target("demo", "f"), "left", 30), "the client gives up")
+    for node in stage.world.nodes.values():
+        node.disk.conditions.sync_s = 0.001
+    await asyncio.sleep(5.0)
+    if await stage.get("n2", "f") and stage.last("f"):
+        await _soon(lambda: "left" in _values(stage))
+
+
+@scenario(WORLD)
+async def lifecycle_crashes_before_its_event(stage: Stage) -> None:
+    """A node crashes right after it has expired a file. Another one finds its intent."""
+    await _subscribe(stage)
+    await set_rules(stage.world, stage.history, "demo")
+    await stage.put("n1", "f", "old")
+    await asyncio.sleep(1.0)
+    grow_old(stage.world, stage.history, "demo")
+    first = stage.owners("f")[0]
+    _crash_after_commit(stage, first)
+    apply_rules(stage.world, first)
+    await _soon(lambda: None in _values(stage))
+    expect(first not in stage.world.running, "the node has crashed")
+
+
+@scenario(WORLD)
+async def intents_of_removed_versions(stage: Stage) -> None:
+    """A node crashes with the intents of a refused removal and of one that took effect. Only that has an event."""
+    world, client = stage.world, VersionClient(stage.world, stage.history, "demo")
+    await _subscribe(stage)
+    await client.set_mode("n1", VersioningMode.ENABLED)
+    await client.set_lock("n1")
+    held, free = (
+        await client.put("n1", "f", "held", lock=Lock(None, legal_hold=True)),
+        await client.put("n1", "f", "free"),
+    )
+    expect(not await client.change("n2", "f", Purge(held)), "the hold refuses it")
+    world.kill("n2")
+    await _restart(stage)
+    _crash_after_commit(stage, "n1")
+    await client.change("n1", "f", Purge(free))
+    await _soon(lambda: (free, None) in {(one.version_id, one.value) for one in world.webhooks.received[HOOK]})
+
+
+@scenario(WORLD)
+async def page_is_written_while_taken_over(stage: Stage) -> None:
+    """A node that is cut off adds an event to a page, which the others then deliver without it, and delete."""
+    world = stage.world
+    policy = BucketPolicy(r=1, w=1, consistency="available")
+    await stage.client.ask("n1", lambda services: services.buckets.make("demo", policy))
+    stage.history.available["demo"] = "last-writer-wins"
+    await _subscribe(stage)
+    world.webhooks.refuses = lambda _: True
+    await stage.put("n1", "a", "a")
+    await asyncio.sleep(1.0)
+    world.partition(["n2", "n3"])
+    await asyncio.sleep(10.0)
+    expect(await stage.put("n1", "b", "b"), "an available bucket needs no other node for its events")
+    world.kill("n1")
+    world.webhooks.heal()
+    await _soon(lambda: "a" in _values(stage))
+    await asyncio.sleep(1.0)
+
+
+@scenario(
+    WorldOptions(partitions=4, caps=SMALL_PAGES | {"PAGE_ROWS": 2, "BACKLOG_BYTES_MAX": 3000, "SENDING_PAGES_MAX": 4})
+)
+async def dead_target_holds_up_nothing(stage: Stage) -> None:
+    """One target never responds, and the other refuses some events. The rest arrive, and the backlog is bounded."""
+    world, dead = stage.world, url_of("dead")
+    await _subscribe(stage, "dead")
+    stage.history.subscribed["demo"].remove(dead)
+    world.webhooks.silent.add(dead)
+    world.webhooks.refuses = lambda _: True
+    for value in ["poison"] * 6 + ["late"] + ["poison"] * 3:
+        await stage.put("n1", value, value)
+    await asyncio.sleep(1.0)
+    world.webhooks.refuses = lambda event: event.value == "poison"
+    began_s, values = world.loop.time(), [f"v{number}" for number in range(50)]
+    for value in values:
+        expect(await stage.put("n1", "f", value), "writes go on")
+    await _soon(lambda: {*values} <= _values(stage))
+    expect(world.loop.time() - began_s < 9.0, "neither writes nor events wait for a timeout")
+    await _soon(lambda: "late" in _values(stage))
+    await asyncio.sleep(20.0)
+    backlog = (await stage.client.ask("n2", lambda services: services.event_queues.backlogs()))["dead"]
+    expect(2000 < backlog.size_bytes <= 3000, f"the backlog is at its limit: {backlog}")
+    world.webhooks.heal()
+    await _soon(lambda: {*values[-10:]} <= {one.value for one in world.webhooks.received[dead]})
+
+
+@scenario(WORLD, faults=("full_disk",))
+async def events_on_full_disks(stage: Stage) -> None:
+    """Deletes are acknowledged when all disks are full. A target that keeps up needs one page per node."""
+    await _subscribe(stage)
+    for path in "abc":
+        await stage.put("n1", path, path)
+    for node in stage.world.nodes.values():
+        node.platter.used_share = 0.995
+    await asyncio.sleep(15.0)
+    expect(not await stage.put("n1", "d", "d", 4000), "the disks are full")
+    for path in "abc":
+        expect(await stage.client.delete("n1", Target("demo", path)), "a delete works")
+    await asyncio.sleep(2.0)
+    pages = [newest_of(stage.world, page) for page in records_in(stage.world, {EVENTS_BUCKET})]
+    expect([page and page.is_file for page in pages] == [False], f"one empty page is left, not {pages}")
