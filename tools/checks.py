@@ -27,6 +27,7 @@ TYPED_TOOLS = (
     "tools/bench/counted_cluster.py",
     "tools/bench/page_cost.py",
     "tools/bench/policies.py",
+    "tools/bench/sessions.py",
     "tools/bench/versions.py",
     "tools/clients/programs/mc.py",
     "tools/clients/programs/pgbackrest.py",

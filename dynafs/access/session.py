@@ -13,6 +13,7 @@ from urllib.parse import quote
 
 import msgspec
 
+from dynafs.access.actions import Action
 from dynafs.access.key import AccessKey
 from dynafs.access.policy.parser import session_policy
 from dynafs.access.policy.statements import Policy
@@ -51,7 +52,7 @@ class SessionKey(AccessKey, frozen=True, kw_only=True):
     """A session with the union of its parents' current rights. It is never stored.
 
     id: that of the parent, or `sso:SUBJECT`; it owns buckets and has rate limits. limit: the session policy.
-    principals: the parents' names in bucket policies.
+    principals: the parents' names in bucket policies. readable: starts of BUCKET/PATH that `limit` always lets it get.
     """
 
     session: Session
@@ -59,6 +60,7 @@ class SessionKey(AccessKey, frozen=True, kw_only=True):
     limit: Policy | None
     inherited: Policy | None
     principals: tuple[str, ...]
+    readable: tuple[str, ...]
 
     @property
     def parsed_policy(self) -> Policy | None:
@@ -84,22 +86,31 @@ def session_key(session: Session, token: str, parents: Sequence[AccessKey]) -> S
     for parent in parents[1:]:
         grants = grants | {at: tuple(sorted({*grants.get(at, ()), *held})) for at, held in parent.grants.items()}
     inherited = _joined([one.parsed_policy for one in parents if one.parsed_policy])
+    limit = session_policy(terms.policy) if terms.policy else None
     return SessionKey(
         id=f"sso:{quote(terms.subject, safe=':@')}" if terms.subject else first.id,
         name=terms.name or first.name,
         username="" if terms.subject else first.username,
         created_unix_ms=session.issued_unix_ms,
-        expires_unix_ms=min(one.expires_unix_ms or terms.expires_unix_ms for one in (terms, *parents)),
+        expires_unix_ms=min([terms.expires_unix_ms, *(one.expires_unix_ms for one in parents if one.expires_unix_ms)]),
         grants=grants,
         # Policies have no names for the actions of the cluster, so a session policy allows none.
         rights=() if terms.policy else tuple(sorted({right for one in parents for right in one.rights})),
         policy=inherited.text if inherited else "",
         session=session,
         token=token,
-        limit=session_policy(terms.policy) if terms.policy else None,
+        limit=limit,
+        readable=_readable(limit),
         inherited=inherited,
         principals=(*session.parents, *(one.username for one in parents if one.username)),
     )
+
+
+def _readable(limit: Policy | None) -> tuple[str, ...]:
+    if limit is None or Action.GET_FILE in limit.denies:
+        return ()
+    plain = [one for one in limit.allows.get(Action.GET_FILE, ()) if not (one.conditions or one.excludes_resources)]
+    return tuple(pattern.head for one in plain for pattern in one.resources("").all if pattern.is_prefix)
 
 
 def _joined(policies: Sequence[Policy]) -> Policy | None:

@@ -116,6 +116,8 @@ class AccessKeys:
     async def confirmed(self, key_id: str, *, is_fresh: bool = False) -> KnownKey | None:
         """Like `find`, but a partitioned node does not trust its own copy. is_fresh: bypass the cache."""
         known = await (self._read(key_id) if is_fresh else self.find(key_id))
+        if known is not None and known.doubt is not None and not is_fresh:
+            known = await self._reads.run(key_id, self._read)  # the quorum may be back
         if known is not None and known.doubt is not None:
             raise known.doubt.with_traceback(None)
         return known
@@ -298,8 +300,11 @@ class AccessKeys:
 
     async def end_sessions(self, key_id: str) -> None:
         """End all sessions of a key, which are bound to its sealed secret. Raises NotFound, QuorumError."""
-        if await self.change(key_id, self._sealed_again) is None:
+        key = await self.change(key_id, self._sealed_again)
+        if key is None:
             raise NotFound("key", key_id)
+        if self.secret_of(key) is None:
+            raise RequestInvalid("id", f"{key_id} has no readable secret, and so no sessions")
 
     async def revoke(self, key_id: str) -> None:
         """Revoke a key. Other nodes reject it after at most `LIFETIME_S`. Raises NotFound, WriteQuorumLost."""

@@ -66,6 +66,11 @@ class KeyCalls(Connection):
         async with self.request("DELETE", key_path(key_id), statuses=(204,)):
             return
 
+    async def end_sessions(self, key_id: str) -> None:
+        """End all temporary credentials that a key or role has issued so far, within seconds. The key stays valid."""
+        async with self.request("DELETE", f"{key_path(key_id)}/sessions", statuses=(204,)):
+            return
+
     async def sign_url(self, wanted: UrlToSign) -> SignedUrl:
         """Return a URL with which anyone may read or write one file for a limited time. It ends with this client's
         key."""

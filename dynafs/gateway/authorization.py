@@ -47,11 +47,14 @@ class Authorizer:
 
     def is_granted(self, key: AccessKey, action: Action, bucket: str, path: str | None) -> bool:
         """Return whether the key's own grant allows an action on a file, and no policy can have a say. This is the
-        common case, and needs no context and no further checks. False leaves the answer to `decide`."""
+        common case, and needs no context and no further checks, except whether a session may learn that a file is
+        missing. False leaves the answer to `decide`."""
         if key.policy or action.target != "file" or action.needs_key or self._policies.may_deny(bucket):
             return False
         if isinstance(key, SessionKey) and key.limit:
-            return False
+            is_read = action is Action.GET_FILE and path is not None
+            if not (is_read and f"{bucket}/{path}".startswith(key.readable)):
+                return False
         if key.id == ANONYMOUS_ID and self._policies.may_have_acls(bucket):
             return False
         return key is ROOT_KEY or key.granting(action.right, bucket, path) is not None

@@ -10,6 +10,7 @@ from functools import partial
 
 from aiohttp import web
 
+from dynafs.access.session import SessionKey
 from dynafs.errors import BodyIncomplete, DynafsError, ExpectationFailed, HeadersTooLarge, VersionNotSupported
 from dynafs.http.access.audit import AuditLog, Sent
 from dynafs.http.access.callers import CALLER, Caller
@@ -94,7 +95,10 @@ class Exchange:
 
     def note_use(self, caller: Caller) -> None:
         """Note that a key is used."""
-        if caller.has_own_key:
+        if isinstance(caller.key, SessionKey):
+            for parent in caller.key.session.parents:
+                self._key_usage.note(parent)
+        elif caller.has_own_key:
             self._key_usage.note(caller.key.id)
 
     def check_form(self, request: ClientRequest) -> None:

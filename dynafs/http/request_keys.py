@@ -25,7 +25,7 @@ def request_key(request: web.BaseRequest, wanted: msgspec.Struct | None = None, 
     if text is None:
         return None
     parts = () if wanted is None else (request.path, msgspec.json.encode(wanted))
-    return RequestKey.of(request[CALLER].key.id, check_key(text) + part, *parts)
+    return RequestKey.of(request[CALLER].writer, check_key(text) + part, *parts)
 
 
 def check_key(text: str) -> str:

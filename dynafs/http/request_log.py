@@ -12,8 +12,8 @@ from dynafs.observe.events import get_logger
 log = get_logger()
 
 PATH_SIZE_MAX = 500
-#: Readers of the log must not be able to use signed URLs.
-_SIGNATURE = re.compile(r"(?<=signature=)[^&]+", re.IGNORECASE)
+#: Readers of the log must not be able to use signed URLs, nor see session tokens.
+_SIGNATURE = re.compile(r"(signature=|token=|TMP(?:~|%7E)\w+\.)[^&]+", re.IGNORECASE)
 
 
 class RequestLog:
@@ -55,4 +55,4 @@ class RequestLog:
 
 
 def _shown(path: str) -> str:
-    return _SIGNATURE.sub("...", path) if "ignature=" in path else path
+    return _SIGNATURE.sub(r"\1...", path) if "?" in path else path

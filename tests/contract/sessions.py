@@ -7,6 +7,8 @@ from typing import NamedTuple
 import boto3
 from botocore.config import Config
 
+from dynafs.access.session import Terms
+
 ROLE = {"RoleArn": "arn:aws:iam::123456789012:role/any", "RoleSessionName": "job-7"}
 
 
@@ -18,7 +20,7 @@ class Temporary(NamedTuple):
     @property
     def token(self) -> str:
         """For the native API."""
-        return ".".join(self)
+        return ".".join(filter(None, self))
 
     @property
     def bearer(self) -> dict[str, str]:
@@ -42,3 +44,11 @@ async def assume(deployment, user, policy: str | None = None, **fields: object) 
     fields = ROLE | fields | ({} if policy is None else {"Policy": policy})
     found = (await asyncio.to_thread(sts.assume_role, **fields))["Credentials"]
     return Temporary(found["AccessKeyId"], found["SecretAccessKey"], found["SessionToken"])
+
+
+async def issued(deployment, user, policy: str | None = None) -> Temporary:
+    """Like `assume`, without the time that boto3 takes."""
+    services = deployment.cluster.nodes["n1"].services
+    terms = Terms(expires_unix_ms=services.clock.wall_ms() // 1000 * 1000 + 900_000, policy=policy or "")
+    key, secret, _ = services.sessions.issue([await services.access_keys.show(user.key_id)], terms)
+    return Temporary(key.session.id, secret, key.token)

@@ -1,9 +1,11 @@
-"""Every route of both APIs is classified here, and a Deny of its permission refuses it.
+"""Every route of both APIs is classified here, and a Deny of its permission refuses it. So does a session
+policy that denies the permission, or only leaves it out.
 
 The tables are written by hand, so that a new route fails a test until someone has decided what policies mean for it.
 """
 
 import json
+import re
 from string import Template
 
 import pytest
@@ -14,12 +16,14 @@ from dynafs.http.native.route_table import ROUTES
 from dynafs.http.s3.router import OPERATIONS
 from tests.contract.deployment import deploy
 from tests.contract.policies import document, on_path, statement
+from tests.contract.sessions import Temporary, issued
 from tests.contract.write_requests import native
 from tests.support.history import moment
 from tools.bench.s3_requests import Signer
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
+EVERYTHING = {"Effect": "Allow", "Action": "*", "Resource": "*"}
 NAMED = {"bucket": "$bucket", "path": "dir/file"}
 COPY = {"from_bucket": "$bucket", "from_path": "dir/file", "to_bucket": "$bucket", "to_path": "copy"}
 NULL_VERSION = {"path": "dir/file", "version_id": "null"}
@@ -112,6 +116,7 @@ FOR_OPERATORS = {
     "POST /v1/keys/{key}/reissue", "GET /v1/keys/{key}", "DELETE /v1/keys/{key}", "POST /v1/keys/{key}/allow",
     "POST /v1/keys/{key}/deny", "POST /v1/keys/{key}/expire", "GET /v1/keys/{key}/policy", "PUT /v1/keys/{key}/policy",
     "DELETE /v1/keys/{key}/policy", "POST /v1/keys/{key}/check", "POST /v1/join-tokens", "GET /v1/spec",
+    "DELETE /v1/keys/{key}/sessions",
     "POST /v1/spec/secrets", "POST /v1/spec", "GET /v1/public", "POST /v1/public/close",
     "POST /v1/machines/{machine}/drain", "POST /v1/machines/{machine}/resume", "POST /v1/machines/{machine}/restart",
 }  # fmt: skip
@@ -163,12 +168,21 @@ async def scene(tmp_path_factory):
         yield deployment, await deployment.user({"*": ["admin"]}), names
 
 
-async def check_deny(deployment, user, rule: dict, is_refused) -> None:
+async def check_deny(deployment, user, rule: dict, is_refused, *, is_for_operators: bool = False) -> None:
     """The request must pass without the statement, or its refusal would prove nothing."""
     await deployment.admin.client.set_key_policy(user.key_id, document(rule))
-    was_refused = await is_refused()
+    key = Temporary(user.key_id, user.secret, "")
+    was_refused = await is_refused(key)
     await deployment.admin.client.remove_key_policy(user.key_id)
-    assert (was_refused, await is_refused()) == (True, False), rule
+    assert await is_refused(await issued(deployment, user, document(EVERYTHING, rule))), rule
+    others = {"Effect": "Allow", "NotAction": rule["Action"], "Resource": "*"}
+    # A list of buckets shows those that the caller may list, as for a key with a policy.
+    if rule["Action"] != "s3:ListAllMyBuckets":
+        assert await is_refused(await issued(deployment, user, document(others))), rule
+    assert not await is_refused(await issued(deployment, user, None if is_for_operators else document(EVERYTHING))), (
+        rule
+    )
+    assert (was_refused, await is_refused(key)) == (True, False), rule
 
 
 async def test_every_route_is_classified() -> None:
@@ -187,16 +201,22 @@ async def test_native_file_routes(scene, route, permission, given) -> None:
     method, url = route.format(bucket=bucket, path="dir/file", upload=upload, number=1, id="0" * 64).split()
     given = json.loads(Template(json.dumps(given)).substitute(names))
 
-    async def is_refused() -> bool:
+    async def is_refused(caller) -> bool:
         options = {"params" if isinstance(given, str) else "json": given}
         if route.startswith("POST /v1/files"):
             options["data"] = FormData(quote_fields=False)
             options["data"].add_field("file", b"new", filename="dir/file")
-        async with user.http.request(method, url, **options) as response:
+        async with user.http.request(method, url, headers=caller.bearer, **options) as response:
             return response.status == 403 or b'"code":"forbidden"' in await response.read()
 
     path = "dir/*" if permission.startswith("ListBucket") else "dir/file*"
-    await check_deny(deployment, user, on_path("Deny", f"s3:{permission}", bucket, path), is_refused)
+    await check_deny(
+        deployment,
+        user,
+        on_path("Deny", f"s3:{permission}", bucket, path),
+        is_refused,
+        is_for_operators=url.startswith(("/v1/chunks", "/v1/explain")),
+    )
 
 
 @pytest.mark.parametrize("route", NATIVE_BUCKETS)
@@ -204,8 +224,8 @@ async def test_native_bucket_routes(scene, route) -> None:
     deployment, user, names = scene
     query = {"watch": "files", "bucket": names["bucket"]} if route.endswith("events") else {}
 
-    async def is_refused() -> bool:
-        async with user.http.request(*route.format(**names).split(), params=query) as response:
+    async def is_refused(caller) -> bool:
+        async with user.http.request(*route.format(**names).split(), params=query, headers=caller.bearer) as response:
             return response.status == 403
 
     await check_deny(deployment, user, statement("Deny", f"s3:{NATIVE_BUCKETS[route]}", "*"), is_refused)
@@ -218,9 +238,9 @@ async def test_s3_operations(scene, route) -> None:
     resource = {"service": "", "bucket": names["bucket"], "object": f"{names['bucket']}/dir/file"}[kind]
     method, is_copy, _ = method.partition(" ")
     query = [subresource, f"x-amz-copy-source={names['bucket']}/dir/a" if is_copy else ""]
-    signer = Signer(user.key_id, user.secret, is_presigned=True)
 
-    async def is_refused() -> bool:
+    async def is_refused(caller) -> bool:
+        signer = Signer(caller.key_id, caller.secret, is_presigned=True, session_token=caller.session_token)
         url, _ = signer.sign(method, f"{deployment.s3_url}/{resource}?{'&'.join(query)}")
         async with ClientSession() as browser, browser.request(method, url) as response:
             return response.status == 403
@@ -234,3 +254,12 @@ async def test_s3_operations(scene, route) -> None:
         action = permission.replace("Object", "ObjectVersion")
         rule = statement("Deny", action, denied, StringEquals={"s3:VersionId": "null"})
         await check_deny(deployment, user, rule, is_refused)
+
+
+async def test_a_session_policy_allows_no_route_for_operators(scene) -> None:
+    deployment, _, _ = scene
+    session = await issued(deployment, deployment.admin, document(EVERYTHING))
+    for route in FOR_OPERATORS:
+        method, url = re.sub(r"\{\w+\}", "some", route).split()
+        async with deployment.admin.http.request(method, url, headers=session.bearer) as response:
+            assert response.status == 403, route

@@ -21,6 +21,7 @@ from dynafs.api.uploads import NewUpload
 from dynafs.gateway.deletion import BATCHED_FILES_MAX
 from tests.contract.deployment import CHUNK_SIZE_BYTES
 from tests.contract.policies import document, on_path, refused
+from tests.contract.sessions import issued
 from tests.contract.write_requests import (
     Attempt,
     copy,
@@ -142,6 +143,18 @@ async def test_write_is_not_committed_after_its_rights_have_ended(one, write, en
 @pytest.mark.parametrize("write", WRITES)
 async def test_long_write_succeeds_while_its_rights_last(one, write) -> None:
     await WRITES[write](one, write(one), keep)
+    assert await contents(one) == NEW
+
+
+async def end_sessions(one):
+    await one.deployment.admin.client.end_sessions(one.user.key_id)
+
+
+async def test_long_write_lasts_as_long_as_its_session(one) -> None:
+    session = await issued(one.deployment, one.user, document(on_path("Allow", "s3:PutObject", one.bucket, "*")))
+    write = partial(one.user.http.put, f"/v1/files/{one.bucket}/file", headers=session.bearer)
+    await storing(one, native(write(data=NEW)), keep)
+    await refused(storing(one, native(write(data=NEW[::-1])), end_sessions), 401)
     assert await contents(one) == NEW
 
 

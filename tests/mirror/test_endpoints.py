@@ -102,21 +102,20 @@ async def test_wrong_key_fails_once(here, there, bucket, aws_profiles, right):
 
 
 async def test_role_needs_an_endpoint_of_its_own_for_sts(here, bucket, aws_profiles):
-    async def assume(_request):
-        fields = f"<AccessKeyId>tester</AccessKeyId><SecretAccessKey>{SECRET}</SecretAccessKey><SessionToken/>"
-        result = f"<Credentials>{fields}<Expiration>2999-01-01T00:00:00Z</Expiration></Credentials>"
-        return web.Response(text=f"<R><AssumeRoleResult>{result}</AssumeRoleResult></R>")
+    async def refuse(_request):
+        return web.Response(status=405, text="<Error><Code>MethodNotAllowed</Code></Error>")
 
     role = "role_arn = arn:aws:iam::123456789012:role/backup\nsource_profile = default\nregion = us-east-1\n"
     await here.create(bucket)
-    async with serving(assume) as sts:
+    async with serving(refuse) as only_s3:
         aws_profiles(
-            f"[profile one]\n{role}endpoint_url = {here.url}\n[profile two]\n{role}services = two\n"
-            f"[services two]\ns3 =\n  endpoint_url = {here.url}\nsts =\n  endpoint_url = {sts}\n"
+            f"[profile one]\n{role}endpoint_url = {only_s3}\n[profile two]\n{role}services = two\n"
+            f"[services two]\ns3 =\n  endpoint_url = {here.url}\nsts =\n  endpoint_url = {here.url}\n"
         )
-        code, _, err = await dynafs("mirror", f"one:{bucket}", "there:")
-        assert (code, "[services" in err) == (2, True), err
         with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("AWS_ENDPOINT_URL", only_s3)
+            code, _, err = await dynafs("mirror", f"one:{bucket}", "there:")
+            assert (code, "[services" in err) == (2, True), err
             patch.delenv("AWS_ENDPOINT_URL")
             await mirror(f"two:{bucket}", "there:")
 

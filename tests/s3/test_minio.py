@@ -28,7 +28,6 @@ REFUSED = [
     ("PUT", "/minio/admin/v3/set-bucket-quota?bucket=aaa", {}),
     ("GET", "/minio/kms/v1/status", {}),
     ("GET", "/minio/v2/metrics/cluster", {}),
-    ("POST", "/", {"Content-Type": "application/x-www-form-urlencoded"}),
 ]
 
 

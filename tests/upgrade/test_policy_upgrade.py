@@ -7,6 +7,7 @@ from aiohttp import ClientSession
 from botocore.exceptions import ClientError
 
 from dynafs.client import DynafsClient
+from tests.contract.sessions import ROLE, boto
 from tests.s3.conftest import S3Client
 from tests.support.policy_documents import document, statement
 from tests.support.processes import PatientCluster
@@ -44,6 +45,9 @@ async def test_public_access_of_an_old_node_holds_and_is_withdrawn_by_either_set
     await second.put_bucket_policy(Bucket="mixed", Policy=PUBLIC)
     with pytest.raises(ClientError, match="upgrade n1 first"):
         await second.put_bucket_policy(Bucket="mixed", Policy=FOLDER)
+    sts = boto("sts", nodes.s3_url("n2"), made.key.id, made.secret)
+    with pytest.raises(ClientError, match="upgrade n1 first"):
+        await asyncio.to_thread(sts.assume_role, **ROLE)
     for name, s3 in zip(nodes.names, (first, second), strict=True):
         assert await public_at(nodes.s3_url(name)) == BUCKETS
         assert (await s3.get_bucket_policy(Bucket="mixed"))["Policy"] == PUBLIC
@@ -57,5 +61,6 @@ async def test_public_access_of_an_old_node_holds_and_is_withdrawn_by_either_set
         await first.put_bucket_acl(Bucket=f"{kind}-1", ACL="private")
         await first.delete_bucket_policy(Bucket=f"{kind}-2")
     assert await public_at(nodes.s3_url("n1")) == ["mixed"]
+    await asyncio.to_thread(sts.assume_role, **ROLE)
     for s3 in (first, second):
         await s3.close()

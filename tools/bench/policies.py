@@ -19,7 +19,7 @@ from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
 from dynafs.jobs.tasks import gather_bounded
 from tools.bench import machine
-from tools.bench.peers.load import run_for
+from tools.bench.peers.load import Load, run_for
 from tools.bench.peers.request_cases import GET_FILES, LOADS, measure_load
 from tools.bench.peers.results import Sample
 from tools.bench.peers.stores import DynafsStore, running
@@ -28,6 +28,8 @@ LOAD = LOADS["get_4k"]
 PATHS = [f"files/{number}" for number in range(GET_FILES[LOAD.size_bytes])]
 PLAIN, GUARDED = BUCKETS = ("plain", "guarded")
 STATEMENTS = 20
+#: Requests, and each node's URLs.
+Variant = tuple[Load, list[list[str]]]
 
 
 def urls_of(store: DynafsStore, api: str, bucket: str) -> list[list[str]]:
@@ -74,22 +76,21 @@ async def prepare(store: DynafsStore) -> None:
                     raise
 
 
-async def compare(store: DynafsStore, api: str, rounds: int, seconds: int) -> None:
-    """Print the medians, and the cost within rounds. The order alternates, so that drift favours neither bucket."""
-    results: dict[str, list[Sample]] = {bucket: [] for bucket in BUCKETS}
-    urls = {bucket: urls_of(store, api, bucket) for bucket in BUCKETS}
-    for bucket in BUCKETS:
-        await run_for(1, LOAD, urls[bucket])  # warms the caches
+async def compare(store: DynafsStore, api: str, variants: dict[str, Variant], rounds: int, seconds: int) -> None:
+    """Print the medians, and the cost of the second variant within rounds. The order alternates, so that drift favours
+    neither."""
+    results: dict[str, list[Sample]] = {name: [] for name in variants}
+    for variant in variants.values():
+        await run_for(1, *variant)  # warms the caches
     for number in range(rounds):
-        for bucket in reversed(BUCKETS) if number % 2 else BUCKETS:
-            results[bucket].append(await measure_load(store, seconds, LOAD, urls[bucket]))
-    for bucket, runs in results.items():
+        for name in reversed(variants) if number % 2 else variants:
+            results[name].append(await measure_load(store, seconds, *variants[name]))
+    for name, runs in results.items():
         if failed := sum(run["failed"] for run in runs):
-            sys.exit(f"{api}: {failed} requests for {bucket} failed")
+            sys.exit(f"{api}: {failed} requests for {name} failed")
         rate, cpu_ms = median(run["rate"] for run in runs), median(run["cpu_ms"] for run in runs)
-        print(f"{api:7} {bucket:8} {rate:7.0f}/s   cpu {cpu_ms:.3f} ms")
-    pairs = zip(results[PLAIN], results[GUARDED], strict=True)
-    costs = [plain["rate"] / guarded["rate"] - 1 for plain, guarded in pairs]
+        print(f"{api:7} {name:8} {rate:7.0f}/s   cpu {cpu_ms:.3f} ms")
+    costs = [first["rate"] / second["rate"] - 1 for first, second in zip(*results.values(), strict=True)]
     print(f"{api:7} cost {median(costs):+.1%} (rounds: {min(costs):+.1%} to {max(costs):+.1%}; aim: under 10%)")
 
 
@@ -98,7 +99,7 @@ async def measure(work: Path, rounds: int, seconds: int) -> None:
     async with running(DynafsStore("dynafs", work / "dynafs")) as store:
         await prepare(store)
         for api in ("native", "s3"):
-            await compare(store, api, rounds, seconds)
+            await compare(store, api, {one: (LOAD, urls_of(store, api, one)) for one in BUCKETS}, rounds, seconds)
 
 
 def main() -> None:

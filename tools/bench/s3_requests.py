@@ -25,6 +25,7 @@ class Signer(NamedTuple):
     key_id: str
     secret: str
     is_presigned: bool = False
+    session_token: str = ""
 
     def sign(self, method: str, url: str, digest: str = EMPTY_SHA256) -> tuple[str, dict[str, str]]:
         """Return the URL and the header fields of a request. url: of characters that need no encoding. digest: SHA-256
@@ -35,14 +36,17 @@ class Signer(NamedTuple):
         scope = Scope(time, time[:8], REGION)
         credential, signed = f"{self.key_id}/{scope}", {"host": host}
         query = parse_qsl(parameters, keep_blank_values=True)
+        token = {"X-Amz-Security-Token": self.session_token} if self.session_token else {}
         if self.is_presigned:
             digest = UNSIGNED
             query += [
                 ("X-Amz-Algorithm", ALGORITHM), ("X-Amz-Credential", credential), ("X-Amz-Date", time),
                 ("X-Amz-Expires", "3600"), ("X-Amz-SignedHeaders", "host"),
             ]  # fmt: skip
+            query += token.items()
         else:
             signed |= {"x-amz-content-sha256": digest, "x-amz-date": time}
+            signed |= {name.lower(): value for name, value in token.items()}
         head, names = "".join(f"{name}:{value}\n" for name, value in signed.items()), ";".join(signed)
         text = f"{method}\n/{path}\n{canonical_query(query)}\n{head}\n{names}\n{digest}"
         hashed = sha256(text.encode()).hexdigest()
@@ -50,4 +54,4 @@ class Signer(NamedTuple):
         if self.is_presigned:
             return f"{base}?{canonical_query(query)}&X-Amz-Signature={signature}", {}
         claim = f"{ALGORITHM} Credential={credential}, SignedHeaders={names}, Signature={signature}"
-        return url, {"Authorization": claim, "X-Amz-Date": time, "X-Amz-Content-Sha256": digest}
+        return url, {"Authorization": claim, "X-Amz-Date": time, "X-Amz-Content-Sha256": digest, **token}

@@ -34,10 +34,13 @@ _USER = re.compile(r"(?![0-9]{12}$)(?:arn:aws:iam::[0-9]*:user/)?(?!anonymous$)(
 _IN_ACCOUNT = re.compile(r"arn:aws:iam::0*[1-9]")
 
 
-def parse_policy(document: str | bytes, bucket: str | None = None, *, is_stored: bool = False) -> Policy:
+def parse_policy(
+    document: str | bytes, bucket: str | None = None, *, is_stored: bool = False, is_session: bool = False
+) -> Policy:
     """Return the policy of a bucket, or without one, of a key. Raises PolicyInvalid.
 
-    is_stored: it may be from 0.2.0, which accepted a user of any account as the key of that name.
+    is_stored: it may be from 0.2.0, which accepted a user of any account as the key of that name. is_session: see
+    `_is_void`.
     """
     text, root = read_document(document)
     fields = root.fields(("Version", "Id", "ID", "Statement"))  # MinIO writes ID
@@ -50,7 +53,9 @@ def parse_policy(document: str | bytes, bucket: str | None = None, *, is_stored:
     if len(items) > STATEMENTS_MAX:
         fields["Statement"].refuse(f"there are {len(items)} statements; the limit is {STATEMENTS_MAX}")
     parser = _Parser(bucket, has_variables=header.get("Version") == VERSION, is_stored=is_stored)
-    return Policy(text, [parser.statement(index, one) for index, one in enumerate(items)])
+    return Policy(
+        text, [parser.statement(index, one) for index, one in enumerate(items) if not (is_session and _is_void(one))]
+    )
 
 
 @lru_cache(maxsize=4096)
@@ -67,7 +72,19 @@ def stored_policy(text: str, bucket: str | None = None) -> Policy:
 @lru_cache(maxsize=4096)
 def session_policy(text: str) -> Policy:
     """Return the policy that narrows a session. Raises PolicyInvalid."""
-    return parse_policy(text)
+    return parse_policy(text, is_session=True)
+
+
+def _is_void(statement: Element) -> bool:
+    """Return whether a statement can match no request: it is about KMS alone, or allows something on no resource.
+    Catalogs generate these for sessions. In a policy that a person writes, they are more likely mistakes."""
+    fields = statement.fields(_FIELDS)
+    effect = fields["Effect"].text() if "Effect" in fields else ""
+    if effect not in ("Allow", "Deny") or "Action" not in fields or "NotAction" in fields:
+        return False
+    if all(one.text().lower().startswith("kms:") for one in fields["Action"].items()):
+        return True
+    return effect == "Allow" and fields.keys().isdisjoint(("Resource", "NotResource"))
 
 
 class _Parser:

@@ -16,7 +16,8 @@ class AuditEntry(msgspec.Struct, omit_defaults=True):
     details: JSON body, or the files of a form. suppressed: refusals of this address that have no entry of their own.
     operation: its name in the S3 API. bucket: that an S3 request, a copy, a form or a multipart upload is about. file:
     its path in that bucket. source: BUCKET/PATH of what is copied or moved. deleted: BUCKET/PATH of each file whose
-    deletion was confirmed.
+    deletion was confirmed. session: id of the temporary key; `key` is its parent, or the user of a web identity.
+    session_name: its RoleSessionName. roles: of a web identity.
     """
 
     time: datetime
@@ -35,6 +36,9 @@ class AuditEntry(msgspec.Struct, omit_defaults=True):
     file: str = ""
     source: str = ""
     deleted: list[str] = []
+    session: str = ""
+    session_name: str = ""
+    roles: list[str] = []
 
 
 class AuditEntries(msgspec.Struct, frozen=True):

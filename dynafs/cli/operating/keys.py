@@ -262,6 +262,14 @@ def reissue(
 
 @key_app.command()
 @connected
+def end_sessions(connection: Connection, key_id: KeyArgument) -> None:
+    """End all temporary credentials of a key or role, and keep the key."""
+    connection.talk(lambda client: client.end_sessions(key_id))
+    connection.show({"ended": key_id}, lambda _: out.say(f"the temporary credentials of {key_id} end within 5 s"))
+
+
+@key_app.command()
+@connected
 def revoke(connection: Connection, key_id: KeyArgument, yes: YesOption = False) -> None:
     """End a key for good, and all links that were shared with it."""
     if not yes:

@@ -14,6 +14,7 @@ from typing import Any
 import msgspec
 from aiohttp import web
 
+from dynafs.access.session import SessionKey
 from dynafs.api.operating.audit import AuditEntry
 from dynafs.config import Settings
 from dynafs.config.sections import SECRET_FIELDS
@@ -97,7 +98,7 @@ class AuditLog:
 
     def add(self, request: ClientRequest, status: int, error: DynafsError | None = None) -> None:
         """Add the line of a request, if it gets one."""
-        if status in REFUSED_STATUSES or request.method not in READ_METHODS:
+        if status in REFUSED_STATUSES or request.method not in READ_METHODS or isinstance(error, Unauthorized):
             sent = Sent(
                 request.request_id, request.get(CALLER), request.client.address, request.method,
                 request.raw_path.partition("?")[0], request.content.total_bytes, request.get(DETAILS),
@@ -112,7 +113,9 @@ class AuditLog:
         suppressed, subject = 0, sent.subject or Subject()
         # A form can be refused, by a quota, after some of its files were stored.
         has_stored = isinstance(sent.details, list) and bool(sent.details)
-        if status in REFUSED_STATUSES and not has_stored:
+        # S3 refuses a bad session token with a 400.
+        is_refused = status in REFUSED_STATUSES or isinstance(error, Unauthorized)
+        if is_refused and not has_stored:
             now_s = time.monotonic()
             if self._refusals.add(sent.address, now_s) > REFUSAL_LINES_MAX:
                 admitted = self._pace.admit(sent.address, now_s)
@@ -125,8 +128,12 @@ class AuditLog:
             _without_secrets(sent.details), suppressed, subject.operation, _loggable(subject.bucket),
             _loggable(subject.file), _loggable(subject.source), subject.deleted,
         )  # fmt: skip
+        if sent.caller is not None and isinstance(sent.caller.key, SessionKey):
+            session = sent.caller.key.session
+            entry.session, entry.session_name = session.id, session.terms.name
+            entry.roles = list(session.parents) if session.terms.subject else []
         self._file.add(self._encoder.encode(entry) + b"\n")
-        if status in REFUSED_STATUSES or not subject.is_inquiry:
+        if is_refused or not subject.is_inquiry:
             self._latest.add(entry)
 
     async def slow_down(self, request: ClientRequest, error: DynafsError) -> None:

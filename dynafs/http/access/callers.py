@@ -55,6 +55,13 @@ class Caller(NamedTuple):
         key = self.key
         return f"{key.session.id}.{key.token}" if isinstance(key, SessionKey) else key.id
 
+    @property
+    def writer(self) -> str:
+        """Whose idempotency keys it uses. A renewed session can retry a write, but a session with another policy must
+        not see the receipt."""
+        key = self.key
+        return f"{key.id} {key.limit.text}" if isinstance(key, SessionKey) and key.limit else key.id
+
     def share(self, address: str) -> str:
         """Return as what its requests count when clients share memory: its access key, however many addresses use it;
         else its address."""

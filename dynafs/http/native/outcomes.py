@@ -26,7 +26,7 @@ class OutcomeRoutes:
     async def show(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Show what became of the write with a key, if the same caller has sent it."""
         try:
-            found = await self._outcomes.show(RequestKey.of(call.caller.key.id, call.target))
+            found = await self._outcomes.show(RequestKey.of(call.caller.writer, call.target))
         except (RequestUnderWay, OutcomeUnknown):
             return json_response(Outcome("unknown", None))
         return json_response(Outcome("not_done", None) if found is None else Outcome("done", stored_file(*found)))

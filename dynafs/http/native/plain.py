@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping
 from functools import partial
 
 from dynafs.access import Action
+from dynafs.access.session import limit_of
 from dynafs.errors import DynafsError, Forbidden, NameInvalid, NotFound, Unauthorized
 from dynafs.events.event import Actor
 from dynafs.files import FileName, Version
@@ -67,7 +68,13 @@ class NativeReads:
         except NameInvalid:
             return None  # the router reports a missing right first
         if self._services.authorizer.is_granted(caller.key, Action.GET_FILE, name.bucket, name.path):
-            found = await self._routes.get_plain(name)
+            try:
+                found = await self._routes.get_plain(name)
+            except NotFound as error:
+                if limit_of(caller.key):
+                    access = access_of(self._services, caller, peer, read.headers)
+                    await access.check_absence(error, Action.GET_FILE, name.bucket, name.path)
+                raise
         else:
             found = await self._get_checked(access_of(self._services, caller, peer, read.headers), name)
         return None if found is None else FoundFile(name, found[1], found[0], caller)

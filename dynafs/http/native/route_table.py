@@ -342,6 +342,8 @@ KEYS = Resource(KeyRoutes, (
           MadeKey, 200, key_id, takes=JsonBody(KeySecret, "{}")),
     Route("GET", _KEY, Action.OPERATE, KeyRoutes.show, "Show an access key", Key, 200, key_id),
     Route("DELETE", _KEY, Action.OPERATE, KeyRoutes.revoke, "Revoke an access key", None, 204, key_id),
+    Route("DELETE", f"{_KEY}/sessions", Action.OPERATE, KeyRoutes.end_sessions, "End a key's temporary credentials",
+          None, 204, key_id),
     Route("POST", f"{_KEY}/allow", Action.MANAGE_KEYS, KeyRoutes.allow, "Add rights to an access key", Key, 200, key_id,
           takes=JsonBody(KeyGrantBody, _GRANT)),
     Route("POST", f"{_KEY}/deny", Action.OPERATE, KeyRoutes.deny, "Take rights from an access key", Key, 200, key_id,

@@ -36,7 +36,7 @@ PLAIN_FIELDS = frozenset({
 _READ_FIELDS = PLAIN_FIELDS | {"range"}
 _S3_FIELDS = _READ_FIELDS | {
     "amz-sdk-invocation-id", "amz-sdk-request", "x-amz-checksum-mode", "x-amz-content-sha256", "x-amz-date",
-    "x-dynafs-exact-values",
+    "x-amz-security-token", "x-dynafs-exact-values",
 }  # fmt: skip
 
 

@@ -123,7 +123,7 @@ class S3Server:
         if "Origin" in request.headers:
             request[PAGE_FIELDS] = await self._pages.fields_for(parsed.headers, request.method, parsed.bucket)
         await check_is_s3(self._services, parsed)
-        if not parsed.bucket and sts.is_sts(parsed):
+        if not parsed.bucket and parsed.method == "POST":
             return await self._sts.answer(request, parsed)
         if is_form(parsed):
             subject.operation = "PostObject"

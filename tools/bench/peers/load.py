@@ -25,6 +25,8 @@ class Load(NamedTuple):
     size_bytes: int
     connections: int
     range_bytes: int = 0
+    #: lines that each GET has
+    headers: tuple[str, ...] = ()
 
 
 class Served(NamedTuple):
@@ -69,7 +71,8 @@ async def _wrk(load: Load, urls: Sequence[str], seconds: int, *, is_once: bool) 
         targets.flush()
         arguments = (load.method, targets.name, load.size_bytes, load.range_bytes, random.getrandbits(48), +is_once)
         process = await asyncio.create_subprocess_exec(
-            "wrk", "-t1", f"-c{load.connections}", f"-d{seconds}s", "--timeout", "30s", "-s", SCRIPT, origin,
+            "wrk", "-t1", f"-c{load.connections}", f"-d{seconds}s", "--timeout", "30s", "-s", SCRIPT,
+            *(f"-H{line}" for line in load.headers), origin,
             "--", *map(str, arguments), stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT,
         )  # fmt: skip
         try:

@@ -86,6 +86,11 @@ class KeyRoutes:
         await self._keys.revoke(call.target)
         return web.Response(status=204)
 
+    async def end_sessions(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
+        """End the temporary credentials of a key or role, which itself stays valid."""
+        await self._keys.end_sessions(call.target)
+        return web.Response(status=204)
+
     async def _grant(self, call: Call[str, NoQuery, KeyGrant], *, is_given: bool) -> web.StreamResponse:
         bucket, rights = call.body.bucket, call.body.rights
         if bucket:

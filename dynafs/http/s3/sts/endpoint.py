@@ -41,11 +41,6 @@ ACTIONS = {
 }
 
 
-def is_sts(parsed: S3Request) -> bool:
-    """Return whether a request that names no bucket is for STS."""
-    return parsed.method == "POST" or (parsed.method == "GET" and "Action" in parsed.query)
-
-
 class StsEndpoint:
     """Answers the STS requests of one node."""
 
@@ -55,7 +50,6 @@ class StsEndpoint:
     async def answer(self, request: ClientRequest, parsed: S3Request) -> web.StreamResponse:
         """Return the response. Raises DynafsError."""
         request[IS_STS], subject = True, subject_of(request)
-        subject.operation = ""
         body = await self._body(request)
         fields = _fields(parsed, body)
         name = fields.get("Action", "")

@@ -2,7 +2,8 @@
 
 from dynafs.access import Right
 from dynafs.access.session import DURATION_S_DEFAULT, SessionKey
-from dynafs.errors import Forbidden
+from dynafs.catalog.upgrade_gate import WIRE_6
+from dynafs.errors import Forbidden, NotSafe
 from dynafs.http.s3.authentication import refuse_signature
 from dynafs.http.s3.sts.call import ACCOUNT, Result, StsCall, arn_of
 
@@ -13,6 +14,10 @@ async def assume_role(call: StsCall) -> Result:
     if isinstance(caller.key, SessionKey) or not caller.has_own_key:
         raise Forbidden(Right.ANY, reason="only a permanent access key can begin a session")
     terms = call.terms(DURATION_S_DEFAULT)
+    # Older nodes refuse sessions, which is harmless. So any key's request need not set the flag that bars a downgrade.
+    cluster = services.cluster
+    if old := sorted(node for node in cluster.others if 0 < cluster.membership.wire_version(node) < WIRE_6.since):
+        raise NotSafe("issuing a session", [f"upgrade {', '.join(old)} first: it would be refused there"])
     # A session that is bound to an outdated copy of the key would end within seconds.
     parent = await services.access_keys.confirmed(caller.key.id, is_fresh=True)
     if parent is None or parent.secret != caller.secret:

@@ -33,6 +33,7 @@ const ACTIONS = [
   [/^POST \/v1\/uploads\/.+()$/, () => "stored a file that came in parts"],
   [/^DELETE \/v1\/uploads\/.+()$/, () => "gave up an upload"],
   [/^POST \/v1\/keys()$/, (_, key) => `made the key ${key?.name || key?.id || ""}`],
+  [/^DELETE \/v1\/keys\/([^/]+)\/sessions$/, (name) => `ended the sessions of ${name}`],
   [/^DELETE \/v1\/keys\/(.+)/, (name) => `revoked the key ${name}`],
   [/^POST \/v1\/keys\/([^/]+)/, (name) => `changed the key ${name}`],
   [/^POST \/v1\/session()$/, () => "logged in"],
