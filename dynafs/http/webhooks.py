@@ -1,5 +1,6 @@
 """Calls webhooks over HTTP; see `ports.webhooks`."""
 
+import asyncio
 import os
 from collections.abc import Mapping
 
@@ -20,7 +21,8 @@ class HttpWebhooks:
     async def post(self, url: str, headers: Mapping[str, str], body: bytes) -> str:
         """See `Webhooks.post`. The messages of aiohttp's errors contain the URL, so none is passed on."""
         try:
-            status = await self._post(url, headers, body)
+            async with asyncio.timeout(TIMEOUT_S):
+                status = await self._post(url, headers, body)
         except TimeoutError:
             return f"no response within {TIMEOUT_S:g} s"
         except aiohttp.ClientSSLError as error:
@@ -41,7 +43,7 @@ class HttpWebhooks:
                 connector=aiohttp.TCPConnector(limit=0),
                 headers={"Content-Type": "application/json", "User-Agent": "dynafs"},
                 cookie_jar=aiohttp.DummyCookieJar(),
-                timeout=aiohttp.ClientTimeout(total=TIMEOUT_S),
+                timeout=aiohttp.ClientTimeout(),
                 auto_decompress=False,
             )
         request = self._session.post(URL(url, encoded=True), data=body, headers=headers, allow_redirects=False)

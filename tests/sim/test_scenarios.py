@@ -31,6 +31,8 @@ SLOW = LONG | {
     "snapshots-older-than-tombstones", "steady-load", "trees-find-what-was-missed", "upload-aborted-while-completed",
     "uploads-span-raising-copies", "versions-expire-on-time", "wiped-node-keeps-up-with-writes",
     "work-of-collection-follows-deletes", "zone-loses-power", "shared-disk-is-lost", "collectors-share-one-pass",
+    "events-outlive-their-node", "event-of-a-client-that-left", "lifecycle-crashes-before-its-event",
+    "page-is-written-while-taken-over", "dead-target-holds-up-nothing", "events-on-full-disks",
     "shared-stripe-loses-a-reference",
 }  # fmt: skip
 

@@ -41,8 +41,9 @@ class SimWebhooks:
         await asyncio.sleep(DELAY_S)
         sent = msgspec.json.decode(body)
         file = sent["Records"][0]["s3"]["object"]
+        value = file["userMetadata"].get("X-Amz-Meta-Value", "") if "userMetadata" in file else None
         event = Received(
-            sent["EventName"], sent["Key"], file.get("userMetadata", {}).get("X-Amz-Meta-Value"),
+            sent["EventName"], sent["Key"], value,
             file.get("versionId", ""), int(file["sequencer"], 16), asyncio.get_running_loop().time(),
         )  # fmt: skip
         if self.refuses(event):
