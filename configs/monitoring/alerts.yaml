@@ -181,3 +181,17 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot write its audit log"
           runbook_url: dynafs/docs/operating/alerts.md#dynafsauditlogincomplete
+
+      - alert: DynafsEventsWaiting
+        expr: dynafs_events_oldest_seconds > 300
+        labels: {severity: warning}
+        annotations:
+          summary: "Events for {{ $labels.target }} have waited on {{ $labels.instance }} for over five minutes"
+          runbook_url: dynafs/docs/operating/alerts.md#dynafseventswaiting
+
+      - alert: DynafsEventsDropped
+        expr: increase(dynafs_events_dropped_total[15m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has dropped events for {{ $labels.target }}: its backlog is full"
+          runbook_url: dynafs/docs/operating/alerts.md#dynafseventsdropped

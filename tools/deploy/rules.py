@@ -46,6 +46,8 @@ CASES = {
     "DynafsClockSkew": Case("dynafs_clock_unix_seconds", "2+60x20", "-20+60x20"),
     "DynafsCertificateExpiring": Case("dynafs_http_certificate_expiry_unix_seconds", ZERO, "86400+0x61", 61),
     "DynafsAuditLogIncomplete": Case("dynafs_audit_lines_lost_total", ONE, ONCE),
+    "DynafsEventsWaiting": Case("dynafs_events_oldest_seconds", ONE, "0+60x20"),
+    "DynafsEventsDropped": Case("dynafs_events_dropped_total", ONE, ONCE),
 }  # fmt: skip
 
 
