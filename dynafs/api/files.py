@@ -7,6 +7,7 @@ from msgspec import Meta
 from dynafs.api.locks import VersionRetention
 from dynafs.api.result import Result
 from dynafs.api.scalars import Count, UnixMs
+from dynafs.files.acls import Acl
 
 
 class StoredFile(Result, frozen=True):
@@ -124,7 +125,7 @@ class FileMetadata(Result, frozen=True):
 
     is_inline: the contents are in the record, there are no chunks. record: {owner: "current", "stale", "missing", or
     the code of an error}. next: number of the first chunk of the next page, null at the last one. tags: null if the
-    key may not see them, and from nodes of earlier releases.
+    key may not see them, and from nodes of earlier releases. acl: likewise, and if the bucket ignores ACLs.
     """
 
     bucket: str
@@ -148,3 +149,4 @@ class FileMetadata(Result, frozen=True):
     retention: VersionRetention | None = None
     legal_hold: bool = False
     tags: dict[str, str] | None = None
+    acl: Acl | None = None

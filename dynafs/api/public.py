@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from dynafs.api.result import Result
 from dynafs.api.scalars import Count
 
-Suspension = Literal["", "IgnorePublicAcls", "RestrictPublicBuckets", "expiry"]
+Suspension = Literal["", "IgnorePublicAcls", "RestrictPublicBuckets", "BucketOwnerEnforced", "expiry"]
 
 
 class PublicEntry(Result, frozen=True):
@@ -18,11 +18,12 @@ class PublicEntry(Result, frozen=True):
     places: the name under which a grant was made, or a statement's resources. rights: of a grant, or a statement's
     actions. statement: as JSON, with its conditions and exceptions. suspended_by: a switch of the bucket's public
     access block, or the expiry of the key `anonymous`; empty while it is in effect. has_deny: the bucket's policy has a
-    Deny, which may refuse some of this.
+    Deny, which may refuse some of this. The source file_acls stands for all files of a bucket that have the ACL
+    public-read; they are not searched for.
     """
 
     bucket: str
-    source: Literal["acl", "grant", "policy"]
+    source: Literal["acl", "grant", "policy", "file_acls"]
     places: list[str]
     rights: list[str]
     suspended_by: Suspension = ""

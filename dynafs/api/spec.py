@@ -13,6 +13,7 @@ from dynafs.api.oidc import ProviderSpec, RoleSpec
 from dynafs.api.result import Result
 from dynafs.api.scalars import BucketName, Copies, Count
 from dynafs.files.acl_controls import Ownership, Switch
+from dynafs.files.acls import AclMode
 from dynafs.files.cors import CorsRules
 from dynafs.files.lifecycle import LifecycleRules
 from dynafs.files.quota import Quota
@@ -43,6 +44,7 @@ class BucketSpec(NewBucket, frozen=True, kw_only=True):
     lifecycle: LifecycleRules | UnsetType = UNSET
     cors: CorsRules | UnsetType = UNSET
     public_access_block: tuple[Switch, ...] | UnsetType = UNSET
+    file_acls: AclMode | UnsetType = UNSET
     ownership: Literal[Ownership, ""] | UnsetType = UNSET
     policy: str | UnsetType = UNSET
 

@@ -16,8 +16,11 @@ from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.catalog.policy_support import PolicySupport
 from dynafs.catalog.upgrade_gate import UpgradeGate
 from dynafs.errors import BucketInUse, NotFound, NotSafe
-from dynafs.files.acls import SETTING, AclMode, mode_of, stored_mode
+from dynafs.files.acls import SETTING, AclMode, ignored_acls_warning, mode_of, stored_mode
 from dynafs.membership.cluster import Cluster
+from dynafs.observe.events import get_logger
+
+log = get_logger()
 
 _FEATURE = "an ACL on a file"
 
@@ -52,6 +55,11 @@ class FileAclSwitch(NamedTuple):
         if before == "off":
             with suppress(NotSafe, BucketInUse):  # a member that misses it follows when its cache expires
                 await drain_all_members(self.cluster, _doing(bucket), bucket)
+
+    async def warn_if_off(self, bucket: str) -> None:
+        """Log that a bucket was made public with its private files. S3 has no way to tell the client."""
+        if mode_of(await self.settings.shown(bucket)) == "off":
+            log.warning("bucket.private_files_public", bucket=bucket, advice=ignored_acls_warning(bucket))
 
     async def _announce(self, bucket: str) -> None:
         self.check(bucket)

@@ -2,13 +2,16 @@
 
 from collections.abc import Callable
 
+from dynafs.api.acls import AclChange, AclModeChange, BucketFileAcls, FileAcl
 from dynafs.api.public import PublicClosure, PublicEntries
-from dynafs.client.requests.connection import Connection
-from dynafs.client.requests.urls import quoted
+from dynafs.client.requests.connection import Connection, encoded
+from dynafs.client.requests.urls import quoted, quoted_name
+from dynafs.client.versions import version_query
+from dynafs.files.acls import Acl, AclMode
 
 
 class PublicCalls(Connection):
-    """`bucket` is None for all buckets. Each raises DynafsError as `request` does."""
+    """`bucket` is None for all buckets, where that is allowed. Each raises DynafsError as `request` does."""
 
     async def public_access(self, bucket: str | None = None) -> PublicEntries:
         """Return every ACL, grant and statement that admits requests without a key."""
@@ -32,6 +35,27 @@ class PublicCalls(Connection):
             if on_progress is not None:
                 on_progress(parts[-1])
         return PublicClosure.joined(parts, is_complete=True)
+
+    async def acl_mode(self, bucket: str) -> BucketFileAcls:
+        """Return whether a bucket follows the ACLs of its files."""
+        return await self.json("GET", _mode_path(bucket), BucketFileAcls)
+
+    async def set_acl_mode(self, bucket: str, mode: AclMode) -> BucketFileAcls:
+        """Change whether a bucket follows the ACLs of its files. Leaving "off" needs all nodes up."""
+        return await self.json("PUT", _mode_path(bucket), BucketFileAcls, data=encoded(AclModeChange(mode)))
+
+    async def file_acl(self, bucket: str, path: str, *, version_id: str | None = None) -> FileAcl:
+        """Return the ACL of a file."""
+        return await self.json("GET", f"/v1/acls/{quoted_name(bucket, path)}", FileAcl, query=version_query(version_id))
+
+    async def set_file_acl(self, bucket: str, path: str, acl: Acl, *, version_id: str | None = None) -> FileAcl:
+        """Replace the ACL of a file, without adding a version. With an empty one, it is as public as its bucket."""
+        target, body = f"/v1/acls/{quoted_name(bucket, path)}", encoded(AclChange(acl))
+        return await self.json("PUT", target, FileAcl, data=body, query=version_query(version_id))
+
+
+def _mode_path(bucket: str) -> str:
+    return f"/v1/buckets/{quoted(bucket, 'bucket')}/file-acls"
 
 
 def _path(bucket: str | None) -> str:

@@ -42,3 +42,11 @@ def block_of(settings: Mapping[str, str]) -> AclBlock:
     if "IgnorePublicAcls" in switches_of(settings):
         return "IgnorePublicAcls"
     return "BucketOwnerEnforced" if settings.get(OWNERSHIP) == '"BucketOwnerEnforced"' else ""
+
+
+def ignored_acls_warning(bucket: str) -> str:
+    """Return what to tell whoever makes a bucket public while its mode is "off". bucket: or a prefix* of names."""
+    return (
+        "files stored with the ACL private are public too; to keep new ones private, run: "
+        f"dynafs acl {'BUCKET' if '*' in bucket else bucket} on"
+    )

@@ -24,6 +24,7 @@ from dynafs.catalog.access_keys import AccessKeys
 from dynafs.catalog.acls import ACL, IGNORED_ACL, acl_rights
 from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.errors import DynafsError, NotFound, NotSafe, RequestInvalid
+from dynafs.files import acls
 from dynafs.files.acl_controls import LEGACY_POLICY
 from dynafs.gateway.files import FileGateway
 from dynafs.ports import Clock
@@ -133,13 +134,15 @@ class PublicGateway:
 
 
 def _stored_in(bucket: str, settings: Mapping[str, str]) -> list[PublicEntry]:
-    """Return the entries in a bucket's own record: its suspended ACL, and statements."""
+    """Return the entries in a bucket's own record: its suspended ACL, those of files, and statements."""
     found, rules = [], rules_of(bucket, settings)
     if rules.policy and not rules.policy.is_readable:
         # This node denies everything under it, but others do not.
         raise NotSafe("judging public access", [f"the policy of bucket {bucket} needs a later release on this node"])
     if ignored := acl_rights(settings, IGNORED_ACL):
         found.append(PublicEntry(bucket, "acl", [bucket], [*ignored], "IgnorePublicAcls", rules.has_deny))
+    if rules.file_acls == "on":
+        found.append(PublicEntry(bucket, "file_acls", [bucket], ["get"], rules.acl_block, rules.has_deny))
     for statement, written, resources, actions in openings(bucket, rules.policy) if rules.policy else ():
         is_suspended = rules.is_restricted and statement.is_public
         found.append(PublicEntry(
@@ -153,6 +156,9 @@ def _closing(bucket: str, settings: Mapping[str, str]) -> tuple[PublicClosure, d
     """Return what closing does to a bucket's record, and the settings that change."""
     entries, policy = _stored_in(bucket, settings), rules_of(bucket, settings).policy
     changes = {IGNORED_ACL: ""} if IGNORED_ACL in settings else {}
+    if acls.mode_of(settings) == "on":
+        # Not "off": private files would be public as soon as the bucket is opened again.
+        changes[acls.SETTING] = acls.stored_mode("private-only")
     if policy is None or not any(one.statement for one in entries):
         return PublicClosure(entries), changes
     text, removed = for_keys_only(bucket, policy)

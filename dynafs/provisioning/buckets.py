@@ -21,6 +21,7 @@ from dynafs.files.lifecycle import Lifecycle
 from dynafs.files.name import NOT_FOR_S3, S3_BUCKET_PATTERN, check_bucket
 from dynafs.files.versioning import versioning_of
 from dynafs.provisioning.catalog import Catalog, State
+from dynafs.provisioning.file_acls import exported_mode, plan_file_acls
 from dynafs.provisioning.plan import Plan, Step, given_fields
 from dynafs.provisioning.policies import plan_bucket_policy
 from dynafs.provisioning.settings import SETTINGS, value_of
@@ -41,6 +42,7 @@ def export_bucket(state: State, name: str) -> BucketSpec:
     fields["public"] = state.keys[ANONYMOUS_ID].grants.get(name)
     fields["policy"] = policy_text(settings) or None
     fields |= {setting: value_of(setting, settings) for setting in SETTINGS}
+    fields["file_acls"] = exported_mode(settings)
     fields |= exported_versioning(versioning_of(settings))
     return BucketSpec(**{field: value for field, value in fields.items() if value is not None})
 
@@ -69,6 +71,7 @@ def _plan_bucket(plan: Plan, name: str, spec: BucketSpec) -> None:
                 plan.refuse((*at, field), f"is {current[field]} and cannot be changed while the bucket exists")
     else:
         policy, settings = _plan_creation(plan, name, fixed), {}
+    first, before = len(plan.steps), settings
     with plan.checking(*at, "policy"):
         plan_bucket_policy(plan, name, spec, settings)
     # Before lifecycle rules, so that what they expire is already kept as a version.
@@ -89,6 +92,8 @@ def _plan_bucket(plan: Plan, name: str, spec: BucketSpec) -> None:
             plan.catalog.upgrade.check(A_FILTER)
     with plan.checking(*at, "public"):
         _plan_public(plan, name, spec, settings)
+    with plan.checking(*at, "file_acls"):
+        plan_file_acls(plan, name, spec, before, first)
 
 
 def _fixed_fields(plan: Plan, name: str, spec: BucketSpec) -> dict[str, object]:

@@ -11,6 +11,7 @@ from dynafs.catalog.access_keys import AccessKeys
 from dynafs.catalog.bucket_deletion import BucketDeleter
 from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.catalog.buckets import Buckets
+from dynafs.catalog.file_acls import FileAclSwitch
 from dynafs.catalog.policies import BucketPolicies
 from dynafs.catalog.public_access import PublicAccess
 from dynafs.catalog.quotas import Quotas
@@ -52,6 +53,7 @@ class Catalog(NamedTuple):
     gateway: FileGateway
     buckets: Buckets
     settings: BucketSettings
+    file_acls: FileAclSwitch
     quotas: Quotas
     public: PublicAccess
     deleter: BucketDeleter

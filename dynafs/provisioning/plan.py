@@ -15,7 +15,7 @@ from dynafs.provisioning.catalog import Catalog, State
 
 class Step(NamedTuple):
     """One write. action, bucket: what has to be authorized. widens: it may let a key do more. denies: it stores a
-    bucket's policy that has a Deny."""
+    bucket's policy that has a Deny, or turns on the ACLs of its files."""
 
     changes: list[SpecChange]
     run: Callable[[], Awaitable[object]]

@@ -30,7 +30,8 @@ class GatewayServices(RequestServices):
         self.authorizer = Authorizer(self.bucket_access, self.bucket_policies, self.gateway, self.clock)
         self.authorize = self.authorizer.authorize
         catalog = Catalog(
-            self.cluster, self.clock, self.gateway, self.buckets, self.bucket_settings, self.quotas, self.public_access,
+            self.cluster, self.clock, self.gateway, self.buckets, self.bucket_settings, self.file_acls, self.quotas,
+            self.public_access,
             self.bucket_deleter, self.access_keys, self.versioning, self.bucket_policies, self.upgrade,
         )  # fmt: skip
         self.provisioner = Provisioner(catalog, self.authorize)

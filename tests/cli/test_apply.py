@@ -79,7 +79,8 @@ async def test_the_documented_file_applies_once(store, tmp_path):
     planned = await store.apply(EXAMPLE, "--dry-run")
     assert '+ buckets.photos.quota.size_bytes_max = "500GiB"' in planned
     assert await store.run("export") == empty
-    assert (await store.apply(EXAMPLE)).splitlines()[:-1] == planned.splitlines()[:-1]
+    assert await store.apply(EXAMPLE) == planned.replace("dry run: nothing was changed", "applied")
+    assert "files stored with the ACL private are public too" in planned
     assert await store.apply("\ufeff" + EXAMPLE.replace("\n", "\r\n")) == "no changes\n"
     s3 = S3Client(f"http://{store.s3}", "website", SECRET)
     assert (await s3.get_bucket_cors(Bucket="photos"))["CORSRules"][0]["AllowedMethods"] == ["GET", "PUT"]

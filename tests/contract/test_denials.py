@@ -70,6 +70,8 @@ NATIVE = {
     "PUT /v1/retention/{bucket}/{path}": [("PutObjectRetention", {"retention": None})],
     "PUT /v1/legal-holds/{bucket}/{path}": [("PutObjectLegalHold", {"legal_hold": False})],
     "GET /v1/tags/{bucket}/{path}": [("GetObjectTagging", ""), ("GetObjectVersionTagging", "version_id=$version")],
+    "GET /v1/acls/{bucket}/{path}": [("GetObjectAcl", ""), ("GetObjectVersionAcl", "version_id=$version")],
+    "PUT /v1/acls/{bucket}/{path}": [("PutObjectAcl", {"acl": "private"})],
     "PUT /v1/tags/{bucket}/{path}": [("PutObjectTagging", {"tags": {}})],
     "DELETE /v1/tags/{bucket}/{path}": [
         ("DeleteObjectTagging", ""), ("DeleteObjectVersionTagging", "version_id=$version"),
@@ -87,6 +89,8 @@ NATIVE_BUCKETS = {
     "PUT /v1/buckets/{bucket}/lifecycle": "PutLifecycleConfiguration",
     "GET /v1/buckets/{bucket}/cors": "GetBucketCORS",
     "PUT /v1/buckets/{bucket}/cors": "PutBucketCORS",
+    "GET /v1/buckets/{bucket}/file-acls": "GetBucketAcl",
+    "PUT /v1/buckets/{bucket}/file-acls": "PutBucketAcl",
     "GET /v1/buckets/{bucket}/tags": "GetBucketTagging",
     "PUT /v1/buckets/{bucket}/tags": "PutBucketTagging",
     "GET /v1/buckets/{bucket}/versioning": "GetBucketVersioning",

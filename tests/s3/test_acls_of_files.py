@@ -1,4 +1,4 @@
-"""ACLs of files change nothing, but a bucket can refuse those that would make a file public on Amazon."""
+"""By default ACLs of files change nothing, but a bucket can refuse those that would make a file public on Amazon."""
 
 from functools import partial
 

@@ -18,6 +18,7 @@ from dynafs.access.policy.parser import ARN_START, parse_policy
 from dynafs.access.policy.patterns import resolvable
 from dynafs.access.policy.request import Request
 from dynafs.access.policy.statements import Policy, Statement
+from dynafs.access.rights import Right
 
 _VISITOR = AccessKey(id=ANONYMOUS_ID)
 _TYPE, _WITH_KEY = "aws:PrincipalType", "User"
@@ -100,3 +101,13 @@ def _text(document: dict[str, Any], statements: dict[int, Any]) -> str:
 
 def _listed(value: Any) -> list[Any]:
     return value if isinstance(value, list) else [value]
+
+
+def opens_files(bucket: str, policy: Policy | None) -> bool:
+    """Return whether a policy lets requests without a key read some file."""
+    return policy is not None and any(Action.GET_FILE in one.statement.actions for one in openings(bucket, policy))
+
+
+def grants_files(key: AccessKey, bucket: str) -> bool:
+    """Return whether a key's grants let it read some file of a bucket."""
+    return any(Right.GET in rights for rights in (key.rights_in(bucket), *key.folders_in(bucket).values()))

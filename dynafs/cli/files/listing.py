@@ -158,6 +158,7 @@ def _print_stat(found: FileMetadata) -> None:
         rows["version id"] = found.version_id
     if found.version_id or sys.stdout.isatty():
         rows["written"] = iso_time(found.modified_unix_ms)
+    rows |= {} if found.acl is None else {"acl": found.acl or "none"}
     if locks := locks_of(found):
         rows["lock"] = ", ".join(locks)
     for field, value in rows.items():

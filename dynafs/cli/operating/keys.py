@@ -11,6 +11,7 @@ import typer
 from msgspec.structs import replace
 from rich.table import Table
 
+from dynafs.access import ANONYMOUS_ID, Right
 from dynafs.access.key import covers, normal_scope
 from dynafs.access.rights import BUCKET_RIGHTS, BucketRight, given_by
 from dynafs.access.signed_url import LIFETIME_S_MAX
@@ -22,6 +23,7 @@ from dynafs.cli.history.options import VersionIdOption
 from dynafs.cli.operating.new_key import endpoints_of, print_secret
 from dynafs.cli.options import YesOption, link_base, shared_options
 from dynafs.cli.output import EXIT_USAGE, confirm, fail, message_of, split_target, usage_errors
+from dynafs.cli.policies.acls import warn_of_ignored_acls
 from dynafs.cli.policies.public import warn_of_public_policies
 from dynafs.cli.targets import FileArgument, without_scheme
 from dynafs.cli.terminal import err, out
@@ -170,6 +172,8 @@ def allow(connection: Connection, key_id: KeyArgument, bucket: BucketArgument, r
     _warn_of_pattern(grant.bucket)
     found = connection.talk(lambda client: client.allow_key(key_id, grant))
     connection.show(found, _print_key)
+    if key_id == ANONYMOUS_ID and grant.bucket and Right.GET in given_by(parse_bucket_rights(rights)):
+        warn_of_ignored_acls(connection, grant.bucket.partition("/")[0])
 
 
 @key_app.command()

@@ -5,11 +5,14 @@ from typing import Annotated
 
 import typer
 
+from dynafs.access.policy import parse_policy
+from dynafs.access.policy.visitors import opens_files
 from dynafs.api.policies import PolicyProblems, PolicyText
 from dynafs.api.policy_problems import problems_of
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.options import JsonOption, shared_options
 from dynafs.cli.output import EXIT_USAGE, fail, message_of, show
+from dynafs.cli.policies.acls import warn_of_ignored_acls
 from dynafs.cli.policies.files import read_policy_file
 from dynafs.cli.targets import BucketArgument
 from dynafs.cli.terminal import err, out, print_json, print_text
@@ -38,6 +41,8 @@ def set_of_bucket(connection: Connection, bucket: BucketArgument, file: FileArgu
     text = _valid(file, bucket, as_json=connection.as_json, is_stored=True)
     connection.talk(lambda client: client.set_bucket_policy(bucket, text))
     _show_change(bucket, text, as_json=connection.as_json)
+    if opens_files(bucket, parse_policy(text, bucket, is_stored=True)):
+        warn_of_ignored_acls(connection, bucket)
 
 
 @bucket_policy_app.command("validate")

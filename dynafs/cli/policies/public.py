@@ -58,7 +58,7 @@ def _print_entries(found: PublicEntries) -> None:
 
 
 def _described(entry: PublicEntry) -> str:
-    source = {"acl": "ACL", "grant": "grant", "policy": "policy"}[entry.source]
+    source = {"acl": "ACL", "file_acls": "the ACL public-read of single files"}.get(entry.source, entry.source)
     if entry.statement:
         source = f"Statement[{entry.statement_index}] of the policy"
     line = f"{entry.bucket}: {_some(entry.rights)} in {', '.join(entry.places)} by {source}"
@@ -111,7 +111,9 @@ def close(
 
 def _reopening(closure: PublicClosure, dynafs: str) -> Iterator[str]:
     for entry in closure.withdrawn:
-        if entry.suspended_by == "IgnorePublicAcls":
+        if entry.source == "file_acls":
+            yield f"{dynafs} acl {entry.bucket} on"
+        elif entry.suspended_by == "IgnorePublicAcls":
             acl = "public-read-write" if "write" in entry.rights else "public-read"
             yield f"aws s3api put-bucket-acl --bucket {entry.bucket} --acl {acl}"
         elif not entry.statement:
@@ -133,9 +135,11 @@ def warn_of_public_policies(connection: Connection, key_id: str) -> None:
         except DynafsError as error:
             err.warn(f"bucket policies can admit requests without a key too, and were not checked: {error.message}")
             return
-        if buckets := sorted({one.bucket for one in entries if one.statement and not one.suspended_by}):
+        found = [one for one in entries if (one.statement or one.source == "file_acls") and not one.suspended_by]
+        sources = " and ".join(sorted({"bucket policies" if one.statement else "ACLs of files" for one in found}))
+        if buckets := sorted({one.bucket for one in found}):
             err.warn(
-                f"whatever this key may do, bucket policies admit requests without a key to {_some(buckets)}; "
+                f"whatever this key may do, {sources} admit requests without a key to {_some(buckets)}; "
                 "`dynafs public list` shows all public access, and `dynafs public close` ends it"
             )
 

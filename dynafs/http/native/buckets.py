@@ -148,6 +148,7 @@ class BucketRoutes:
                     versioning.status, versioning.object_lock,
                     has_public_folders=bool(everyone and everyone.folders_in(name)),
                     has_public_policy=admits_visitors(name, access_rules), has_deny=access_rules.has_deny,
+                    has_public_files=access_rules.has_public_files,
                 ))  # fmt: skip
             elif not isinstance(policy, NotFound):
                 raise policy

@@ -89,6 +89,12 @@ class TagsQuery(msgspec.Struct, frozen=True):
     version_id: OneVersion | None = None
 
 
+class AclQuery(msgspec.Struct, frozen=True):
+    """Whose ACL; without an id, that of the current version."""
+
+    version_id: OneVersion | None = None
+
+
 class LegalHoldQuery(msgspec.Struct, frozen=True):
     """Which version to lock; without an id, the current one."""
 

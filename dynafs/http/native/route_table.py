@@ -10,6 +10,7 @@ from typing import Any, cast
 import msgspec
 
 from dynafs.access import Action
+from dynafs.api.acls import AclChange, AclModeChange, BucketFileAcls, FileAcl
 from dynafs.api.buckets import Bucket, Buckets, NewBucketBody
 from dynafs.api.deletes import DELETES_SIZE_BYTES_MAX, DeleteResults, FilesToDelete
 from dynafs.api.files import BucketPage, FileMetadata, FilePage, Siblings, StoredFile, StoredFiles
@@ -48,6 +49,7 @@ from dynafs.files.cors import Cors
 from dynafs.files.lifecycle import Lifecycle
 from dynafs.files.quota import Quota
 from dynafs.http.native import queries
+from dynafs.http.native.acls import AclRoutes
 from dynafs.http.native.archives import ArchiveRoutes
 from dynafs.http.native.buckets import BucketRoutes, bucket_name
 from dynafs.http.native.chunks import ChunkRoutes, chunk_id
@@ -387,6 +389,20 @@ CHECKS = Resource(CheckRoutes, (
           PathAccess, query=queries.AccessQuery),
 ))  # fmt: skip
 
+_FILE_ACL, _ACL_MODE = "/v1/acls/{bucket}/{path}", "/v1/buckets/{bucket}/file-acls"
+ACLS = Resource(AclRoutes, (
+    Route("GET", _FILE_ACL, Action.GET_FILE_ACL, AclRoutes.show, "Show a file's ACL", FileAcl, 200, file_name,
+          queries.AclQuery, others=_MARKER, version_action=Action.GET_VERSION_ACL),
+    Route("PUT", _FILE_ACL, Action.PUT_FILE_ACL, AclRoutes.replace, "Replace a file's ACL", FileAcl, 200, file_name,
+          queries.AclQuery, takes=JsonBody(AclChange, '{"acl": "private"}'), others={**_MARKER, **_BUSY},
+          version_action=Action.PUT_VERSION_ACL),
+    Route("GET", _ACL_MODE, Action.GET_BUCKET_ACL, AclRoutes.show_mode,
+          "Show whether a bucket follows the ACLs of files", BucketFileAcls, 200, bucket_name),
+    Route("PUT", _ACL_MODE, Action.PUT_BUCKET_ACL, AclRoutes.set_mode, "Turn the ACLs of files on or off",
+          BucketFileAcls, 200, bucket_name, takes=JsonBody(AclModeChange, '{"mode": "on"}'),
+          others={409: ("a node is down or too old, or slow writes are under way", None)}),
+))  # fmt: skip
+
 _UNREADABLE = {409: ("a policy needs a later release", None)}
 PUBLIC = Resource(PublicRoutes, (
     Route("GET", "/v1/public", Action.OPERATE, PublicRoutes.show, "List all that admits requests without a key",
@@ -448,7 +464,7 @@ DOCUMENT = Resource(lambda services: DocumentRoutes(ROUTES, limits_of(services))
 
 RESOURCES: tuple[Resource[Any], ...] = (
     FILES, DELETES, FORMS, BUCKETS, ARCHIVES, INSPECTION, CHUNKS, OWNERS, RING, TRUST, RECOVERY, NODES, JOBS, EVENTS,
-    KEYS, POLICIES, CHECKS, PUBLIC, JOINING, MACHINES, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS, TAGS,
+    KEYS, POLICIES, CHECKS, PUBLIC, JOINING, MACHINES, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS, TAGS, ACLS,
     OUTCOMES, SESSIONS, DOCUMENT,
 )  # fmt: skip
 #: {path: the path that it is another spelling of}

@@ -9,6 +9,7 @@ from dynafs.files import FileName
 from dynafs.files.layout import Layout
 from dynafs.files.tags import tags_of
 from dynafs.gateway import QuorumOverride
+from dynafs.http.acls import visible_acl
 from dynafs.http.native.history.locks import visible_lock
 from dynafs.http.native.history.past import wanted_version_id
 from dynafs.http.native.queries import ExplainQuery, MetadataQuery
@@ -58,6 +59,7 @@ class InspectionRoutes:
             chunk_count=total, record=holders, chunks=chunks, next=stop if stop < total else None,
             version_id=version.version_id, retention=retention, legal_hold=legal_hold,
             tags=dict(tags_of(version)) if shows_tags else None,
+            acl=await visible_acl(call.access, name, version_id, version),
         ))  # fmt: skip
 
     async def explain(self, call: Call[FileName, ExplainQuery, None]) -> web.StreamResponse:

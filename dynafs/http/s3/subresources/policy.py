@@ -13,6 +13,7 @@ from aiohttp import web
 from dynafs.access import BucketRight, Right
 from dynafs.access.policy import parse_policy
 from dynafs.access.policy.bucket_rules import policy_text
+from dynafs.access.policy.visitors import opens_files
 from dynafs.access.rights import given_by
 from dynafs.catalog.policies import policy_etag
 from dynafs.errors import NotSafe, RingUndecided
@@ -72,6 +73,8 @@ class PolicyOperations:
             except S3Error:
                 raise not_yet from None
             await services.bucket_acls.replace_as_policy(bucket, right, policy.text)
+        if opens_files(bucket, policy):
+            await services.file_acls.warn_if_off(bucket)
         return ReadyResponse(204, {})
 
     async def remove(self, call: S3Call) -> web.StreamResponse:

@@ -61,6 +61,8 @@ async def set_public_rights(services: Services, call: S3Call, rights: Sequence[B
     if rights:
         await check_may_be_public(services, call.bucket)
     await services.bucket_acls.replace(call.bucket, rights)
+    if "read" in rights:
+        await services.file_acls.warn_if_off(call.bucket)
 
 
 async def check_may_be_public(services: Services, bucket: str) -> None:

@@ -6,6 +6,7 @@ import { linkTo } from "../endpoints.js";
 import { choice, field, select } from "../fields.js";
 import { icon } from "../icons.js";
 import { ask, command, noteFailure } from "../notes.js";
+import { ignoredAclsWarning } from "./acls.js";
 import { check, checkAccess } from "./check.js";
 import { ANONYMOUS, changeGrant, grantChip, grantsOf, isExpired, keyOptions, rightBoxes, scopeOf } from "./grants.js";
 import { everyoneCan, publicActions } from "./public.js";
@@ -43,6 +44,7 @@ async function publicSection(keys, bucket, folder, onchanged) {
   const decisions = answers.flatMap((one) => one.decisions).filter((one) => (actions.length ? one.is_allowed : one.statement && !one.is_allowed));
   const described = await call("GET", `/v1/buckets/${encodeURIComponent(bucket)}`).catch(() => null);
   const partly = !actions.length && described?.has_public_policy ? ["the bucket's policy is public for some paths or requests, which may include files here"] : [];
+  if (!actions.length && described?.has_public_files) partly.push("files with the ACL public-read are public");
   const reasons = [...decisions.map((one) => one.reason), ...partly, ...answers.flatMap((one) => one.notes)];
   const change = h("button", { type: "button", onclick: () => choosePublic(scope, held).then(onchanged) }, "Change…");
   return h(
@@ -66,7 +68,7 @@ function choosePublic(scope, held) {
     await changeGrant(ANONYMOUS, "allow", scope, wanted);
     await changeGrant(ANONYMOUS, "deny", scope, held.filter((one) => !wanted.includes(one)));
   };
-  return ask({ title: `Public access to “${scope}”`, content: [levels], submit: "Save", read });
+  return ask({ title: `Public access to “${scope}”`, content: [levels, ignoredAclsWarning()], submit: "Save", read });
 }
 
 /** @param {Key[]} keys @param {string} bucket @param {string} folder @param {() => Promise<void>} onchanged */

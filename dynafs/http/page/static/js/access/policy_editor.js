@@ -3,6 +3,7 @@
 import { ApiError, call, readForEditing, sentence } from "../api.js";
 import { fill, h, redraw, verbatim } from "../element.js";
 import { ask, note, noteFailure } from "../notes.js";
+import { ignoredAclsWarning } from "./acls.js";
 import { keyUrl } from "./grants.js";
 import { KEY_EXAMPLES, bucketExamples } from "./policy_examples.js";
 
@@ -38,7 +39,7 @@ async function editPolicy(path, title, text, bucket) {
     }
     return editor.isEmpty ? "Policy removed" : "Policy saved";
   };
-  const outcome = await ask({ title, content: [h("p", { class: "soft" }, text), editor.element], submit: "Save policy", hasChanges: () => editor.isChanged, read });
+  const outcome = await ask({ title, content: [h("p", { class: "soft" }, text), ...(bucket ? [ignoredAclsWarning()] : []), editor.element], submit: "Save policy", hasChanges: () => editor.isChanged, read });
   if (outcome) note(outcome);
   return Boolean(outcome);
 }

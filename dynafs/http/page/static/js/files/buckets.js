@@ -20,7 +20,7 @@ const S3_NAMES = /** @type {HTMLMetaElement} */ (document.querySelector("meta[na
 /** @typedef {{files_max: number | null, size_bytes_max: number | null}} Quota */
 /**
  * @typedef {{bucket: string, policy: Policy, quota: Quota, files: number | null, size_bytes: number | null, public: string[] | null, versioning?: string, object_lock?: boolean,
- *   has_deny?: boolean, has_public_policy?: boolean, has_public_folders?: boolean}} Bucket
+ *   has_deny?: boolean, has_public_policy?: boolean, has_public_folders?: boolean, has_public_files?: boolean}} Bucket
  */
 
 /** @param {import("../main.js").Context} context */

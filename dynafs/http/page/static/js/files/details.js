@@ -1,5 +1,6 @@
 /** The details of one file: what it is, and where its copies lie. */
 
+import { aclSection } from "../access/acls.js";
 import { call, encodePath, fileUrl, hasStatus } from "../api.js";
 import { fill, h } from "../element.js";
 import { actionButton } from "../fields.js";
@@ -36,6 +37,7 @@ export function details(scope, entry, mayInspect) {
     facts(entry),
     mayWrite && !entry.siblings && h("div", { class: "actions" }, h("button", { onclick: () => editAttributes(bucket, entry, onchanged) }, icon("edit"), "Edit type and metadata")),
     tagsSection(scope, entry),
+    aclSection(scope, entry),
     mayRead && copies,
   ];
 }

@@ -1,5 +1,6 @@
 /** One folder: its address, its entries, and what can be done with them. */
 
+import { editAclMode } from "../access/acls.js";
 import { accessAt } from "../access/allowed.js";
 import { showAccess } from "../access/folder_access.js";
 import { waysDown } from "../access/home.js";
@@ -263,6 +264,7 @@ class Folder {
       Access: this.mayGrant && (() => this.editAccess()),
       // The new policy may change what this key is offered.
       Policy: may("s3:GetBucketPolicy", "s3:PutBucketPolicy") && (async () => (await editBucketPolicy(bucket)) && go(location.href, { replace: true })),
+      "File ACLs": may("s3:GetBucketAcl", "s3:PutBucketAcl") && (() => editAclMode(bucket).catch(noteFailure)),
       Versioning: may("s3:GetBucketVersioning", "s3:PutBucketVersioning") && (() => editVersioning(bucket, () => this.loadVersioning())),
       Lifecycle: may("s3:GetLifecycleConfiguration", "s3:PutLifecycleConfiguration") && (() => editLifecycle(bucket, this.scope.versioning).then(() => this.loadVersioning())),
       CORS: may("s3:GetBucketCORS", "s3:PutBucketCORS") && (() => editCors(bucket)),

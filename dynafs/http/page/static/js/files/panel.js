@@ -74,6 +74,10 @@ export class FilePanel {
     if (!body.isConnected || signal.aborted) return;
     if (showsHistory) fill(body, new FileHistory(isPast ? readOnly(scope) : scope, entry).element);
     else if (isPast) fill(body, pastDetails(scope, entry));
-    else fill(body, publicBadge(bucket, entry.path, signal).element, details(scope, entry, mayInspect));
+    else {
+      const badge = publicBadge(bucket, entry.path, signal);
+      body.addEventListener("aclchange", badge.update);
+      fill(body, badge.element, details(scope, entry, mayInspect));
+    }
   }
 }

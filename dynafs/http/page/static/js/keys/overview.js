@@ -1,5 +1,6 @@
 /** Access keys: who may do what, and until when. */
 
+import { ignoredAclsWarning } from "../access/acls.js";
 import { checkAccess } from "../access/check.js";
 import { ANONYMOUS, changeGrant, grantChip, grantsOf, isExpired, keyUrl, rightBoxes, scopeOf } from "../access/grants.js";
 import { editKeyPolicy } from "../access/policy_editor.js";
@@ -115,7 +116,7 @@ function rightsFields() {
 async function allow(key, draw) {
   const fields = rightsFields();
   const done = await ask({
-    title: `Allow ${key.name || key.id}`, content: fields.content, submit: "Allow",
+    title: `Allow ${key.name || key.id}`, content: [...fields.content, ...(key.id === ANONYMOUS ? [ignoredAclsWarning()] : [])], submit: "Allow",
     read: async () => {
       const { scope, rights, cluster } = fields.read();
       if (!scope && !cluster.length) throw new ApiError("Name a bucket, or choose a right in the cluster.", 0, "request_invalid");

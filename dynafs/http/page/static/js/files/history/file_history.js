@@ -1,5 +1,6 @@
 /** The versions of one file, newest first. Each unfolds to its preview and actions. */
 
+import { aclSection } from "../../access/acls.js";
 import { ApiError, call } from "../../api.js";
 import { fill, h } from "../../element.js";
 import { actionButton } from "../../fields.js";
@@ -100,6 +101,7 @@ export class FileHistory {
       h("div", { class: "actions" }, isReadable && h("a", { class: "button", href: address, download: version.name }, icon("download"), "Download"), buttons),
       h("dl", { class: "facts" }, h("dt", {}, "ID"), h("dd", { class: "cut", title: version.version_id }, version.version_id === "null" ? "null (written without versioning)" : version.version_id)),
       !version.is_delete_marker && tagsSection(this.scope, version, version.version_id),
+      !version.is_delete_marker && aclSection(this.scope, version, version.version_id),
       h("a", { href: folderAddress(bucket, prefix, { at }) }, version.is_delete_marker ? "Show the folder just before" : "Show the folder at this time"),
     ];
   }
