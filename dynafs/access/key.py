@@ -67,6 +67,7 @@ class AccessKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     grants: {bucket, prefix* or bucket/folder/: rights there}. expires_unix_ms: 0 for never. policy: its text, empty
     for none. username: its name in policies, if that is not its id. expects_deny: its next version may have a Deny.
     trust, provider: the record is a role or an OpenID Connect provider, which cannot sign but is a parent of sessions.
+    revoked: {digest of a provider's user: Unix ms}.
     """
 
     id: str
@@ -81,6 +82,7 @@ class AccessKey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     expects_deny: bool = False
     trust: Trust | None = None
     provider: Provider | None = None
+    revoked: dict[bytes, int] = {}
 
     @property
     def parsed_policy(self) -> Policy | None:

@@ -6,10 +6,11 @@ from typing import Annotated
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from dynafs.access.provider import Provider
+from dynafs.access.provider import NAME_PATTERN, Provider
 from dynafs.access.rights import ClusterRight
 from dynafs.api.keys import Grants, KeyName
 
+ProviderName = Annotated[str, Meta(extra_json_schema={"pattern": f"^{NAME_PATTERN.pattern}$"})]
 _Word = Annotated[str, Meta(min_length=1, max_length=255)]
 
 
@@ -61,3 +62,16 @@ class RevokedUser(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """user: the `sub`, `preferred_username` or `email` of a user."""
 
     user: _Word
+
+
+class LoginUrl(msgspec.Struct, frozen=True):
+    """The provider's page at which the user logs in."""
+
+    url: str
+
+
+class LoginCode(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """What the provider has sent the browser back with."""
+
+    code: str
+    state: str

@@ -133,7 +133,7 @@ class AccessKeys:
             began_s = self._clock.monotonic_s()
             if began_s >= self._listed.until_s:
                 try:
-                    ids = frozenset(await self._stamps())
+                    ids = frozenset(await self.stamps())
                 except QuorumError:
                     ids = None
                 self._listed = _Listed(ids, began_s + LIFETIME_S)
@@ -186,7 +186,7 @@ class AccessKeys:
     async def all(self) -> list[AccessKey]:
         """Return all keys by id. Raises ReadQuorumLost."""
         found: list[AccessKey] = []
-        for key_id in await self._stamps():
+        for key_id in await self.stamps():
             try:
                 found.append(await self.show(key_id))
             except NotFound:
@@ -203,7 +203,7 @@ class AccessKeys:
 
     async def unreadable(self) -> list[str]:
         """Return the ids of all unreadable keys. Raises ReadQuorumLost."""
-        stamps = await self._stamps()
+        stamps = await self.stamps()
         checked = {stamp: self._checked[stamp] for stamp in stamps.values() if stamp in self._checked}
         for key_id, stamp in stamps.items():
             if stamp not in checked:
@@ -230,12 +230,12 @@ class AccessKeys:
         assert key is not None
         return key
 
-    async def _stamps(self) -> dict[str, Stamp]:
-        """Return {id: stamp of its newest version} for all keys."""
+    async def stamps(self, prefix: str = "") -> dict[str, Stamp]:
+        """Return {id: stamp of its newest version} for all keys whose id has this prefix."""
         found: dict[str, Stamp] = {}
         after: bytes | None = b""
         while after is not None:
-            page = await self._lister.page(KEYS_BUCKET, "", "", after, PAGE_KEYS, self._policy)
+            page = await self._lister.page(KEYS_BUCKET, prefix, "", after, PAGE_KEYS, self._policy)
             found |= {key_id: version.stamp for key_id, version in page.files}
             after = page.after
         return found
@@ -277,7 +277,7 @@ class AccessKeys:
 
     async def _enable_policies_for(self, key: AccessKey) -> None:
         if key.policy or key.username:
-            await self._support.enable()
+            await self._support.enable(key.parsed_policy)
 
     async def _announce_deny(self, key: AccessKey, condition: WriteCondition) -> bytes:
         """Make all owners distrust their own copy of a key, and return the id of the version that does so.

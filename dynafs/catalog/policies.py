@@ -163,7 +163,7 @@ class BucketPolicies:
         # A refused policy must not rule out a downgrade.
         change.check(settings)
         if policy is not None:
-            await self.support.enable()
+            await self.support.enable(policy)
         await self._commit(change)
         if LEGACY_POLICY in settings:
             # In this order, visitors always have one of both, and a retry finds what is left to do.

@@ -2,8 +2,10 @@
 
 from operator import attrgetter
 
+from dynafs.access.policy import Policy
+from dynafs.access.policy.condition_keys import JWT, JWT_KEYS
 from dynafs.catalog.all_members import check_all_up, older_members
-from dynafs.catalog.upgrade_gate import RingFlag, UpgradeGate
+from dynafs.catalog.upgrade_gate import WIRE_6, RingFlag, UpgradeGate
 from dynafs.membership import RingConsensus
 from dynafs.membership.cluster import Cluster
 from dynafs.ring.transition import RingState
@@ -19,6 +21,7 @@ class PolicySupport(UpgradeGate):
 
     def __init__(self, cluster: Cluster, consensus: RingConsensus) -> None:
         super().__init__(cluster, consensus, _FLAG)
+        self._wire_6 = UpgradeGate(cluster, consensus, WIRE_6)
 
     @property
     def has_older_members(self) -> bool:
@@ -29,6 +32,20 @@ class PolicySupport(UpgradeGate):
         """Raise NotSafe while a member is down: it may be cut off, and go on allowing. holder: for the message."""
         check_all_up(self._cluster, f"adding the first Deny to {holder}")
 
-    async def enable(self) -> None:
+    def check_storable(self, policy: Policy) -> None:
+        """Raise NotSafe if `enable` would."""
+        if feature := _needs_wire_6(policy):
+            self._wire_6.check(feature)
+        self.check("a policy")
+
+    async def enable(self, policy: Policy | None = None) -> None:
         """Allow policies to be stored. Raises what `require` raises."""
+        if policy and (feature := _needs_wire_6(policy)):
+            await self._wire_6.require(feature)
         await self.require("a policy")
+
+
+def _needs_wire_6(policy: Policy) -> str:
+    """Name what older nodes cannot parse in a policy, so that they would deny everything; empty if there is none."""
+    has_claims = "${" + JWT in policy.text.lower() or not policy.condition_keys.isdisjoint(JWT_KEYS)
+    return "a claim in a policy" if has_claims else ""

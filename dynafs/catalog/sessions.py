@@ -10,6 +10,7 @@ import msgspec
 from dynafs.access import AccessKey
 from dynafs.access.session import DURATION_S_MAX, ID_PREFIX, Session, SessionKey, Terms, binding_of, session_key
 from dynafs.access.session_token import SessionSealer
+from dynafs.access.web_identity import is_revoked
 from dynafs.catalog.access_keys import AccessKeys, KnownKey
 from dynafs.errors import SessionRefused
 from dynafs.ports import Clock
@@ -69,7 +70,7 @@ class Sessions:
         parents = await self._parents(session, is_fresh=False)
         if parents is None and self._clock.wall_ms() < session.issued_unix_ms + YOUNG_MS:
             parents = await self._parents(session, is_fresh=True)
-        if parents is None:
+        if parents is None or any(is_revoked(one.key, session.terms.claims, session.issued_unix_ms) for one in parents):
             raise SessionRefused("revoked")
         key = session_key(session, token, [one.key for one in parents])
         if key.is_expired(self._clock.wall_ms()):

@@ -15,6 +15,7 @@ from dynafs.client.body import Body
 from dynafs.client.deletes import DeleteCalls
 from dynafs.client.digest import PIECE_SIZE_BYTES
 from dynafs.client.keys import KeyCalls
+from dynafs.client.oidc import ProviderCalls
 from dynafs.client.operating import OperatorCalls
 from dynafs.client.policies import PolicyCalls
 from dynafs.client.public import PublicCalls
@@ -41,7 +42,15 @@ Source = bytes | bytearray | Path | LocalSource | AsyncIterator[bytes]
 
 
 class DynafsClient(
-    RestoreCalls, VersionCalls, DeleteCalls, OperatorCalls, KeyCalls, PolicyCalls, PublicCalls, UploadCalls
+    RestoreCalls,
+    VersionCalls,
+    DeleteCalls,
+    OperatorCalls,
+    KeyCalls,
+    PolicyCalls,
+    ProviderCalls,
+    PublicCalls,
+    UploadCalls,
 ):
     """A client of the whole cluster. Requests go to one node, those for the contents of files to owners of the file.
     Use as an async context manager."""

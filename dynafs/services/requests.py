@@ -17,6 +17,7 @@ from dynafs.catalog.policies import BucketPolicies
 from dynafs.catalog.policy_support import PolicySupport
 from dynafs.catalog.public_access import PublicAccess
 from dynafs.catalog.quotas import Quotas
+from dynafs.catalog.roles import Roles
 from dynafs.catalog.sessions import Sessions
 from dynafs.catalog.targets import Targets
 from dynafs.catalog.upgrade_gate import WIRE_6, UpgradeGate
@@ -152,6 +153,7 @@ class RequestServices(GroundServices):
         self.access_keys = AccessKeys(
             self.records, self.committer, self.lister, clock, self.own_quorum, self._sealer, support
         )
+        self.roles = Roles(self.access_keys, self.upgrade)
         self.sessions = Sessions(self.access_keys, clock, self.settings.cluster.secret)
         self.public_access = PublicAccess(self.access_keys, buckets, clock, settings)
         self.bucket_access = BucketAccess(self.access_keys, buckets, clock)

@@ -104,11 +104,13 @@ NATIVE_BUCKETS = {
 }
 #: They show no file: only the node, the caller's own rights, or the receipt of its own write.
 WITHOUT_FILES = {
+    "GET /v1/login", "POST /v1/login/{provider}", "POST /v1/login/{provider}/finish",
     "GET /healthz", "GET /readyz", "GET /openapi.json", "GET /v1/ring/owners", "GET /v1/session", "POST /v1/session",
     "DELETE /v1/session", "GET /v1/session/access", "POST /v1/policies/validate", "GET /v1/outcomes/{request_key}",
 }  # fmt: skip
 #: They take a right in the cluster, which policies neither give nor take.
 FOR_OPERATORS = {
+    "GET /v1/providers", "DELETE /v1/providers/{provider}", "POST /v1/providers/{provider}/revoke",
     "PUT /v1/buckets/{bucket}/quota", "GET /v1/ring/locate/{bucket}/{path}", "GET /v1/ring", "GET /v1/ring/status",
     "GET /v1/ring/history", "GET /v1/ring/plan", "GET /v1/ring/transfers", "POST /v1/ring/stage", "POST /v1/ring/clear",
     "POST /v1/ring/commit", "POST /v1/ring/cancel", "POST /v1/ring/expel", "POST /v1/ring/trust",

@@ -51,7 +51,7 @@ async def test_a_real_export_is_tried_imported_and_updated(operator, tmp_path):
     tried = await report(operator, REAL, "--dry-run")
     assert (len(tried["created"]), await operator.keys()) == (10, [])
     assert await report(operator, REAL) == tried | {"is_dry_run": False}
-    for named in ("admin:ServerInfo", "s3:ListenBucketNotification", "jwt:preferred_username", "group interns"):
+    for named in ("admin:ServerInfo", "s3:ListenBucketNotification", "group interns"):
         assert named in str(tried["notes"])
     assert await reads(operator, f"{ANN}.8 ch.ars") == [200, 200, 403]
     assert await reads(operator, "ANNPHONE.phone-secret") == [200, 403, 403]

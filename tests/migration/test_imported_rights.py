@@ -52,9 +52,9 @@ ALL = statement("Allow")
     ("statements", "allowed", "denied", "has_note"),
     [
         ([ALL, statement("Deny", "GetObject", "a/*", LDAP)], "GetObject b/x", "GetObject a/x", True),
-        ([ALL, statement("Deny", "GetObject", "a/${jwt:sub}/*")], "GetObject a/x", "GetObject a/u/x", True),
-        ([ALL, statement("Deny", "GetObject", "!a/${jwt:sub}")], "PutObject a/x", "GetObject a/x", True),
-        ([statement("Allow", "*", "!a/${jwt:sub}")], "GetObject b/x", "GetObject a/x", True),
+        ([ALL, statement("Deny", "GetObject", "a/${ldap:user}/*")], "GetObject a/x", "GetObject a/u/x", True),
+        ([ALL, statement("Deny", "GetObject", "!a/${ldap:user}")], "PutObject a/x", "GetObject a/x", True),
+        ([statement("Allow", "*", "!a/${ldap:user}")], "GetObject b/x", "GetObject a/x", True),
         ([statement("Allow", "Put*"), statement("Allow", condition=LDAP)], "PutObject a/x", "GetObject a/x", True),
         ([statement("Allow", "*", "*-logs/*")], "GetObject a-logs/x", "GetObject b/x-logs", True),
         ([ALL, statement("Deny", "GetObject", "a/*")], "GetObjectVersion b/x", "GetObjectVersion a/x", False),

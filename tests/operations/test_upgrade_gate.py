@@ -3,8 +3,12 @@
 import pytest
 from structlog.testing import capture_logs
 
-from dynafs.errors import NotSafe
+from dynafs.access.key import ROOT_KEY, AccessKey
+from dynafs.api.oidc import RoleSpec
+from dynafs.api.spec import Spec
+from dynafs.errors import NotSafe, RequestInvalid
 from dynafs.node import Node
+from tests.support.oidc import HOME_POLICY
 from tests.support.waiting import until
 
 
@@ -21,6 +25,10 @@ async def test_gate_waits_for_all_members_and_then_keeps_older_ones_out(cluster)
     await until(lambda: peers.is_up("n3") and peers.membership.wire_version("n3") == 5)
     with pytest.raises(NotSafe, match="upgrade n3 first: something new needs wire version 6"):
         await services.upgrade.require("something new")
+    with pytest.raises(NotSafe, match="a claim in a policy needs wire version 6"):
+        await services.access_keys.store(AccessKey(id="home", policy=HOME_POLICY), "secret")
+    with pytest.raises(RequestInvalid, match="single sign-on needs wire version 6"):
+        await services.provisioner.plan(Spec(roles={"home": RoleSpec()}), ROOT_KEY, prune=False)
     assert not peers.view.state.is_upgrade_final
 
     await restart(cluster, "n3", 6)

@@ -15,6 +15,12 @@ Kind = Literal["String", "Numeric", "Date", "Bool", "Ip"]
 
 #: Amazon's `aws:userid` of a request without a key.
 ANONYMOUS_USER_ID = "anonymous"
+#: Claims of a web identity that have one value, and so can be variables.
+SINGLE_CLAIMS = ("sub", "iss", "preferred_username", "email", "upn", "name", "given_name", "family_name")
+JWT, GROUPS = "jwt:", "jwt:groups"
+JWT_KEYS = (*(JWT + name for name in SINGLE_CLAIMS), "jwt:aud", GROUPS)
+#: Among the claims of a session that has no room for all of its user's groups.
+SOME_GROUPS = "some_groups"
 #: Their values follow from the caller's key.
 CALLER_KEYS = ("aws:username", "aws:userid", "aws:principaltype")
 EXISTING_TAG, REQUEST_TAG = "s3:existingobjecttag/", "s3:requestobjecttag/"
@@ -36,7 +42,7 @@ _STRINGS = (
 )  # fmt: skip
 #: {key: the types that it has besides String}
 _KINDS: dict[str, tuple[Kind, ...]] = {
-    **dict.fromkeys(_STRINGS, ()),
+    **dict.fromkeys((*_STRINGS, *JWT_KEYS), ()),
     "aws:currenttime": ("Date",),
     "aws:epochtime": ("Date", "Numeric"),
     "aws:securetransport": ("Bool",),

@@ -16,27 +16,27 @@ from dynafs.access.policy.condition_keys import (
     parse_date,
     parse_number,
 )
-from dynafs.access.policy.patterns import patterns_for, per_user, resolvable, substituted
+from dynafs.access.policy.patterns import User, patterns_for, per_user, resolvable, substituted
 
 #: Tests one value of a request. Raises ValueError for one of another type.
 _Test = Callable[[str], bool]
 #: Takes the policy's values and the user. Raises ValueError.
-_Compiler = Callable[[Sequence[str], str], _Test]
+_Compiler = Callable[[Sequence[str], User], _Test]
 #: {IP version: shortest prefix that Amazon does not count as public}
 _NARROW_PREFIX = {4: 8, 6: 32}
 
 
-def _equals(fold: Callable[[str], str], texts: Sequence[str], user: str) -> _Test:
+def _equals(fold: Callable[[str], str], texts: Sequence[str], user: User) -> _Test:
     wanted = {fold(substituted(text, user)) for text in resolvable(texts, user)}
     return lambda value: fold(value) in wanted
 
 
-def _like(texts: Sequence[str], user: str) -> _Test:
+def _like(texts: Sequence[str], user: User) -> _Test:
     return patterns_for(texts, user).matches
 
 
 def _compares(
-    parse: Callable[[str], float], compare: Callable[[float, float], bool], texts: Sequence[str], _user: str
+    parse: Callable[[str], float], compare: Callable[[float, float], bool], texts: Sequence[str], _user: User
 ) -> _Test:
     bounds = [parse(text) for text in texts]
     return lambda value: any(map(partial(compare, parse(value)), bounds))
@@ -52,7 +52,7 @@ def _network(text: str) -> IPv4Network | IPv6Network:
     return found
 
 
-def _within(texts: Sequence[str], _user: str) -> _Test:
+def _within(texts: Sequence[str], _user: User) -> _Test:
     networks = [_network(text) for text in texts]
     return lambda value: any(parse_address(value) in network for network in networks)
 
@@ -106,7 +106,7 @@ class Condition:
         self._test_for = per_user(texts, compiler)
         self._test_for("")  # a variable where a number belongs must fail now
 
-    def holds(self, values: Sequence[str], user: str) -> bool:
+    def holds(self, values: Sequence[str], user: User) -> bool:
         """Return whether the values of a request pass."""
         base, is_negated, for_all, if_exists = self.operator
         test = self._test_for(user)

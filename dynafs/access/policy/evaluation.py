@@ -6,6 +6,7 @@ A session gets the decision of its parents, unless its own policy does not allow
 from dynafs.access.actions import Action
 from dynafs.access.key import ROOT_KEY, AccessKey
 from dynafs.access.policy.bucket_rules import NO_RULES, BucketRules
+from dynafs.access.policy.condition_keys import JWT, JWT_KEYS
 from dynafs.access.policy.decision import Decision, Source
 from dynafs.access.policy.request import Facts, Request
 from dynafs.access.policy.statements import Policy, Statement
@@ -45,7 +46,10 @@ def facts_of(key: AccessKey, request: Request) -> Facts:
     facts = Facts(request, key.id, "" if key.is_anonymous else key.username or key.id)
     if isinstance(key, SessionKey):
         facts.names += key.principals
-        facts.claims = key.session.terms.claims
+        if key.session.terms.claims:
+            facts.add_claims(key.session.terms.claims)
+    elif key.trust:  # a role makes no requests: this is `dynafs key check`
+        facts.add_claims({name.removeprefix(JWT): request.context(name) or () for name in JWT_KEYS})
     return facts
 
 

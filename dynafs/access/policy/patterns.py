@@ -4,17 +4,31 @@ The pieces between stars have fixed lengths, so taking the leftmost match of eac
 """
 
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cached_property, lru_cache, partial
 from typing import TypeVar
 
+from dynafs.access.policy.condition_keys import JWT, SINGLE_CLAIMS
+
 T = TypeVar("T")
+#: The values of variables: a user name, or that followed by `SINGLE_CLAIMS`. Empty ones are missing.
+User = str | tuple[str, ...]
 
 USERS_CACHED_MAX = 128
 _SYMBOLS = re.compile(r"\$\{[^}]*\}?|.", re.DOTALL)
 _NOT_LITERAL = re.compile(r"\$\{[^}]*\}?|[*?]")
 _ESCAPES = {"${*}": "*", "${?}": "?", "${$}": "$"}
-_USER_VARIABLES = ("${aws:username}", "${aws:userid}")
+#: {variable: its index in a `User`}
+_USER_VARIABLES = {"${aws:username}": 0, "${aws:userid}": 0} | {
+    f"${{{JWT}{name}}}": at for at, name in enumerate(SINGLE_CLAIMS, 1)
+}
+
+
+def web_user(name: str, claims: Mapping[str, Sequence[str]]) -> User:
+    """Return the variables of a web identity. A claim with a slash is left out: it could name a folder within that of
+    another user."""
+    found = map(claims.get, SINGLE_CLAIMS)
+    return (name, *[one[0] if one and len(one) == 1 and "/" not in one[0] else "" for one in found])
 
 
 def has_user_variable(text: str) -> bool:
@@ -22,7 +36,8 @@ def has_user_variable(text: str) -> bool:
     variables = [symbol for symbol in _SYMBOLS.findall(text) if len(symbol) > 1 and symbol not in _ESCAPES]
     for variable in variables:
         if variable.lower() not in _USER_VARIABLES:
-            raise ValueError(f"the variable {variable[:100]!r} is not supported; use ${{aws:username}}")
+            advice = "use ${aws:username}, or a claim with one value such as ${jwt:sub}"
+            raise ValueError(f"the variable {variable[:100]!r} is not supported; {advice}")
     return bool(variables)
 
 
@@ -37,19 +52,22 @@ def longest_literal(text: str) -> str:
     return max(_NOT_LITERAL.split(text)[1:], key=len, default="")
 
 
-def substituted(text: str, user: str) -> str:
+def substituted(text: str, user: User) -> str:
     """Return a text with its variables replaced."""
     return "".join(_literal(symbol, user) for symbol in _SYMBOLS.findall(text))
 
 
-def _literal(symbol: str, user: str) -> str:
-    return symbol if len(symbol) == 1 else _ESCAPES.get(symbol, user)
+def _literal(symbol: str, user: User) -> str:
+    if len(symbol) == 1 or symbol in _ESCAPES:
+        return _ESCAPES.get(symbol, symbol)
+    at = _USER_VARIABLES.get(symbol.lower(), 0)
+    return user[at] if isinstance(user, tuple) else "" if at else user
 
 
 class Pattern:
     """One pattern. head: the text before its first wildcard."""
 
-    def __init__(self, text: str, user: str = "") -> None:
+    def __init__(self, text: str, user: User = "") -> None:
         """user: the value of variables, in which wildcards have no meaning."""
         symbols = _SYMBOLS.findall(text)
         end = next((at for at, symbol in enumerate(symbols) if symbol in ("*", "?")), len(symbols))
@@ -119,17 +137,17 @@ class Patterns:
         return None if any(one.may_extend(start) for one in self.all) else False
 
 
-def resolvable(texts: Iterable[str], user: str) -> list[str]:
-    """Return the texts that can match for a user. Without a key there is none, and variables match nothing."""
-    return [text for text in texts if user or not has_user_variable(text)]
+def resolvable(texts: Iterable[str], user: User) -> list[str]:
+    """Return the texts that can match for a user. A variable without a value matches nothing."""
+    return [text for text in texts if all(_literal(symbol, user) for symbol in _NOT_LITERAL.findall(text))]
 
 
-def patterns_for(texts: Iterable[str], user: str) -> Patterns:
+def patterns_for(texts: Iterable[str], user: User) -> Patterns:
     """Return the patterns of a user."""
     return Patterns(Pattern(text, user) for text in resolvable(texts, user))
 
 
-def per_user(texts: Sequence[str], compile_for: Callable[[Sequence[str], str], T]) -> Callable[[str], T]:
+def per_user(texts: Sequence[str], compile_for: Callable[[Sequence[str], User], T]) -> Callable[[User], T]:
     """Return a lookup by user. It compiles the texts once, or once for each recent user if they have variables."""
     if any(map(has_user_variable, texts)):
         return lru_cache(USERS_CACHED_MAX)(partial(compile_for, texts))

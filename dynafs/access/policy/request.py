@@ -11,11 +11,13 @@ from dynafs.access.policy.condition_keys import (
     ANONYMOUS_USER_ID,
     CREATES_FILE,
     EXISTING_TAG,
+    JWT,
     NO_CONTEXT,
     TAG_NAMES,
     RequestContext,
     parse_date,
 )
+from dynafs.access.policy.patterns import User, web_user
 
 DAY_S = 86_400
 
@@ -48,13 +50,20 @@ class Facts(dict[str, Sequence[str] | None]):
 
     def __init__(self, request: Request, key_id: str, user: str) -> None:
         """user: empty for a request without a key."""
-        self.request, self.user = request, user
+        self.request, self._username = request, user
+        self.user: User = user
         self.names: tuple[str, ...] = ("*", key_id, user)
         self.resource: str | None = request.bucket
         if request.action.target == "file":
             self.resource = None if request.path is None else f"{request.bucket}/{request.path}"
 
+    def add_claims(self, claims: Mapping[str, Sequence[str]]) -> None:
+        """Make the caller a web identity."""
+        self.claims, self.user = claims, web_user(self._username, claims)
+
     def __missing__(self, key: str) -> Sequence[str] | None:
+        if key.startswith(JWT):
+            return self.claims.get(key.removeprefix(JWT), ())
         found = self[key] = self._of_s3(key) if key.startswith("s3:") else self._of_aws(key)
         return found
 
@@ -68,9 +77,9 @@ class Facts(dict[str, Sequence[str] | None]):
 
     def _of_aws(self, key: str) -> Sequence[str] | None:
         if key == "aws:userid":
-            return (self.user or ANONYMOUS_USER_ID,)
+            return (self._username or ANONYMOUS_USER_ID,)
         if key == "aws:username":
-            return (self.user,) if self.user else ()
+            return (self._username,) if self.user else ()
         if key == "aws:principaltype":
             return ("User" if self.user else "Anonymous",)
         # `dynafs key check` can ask about another time.

@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from functools import lru_cache
 
 from dynafs.access.actions import Action
-from dynafs.access.policy.condition_keys import EXISTING_TAG
+from dynafs.access.policy.condition_keys import EXISTING_TAG, GROUPS, SOME_GROUPS
 from dynafs.access.policy.conditions import Condition
-from dynafs.access.policy.patterns import Patterns
+from dynafs.access.policy.patterns import Patterns, User
 from dynafs.access.policy.request import Facts
 
 EVERYONE = frozenset({"*"})
@@ -27,7 +27,7 @@ class Statement:
     sid: str
     is_deny: bool
     actions: frozenset[Action]
-    resources: Callable[[str], Patterns]
+    resources: Callable[[User], Patterns]
     excludes_resources: bool = False
     principals: frozenset[str] = EVERYONE
     excludes_principals: bool = False
@@ -65,9 +65,18 @@ class Statement:
             elif condition.is_on_tag:
                 if not self._holds_for_tag(condition, values, facts):
                     return False
+            elif condition.key == GROUPS and SOME_GROUPS in facts.claims:
+                if not self._holds_for_some(condition, values, facts):
+                    return False
             elif not _holds(condition, tuple(values), facts.user):
                 return False
         return None if found is None else True
+
+    def _holds_for_some(self, condition: Condition, known: Sequence[str], facts: Facts) -> bool:
+        """Unless one of the known values settles the condition, a Deny applies and an Allow does not."""
+        holds, operator = _holds(condition, tuple(known) or ("",), facts.user), condition.operator
+        is_settled = operator.base == "Null" or (bool(known) and holds != operator.for_all)
+        return holds if is_settled else self.is_deny
 
     def _holds_for_tag(self, condition: Condition, exact: Sequence[str], facts: Facts) -> bool:
         """A tag's name matches in any case, but a file can have both `class` and `Class`. No spelling evades a Deny. An

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from dynafs.access.actions import Action
 from dynafs.access.key import ANONYMOUS_ID, AccessKey
 from dynafs.access.policy.bucket_rules import BucketRules
-from dynafs.access.policy.condition_keys import CALLER_KEYS
+from dynafs.access.policy.condition_keys import CALLER_KEYS, JWT_KEYS
 from dynafs.access.policy.document import POLICY_SIZE_BYTES_MAX
 from dynafs.access.policy.evaluation import facts_of, is_reserved
 from dynafs.access.policy.parser import ARN_START, parse_policy
@@ -54,7 +54,7 @@ def _visitor_actions(bucket: str, statement: Statement) -> list[Action]:
     if statement.is_deny:
         return []
     # Some request may meet any other condition: from that address, or at that time.
-    loosened = replace(statement, conditions=[one for one in statement.conditions if one.key in CALLER_KEYS])
+    loosened = replace(statement, conditions=[one for one in statement.conditions if one.key in CALLER_KEYS + JWT_KEYS])
     return [
         action
         for action in Action

@@ -44,6 +44,17 @@ BucketArgument = Annotated[
 RightsArgument = Annotated[
     str, typer.Argument(metavar="RIGHTS", help="In a bucket read,write,purge,admin; in the cluster inspect,operate.")
 ]
+AllowOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--allow",
+        metavar="BUCKET=RIGHTS",
+        help=f"Rights in a bucket, BUCKET/FOLDER or 'prefix*': {', '.join(BUCKET_RIGHTS)}.",
+    ),
+]
+ClusterOption = Annotated[
+    str, typer.Option("--cluster", metavar="RIGHTS", help="Rights in the cluster: inspect, operate.")
+]
 
 
 @key_app.command()
@@ -51,17 +62,8 @@ RightsArgument = Annotated[
 def create(
     connection: Connection,
     name: Annotated[str, typer.Argument(metavar="NAME", help="What the key is for, such as backup.")],
-    allow: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--allow",
-            metavar="BUCKET=RIGHTS",
-            help=f"Rights in a bucket, BUCKET/FOLDER or 'prefix*': {', '.join(BUCKET_RIGHTS)}.",
-        ),
-    ] = None,
-    cluster: Annotated[
-        str, typer.Option("--cluster", metavar="RIGHTS", help="Rights in the cluster: inspect, operate.")
-    ] = "",
+    allow: AllowOption = None,
+    cluster: ClusterOption = "",
     expires: Annotated[
         str, typer.Option("--expires", metavar="TIME", help="When the key ends: 12h, 30d or a date; default: never.")
     ] = "",
@@ -75,13 +77,7 @@ def create(
     Its secret is shown once, with the access key id and the S3 endpoint. A script gets a line for the shell:
     eval "$(dynafs key create NAME --allow BUCKET=read)".
     """
-    grants: dict[str, tuple[BucketRight, ...]] = {}
-    for text in allow or []:
-        bucket, _, rights = without_scheme(text).rpartition("=")
-        if not bucket:
-            raise typer.BadParameter(f"--allow {text[:50]!r}: write BUCKET=RIGHTS, for example photos=read,write")
-        _warn_of_pattern(bucket)
-        grants[bucket] = (*grants.get(bucket, ()), *parse_bucket_rights(rights))
+    grants = parse_grants(allow or [])
     _report_made(
         connection,
         lambda client: client.make_key(
@@ -89,6 +85,18 @@ def create(
             expires_unix_ms=_end_unix_ms(expires or "never", "--expires"), key_id=key_id,
         ),
     )  # fmt: skip
+
+
+def parse_grants(allow: list[str]) -> dict[str, tuple[BucketRight, ...]]:
+    """Return the grants of --allow."""
+    grants: dict[str, tuple[BucketRight, ...]] = {}
+    for text in allow:
+        bucket, _, rights = without_scheme(text).rpartition("=")
+        if not bucket:
+            raise typer.BadParameter(f"--allow {text[:50]!r}: write BUCKET=RIGHTS, for example photos=read,write")
+        _warn_of_pattern(bucket)
+        grants[bucket] = (*grants.get(bucket, ()), *parse_bucket_rights(rights))
+    return grants
 
 
 def _report_made(connection: Connection, make: Callable[[DynafsClient], Awaitable[MadeKey]]) -> None:
@@ -118,7 +126,12 @@ def _print_keys(found: list[Key]) -> None:
         return
     table = Table("id", "name", "expires", "rights", box=None, pad_edge=False)
     for key in found:
-        table.add_row(key.id, key.name, _end_of(key), "  ".join(_rights_of(key) + (["policy"] if key.policy else [])))
+        table.add_row(
+            key.id,
+            f"{key.name} (role)".strip() if key.trust else key.name,
+            _end_of(key),
+            "  ".join(_rights_of(key) + (["policy"] if key.policy else [])),
+        )
     out.print(table)
     for key in found:
         _print_unreadable(key)
@@ -134,10 +147,11 @@ def _print_unreadable(key: Key) -> None:
 def show_key(connection: Connection, key_id: KeyArgument) -> None:
     """Show what a key may do, and when it ends."""
     warn_of_public_policies(connection, key_id)  # first, because they need no anonymous key
-    connection.report(lambda client: client.key(key_id), _print_key)
+    connection.report(lambda client: client.key(key_id), print_key)
 
 
-def _print_key(key: Key) -> None:
+def print_key(key: Key) -> None:
+    """Print a key or role."""
     for line in _described(key):
         out.say(line)
     _print_unreadable(key)
@@ -145,6 +159,9 @@ def _print_key(key: Key) -> None:
 
 def _described(key: Key) -> list[str]:
     lines = [f"{key.id}  {key.name}", f"expires  {_end_of(key)}", *(f"may  {one}" for one in _rights_of(key))]
+    if key.trust:
+        claims = " and ".join(f"{name} = {' or '.join(values)}" for name, values in key.trust.match.items())
+        lines.append(f"role  for users of provider {key.trust.provider} with {claims or 'its name in the role claim'}")
     if key.username:
         lines.append(f"username  {key.username}")
     if key.policy:
@@ -171,7 +188,7 @@ def allow(connection: Connection, key_id: KeyArgument, bucket: BucketArgument, r
     grant = _grant(bucket, rights)
     _warn_of_pattern(grant.bucket)
     found = connection.talk(lambda client: client.allow_key(key_id, grant))
-    connection.show(found, _print_key)
+    connection.show(found, print_key)
     if key_id == ANONYMOUS_ID and grant.bucket and Right.GET in given_by(parse_bucket_rights(rights)):
         warn_of_ignored_acls(connection, grant.bucket.partition("/")[0])
 
@@ -186,7 +203,7 @@ def deny(connection: Connection, key_id: KeyArgument, bucket: BucketArgument, ri
         return await client.deny_key(key_id, grant), await _allowed_by_policies(client, key_id, grant)
 
     found, allowed = connection.talk(take)
-    connection.show(found, _print_key)
+    connection.show(found, print_key)
     if grant.bucket:
         _warn_of_remaining(found, normal_scope(grant.bucket), parse_bucket_rights(rights))
     for reason in sorted(allowed):
@@ -239,7 +256,7 @@ def expire(
     """Set when a key ends."""
     end_unix_ms = _end_unix_ms(when, "TIME")
     found = connection.talk(lambda client: client.expire_key(key_id, end_unix_ms))
-    connection.show(found, _print_key)
+    connection.show(found, print_key)
     if end_unix_ms:
         warn_of_public_policies(connection, key_id)
 
@@ -259,7 +276,7 @@ def reissue(
     except OSError as error:
         fail(message_of(error), EXIT_USAGE)
     if secret_stdin:
-        connection.show(connection.talk(lambda client: client.reissue_key(key_id, secret)).key, _print_key)
+        connection.show(connection.talk(lambda client: client.reissue_key(key_id, secret)).key, print_key)
     else:
         _report_made(connection, lambda client: client.reissue_key(key_id, None))
 

@@ -28,6 +28,7 @@ from dynafs.api.keys import (
     UrlToSign,
 )
 from dynafs.api.locks import LegalHoldChange, ObjectLockChange, RetentionChange
+from dynafs.api.oidc import LoginChoices, LoginCode, LoginUrl, Providers, RevokedUser
 from dynafs.api.operating.activity import Activity
 from dynafs.api.operating.audit import AuditEntries
 from dynafs.api.operating.jobs import Census, Hints, Jobs, JobStatus
@@ -77,6 +78,7 @@ from dynafs.http.native.operating.joining import JoinRoutes
 from dynafs.http.native.operating.keys import KeyRoutes, key_id
 from dynafs.http.native.operating.machines import MachineRoutes
 from dynafs.http.native.operating.nodes import NodeRoutes, node_name
+from dynafs.http.native.operating.oidc import LoginRoutes, ProviderRoutes, provider_name
 from dynafs.http.native.operating.owners import OwnerRoutes
 from dynafs.http.native.operating.policies import CheckRoutes, PolicyRoutes
 from dynafs.http.native.operating.public import PublicRoutes
@@ -458,6 +460,22 @@ SESSIONS = Resource(SessionRoutes, (
           SignedUrl, 201, takes=JsonBody(UrlToSign, '{"bucket": "photos", "path": "lake.jpg", "lasts_s": 3600}')),
 ))  # fmt: skip
 
+PROVIDERS = Resource(ProviderRoutes, (
+    Route("GET", "/v1/providers", Action.OPERATE, ProviderRoutes.list_all, "List OpenID Connect providers", Providers),
+    Route("DELETE", "/v1/providers/{provider}", Action.OPERATE, ProviderRoutes.remove, "Remove a provider", None, 204,
+          provider_name),
+    Route("POST", "/v1/providers/{provider}/revoke", Action.OPERATE, ProviderRoutes.revoke, "End a user's sessions",
+          None, 204, provider_name, takes=JsonBody(RevokedUser, '{"user": "alice"}')),
+))  # fmt: skip
+
+LOGINS = Resource(LoginRoutes, (
+    Route("GET", "/v1/login", Action.OPEN, LoginRoutes.choices, "List the providers of the login page", LoginChoices),
+    Route("POST", "/v1/login/{provider}", Action.OPEN, LoginRoutes.begin, "Begin a login through a provider", LoginUrl,
+          200, provider_name, is_inquiry=True),
+    Route("POST", "/v1/login/{provider}/finish", Action.OPEN, LoginRoutes.finish, "Finish a login through a provider",
+          None, 204, provider_name, takes=JsonBody(LoginCode, '{"code": "C", "state": "S"}', size_bytes_max=16 << 10)),
+))  # fmt: skip
+
 DOCUMENT = Resource(lambda services: DocumentRoutes(ROUTES, limits_of(services)), (
     Route("GET", "/openapi.json", Action.AUTHENTICATED, DocumentRoutes.get, "Read this document", msgspec.Raw),
 ))  # fmt: skip
@@ -465,7 +483,7 @@ DOCUMENT = Resource(lambda services: DocumentRoutes(ROUTES, limits_of(services))
 RESOURCES: tuple[Resource[Any], ...] = (
     FILES, DELETES, FORMS, BUCKETS, ARCHIVES, INSPECTION, CHUNKS, OWNERS, RING, TRUST, RECOVERY, NODES, JOBS, EVENTS,
     KEYS, POLICIES, CHECKS, PUBLIC, JOINING, MACHINES, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS, TAGS, ACLS,
-    OUTCOMES, SESSIONS, DOCUMENT,
+    OUTCOMES, SESSIONS, PROVIDERS, LOGINS, DOCUMENT,
 )  # fmt: skip
 #: {path: the path that it is another spelling of}
 ALIASES = {"/v1/files/": "/v1/files"}

@@ -34,7 +34,7 @@ def refused(text, bucket="demo"):
         ({"NotAction": "s3:PutObject"}, "", "NotAction"),
         ({"Resource": "demo/*"}, ".Resource", "demo/*"),
         ({"Resource": f"{ARN}demo2/*"}, ".Resource", "demo2"),
-        ({"Resource": ARN + "demo/${jwt:sub}"}, ".Resource", "jwt:sub"),
+        ({"Resource": ARN + "demo/${ldap:user}"}, ".Resource", "ldap:user"),
         ({"Resource": ARN + "demo/${aws:username"}, ".Resource", "variable"),
         ({"Resource": f"{ARN}demo/*?{'a' * 1024}"}, ".Resource", "1024"),
         ({"Action": "*" * 258}, ".Action", "256"),

@@ -9,6 +9,7 @@ from dynafs.catalog.sessions import KnownSession
 from dynafs.errors import RequestInvalid
 from dynafs.http.access.audit import DETAILS
 from dynafs.http.access.callers import Caller
+from dynafs.http.oidc.identities import WebIdentities
 from dynafs.http.request import ClientRequest
 from dynafs.http.s3.call import iso_time
 from dynafs.http.s3.documents import Content
@@ -32,6 +33,7 @@ class StsCall(NamedTuple):
     request: ClientRequest
     fields: Mapping[str, str]
     caller: Caller
+    identities: WebIdentities
 
     def terms(self, default_duration_s: int) -> Terms:
         """Return the duration, policy and name that the client asks for. Raises RequestInvalid."""

@@ -13,12 +13,14 @@ from dynafs.http.access.callers import UNKNOWN, share_of
 from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
 from dynafs.http.exchange import Exchange
+from dynafs.http.oidc.identities import WebIdentities
 from dynafs.http.request import ClientRequest
 from dynafs.http.s3.authentication import Authenticator
 from dynafs.http.s3.parsing import S3Request, Scheme
 from dynafs.http.s3.sts.call import Result, StsCall
 from dynafs.http.s3.sts.errors import VERSION, StsError, sts_response
 from dynafs.http.s3.sts.signed_actions import assume_role, get_caller_identity
+from dynafs.http.s3.sts.web_identity import assume_role_with_web_identity
 from dynafs.services import Services
 
 #: It is read before its sender is known.
@@ -37,6 +39,7 @@ class StsAction(NamedTuple):
 
 ACTIONS = {
     "AssumeRole": StsAction(assume_role),
+    "AssumeRoleWithWebIdentity": StsAction(assume_role_with_web_identity, is_signed=False),
     "GetCallerIdentity": StsAction(get_caller_identity),
 }
 
@@ -46,6 +49,7 @@ class StsEndpoint:
 
     def __init__(self, services: Services, exchange: Exchange, authenticator: Authenticator) -> None:
         self._services, self._exchange, self._authenticator = services, exchange, authenticator
+        self._identities = WebIdentities(services)
 
     async def answer(self, request: ClientRequest, parsed: S3Request) -> web.StreamResponse:
         """Return the response. Raises DynafsError."""
@@ -63,7 +67,7 @@ class StsEndpoint:
                 raise StsError("MissingAuthenticationToken", f"sign {name} by version 4, for the service sts", 403)
             caller = await self._authenticator.of_sts(parsed, sha256(body).hexdigest())
         self._exchange.admit(request, caller)
-        result = await ACTIONS[name].answer(StsCall(self._services, request, fields, caller))
+        result = await ACTIONS[name].answer(StsCall(self._services, request, fields, caller, self._identities))
         metadata = {"RequestId": request.request_id}
         return sts_response(f"{name}Response", {f"{name}Result": result, "ResponseMetadata": metadata})
 

@@ -2,7 +2,15 @@
 
 from aiohttp import web
 
-from dynafs.errors import DynafsError, PolicyInvalid, RateLimited, SessionTooLarge
+from dynafs.errors import (
+    DynafsError,
+    IdentityTokenExpired,
+    IdentityTokenInvalid,
+    PolicyInvalid,
+    ProviderUnavailable,
+    RateLimited,
+    SessionTooLarge,
+)
 from dynafs.http.s3.documents import PROLOG, Content, rendered
 from dynafs.http.s3.errors import Refusal, refusal_of
 
@@ -19,6 +27,9 @@ _CODES = {
     "SlowDown": (503, "ServiceUnavailable"),
 }
 _BY_CLASS: dict[type[DynafsError], str] = {
+    IdentityTokenExpired: "ExpiredTokenException",
+    IdentityTokenInvalid: "InvalidIdentityToken",
+    ProviderUnavailable: "IDPCommunicationError",
     PolicyInvalid: "MalformedPolicyDocument",
     RateLimited: "Throttling",
     SessionTooLarge: "PackedPolicyTooLarge",
@@ -45,6 +56,8 @@ def sts_response(root: str, content: Content, status: int = 200) -> web.Response
 def error_response(error: DynafsError, request_id: str) -> web.Response:
     """Return the response for any error of an STS request."""
     status, code, message = error.refusal if isinstance(error, StsError) else refusal_of(error)
-    status, code = (400, _BY_CLASS[type(error)]) if type(error) in _BY_CLASS else _CODES.get(code, (status, code))
+    status, code = _CODES.get(code, (status, code))
+    if type(error) in _BY_CLASS:
+        status, code, message = 400, _BY_CLASS[type(error)], error.message
     shown = {"Type": "Sender" if status < 500 else "Receiver", "Code": code, "Message": message}
     return sts_response("ErrorResponse", {"Error": shown, "RequestId": request_id}, status)

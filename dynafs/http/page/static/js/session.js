@@ -6,6 +6,7 @@ import { learnEndpoints } from "./endpoints.js";
 import { finishDeletions } from "./files/changes.js";
 import { showKeyboardHelp } from "./help.js";
 import { icon } from "./icons.js";
+import { finishSignOn, signOnButtons } from "./sign_on.js";
 
 /**
  * @typedef {object} Session
@@ -16,9 +17,10 @@ import { icon } from "./icons.js";
 
 /** Resolve to the session, after a login where the node needs a key. @returns {Promise<Session>} */
 export async function openSession() {
+  const failure = await finishSignOn();
   const session = await call("GET", "/v1/session");
   const isAnonymous = session.needs_key && session.id === "anonymous";
-  const opened = isAnonymous ? await logIn() : session;
+  const opened = isAnonymous ? await logIn(failure) : session;
   whenUnauthorized(() => location.reload());
   learnEndpoints(opened);
   return opened;
@@ -43,12 +45,12 @@ export async function logOut() {
   location.reload();
 }
 
-/** Show the login until a key is accepted. @returns {Promise<Session>} */
-function logIn() {
+/** Show the login until a key is accepted. @param {string} failure of a single sign-on @returns {Promise<Session>} */
+function logIn(failure) {
   return new Promise((resolve) => {
     const id = h("input", { name: "username", autocomplete: "username", required: true, spellcheck: "false" });
     const secret = h("input", { name: "password", type: "password", autocomplete: "current-password", required: true });
-    const problem = h("p", { class: "bad", role: "alert" });
+    const problem = h("p", { class: "bad", role: "alert" }, failure);
     const button = h("button", { class: "primary", type: "submit" }, "Log in");
     const onsubmit = async (/** @type {Event} */ event) => {
       event.preventDefault();
@@ -78,6 +80,7 @@ function logIn() {
     const page = h("main", { class: "login-page" }, form);
     document.body.prepend(page);
     id.focus();
+    void signOnButtons((error) => fill(problem, error.message)).then((buttons) => button.after(...buttons));
   });
 }
 
@@ -86,5 +89,5 @@ export function account(session) {
   const help = h("button", { class: "plain", onclick: showKeyboardHelp }, h("kbd", {}, "?"), "Keyboard");
   if (!session.needs_key) return [help];
   const out = h("button", { class: "plain out", onclick: logOut }, icon("exit"), "Log out");
-  return [help, out, h("span", { title: session.id }, `Key: ${session.name || session.id}`)];
+  return [help, out, h("span", { title: session.id }, `${session.id.startsWith("sso:") ? "User" : "Key"}: ${session.name || session.id}`)];
 }

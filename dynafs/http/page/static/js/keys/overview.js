@@ -66,6 +66,12 @@ function lastUse(key, uses) {
   return h("span", { title: moment(since_unix_ms) }, since_unix_ms === key.created_unix_ms ? "Never used" : `Not used since ${moment(since_unix_ms)}`);
 }
 
+/** @param {NonNullable<Key["trust"]>} trust @returns {HTMLElement} */
+function holders({ provider, match }) {
+  const claims = Object.entries(match).map(([name, values]) => `${name} = ${values.join(" or ")}`);
+  return h("span", {}, `Role for users of provider ${provider} with ${claims.join(" and ") || "its name in the role claim"}`);
+}
+
 /** @param {Key} key @param {Key[]} keys @param {Uses} uses @param {() => Promise<void>} draw */
 function row(key, keys, uses, draw) {
   const isOver = isExpired(key);
@@ -80,7 +86,7 @@ function row(key, keys, uses, draw) {
   return h(
     "li",
     { class: "key", "data-key": key.id },
-    h("div", { class: "what" }, h("strong", {}, key.name || key.id), h("code", { class: "soft" }, key.id), h("span", { class: "facts soft" }, h("span", { title: moment(key.created_unix_ms) }, `Made ${ago(key.created_unix_ms)}`), h("span", { class: isOver ? "bad" : "" }, end), lastUse(key, uses)), unreadable),
+    h("div", { class: "what" }, h("strong", {}, key.name || key.id), h("code", { class: "soft" }, key.id), h("span", { class: "facts soft" }, h("span", { title: moment(key.created_unix_ms) }, `Made ${ago(key.created_unix_ms)}`), h("span", { class: isOver ? "bad" : "" }, end), key.trust ? holders(key.trust) : lastUse(key, uses)), unreadable),
     h("ul", { class: "grants" }, cluster, grants, h("li", { class: "grants", "data-key": "actions" }, add, policy, check)),
     h("button", { class: "plain square", onclick: () => revoke(key, draw), title: "Revoke", "aria-label": `Revoke ${key.name || key.id}` }, icon("remove")),
   );

@@ -1,0 +1,48 @@
+"""Finds OpenID Connect providers and their roles among the records of keys."""
+
+from contextlib import suppress
+
+from dynafs.access import AccessKey
+from dynafs.access.provider import PROVIDER_PREFIX
+from dynafs.access.web_identity import with_revoked
+from dynafs.catalog.access_keys import AccessKeys
+from dynafs.catalog.upgrade_gate import UpgradeGate
+from dynafs.causality import Stamp
+from dynafs.errors import NotFound
+from dynafs.jobs.tasks import SharedTasks
+
+
+class Roles:
+    """Each lookup is a listing at a quorum, shared by concurrent logins. Only changed records are read again."""
+
+    def __init__(self, keys: AccessKeys, upgrade: UpgradeGate) -> None:
+        self._keys, self._upgrade = keys, upgrade
+        self._listings = SharedTasks[list[AccessKey]]()
+        #: {prefix: {(id, stamp): the role or provider, None for an ordinary key}}
+        self._seen: dict[str, dict[tuple[str, Stamp], AccessKey | None]] = {}
+
+    async def providers(self) -> dict[str, AccessKey]:
+        """Return the providers by name. Raises ReadQuorumLost."""
+        found = await self._listings.run(PROVIDER_PREFIX, self._list) if self._upgrade.may_be_enabled else []
+        return {one.id.removeprefix(PROVIDER_PREFIX): one for one in found}
+
+    async def all(self) -> list[AccessKey]:
+        """Return the roles of all providers. Raises ReadQuorumLost."""
+        return [one for one in await self._listings.run("", self._list) if one.trust]
+
+    async def revoke_user(self, provider: str, user: str, now_ms: int) -> None:
+        """End a user's sessions. Raises NotFound, RequestInvalid, QuorumError."""
+        if (
+            await self._keys.change(PROVIDER_PREFIX + provider, lambda key: key and with_revoked(key, user, now_ms))
+            is None
+        ):
+            raise NotFound("provider", provider)
+
+    async def _list(self, prefix: str) -> list[AccessKey]:
+        before, seen = self._seen.get(prefix, {}), {}
+        for version in (await self._keys.stamps(prefix)).items():
+            with suppress(NotFound):  # removed since the listing
+                key = before[version] if version in before else await self._keys.show(version[0])
+                seen[version] = key if key and (key.trust or key.provider) else None
+        self._seen[prefix] = seen
+        return [one for one in seen.values() if one]

@@ -1,0 +1,108 @@
+"""OpenID Connect providers, and logging in to the console through one. They are added with `POST /v1/spec`."""
+
+import asyncio
+
+from aiohttp import web
+
+from dynafs.access.provider import check_provider_name, client_secret_in
+from dynafs.access.session import DURATION_S_MAX, Terms
+from dynafs.api.oidc import LoginChoices, LoginCode, LoginUrl, Providers, ProviderStatus, RevokedUser
+from dynafs.errors import IdentityTokenInvalid, NotFound, ProviderUnavailable, RequestInvalid
+from dynafs.http.access.audit import DETAILS
+from dynafs.http.access.callers import CALLER, Caller, Callers
+from dynafs.http.oidc.identities import KnownProvider, WebIdentities
+from dynafs.http.oidc.login_attempt import LoginAttempt, new_seed, seed_cookie, seed_in
+from dynafs.http.oidc.provider_client import ProviderClient
+from dynafs.http.responses import json_response
+from dynafs.http.routing.parameters import NoQuery, decoded
+from dynafs.http.routing.route import Call, PlainCall
+from dynafs.services import Services
+
+
+def provider_name(rest: str) -> str:
+    """Return the provider that NAME or NAME/ACTION names. Raises RequestInvalid."""
+    return check_provider_name(decoded(rest.partition("/")[0], "provider"))
+
+
+class ProviderRoutes:
+    """What operators do with providers."""
+
+    def __init__(self, services: Services) -> None:
+        self._services, self._identities = services, WebIdentities(services)
+
+    async def list_all(self, _: PlainCall) -> web.StreamResponse:
+        """List the providers, and try to reach each."""
+        return json_response(Providers(await asyncio.gather(*map(self._status, await self._identities.providers()))))
+
+    async def remove(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
+        """Remove a provider, which ends all its sessions."""
+        await self._services.access_keys.revoke((await self._identities.named(call.target)).record.id)
+        return web.Response(status=204)
+
+    async def revoke(self, call: Call[str, NoQuery, RevokedUser]) -> web.StreamResponse:
+        """End the sessions of one user."""
+        await self._services.roles.revoke_user(call.target, call.body.user, self._services.clock.wall_ms())
+        return web.Response(status=204)
+
+    async def _status(self, known: KnownProvider) -> ProviderStatus:
+        settings, problem = known.client.provider, ""
+        try:
+            await ProviderClient(settings, self._services.clock).discover()  # a cache would hide an outage
+        except ProviderUnavailable as error:
+            problem = error.message
+        if self._services.access_keys.is_unreadable(known.record):
+            problem = "it was stored under another cluster.secret; set it and its roles again"
+        return ProviderStatus(known.name, settings, problem)
+
+
+class LoginRoutes:
+    """The provider redirects to the console's page, whose script posts the code. So both steps are same-origin
+    requests, and the login page can show their errors."""
+
+    def __init__(self, services: Services) -> None:
+        self._services, self._identities, self._callers = services, WebIdentities(services), Callers.of(services)
+
+    async def choices(self, _: PlainCall) -> web.StreamResponse:
+        """List the providers of the login page."""
+        found = await self._identities.providers()
+        return json_response(LoginChoices([one.name for one in found if one.client.provider.console]))
+
+    async def begin(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
+        """Return where the browser has to go."""
+        client = (await self._offered(call.target)).client
+        attempt = self._attempt(call.request, call.target, new_seed(self._services.clock))
+        if not (endpoint := (await client.discover()).authorization_endpoint):
+            raise ProviderUnavailable("the provider has no authorization endpoint")
+        cookie = seed_cookie(attempt.seed, is_secure=attempt.redirect_uri.startswith("https:"))
+        return json_response(LoginUrl(attempt.url(client.provider, endpoint)), 200, {"Set-Cookie": cookie})
+
+    async def finish(self, call: Call[str, NoQuery, LoginCode]) -> web.StreamResponse:
+        """Exchange the code, and begin a session."""
+        request, now_ms = call.request, self._services.clock.wall_ms()
+        request[DETAILS] = None  # the code is a secret
+        attempt = self._attempt(request, call.target, seed_in(request.headers.get("Cookie", "")))
+        attempt.check(call.body.state, now_ms)
+        provider = await self._offered(call.target)
+        secret = client_secret_in(self._services.access_keys.secret_of(provider.record) or "")
+        token = await provider.client.exchange(call.body.code, attempt.verifier, attempt.redirect_uri, secret)
+        if token.claims.get("nonce") != attempt.nonce:
+            raise IdentityTokenInvalid("the token belongs to another login")
+        # ID tokens often last only minutes, so this is as long as a login with a key.
+        known = await self._identities.issue(provider, token, Terms(expires_unix_ms=now_ms + DURATION_S_MAX * 1000))
+        caller = request[CALLER] = Caller(known.key, known.secret)
+        request[DETAILS] = {"name": known.key.name, "parents": known.key.session.parents}
+        is_secure = attempt.redirect_uri.startswith("https:")
+        cookies = (self._callers.session_cookie(caller, is_secure=is_secure), seed_cookie("", is_secure=is_secure))
+        return web.Response(status=204, headers=[("Set-Cookie", one) for one in cookies])
+
+    async def _offered(self, name: str) -> KnownProvider:
+        found = await self._identities.named(name)
+        if not found.client.provider.console:
+            raise NotFound("provider", name)
+        return found
+
+    def _attempt(self, request: web.BaseRequest, provider: str, seed: str) -> LoginAttempt:
+        # The gatekeeper has checked that this is the node's own origin, as the browser sees it through any proxy.
+        if not (origin := request.headers.get("Origin")):
+            raise RequestInvalid("Origin", "this login is for browsers; programs use AssumeRoleWithWebIdentity")
+        return LoginAttempt(self._services.settings.cluster.secret, seed, f"{origin}/ui/login/{provider}")

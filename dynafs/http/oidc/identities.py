@@ -1,0 +1,100 @@
+"""From a provider's token to a session."""
+
+from typing import NamedTuple
+
+import msgspec
+
+from dynafs.access import AccessKey, Right
+from dynafs.access.session import Terms
+from dynafs.access.web_identity import NAMES, is_revoked, kept_claims
+from dynafs.catalog.sessions import KnownSession
+from dynafs.errors import Forbidden, IdentityTokenInvalid, NotFound, ProviderUnavailable
+from dynafs.http.oidc.provider_client import ProviderClient
+from dynafs.http.oidc.tokens import Token
+from dynafs.services import Services
+
+#: Of one user. Each request of a session checks all of them.
+ROLES_MAX = 32
+
+
+class KnownProvider(NamedTuple):
+    """A provider as it is stored now."""
+
+    name: str
+    record: AccessKey
+    client: ProviderClient
+
+
+class WebIdentities:
+    """Issues sessions to the users of providers. All methods raise ReadQuorumLost."""
+
+    def __init__(self, services: Services) -> None:
+        self._services = services
+        self._known: dict[str, KnownProvider] = {}
+
+    async def providers(self) -> list[KnownProvider]:
+        """Return all providers, without contacting any."""
+        found = {}
+        for name, record in (await self._services.roles.providers()).items():
+            assert record.provider is not None
+            old = self._known.get(name)
+            kept = old.client if old and old.client.provider == record.provider else None
+            found[name] = KnownProvider(name, record, kept or ProviderClient(record.provider, self._services.clock))
+        self._known = found
+        return list(found.values())
+
+    async def named(self, name: str) -> KnownProvider:
+        """Return a provider. Raises NotFound."""
+        for one in await self.providers():
+            if one.name == name:
+                return one
+        raise NotFound("provider", name)
+
+    async def issuer_of(self, token: Token) -> KnownProvider:
+        """Return the provider that a token claims to be from. Raises IdentityTokenInvalid."""
+        for one in await self.providers():
+            if token.is_for(one.client.provider):
+                return one
+        raise IdentityTokenInvalid("no provider of this cluster has the token's issuer (iss) and client (aud or azp)")
+
+    async def issue(self, provider: KnownProvider, token: Token, terms: Terms, role: str = "") -> KnownSession:
+        """Verify a token and return a session. role: the one that is asked for; an unknown name asks for all.
+
+        Raises IdentityTokenInvalid, ProviderUnavailable, Forbidden, and what `Sessions.issue` raises.
+        """
+        await provider.client.verify(token)
+        roles = await self._roles(provider, token, role)
+        claims = kept_claims(token.claims, roles)
+        # A slow provider leaves time for a revocation, so the record is read again.
+        latest = await self._services.access_keys.confirmed(provider.record.id, is_fresh=True)
+        if latest is None:
+            raise ProviderUnavailable("the provider was removed, or stored under another cluster secret")
+        if is_revoked(latest.key, claims, token.registered.iat * 1000):
+            raise IdentityTokenInvalid("the token was issued before its user was revoked; log in again")
+        name = terms.name or next(claims[one][0] for one in NAMES if one in claims)
+        terms = msgspec.structs.replace(
+            terms, name=name, subject=f"{provider.name}:{token.registered.sub}", claims=claims
+        )
+        return self._services.sessions.issue([*roles, provider.record], terms)
+
+    async def _roles(self, provider: KnownProvider, token: Token, asked: str) -> list[AccessKey]:
+        stored, now_ms = await self._services.roles.all(), self._services.clock.wall_ms()
+        roles = [
+            one
+            for one in stored
+            if one.trust and one.trust.provider == provider.name and not one.is_expired(now_ms)
+            if one.trust.admits(one.id, token.claims, provider.client.provider.role_claim)
+        ]
+        if any(one.id == asked for one in stored):
+            if not (chosen := [one for one in roles if one.id == asked]):
+                raise Forbidden(Right.ANY, reason=f"the token's claims do not match the role {asked}")
+            # Asking for one role must not shed the Deny of another.
+            roles = chosen + [
+                one for one in roles if one.id != asked and one.parsed_policy and one.parsed_policy.has_deny
+            ]
+        if not roles:
+            names = ", ".join(sorted(token.claims))[:500]
+            raise Forbidden(Right.ANY, reason=f"no role matches this user, whose token has the claims {names}")
+        if len(roles) > ROLES_MAX:
+            raise Forbidden(Right.ANY, reason=f"{len(roles)} roles match this user; the limit is {ROLES_MAX}")
+        return roles

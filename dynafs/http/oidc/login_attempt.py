@@ -1,0 +1,62 @@
+"""A console login between its two requests: the authorization code flow with PKCE (RFC 7636).
+
+The browser keeps a random value in a cookie. State, nonce and verifier are MACs of it under the cluster secret, so any
+node can finish the login, and only for the browser, provider and address that began it.
+"""
+
+import base64
+import hmac
+import re
+from hashlib import sha256
+from urllib.parse import quote, urlencode
+
+from dynafs.access.provider import Provider
+from dynafs.errors import Unauthorized
+from dynafs.ports import Clock
+from dynafs.wire.hashing import mac_of
+
+LIFETIME_S = 600
+_COOKIE = re.compile(r"(?:^|; ?)dynafs-login=([0-9]{1,12}\.[0-9a-f]{64})(?:;|$)")
+
+
+class LoginAttempt:
+    """seed: the value of the cookie. redirect_uri: each provider has its own (RFC 9700, section 4.4.2)."""
+
+    def __init__(self, cluster_secret: str, seed: str, redirect_uri: str) -> None:
+        self.seed, self.redirect_uri = seed, redirect_uri
+        key = mac_of(cluster_secret.encode(), b"dynafs: console logins, 1")
+        self.state, self.nonce, self.verifier = (
+            mac_of(key, f"{use} {seed} {redirect_uri}".encode()).hex() for use in ("state", "nonce", "verifier")
+        )
+
+    def url(self, provider: Provider, endpoint: str) -> str:
+        """Return where the user logs in."""
+        challenge = base64.urlsafe_b64encode(sha256(self.verifier.encode()).digest()).decode().rstrip("=")
+        query = {
+            "response_type": "code", "client_id": provider.client_id, "redirect_uri": self.redirect_uri,
+            "scope": " ".join(dict.fromkeys(("openid", *provider.scopes))), "state": self.state, "nonce": self.nonce,
+            "code_challenge": challenge, "code_challenge_method": "S256",
+        }  # fmt: skip
+        return f"{endpoint}{'&' if '?' in endpoint else '?'}{urlencode(query, quote_via=quote)}"
+
+    def check(self, state: str, now_ms: int) -> None:
+        """Raise Unauthorized unless the provider's response belongs to this attempt, and is in time."""
+        if not hmac.compare_digest(state.encode(), self.state.encode()) or int(self.seed.split(".")[0]) * 1000 < now_ms:
+            raise Unauthorized("this login took too long, or began in another browser or tab; try again")
+
+
+def new_seed(clock: Clock) -> str:
+    """Return the seed of a new attempt."""
+    return f"{clock.wall_ms() // 1000 + LIFETIME_S}.{clock.random_bytes(32).hex()}"
+
+
+def seed_in(cookies: str) -> str:
+    """Return the seed in a Cookie header, or one that has expired."""
+    found = _COOKIE.search(cookies)
+    return found[1] if found else "0"
+
+
+def seed_cookie(seed: str, *, is_secure: bool) -> str:
+    """Return the value of Set-Cookie; an empty seed removes it."""
+    lasts_s, secure = LIFETIME_S if seed else 0, "; Secure" if is_secure else ""
+    return f"dynafs-login={seed}; Path=/v1/login; Max-Age={lasts_s}; HttpOnly; SameSite=Lax{secure}"

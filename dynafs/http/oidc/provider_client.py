@@ -1,0 +1,140 @@
+"""Requests to one provider: its discovery document, its keys, and the exchange of a code."""
+
+import asyncio
+import base64
+import ssl
+from functools import cached_property
+from typing import Annotated, Any, TypeVar
+from urllib.parse import quote
+
+import aiohttp
+import msgspec
+
+from dynafs.access.provider import Provider, is_protected
+from dynafs.errors import IdentityTokenInvalid, ProviderUnavailable
+from dynafs.http.oidc.tokens import Token
+from dynafs.ports import Clock
+
+T = TypeVar("T")
+
+TIMEOUT_S = 5.0
+RESPONSE_SIZE_BYTES_MAX = 1 << 20
+#: Keys are fetched again after `FRESH_S`, and used until `STALE_S` while the provider is down.
+FRESH_S, STALE_S = 300.0, 3600.0
+#: Between two fetches, since anyone can send a token with an unknown key.
+PAUSE_S = 5.0
+EXCHANGES_MAX = 16
+
+
+class Discovery(msgspec.Struct):
+    """The provider's endpoints. One for workloads, such as Kubernetes, has no login."""
+
+    issuer: str
+    jwks_uri: str
+    authorization_endpoint: str = ""
+    token_endpoint: str = ""
+    token_endpoint_auth_methods_supported: tuple[str, ...] = ("client_secret_basic",)
+
+
+class _KeySet(msgspec.Struct):
+    keys: Annotated[list[dict[str, Any]], msgspec.Meta(max_length=100)]
+
+
+class _Grant(msgspec.Struct):
+    id_token: str = ""
+    error: str = "no id_token"
+
+
+class ProviderClient:
+    """Caches what a provider publishes. All methods raise ProviderUnavailable."""
+
+    def __init__(self, provider: Provider, clock: Clock) -> None:
+        self.provider, self._clock = provider, clock
+        self._discovery: Discovery | None = None
+        self._keys: list[dict[str, Any]] = []
+        self._fetched_s = self._tried_s = float("-inf")
+        self._failure = ""
+        self._fetching, self._exchanges = asyncio.Lock(), asyncio.Semaphore(EXCHANGES_MAX)
+
+    async def discover(self) -> Discovery:
+        """Return the endpoints."""
+        if self._clock.monotonic_s() >= self._fetched_s + FRESH_S:
+            await self._refresh()
+        if self._discovery is None or self._clock.monotonic_s() >= self._fetched_s + STALE_S:
+            raise ProviderUnavailable(self._failure)
+        return self._discovery
+
+    async def verify(self, token: Token) -> None:
+        """Raise IdentityTokenInvalid unless the provider has issued the token to this client, and it is valid now."""
+        if not token.is_for(self.provider):
+            raise IdentityTokenInvalid("the token has another issuer or audience")
+        await self.discover()
+        if not token.is_signed_by(self._keys):
+            await self._refresh()
+            if not token.is_signed_by(self._keys):
+                if self._failure:
+                    raise ProviderUnavailable(self._failure)
+                raise IdentityTokenInvalid("no key of the provider has signed the token", is_wrong=True)
+        token.check_times(self._clock.wall_ms() / 1000)
+
+    async def exchange(self, code: str, verifier: str, redirect_uri: str, secret: str) -> Token:
+        """Return the ID token for a code, not yet verified. Raises IdentityTokenInvalid."""
+        found, client_id, headers = await self.discover(), self.provider.client_id, {}
+        form = {"grant_type": "authorization_code", "code": code, "code_verifier": verifier}
+        form |= {"redirect_uri": redirect_uri}
+        if secret and "client_secret_basic" in found.token_endpoint_auth_methods_supported:
+            pair = f"{quote(client_id, safe='')}:{quote(secret, safe='')}"  # RFC 6749, section 2.3.1
+            headers["Authorization"] = f"Basic {base64.b64encode(pair.encode()).decode()}"
+        else:
+            form |= {"client_id": client_id} | ({"client_secret": secret} if secret else {})
+        async with self._exchanges:
+            grant = await self._request(found.token_endpoint, _Grant, form, headers)
+        if not grant.id_token:
+            raise IdentityTokenInvalid(f"the provider refused the login: {grant.error[:100]}", is_wrong=True)
+        return Token.parse(grant.id_token)
+
+    async def _refresh(self) -> None:
+        async with self._fetching:
+            if self._clock.monotonic_s() < self._tried_s + PAUSE_S:
+                return
+            try:
+                found = await self._fetch_discovery()
+                self._keys = (await self._request(found.jwks_uri, _KeySet)).keys
+                self._discovery, self._fetched_s, self._failure = found, self._clock.monotonic_s(), ""
+            except ProviderUnavailable as error:
+                self._failure = error.message
+            self._tried_s = self._clock.monotonic_s()
+
+    async def _fetch_discovery(self) -> Discovery:
+        issuer = self.provider.issuer
+        found = await self._request(f"{issuer.rstrip('/')}/.well-known/openid-configuration", Discovery)
+        if found.issuer != issuer:
+            raise ProviderUnavailable(f"the provider calls itself {found.issuer[:200]!r}, not {issuer!r}")
+        for url in filter(None, (found.jwks_uri, found.authorization_endpoint, found.token_endpoint)):
+            if not is_protected(url, allows_loopback=issuer.startswith("http:")):
+                raise ProviderUnavailable(f"the provider's endpoint {url[:200]!r} does not use HTTPS")
+        return found
+
+    @cached_property
+    def _tls(self) -> ssl.SSLContext | bool:
+        return ssl.create_default_context(cadata=self.provider.ca) if self.provider.ca else True
+
+    async def _request(
+        self, url: str, kind: type[T], form: dict[str, str] | None = None, headers: dict[str, str] | None = None
+    ) -> T:
+        try:
+            async with aiohttp.request(
+                "POST" if form else "GET", url, data=form, headers=headers, ssl=self._tls, allow_redirects=False,
+                timeout=aiohttp.ClientTimeout(TIMEOUT_S),
+            ) as response:  # fmt: skip
+                if response.status not in ((200, 400, 401) if form else (200,)):
+                    raise ProviderUnavailable(f"the provider answered {url[:200]} with status {response.status}")
+                body = bytearray()
+                async for piece in response.content.iter_any():
+                    body += piece
+                    if len(body) > RESPONSE_SIZE_BYTES_MAX:
+                        raise ProviderUnavailable(f"{url[:200]} has more than {RESPONSE_SIZE_BYTES_MAX} bytes")
+            return msgspec.json.decode(body, type=kind)
+        except (aiohttp.ClientError, OSError, ValueError, msgspec.DecodeError, RecursionError) as error:
+            reason = str(error)[:300] or f"no response within {TIMEOUT_S:g} s"
+            raise ProviderUnavailable(f"the provider failed at {url[:200]}: {reason}") from None

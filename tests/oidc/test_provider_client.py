@@ -1,0 +1,46 @@
+"""How a node gets and keeps a provider's keys."""
+
+import time
+from types import SimpleNamespace
+
+import pytest
+
+from dynafs.access.provider import Provider, is_protected
+from dynafs.cli.nodes.dev_certificate import prepare_certificate
+from dynafs.errors import IdentityTokenInvalid, ProviderUnavailable
+from dynafs.http.oidc.provider_client import FRESH_S, PAUSE_S, STALE_S, ProviderClient
+from dynafs.http.oidc.tokens import Token
+from tests.support.oidc import RealProvider
+
+
+async def test_keys_need_a_trusted_issuer_are_fetched_at_a_limited_rate_and_expire(tmp_path):
+    files, now_s = prepare_certificate(tmp_path), 0.0
+    clock = SimpleNamespace(monotonic_s=lambda: now_s, wall_ms=lambda: time.time() * 1000)
+    real = RealProvider(tls={"key": files.key.read_text(), "cert": files.certificate.read_text()})
+
+    def client_of(issuer, ca):
+        return ProviderClient(Provider(issuer=issuer, client_id="dynafs", ca=ca), clock)
+
+    client = client_of(real.issuer, files.authority.read_text())
+    with real:
+        with pytest.raises(ProviderUnavailable, match="certificate"):
+            await client_of(real.issuer, "").discover()
+        with pytest.raises(ProviderUnavailable, match="calls itself"):
+            await client_of(f"{real.issuer}/", client.provider.ca).discover()
+        await client.verify(Token.parse(real.signed()))
+    with real:
+        with_new_key = Token.parse(real.signed())
+        with pytest.raises(IdentityTokenInvalid):
+            await client.verify(with_new_key)
+        now_s += PAUSE_S
+        await client.verify(with_new_key)
+    now_s += FRESH_S
+    await client.verify(with_new_key)
+    now_s += STALE_S
+    with pytest.raises(ProviderUnavailable):
+        await client.verify(with_new_key)
+
+
+@pytest.mark.parametrize("url", ["http://id.invalid", "http://localhost@id.invalid", "https://", "javascript:0"])
+def test_only_loopback_may_do_without_https(url):
+    assert not is_protected(url)
