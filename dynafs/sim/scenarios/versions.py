@@ -5,7 +5,7 @@ import random
 from itertools import permutations
 
 from dynafs.files import FileName
-from dynafs.files.history.changes import Purge, SetLegalHold, SetRetention, SetTags
+from dynafs.files.history.changes import Purge, SetAcl, SetLegalHold, SetRetention, SetTags
 from dynafs.files.history.locks import Lock, Retention
 from dynafs.files.tags import encoded_tags
 from dynafs.files.versioning import RetentionMode, VersioningMode
@@ -148,6 +148,7 @@ async def owners_compete_for_a_history(stage: Stage) -> None:
             edits: list[VersionChange] = [
                 SetTags(target, encoded_tags([("by", value)], 1)),
                 SetLegalHold(target, is_on=True),
+                SetAcl(target, "private" if step % 2 else "public-read"),
             ]
             if rng.random() < 0.6:
                 await client.change(node, "f", rng.choice([*edits, Purge(target), Purge(target)]))

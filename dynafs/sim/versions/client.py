@@ -11,7 +11,8 @@ from dynafs.causality import Stamp
 from dynafs.contents.outcomes import RequestKey
 from dynafs.errors import DynafsError, NotFound, VersionIsMarker, VersionLocked
 from dynafs.files import FileName, Version
-from dynafs.files.history.changes import Amendment, Purge, SetLegalHold, SetRetention, SetTags
+from dynafs.files.acls import acl_of
+from dynafs.files.history.changes import Amendment, Purge, SetAcl, SetLegalHold, SetRetention, SetTags
 from dynafs.files.history.ids import number_of
 from dynafs.files.history.locks import NO_LOCK, Lock
 from dynafs.files.version import TAGS_FIELD
@@ -308,7 +309,7 @@ def _named(version_id: str, value: str) -> Seen:
 
 def _seen(version: Version) -> Seen:
     value = MARKER if version.is_marker else version.metadata["value"]
-    properties = _properties(version.lock, version.metadata.get(TAGS_FIELD, ""))
+    properties = _properties(version.lock, version.metadata.get(TAGS_FIELD, ""))._replace(acl=acl_of(version))
     if version.history is None:
         return Seen(NULL, value, properties=properties)
     return Seen(version.version_id, value, version.number, version.modified_ms / 1000, properties)
@@ -327,6 +328,8 @@ def _edit(span: Span, change: VersionChange) -> Edit:
             return edit("purge", bypasses=change.bypasses_governance)
         case SetTags():
             return edit("tags", wanted=Properties(change.tags))
+        case SetAcl():
+            return edit("acl", wanted=Properties(acl=change.acl))
         case SetRetention():
             return edit("retention", wanted=_properties(Lock(change.retention)), bypasses=change.bypasses_governance)
         case SetLegalHold():

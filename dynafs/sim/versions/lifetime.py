@@ -82,6 +82,8 @@ def _after(state: Properties, edit: Edit) -> State:
             return "removed"
         case "tags":
             return state._replace(tags=edit.wanted.tags)
+        case "acl":
+            return state._replace(acl=edit.wanted.acl)
         case "retention":
             return state._replace(mode=edit.wanted.mode, until_s=edit.wanted.until_s)
         case "hold":

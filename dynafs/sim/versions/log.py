@@ -25,6 +25,7 @@ class Properties(NamedTuple):
     mode: str = ""
     until_s: float = 0.0
     is_held: bool = False
+    acl: str = ""
 
 
 class Seen(NamedTuple):
@@ -68,7 +69,7 @@ class Edit(NamedTuple):
     """
 
     span: Span
-    kind: Literal["purge", "tags", "retention", "hold"]
+    kind: Literal["purge", "tags", "acl", "retention", "hold"]
     target: str
     outcome: Literal["done", "locked", "unknown"] = "done"
     wanted: Properties = Properties()

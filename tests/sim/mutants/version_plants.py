@@ -18,6 +18,7 @@ from dynafs.healing import manifest_scan, tombstones
 from dynafs.healing.upload_lookup import UploadLookup
 
 _add, _check_purge, _version_in, _ask = Rule.add, Rule.check_purge, rows.version_in, UploadLookup._ask
+_amend = Rule.amend
 
 
 def _skip_archive(self, draft):
@@ -44,6 +45,14 @@ async def _drop_note(self, *_):
 def _ignore_note(row, head):
     """Read a row without the note in its head."""
     return _version_in(row, replace(head, history=replace(head.history, note=None)))
+
+
+def _forget_acl(self, target, change):
+    """Leave the ACL out of the note for a noncurrent version."""
+    step = _amend(self, target, change)
+    history = step.head.history
+    note = history.note and replace(history.note, labels=history.note.tags)
+    return step._replace(head=replace(step.head, history=replace(history, note=note)))
 
 
 def _overwrite_any_row(row, revision):
@@ -115,6 +124,7 @@ VERSION_PLANTS = {
     "null-version-kept": [(Rule, "add", _keep_old_null)],
     "note-dropped": [(rows.Rows, "apply_note", _drop_note)],
     "note-ignored": [(rows, "version_in", _ignore_note)],
+    "note-without-acl": [(Rule, "amend", _forget_acl)],
     "row-overwritten-late": [(rows, "is_below", _overwrite_any_row)],
     "unsettled-head-trusted": [(HeadGoal, "_is_settled", _trust_any_head)],
     "successor-not-promoted": [(rows.Rows, "successor", _promote_none)],

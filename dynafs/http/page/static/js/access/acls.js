@@ -57,7 +57,7 @@ export function aclSection({ bucket, may, signal }, entry, versionId) {
     section.dispatchEvent(new Event("aclchange", { bubbles: true }));
   };
   const edit = () => choose(`ACL of ${entry.name}`, "Uploading the file again replaces its ACL.", ACLS, current, save);
-  const section = h("section", { "aria-label": "ACL", hidden: true });
+  const section = h("section", { class: "acl", "aria-label": "ACL", hidden: true });
   call("GET", address, { signal }).then(show, (error) => hasStatus(error, 403, 404) || noteFailure(error));
   return section;
 }
