@@ -25,3 +25,7 @@ METADATA_PREFIX = "X-Meta-"
 EXACT_VALUES = "X-Dynafs-Exact-Values"
 #: In a CreateMultipartUpload whose attributes are in its body, and in the response. Signatures must cover X-Amz-*.
 ATTRIBUTES_IN_BODY = "X-Amz-Dynafs-Attributes"
+#: In the response to GetBucketVersioning, if the bucket follows the ACLs of its files: the mode in effect.
+FILE_ACLS = "X-Dynafs-File-Acls"
+#: In the response to GetBucketAcl, if everyone has a grant in the bucket. An ACL cannot show `get`, or a folder.
+PUBLIC_GRANTS = "X-Dynafs-Public-Grants"

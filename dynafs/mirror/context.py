@@ -5,7 +5,7 @@ from concurrent.futures import Executor
 from typing import NamedTuple
 
 from dynafs.mirror.ledger import Ledger
-from dynafs.mirror.options import Options
+from dynafs.mirror.options import Options, SettingName
 from dynafs.mirror.report import Report
 from dynafs.mirror.s3.folder import Folder
 
@@ -21,6 +21,13 @@ class Context(NamedTuple):
     file_threads: Executor
     part_threads: Executor
     now_s: Callable[[], float]
+    #: the ACL public-read would open more on the target than on the source, or be refused
+    withholds_public_read: bool = False
+
+    @property
+    def carries_acls(self) -> bool:
+        """Whether copies get the ACLs of their originals."""
+        return self.target.follows_acls and SettingName.FILE_ACLS not in self.options.skipped
 
     @property
     def has_history(self) -> bool:

@@ -19,6 +19,8 @@ class SettingName(StrEnum):
     PUBLIC_ACCESS_BLOCK = "public-access-block"
     ACL = "acl"
     POLICY = "policy"
+    NOTIFICATIONS = "notifications"
+    FILE_ACLS = "file-acls"
 
 
 class Options(NamedTuple):

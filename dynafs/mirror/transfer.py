@@ -15,6 +15,7 @@ from shutil import copyfileobj
 from tempfile import SpooledTemporaryFile
 from typing import Any
 
+from dynafs.mirror.acls import wanted_acl
 from dynafs.mirror.context import Context
 from dynafs.mirror.report import MirrorFailed
 from dynafs.mirror.s3.attributes import Attributes, Headers, headers_of, left_behind, md5_in, read_attributes
@@ -139,6 +140,8 @@ class Transfer:
             self._context, attributes._replace(tags=[]) if TAGS in self._dropped else attributes
         )
         headers = sent.headers(now_s, has_lock=self._target.has_lock)
+        if acl := wanted_acl(self._context, self._entry):
+            headers["x-amz-acl"] = acl
         self._lost, self._checksum = list(left_behind(found)), None
         self._used |= {TAGS} if attributes.tags else set()
         if not all(value.isascii() for value in headers.values()):

@@ -4,6 +4,10 @@ A store may accept a write and still drop or alter a part of it. So a copy is re
 ledger, from which each later pass reports it again.
 """
 
+from msgspec import UNSET, UnsetType
+
+from dynafs.files.acls import Acl
+from dynafs.mirror.acls import KEPT_PRIVATE, next_acl, wanted_acl
 from dynafs.mirror.context import Context
 from dynafs.mirror.ledger import Origin, identity_of
 from dynafs.mirror.metadata import differences, may_be_stored_as
@@ -11,6 +15,7 @@ from dynafs.mirror.pairing import is_later
 from dynafs.mirror.s3.attributes import META, Attributes, read_attributes, read_tags
 from dynafs.mirror.s3.download import hash_contents
 from dynafs.mirror.s3.endpoint import RequestFailed
+from dynafs.mirror.s3.file_acls import read_acl
 from dynafs.mirror.s3.folder import NULL_ID, Entry, digest_of
 from dynafs.mirror.updates import OUTRANKED, TAGS, Update, is_outranked, stricter_locks, updates
 
@@ -33,6 +38,8 @@ class Version:
         self._source, self._target, self._options = context.source, context.target, context.options
         self._name = context.target.name(copy.key)
         self._left_behind: tuple[str, ...] = ()
+        self._acl: Acl | UnsetType | None = UNSET
+        self._acl_notes: set[str] = set()
 
     def record_marker(self) -> None:
         """Remember the copy of a delete marker, which has no attributes."""
@@ -43,10 +50,11 @@ class Version:
         self._left_behind = left_behind
         self._note(*left_behind)
         seen, proven, kind = self._seen(wanted), self._target.proven, digest_of((wanted, "-" in self._copy.etag))
-        if kind in proven and not self._options.verify:
+        if kind in proven and not (self._options.verify or self._context.carries_acls):
             self._record(seen, ())
             return
         self._record(seen, None)
+        self._settle_acl()
         if (found := self._read_unless_denied(wanted, seen)) is None:
             return
         is_exact = not self._settle(wanted, found, seen) and not any(updates(self._context, wanted, found))
@@ -68,6 +76,7 @@ class Version:
         wanted = read_attributes(self._source, original)
         if self._is_settled(known, seen := self._seen(wanted)):
             return True
+        self._settle_acl()
         is_unchanged = self._is_unchanged(known, seen)
         if (found := self._read_unless_denied(wanted, seen) if is_unchanged else self._read(wanted)) is None:
             return True
@@ -99,8 +108,35 @@ class Version:
     def _seen(self, attributes: Attributes | None) -> str:
         """Return a value that changes with the attributes. It comes from the listing if that shows all of them."""
         if self._original.described and not self._source.has_lock:
-            return self._original.described
-        return digest_of((attributes, self._target.has_lock))
+            return self._original.described + self._seen_acl()
+        return digest_of((attributes, self._target.has_lock)) + self._seen_acl()
+
+    def _seen_acl(self) -> str:
+        if not self._context.carries_acls:
+            return ""
+        if self._source.follows_acls and self._original.described:
+            return digest_of((self._original.described, self._context.withholds_public_read))
+        return "" if (acl := self._wanted_acl()) is None else digest_of(acl)
+
+    def _wanted_acl(self) -> Acl | None:
+        if self._acl is UNSET:
+            self._acl = wanted_acl(self._context, self._original)
+        return self._acl
+
+    def _settle_acl(self) -> None:
+        """Unlike other attributes, an ACL that the target does not take fails the file."""
+        if (wanted := self._wanted_acl()) is None:
+            return
+        found = read_acl(self._target, self._copy)
+        if (acl := next_acl(wanted, found)) != wanted:
+            self._acl_notes.add(KEPT_PRIVATE)
+        if acl == found:
+            return
+        if self._options.dry_run:
+            differs(self._context, self._copy.key, "the target differs in its ACL")
+        else:
+            self._target.call("put_object_acl", self._copy, ACL=acl)
+        self._context.report.change("updated", self._name, "update the ACL")
 
     def _is_unchanged(self, known: Origin | None, seen: str) -> bool:
         return known is not None and known[:3] == (identity_of(self._original), self._original.etag, seen)
@@ -155,7 +191,7 @@ class Version:
                 context.report.change("updated", self._name, f"update the {update.what}")
                 if self._options.dry_run:
                     differs(context, self._copy.key, f"the target differs in its {update.what}")
-        self._record(seen, tuple(sorted(lacking)))
+        self._record(seen, tuple(sorted(lacking | self._acl_notes)))
         if self._options.verify:
             self._verify_contents()
         return lacking

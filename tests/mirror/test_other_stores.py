@@ -1,5 +1,6 @@
 """Bucket settings to and from real MinIO and Garage."""
 
+import asyncio
 import json
 
 import pytest
@@ -8,6 +9,7 @@ from botocore.exceptions import ClientError
 from tests.mirror.sites import changes, link, mirror, site
 from tests.mirror.test_command import TAGS, policy
 from tests.mirror.test_settings import CORS, counting_writes, encryption, notes, rule, rules_of, set_rules
+from tests.s3.conftest import SECRET
 from tests.support.local_cluster import shares_cluster
 from tests.support.other_stores import KMS_KEY
 
@@ -147,3 +149,36 @@ async def test_deletions_are_counted_by_current_files_where_the_target_has_no_ve
     await here.write(bucket, "-")
     assert "--force" in str((await mirror(f"here:{bucket}", "garage:", "--delete", code=1))["errors"])
     assert garage.s3.get_object(Bucket=bucket, Key="k")["Body"].read() == b"a"
+
+
+async def test_filters_of_mc_reach_dynafs_and_return(minio, there, bucket):
+    name = minio.new_bucket()
+    minio.mc("alias", "set", "there", there.url, "tester", SECRET, "--api", "s3v4")
+    await there.create(bucket)
+    for flags in ("--tags a=1", "--size-gt 1KiB", "--prefix p/ --tags a=1&b=2 --size-gt 1 --size-lt 1MiB"):
+        for place in (f"minio/{name}", f"there/{bucket}"):
+            await asyncio.to_thread(minio.mc, "ilm", "rule", "add", "--expire-days", "3", *flags.split(), place)
+    for route in ((f"minio:{name}", "there:"), (f"there:{name}", f"minio:{name}-back")):
+        assert "lifecycle" not in notes(await mirror(*route))
+        assert changes(await mirror(*route)) == {}
+    for one in (name, bucket):
+        found = await there.server.cluster.nodes["n1"].services.lifecycle.find(one)
+        wanted = [("", {"a": "1"}, None, None), ("", None, 1024, None), ("p/", {"a": "1", "b": "2"}, 1, 1 << 20)]
+        assert [each.filter for each in found.rules] == wanted
+
+
+async def test_no_filter_of_dynafs_is_wider_in_another_store(here, minio, garage, bucket):
+    name, tag = minio.bucket_name(), {"Key": "a", "Value": "1"}
+    filters = {
+        "not empty": {"ObjectSizeGreaterThan": 0}, "small": {"ObjectSizeLessThan": 9}, "tagged": {"Tag": tag},
+        "both": {"And": {"Prefix": "p/", "Tags": [tag | {"Key": key} for key in "bc"]}},
+    }  # fmt: skip
+    await here.create(name)
+    await set_rules(here, name, *(rule(one, Filter=selection) for one, selection in filters.items()))
+    for store in (minio, garage):
+        named = notes(await mirror(f"here:{name}", f"{store.name}:"))
+        kept = {one["ID"]: one["Filter"] for one in store.s3.get_bucket_lifecycle_configuration(Bucket=name)["Rules"]}
+        assert "small" in kept
+        assert kept == {one: selection for one, selection in filters.items() if repr(one) not in named}
+    for tags, expires in (("b=1&c=1", True), ("b=1&c=2", False), ("a=2", False)):
+        assert ("Expiration" in minio.s3.put_object(Bucket=name, Key="p/k", Body=b"x" * 9, Tagging=tags)) == expires

@@ -127,13 +127,13 @@ async def test_rules_that_the_target_refuses_block_no_others(here, there, bucket
     await set_rules(here, bucket, *map(rule, "abcde"))
 
     def edit(body):
-        body = body.replace(b"<Prefix>b/</Prefix>", b"<Tag><Key>k</Key><Value>v</Value></Tag>")
+        body = body.replace(b"<Prefix>b/</Prefix>", b"<Tag><Key>k</Key><Value>*</Value></Tag>")
         return body.replace(b"<ID>d</ID>", b"<ID>d</ID><Transition><Days>1</Days></Transition>")
 
     async with showing(here, "lifecycle", edit) as source, counting_writes(there) as (target, writes):
         first = await mirror(f"{source}/{bucket}", target)
         assert await rules_of(there, bucket) == [rule(name) for name in "acde"]
-        assert re.search(r"rule 'b'.*Tag", notes(first))
+        assert re.search(r"rule 'b'.*tag value", notes(first))
         assert re.search(r"Transition.*rule 'd'", notes(first))
         await there.write(bucket, "x")  # a surplus must not withdraw rules that are up to date
         writes.clear()

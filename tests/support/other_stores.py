@@ -8,7 +8,7 @@ import secrets
 import subprocess
 from base64 import b64encode
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from itertools import count
 from pathlib import Path
 
@@ -85,16 +85,22 @@ def _output(*command: str, **environment: str) -> str:
 
 
 @contextmanager
-def running_minio(program: str, work: Path) -> Iterator[MinIO]:
+def running_minio(program: str, work: Path, **settings: str) -> Iterator[MinIO]:
     """Run an empty MinIO during the block."""
     store = MinIO("minio", work, "us-east-1", "minio-root", "root-password")
     with store.running(
         program, "server", "--address", store.address, str(store.work / "data"),
         MINIO_ROOT_USER=store.key_id, MINIO_ROOT_PASSWORD=store.secret, MINIO_UPDATE="off", MINIO_BROWSER="off",
-        MINIO_CI_CD="1", MINIO_KMS_SECRET_KEY=f"{KMS_KEY}:{b64encode(bytes(range(32))).decode()}",
+        MINIO_CI_CD="1", MINIO_KMS_SECRET_KEY=f"{KMS_KEY}:{b64encode(bytes(range(32))).decode()}", **settings,
     ):  # fmt: skip
         wait_for(f"{store.url}/minio/health/cluster")
         yield store
+
+
+def minio_with_webhook(work: Path, url: str) -> AbstractContextManager[MinIO]:
+    """Run a MinIO whose target PRIMARY is this URL."""
+    settings = {"MINIO_NOTIFY_WEBHOOK_ENABLE_PRIMARY": "on", "MINIO_NOTIFY_WEBHOOK_ENDPOINT_PRIMARY": url}
+    return running_minio(_program("minio"), work, **settings)
 
 
 @contextmanager

@@ -69,7 +69,8 @@ def mirror(
     from dynafs.cli.mirror.metrics import MirrorMetrics  # noqa: PLC0415
     from dynafs.cli.mirror.running import run_mirror  # noqa: PLC0415
 
-    settings = frozenset(SettingName if no_settings else skipped or ())
+    # The ACLs of files go with the files, and dropping them can expose some.
+    settings = frozenset(skipped or ()) | ({*SettingName} - {SettingName.FILE_ACLS} if no_settings else set())
     state = state or user_path(os.environ.get("XDG_CACHE_HOME") or "~/.cache") / "dynafs/mirror"
     interval_s = parse_duration_s(interval) if watch else None
     try:

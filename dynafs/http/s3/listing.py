@@ -15,8 +15,10 @@ from aiohttp import web
 
 from dynafs.access import Action
 from dynafs.catalog.row_pages import BEHIND
-from dynafs.files import Version
+from dynafs.files import FileName, Version
+from dynafs.files.acls import acl_of
 from dynafs.files.name import PATH_SIZE_BYTES_MAX, common_prefix
+from dynafs.http.acls import visible_acl
 from dynafs.http.s3.call import OWNER, S3Call, iso_time, xml_response
 from dynafs.http.s3.documents import Markup, escaped, rendered
 from dynafs.http.s3.errors import S3Error
@@ -140,11 +142,12 @@ def wants_metadata(call: S3Call) -> bool:
 
 
 async def metadata_of(call: S3Call, key: str, version: Version, noncurrent_id: str | None = None) -> str:
-    """Render the metadata and the tags of a listed version, as far as the caller may read them."""
+    """Render the metadata, the tags and the ACL of a listed version, as far as the caller may read them."""
     if not await call.access.allows(action_on(Action.GET_FILE, noncurrent_id), call.bucket, key, file=version):
         return ""
     has_tags = await call.access.allows(action_on(Action.GET_FILE_TAGS, noncurrent_id), call.bucket, key, file=version)
-    return listed_metadata(version, has_tags=has_tags)
+    acl = acl_of(version) and await visible_acl(call.access, FileName(call.bucket, key), noncurrent_id, version)
+    return listed_metadata(version, has_tags=has_tags, acl=acl)
 
 
 def _contents(query: ListingQuery, page: _Page, *, has_owner: bool) -> Mapping[str, Any]:

@@ -53,7 +53,7 @@ async def _names_file(services: Services, request: S3Request) -> bool:
     return True
 
 
-def listed_metadata(version: Version, *, has_tags: bool) -> str:
+def listed_metadata(version: Version, *, has_tags: bool, acl: str | None) -> str:
     """Return the XML that `metadata=true` adds to a listed file. Names that no element can have are left out."""
     metadata = {"content-type": version.content_type}
     metadata |= {name.lower(): value for name, value in version.fields_in(HEADER_FIELDS).items()}
@@ -63,4 +63,4 @@ def listed_metadata(version: Version, *, has_tags: bool) -> str:
     # One character that XML cannot have would make the whole page unreadable.
     metadata |= {name: encoded(value) for name, value in metadata.items() if "\ufffe" in value or "\uffff" in value}
     tags = urlencode(tags_of(version), quote_via=quote) if has_tags else ""
-    return rendered({"UserMetadata": metadata, "UserTags": tags or None})
+    return rendered({"UserMetadata": metadata, "UserTags": tags or None, "Acl": acl or None})

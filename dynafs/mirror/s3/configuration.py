@@ -5,7 +5,7 @@ from typing import Any, NamedTuple
 
 from dynafs.mirror.options import SettingName
 from dynafs.mirror.report import MirrorFailed
-from dynafs.mirror.s3 import lifecycle, policies
+from dynafs.mirror.s3 import lifecycle, notifications, policies
 from dynafs.mirror.s3.documents import Document, at, clauses, each, lost, normalized, parse, serialize
 from dynafs.mirror.s3.endpoint import RequestFailed, Response
 from dynafs.mirror.s3.folder import Folder
@@ -14,7 +14,6 @@ BARE_LOCK = {"ObjectLockEnabled": "Enabled"}
 _PUBLIC_ACLS = {("READ",): "public-read", ("READ", "WRITE"): "public-read-write"}
 #: {setting that refers to things outside the bucket: the operation that reads it}
 UNPORTABLE = {
-    "notifications": "get_bucket_notification_configuration",
     "replication": "get_bucket_replication",
     "website": "get_bucket_website",
     "access logging": "get_bucket_logging",
@@ -31,7 +30,12 @@ class Unsupported(MirrorFailed):
     """The store has no such setting."""
 
 
-def _response(folder: Folder, operation: str) -> Response:
+class Hidden(Unsupported):
+    """The access key may not read a setting that no file depends on."""
+
+
+def response_of(folder: Folder, operation: str) -> Response:
+    """Return the response to a read of a setting; empty if there is none. Raises Unsupported and RequestFailed."""
     try:
         return folder.endpoint.call(operation, Bucket=folder.bucket)
     except RequestFailed as error:
@@ -44,7 +48,7 @@ def _response(folder: Folder, operation: str) -> Response:
 
 def read_document(folder: Folder, operation: str) -> Document | None:
     """Return a configuration of a bucket; None if it has none. Raises Unsupported and RequestFailed."""
-    xml = _response(folder, operation).get("Xml", b"").strip()
+    xml = response_of(folder, operation).get("Xml", b"").strip()
     with folder.endpoint.translating(operation):
         root, document = parse(xml) if xml else ("", {})
     if root == "ListBucketResult":
@@ -153,6 +157,29 @@ class _Lifecycle(Setting):
         return {"Rule": lifecycle.joined([part.value for part in parts])}
 
 
+class _Notifications(Setting):
+    """They are not divided: while some rules were on trial, the events of the others would be lost."""
+
+    def read(self, folder: Folder) -> Any:
+        try:
+            return super().read(folder)
+        except RequestFailed as error:
+            if error.status == 403:  # many keys for backups lack this right
+                raise Hidden(str(error)) from None
+            raise
+
+    def write(self, folder: Folder, value: Any) -> None:
+        try:
+            super().write(folder, value or {})
+        except RequestFailed as error:
+            if error.status in (400, 403):
+                raise Unsupported(str(error)) from None
+            raise
+
+    def _meaning(self, value: Any) -> Any:
+        return notifications.meaning(value)
+
+
 class _Acl(Setting):
     """The value is a public canned ACL, None for a private bucket, or words for what no canned ACL can say."""
 
@@ -183,7 +210,7 @@ class _Policy(Setting):
     """The value is the JSON text."""
 
     def read(self, folder: Folder) -> Any:
-        return _response(folder, self._get).get("Policy") or None
+        return response_of(folder, self._get).get("Policy") or None
 
     def _body(self, value: Any) -> bytes:
         return str(value).encode()
@@ -205,6 +232,9 @@ SETTINGS = {
     SettingName.CORS: _Cors("bucket_cors", "CORSConfiguration", "delete_bucket_cors"),
     SettingName.LIFECYCLE: _Lifecycle(
         "bucket_lifecycle_configuration", "LifecycleConfiguration", "delete_bucket_lifecycle"
+    ),
+    SettingName.NOTIFICATIONS: _Notifications(
+        "bucket_notification_configuration", "NotificationConfiguration", "put_bucket_notification_configuration"
     ),
     SettingName.PUBLIC_ACCESS_BLOCK: Setting("public_access_block", "PublicAccessBlockConfiguration"),
     SettingName.OWNERSHIP: Setting("bucket_ownership_controls", "OwnershipControls"),

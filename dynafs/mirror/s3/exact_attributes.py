@@ -16,6 +16,7 @@ from dynafs.mirror.s3.uploads import abort_upload
 METADATA_BYTES_MAX, HEADERS_BYTES_MAX, HEADERS_MAX = 2048, 16_000, 110
 #: MinIO obeys such metadata in a PUT, and dynafs refuses it.
 _COMMAND = f"{META}snowball-auto-extract"
+_NEVER_IN_BODY = ("x-amz-object-lock", "x-amz-checksum", "x-amz-acl")
 
 
 def has_exact_values(original: Headers) -> bool:
@@ -37,8 +38,7 @@ def fits_in_headers(headers: Headers, original: Headers) -> bool:
 
 def create_upload_with_body(target: Folder, key: str, headers: Headers, original: Headers) -> str | None:
     """Create a multipart upload, and return its id; None if the target does not take attributes in the body."""
-    # Locks and checksums stay where they are.
-    kept = {name: value for name, value in headers.items() if name.startswith(("x-amz-object-lock", "x-amz-checksum"))}
+    kept = {name: value for name, value in headers.items() if name.startswith(_NEVER_IN_BODY)}
     moved = {name: decoded(headers[name]) if name.startswith(META) else headers[name] for name in headers.keys() - kept}
     body = json.dumps(moved | _exact_values(original), ensure_ascii=False, sort_keys=True).encode()
     try:

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 from urllib.parse import unquote_plus
 from xml.etree.ElementTree import Element, fromstring
 
+from dynafs.api.headers import FILE_ACLS
 from dynafs.mirror.report import MirrorFailed
 from dynafs.mirror.s3.documents import at, each, parse
 from dynafs.mirror.s3.endpoint import Endpoint, RequestFailed, Response
@@ -28,7 +29,7 @@ class Entry(NamedTuple):
     etag: str = ""
     modified_s: float = 0
     is_latest: bool = True
-    #: a digest of metadata and tags; empty unless the store lists them, as dynafs and MinIO do
+    #: a digest of metadata, tags and ACL; empty unless the store lists them, as dynafs and MinIO do
     described: str = ""
 
 
@@ -52,6 +53,13 @@ class Folder:
     unsupported: set[str] = field(default_factory=set)
     #: digests of the attributes that it has been seen to keep
     proven: set[str] = field(default_factory=set)
+    #: whether the ACLs of its files count, as in `files.acls`; only dynafs says so
+    acl_mode: str = "off"
+
+    @property
+    def follows_acls(self) -> bool:
+        """Whether a file can be private although the bucket is public."""
+        return self.acl_mode != "off"
 
     def name(self, key: str = "") -> str:
         """Return the full name of a key, or that of the folder."""
@@ -72,17 +80,17 @@ class Folder:
     def setting(self, operation: str) -> Response:
         """Return a configuration of the bucket; empty if it has none, or if the store lacks the feature."""
         try:
-            response = self.endpoint.call(operation, Bucket=self.bucket)
+            return self.endpoint.call(operation, Bucket=self.bucket)
         except RequestFailed as error:
             if error.is_unsupported or (error.status == 404 and error.code != "NoSuchBucket"):
                 return {}
             raise
-        return {name: value for name, value in response.items() if name != "ResponseMetadata"}
 
     def inspect(self) -> None:
-        """Find out whether the bucket has versioning and Object Lock."""
+        """Find out whether the bucket has versioning, Object Lock and ACLs of files."""
         versioning = self.setting("get_bucket_versioning")
         self.versioning = versioning.get("Status", "")
+        self.acl_mode = at(versioning, "ResponseMetadata", "HTTPHeaders", FILE_ACLS.lower()) or "off"
         with self.endpoint.translating("get_bucket_versioning"):
             excluded = at(parse(versioning["Xml"])[1], "ExcludedPrefixes") if self.versioning else None
         self.unversioned = tuple(str(at(one, "Prefix")) for one in each(excluded))
@@ -168,7 +176,7 @@ class Folder:
             key.removeprefix(self.prefix), fields.get("VersionId") or NULL_ID, is_marker,
             0 if is_marker else int(fields["Size"]), "" if is_marker else fields["ETag"].strip('"'),
             datetime.fromisoformat(fields["LastModified"]).timestamp(), fields.get("IsLatest") != "false",
-            digest_of((metadata, fields.get("UserTags"))) if any(metadata) else "",
+            digest_of((metadata, fields.get("UserTags"), *each(fields.get("Acl")))) if any(metadata) else "",
         )  # fmt: skip
 
 

@@ -6,8 +6,8 @@ from typing import Any
 from dynafs.mirror.context import Context
 from dynafs.mirror.options import SettingName
 from dynafs.mirror.report import MirrorFailed
-from dynafs.mirror.s3 import lifecycle, policies
-from dynafs.mirror.s3.configuration import SETTINGS, UNPORTABLE, Unsupported, read_document
+from dynafs.mirror.s3 import lifecycle, notifications, policies
+from dynafs.mirror.s3.configuration import SETTINGS, UNPORTABLE, Hidden, Unsupported, read_document
 from dynafs.mirror.s3.documents import normalized
 from dynafs.mirror.s3.endpoint import RequestFailed
 from dynafs.mirror.settings.protection import at_least, disables_acls, is_amazons_default, switches
@@ -69,7 +69,8 @@ class Carrier:
             return True
         if name not in self._settled:
             try:
-                self._settled[name] = self._settle(name)
+                is_events = name is SettingName.NOTIFICATIONS
+                self._settled[name] = self._settle_notifications() if is_events else self._settle(name)
             except MirrorFailed as error:
                 self._settled[name] = False
                 self._context.report.error(self._target.name(), f"{error}; to leave this out: --skip-setting {name}")
@@ -106,6 +107,39 @@ class Carrier:
             return False
         return self._write(name, wanted, theirs)
 
+    def _settle_notifications(self) -> bool:
+        """Applications depend on the target's own rules, so no flag replaces those."""
+        name, setting = SettingName.NOTIFICATIONS, SETTINGS[SettingName.NOTIFICATIONS]
+        try:
+            ours = notifications.for_webhooks(found := setting.read(self._source))
+        except Hidden:
+            return self._note_losses(["the bucket's notifications, if any; the source does not show them"])
+        except Unsupported:
+            return True
+        if not setting.is_same(ours, found):
+            self._note("not carried: the bucket's notifications to anything but webhooks")
+        if ours is None and self._ledger.setting(self._target.bucket, name) is None:
+            return True
+        try:
+            theirs = self._theirs(name)
+        except Unsupported as error:
+            return self._note_losses([f"the setting {name} ({error})"])
+        if theirs is None or self._is_copy(name, theirs) or setting.is_same(ours, theirs):
+            return self._follow(name, ours, theirs)
+        self._note(f"kept: the target's own {name}")
+        return False
+
+    def _follow(self, name: SettingName, ours: Any, theirs: Any) -> bool:
+        if SETTINGS[name].is_same(ours, theirs):
+            self._ledger.record_setting(self._target.bucket, name, ours)
+        elif ours is None:
+            self._remove(name, f"remove {name}")
+        elif (known := self._known_outcome(name, ours, theirs)) is not None:
+            return self._note_losses(known.losses)
+        else:
+            return self._write(name, ours, theirs)
+        return True
+
     def _ours(self, name: SettingName) -> Any:
         try:
             ours = SETTINGS[name].read(self._source)
@@ -128,10 +162,18 @@ class Carrier:
             return "kept: the target's policy, which has a Deny of its own; --delete replaces it"
         if is_amazons_default(name, ours) and any(map(self._stays_public, _SWITCHES)):
             return f"not carried: the setting {name}, which would end public access that only the target has"
+        if _is_public(name, ours) and self._may_lack_acls(is_open=_is_public(name, theirs)):
+            return f"not carried until all copies have their ACLs: the setting {name}, which could expose private files"
         for limit in self._limits_of(name, ours):
             if not self.carry(limit):
                 return f"not carried until the {limit} is: the setting {name}, which would grant more without it"
         return ""
+
+    def _may_lack_acls(self, *, is_open: bool) -> bool:
+        """Return whether the copy of a private file may be unmarked: it has failed, or its original is gone."""
+        if not self._source.follows_acls or SettingName.FILE_ACLS in self._options.skipped:
+            return False
+        return not self._target.follows_acls or (not is_open and (self._expects_files or self._has_surplus))
 
     def _limits_of(self, name: SettingName, ours: Any) -> list[SettingName]:
         """Return the source's settings without which this one would grant more than it does there."""

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from aiohttp import web
 
 from dynafs.access import Action, BucketRight, Right
+from dynafs.api.headers import PUBLIC_GRANTS
 from dynafs.files import FileName
 from dynafs.files.acls import PRIVATE, PUBLIC_READ, Acl, acl_of
 from dynafs.files.version import ACL_FIELD
@@ -51,7 +52,8 @@ class AclOperations:
         """Show the owner of a bucket, and what everyone may do."""
         await self._services.buckets.find(call.bucket)
         rights = await self._services.public_access.rights(call.bucket)
-        return _acl(["READ"] * (Right.LIST in rights) + ["WRITE"] * (Right.WRITE in rights))
+        headers = {PUBLIC_GRANTS: "true"} if await self._services.public_access.has_any(call.bucket) else None
+        return _acl(["READ"] * (Right.LIST in rights) + ["WRITE"] * (Right.WRITE in rights), headers)
 
     async def replace_of_bucket(self, call: S3Call) -> web.StreamResponse:
         """Make a bucket public or private."""

@@ -2,6 +2,8 @@
 
 from aiohttp import web
 
+from dynafs.access.policy.bucket_rules import rules_of
+from dynafs.api.headers import FILE_ACLS
 from dynafs.files.versioning import VersioningMode, versioning_of
 from dynafs.http.access.audit import DETAILS
 from dynafs.http.s3.call import S3Call, xml_response
@@ -24,7 +26,11 @@ class VersioningOperations:
         """Show whether versioning is enabled, suspended, or was never configured."""
         settings = await self._services.bucket_settings.read(call.bucket)
         status = _STATUSES.get(versioning_of(settings).status)
-        return xml_response("VersioningConfiguration", {"Status": status, "MfaDelete": settings.get(MFA_DELETE)})
+        # No mirror works without this request, so none can overlook private files for lack of a right.
+        rules = rules_of(call.bucket, settings)
+        headers = {FILE_ACLS: "on" if rules.has_public_files else "private-only"} if rules.follows_acls else None
+        content = {"Status": status, "MfaDelete": settings.get(MFA_DELETE)}
+        return xml_response("VersioningConfiguration", content, headers=headers)
 
     async def replace(self, call: S3Call) -> web.StreamResponse:
         """Enable or suspend versioning."""

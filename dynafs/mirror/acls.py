@@ -1,0 +1,19 @@
+"""Carries the ACLs of files to a target that follows them. `settings.exposure` decides whether that is safe."""
+
+from dynafs.files.acls import PRIVATE, PUBLIC_READ, Acl
+from dynafs.mirror.context import Context
+from dynafs.mirror.s3.file_acls import read_acl
+from dynafs.mirror.s3.folder import Entry
+
+KEPT_PRIVATE = "kept: the ACL private of copies whose original has none; S3 cannot remove an ACL"
+
+
+def wanted_acl(context: Context, original: Entry) -> Acl | None:
+    """Return the ACL that a copy is to have, None if the source has no say. Raises RequestFailed."""
+    acl = read_acl(context.source, original) if context.carries_acls else None
+    return "" if acl == PUBLIC_READ and context.withholds_public_read else acl
+
+
+def next_acl(wanted: Acl, found: Acl | None) -> Acl:
+    """Return the ACL to leave on a copy. One that has to go can only be replaced."""
+    return wanted or (PRIVATE if found else "")

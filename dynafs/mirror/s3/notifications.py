@@ -1,0 +1,26 @@
+"""Notification rules of any store. Pure.
+
+Only rules for webhooks are carried. They name a webhook that each store's operator defines, whereas a queue or a
+function of Amazon is the same one on both sides, and would get every event twice.
+"""
+
+from dynafs.access.targets import target_of_arn
+from dynafs.mirror.s3.documents import Document, at, each
+
+_QUEUE = "QueueConfiguration"
+
+
+def for_webhooks(document: Document | None) -> Document | None:
+    """Return only the rules that can be carried; None without any."""
+    rules = [one for one in each(at(document, _QUEUE)) if target_of_arn(str(at(one, "Queue")))]
+    return {_QUEUE: rules} if rules else None
+
+
+def meaning(document: Document) -> Document:
+    """Return the rules without what stores fill in or respell: ids, regions and the names of filters."""
+    rules = []
+    for rule in each(document.get(_QUEUE)):
+        arn, given = str(at(rule, "Queue")), each(at(rule, "Filter", "S3Key", "FilterRule"))
+        filters = {str(at(one, "Name")).lower(): value for one in given if (value := at(one, "Value"))}
+        rules.append({"Queue": target_of_arn(arn) or arn, "Event": at(rule, "Event"), "Filter": filters})
+    return document | {_QUEUE: rules}

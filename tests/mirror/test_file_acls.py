@@ -1,0 +1,104 @@
+"""A private file stays private on the target, or the pass fails."""
+
+from tests.mirror.sites import MIB, changes, link, mirror
+from tests.mirror.test_command import policy
+from tests.mirror.test_protection import anonymous
+from tests.mirror.test_settings import notes
+from tests.support.local_cluster import shares_cluster
+
+pytestmark = shares_cluster
+
+KEYS = ("private", "public-read", "plain")
+
+
+def services(store):
+    return store.server.cluster.nodes["n1"].services
+
+
+async def with_acls(store, bucket, mode="on", **options):
+    await store.create(bucket, **options)
+    await services(store).file_acls.set(bucket, mode)
+
+
+async def fill(store, bucket, **options):
+    await with_acls(store, bucket, **options)
+    for key in KEYS:
+        await store.write(bucket, "x", key, **({} if key == "plain" else {"ACL": key}))
+
+
+async def readable(store, bucket, *more):
+    return [key for key in (*KEYS, *more) if await anonymous(store, f"{bucket}/{key}") == 200]
+
+
+async def test_bucket_stays_closed_until_its_copies_have_their_acls(here, there, bucket):
+    await fill(here, bucket, versioned=True)
+    await here.s3.put_bucket_policy(Bucket=bucket, Policy=policy(bucket))
+    assert "could expose private files" in notes(await mirror(f"here:{bucket}", "there:"))
+    assert await readable(there, bucket) == []
+    await services(there).file_acls.set(bucket, "on")
+    assert changes(await mirror(f"here:{bucket}", "there:")) == {"updated": 2, "settings": 1}
+    assert await readable(there, bucket) == ["public-read", "plain"]
+    await here.s3.put_object_acl(Bucket=bucket, Key="public-read", ACL="private")
+    await mirror(f"here:{bucket}", "there:", "--verify", "--dry-run", code=1)
+    await here.write(bucket, "x", "new", ACL="private")
+    await here.multipart(bucket, "parts", b"x" * 5 * MIB, b"y", ACL="private")
+    # New copies need no update, so they were private from the start.
+    assert changes(await mirror(f"here:{bucket}", "there:", "--no-settings")) == {"updated": 1, "copied": 2}
+    assert await readable(there, bucket, "new", "parts") == ["plain"]
+    assert changes(await mirror(f"here:{bucket}", "there:", "--verify")) == {}
+
+
+async def test_nothing_is_copied_to_a_public_target_that_ignores_acls(here, there, bucket):
+    await fill(here, bucket)
+    await there.create(bucket)
+    await services(there).public_access.replace(bucket, ("get",))
+    for flags in ([], ["--no-settings"]):
+        assert "expose private files" in str((await mirror(f"here:{bucket}", "there:", *flags, code=1))["errors"])
+    assert await readable(there, bucket) == []
+    await mirror(f"here:{bucket}", "there:", "--skip-setting", "file-acls")
+    assert await readable(there, bucket) == [*KEYS]
+
+
+async def test_public_read_opens_no_more_than_on_the_source(here, there, bucket):
+    await fill(here, bucket, mode="private-only")
+    await with_acls(there, bucket)
+    assert "opens nothing" in notes(await mirror(f"here:{bucket}", "there:"))
+    await services(here).file_acls.set(bucket, "on")
+    await here.s3.put_bucket_policy(Bucket=bucket, Policy=policy(bucket, "Deny", "s3:DeleteObject"))
+    assert "Deny" in notes(await mirror(f"here:{bucket}", "there:"))
+    assert await readable(there, bucket) == []
+    await mirror(f"here:{bucket}", "there:")
+    assert await readable(there, bucket) == ["public-read"]
+
+
+async def test_public_read_comes_from_a_store_with_plain_s3_acls(here, there, bucket):
+    async def as_other_store(request, forward):
+        response = await forward()
+        for name in ("X-Dynafs-File-Acls", "X-Dynafs-Acl"):
+            response.headers.pop(name, None)
+        if "acl" in request.query:
+            response.body = response.body.replace(b"dynafs", b"other")
+        return response
+
+    await fill(here, bucket)
+    await with_acls(there, bucket)
+    async with link(here, as_other_store) as url:
+        await mirror(f"{url}/{bucket}", "there:")
+        assert await readable(there, bucket) == ["public-read"]
+        await here.s3.put_object_acl(Bucket=bucket, Key="public-read", ACL="private")
+        await mirror(f"{url}/{bucket}", "there:")
+    assert await readable(there, bucket) == []
+
+
+async def test_neither_a_backup_in_minio_nor_its_restore_is_public(here, there, minio, bucket):
+    name = minio.bucket_name()
+    await fill(here, name)
+    await with_acls(there, name)
+    for store in (here, there):
+        await store.s3.put_bucket_policy(Bucket=name, Policy=policy(name))
+    assert "ACLs of files" in notes(await mirror(f"here:{name}", "minio:"))
+    assert await readable(minio, name) == []
+    assert "which files are private" in str((await mirror(f"minio:{name}", "there:", code=1))["errors"])
+    await here.s3.delete_bucket_policy(Bucket=name)
+    assert changes(await mirror(f"minio:{name}", "here:")) == {}
+    assert await readable(here, name) == ["public-read"]
