@@ -102,3 +102,16 @@ async def test_a_bad_or_huge_archive_changes_nothing(operator, tmp_path):
     for name in ("cut", "damaged", "missing", "."):
         assert (await run(operator, tmp_path / name))[0] == 2
     assert await operator.keys() == []
+
+
+async def test_policies_become_roles_only_on_request_and_never_without_a_deny(operator, tmp_path):
+    assert "--roles" in str((await report(operator, REAL))["notes"]["policy archiver"])
+    deny = {"Statement": [{"Effect": "Deny", "Action": "s3:*", "Resource": "arn:aws:s3:::home/*"}]}
+    code, out, _ = await run(operator, changed(tmp_path, policies={"bob": deny}), "--roles")
+    assert (code, "role bob" in out) == (1, True)
+    assert not any(key.trust for key in await operator.keys())
+    created = (await report(operator, REAL, "--roles"))["created"]
+    roles = {key.id: key for key in await operator.keys() if key.trust}
+    assert (sorted(roles), len(created)) == (created, 8)
+    assert "home/${jwt:preferred_username}/*" in roles["archiver"].policy
+    assert set(created) < set((await report(operator, REAL, "--roles"))["unchanged"])

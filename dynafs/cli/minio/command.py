@@ -10,13 +10,14 @@ from dynafs.api.spec import SPEC_SIZE_BYTES_MAX, Spec
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.minio.archive import ArchiveInvalid, read_archive
 from dynafs.cli.minio.keys import KeyImport
+from dynafs.cli.minio.roles import RoleImport
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, fail, message_of
 from dynafs.cli.terminal import out
 from dynafs.config.user_files import user_path
 
 
 class Report(msgspec.Struct, frozen=True):
-    """The ids of keys by outcome. skipped: {id: reason}. notes: {key, policy or group: what needs attention}."""
+    """The ids of keys and roles by outcome. skipped: {id: reason}. notes: {subject: what needs attention}."""
 
     is_dry_run: bool
     created: list[str]
@@ -36,10 +37,13 @@ def import_minio(
         str, typer.Option("--root-user", metavar="NAME", help="MinIO's root user, to import its service accounts.")
     ] = "",
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only validate, and show the report.")] = False,
+    with_roles: Annotated[
+        bool, typer.Option("--roles", help="Also make each policy a role for users of OpenID Connect.")
+    ] = False,
 ) -> None:
     """Import MinIO's users and service accounts, with their secrets and policies.
 
-    Lists what has no equivalent, and exits with 1 if a key was skipped. Run it again to update the keys.
+    Lists what has no equivalent, and exits with 1 if a key or role was skipped. Run it again to update them.
     """
     try:
         archive = read_archive(path)
@@ -50,17 +54,26 @@ def import_minio(
     existing = {key.id: key.name for key in connection.talk(lambda client: client.keys())}
     wanted = KeyImport(archive, existing, root_user)
     spec = Spec(access_keys=wanted.keys)
+    if with_roles:
+        roles = RoleImport(archive, existing)
+        spec = Spec(access_keys=wanted.keys, roles=roles.roles)
+        wanted.skipped |= roles.skipped
+        for subject, notes in roles.notes.items():
+            wanted.notes.setdefault(subject, set()).update(notes)
+    else:
+        wanted.note_policies_for_roles()
     if len(msgspec.json.encode(spec)) > SPEC_SIZE_BYTES_MAX:
         fail(f"{path}: the keys and their policies exceed {SPEC_SIZE_BYTES_MAX >> 20} MiB together", EXIT_USAGE)
     outcome = connection.talk(lambda client: client.apply_spec(spec, dry_run=dry_run))
     for warning in outcome.warnings:
-        wanted.notes.setdefault(f"key {warning.at[1]}", set()).add(warning.message)
+        subject = f"{'role' if warning.at[0] == 'roles' else 'key'} {warning.at[1]}"
+        wanted.notes.setdefault(subject, set()).add(warning.message)
     changed = {str(one.at[1]) for one in outcome.changes}
     report = Report(
         is_dry_run=dry_run,
         created=sorted(changed - existing.keys()),
         updated=sorted(changed & existing.keys()),
-        unchanged=sorted(wanted.keys.keys() - changed),
+        unchanged=sorted({*wanted.keys, *(spec.roles or ())} - changed),
         skipped=wanted.skipped,
         notes={subject: sorted(notes) for subject, notes in sorted(wanted.notes.items())},
     )

@@ -34,6 +34,7 @@ _DIFFERENCES = {
     "s3:signatureage": "dynafs also gives an age to forms, to its own links and to links of signature version 2",
     "s3:signatureversion": _SIGNATURES,
     "s3:authtype": _SIGNATURES,
+    "jwt:": "only users of OpenID Connect have claims, and only those in their token",
 }
 _OTHER_DIFFERENCE = "MinIO tests each request's headers as sent; dynafs tests their effect, once for a multipart upload"
 

@@ -1,5 +1,6 @@
 """Decides which access keys an export becomes."""
 
+import re
 from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime
 from functools import partial
@@ -16,6 +17,7 @@ from dynafs.errors import PolicyInvalid, RequestInvalid
 MARK = "MinIO: "
 #: dynafs has no disabled keys, but an expired one can be enabled again.
 DISABLED = datetime(1970, 1, 2, tzinfo=UTC)
+_BUILT_IN = ("consoleAdmin", "diagnostics", "readonly", "readwrite", "writeonly")
 
 
 class KeyImport:
@@ -41,10 +43,19 @@ class KeyImport:
             except RequestInvalid as error:
                 self.skipped[key_id] = error.message
         for name in sorted({*archive.external_users, *archive.user_policies} - archive.users.keys()):
-            self._note(f"user {name}", "LDAP and OpenID are not supported; create a key with `dynafs key create`")
+            self._note(f"user {name}", "is not imported; for OpenID see --roles, for LDAP `dynafs key create`")
         for key_id, name in existing.items():
             if name.startswith(MARK) and key_id not in self.keys:
                 self._note(f"key {key_id}", "remains from an earlier import; remove it with `dynafs key revoke`")
+
+    def note_policies_for_roles(self) -> None:
+        """Name the policies that keys cannot carry. The export does not say whether MinIO had an OpenID provider."""
+        advice = "--roles imports it for users of OpenID Connect"
+        for name, policy in self._archive.policies.items():
+            if claims := sorted(set(re.findall(r"jwt:\w+", repr(policy)))):
+                self._note(f"policy {name}", f"uses {', '.join(claims)}, which no key has; {advice}")
+            elif name not in self._translated and name not in _BUILT_IN:
+                self._note(f"policy {name}", f"belongs to no imported key; {advice}")
 
     def _note(self, subject: str, message: str) -> None:
         self.notes.setdefault(subject, set()).add(message)
