@@ -54,6 +54,7 @@ def test_no_two_routes_share_a_method_and_a_path() -> None:
 def test_only_probes_and_logins_are_open_and_only_operators_change_the_cluster() -> None:
     """The right that each route needs, by the kind of route."""
     assert {route.path for route in ROUTES if route.action.right is Right.OPEN} == {
+        "/v1/login", "/v1/login/{provider}", "/v1/login/{provider}/finish",
         "/healthz", "/readyz", "/v1/session", "/v1/session/access",
     }  # fmt: skip
     for route in ROUTES:
@@ -65,6 +66,7 @@ def test_only_probes_and_logins_are_open_and_only_operators_change_the_cluster()
             # A dry run only lists; the handler authorizes the writes.
             is_for_callers |= route.path == "/v1/restores/{bucket}"
             is_for_callers |= route.path == "/v1/policies/validate"  # it stores nothing
+            is_for_callers |= route.path.startswith("/v1/login/")
             needed = (Right.WRITE, Right.ADMIN, Right.CREATE) if is_of_bucket else (Right.OPERATE, Right.TOKEN)
             assert is_for_callers or route.action.right in needed, route.path
         if route.action.right in (Right.READ, Right.WRITE, Right.ADMIN, Right.CREATE):

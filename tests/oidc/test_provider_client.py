@@ -4,6 +4,7 @@ import time
 from types import SimpleNamespace
 
 import pytest
+from joserfc import jwk, jwt
 
 from dynafs.access.provider import Provider, is_protected
 from dynafs.cli.nodes.dev_certificate import prepare_certificate
@@ -44,3 +45,15 @@ async def test_keys_need_a_trusted_issuer_are_fetched_at_a_limited_rate_and_expi
 @pytest.mark.parametrize("url", ["http://id.invalid", "http://localhost@id.invalid", "https://", "javascript:0"])
 def test_only_loopback_may_do_without_https(url):
     assert not is_protected(url)
+
+
+@pytest.mark.filterwarnings("ignore:EdDSA is deprecated")
+@pytest.mark.parametrize(
+    ("alg", "kind"), [("PS256", ("RSA", 2048)), ("ES256", ("EC", "P-256")), ("EdDSA", ("OKP", "Ed25519"))]
+)
+def test_other_algorithms_verify_and_unusable_keys_are_skipped(alg, kind):
+    key = jwk.generate_key(*kind)
+    token = Token.parse(jwt.encode({"alg": alg}, {"iss": "i", "sub": "s", "exp": 1}, key, algorithms=[alg]))
+    others = [{}, {"kty": "new"}, {"kty": "RSA"}, jwk.generate_key(*kind).as_dict(private=False)]
+    assert not token.is_signed_by(others)
+    assert token.is_signed_by([*others, key.as_dict(private=False)])
