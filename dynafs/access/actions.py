@@ -102,6 +102,8 @@ class Action(Enum):
     EXPORT_SECRETS = "dynafs:ExportSecrets", Right.TOKEN
     #: A join token yields the cluster's secrets, which would outlive the revocation of an access key.
     ISSUE_JOIN_TOKEN = "dynafs:IssueJoinToken", Right.TOKEN
+    #: Any key may, unless its policy denies it.
+    ASSUME_ROLE = "sts:AssumeRole", Right.ANY, _OWN_KEY
     #: Any valid key. The handler authorizes the files that the body or an upload id names.
     AUTHENTICATED = "dynafs:Authenticated", Right.ANY, _OWN_KEY
     OPEN = "dynafs:Open", Right.OPEN

@@ -183,6 +183,12 @@ async def test_a_session_of_an_operator_makes_no_credentials(deployment) -> None
     assert await outcome(assume(deployment, session)) == "AccessDenied"
 
 
+async def test_a_policy_can_keep_a_key_from_beginning_sessions(deployment) -> None:
+    for network, expected in (("127.0.0.0/8", "AccessDenied"), ("10.0.0.0/8", "ok")):
+        rule = statement("Deny", "sts:AssumeRole", "", IpAddress={"aws:SourceIp": network}) | {"Resource": "*"}
+        assert await outcome(assume(deployment, await deployment.user({}, policy=document(rule)))) == expected
+
+
 async def test_nothing_widens_a_session_policy(deployment, bucket) -> None:
     """Not an operator as parent, a bucket's policy, public access, or having made the bucket."""
     parent, made = await deployment.user({"made*": ["create"], "auto": ["write"]}, ("operate",)), f"made-{bucket}"

@@ -194,6 +194,9 @@ def _principal(element: Element, *, must_be_local: bool) -> str:
 
 
 def _actions(element: Element) -> list[Action]:
+    # Only by name, so that `*` and NotAction mean what they did before there were sessions.
+    if element.text().lower() in ("sts:assumerole", "sts:*"):
+        return [Action.ASSUME_ROLE]
     if not names_like(element.text()):
         element.refuse(f"the action {element.text()[:100]!r} is unknown")
     return actions_named(element.text())

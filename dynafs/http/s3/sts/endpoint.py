@@ -7,6 +7,7 @@ from urllib.parse import parse_qsl
 
 from aiohttp import web
 
+from dynafs.access import Action
 from dynafs.errors import RequestInvalid
 from dynafs.http.access.audit import subject_of
 from dynafs.http.access.callers import UNKNOWN, share_of
@@ -17,6 +18,7 @@ from dynafs.http.oidc.identities import WebIdentities
 from dynafs.http.request import ClientRequest
 from dynafs.http.s3.authentication import Authenticator
 from dynafs.http.s3.parsing import S3Request, Scheme
+from dynafs.http.s3.permissions import access_of
 from dynafs.http.s3.sts.call import Result, StsCall
 from dynafs.http.s3.sts.errors import VERSION, StsError, sts_response
 from dynafs.http.s3.sts.signed_actions import assume_role, get_caller_identity
@@ -35,10 +37,11 @@ class StsAction(NamedTuple):
 
     answer: Callable[[StsCall], Awaitable[Result]]
     is_signed: bool = True
+    permission: Action | None = None
 
 
 ACTIONS = {
-    "AssumeRole": StsAction(assume_role),
+    "AssumeRole": StsAction(assume_role, permission=Action.ASSUME_ROLE),
     "AssumeRoleWithWebIdentity": StsAction(assume_role_with_web_identity, is_signed=False),
     "GetCallerIdentity": StsAction(get_caller_identity),
 }
@@ -67,6 +70,8 @@ class StsEndpoint:
                 raise StsError("MissingAuthenticationToken", f"sign {name} by version 4, for the service sts", 403)
             caller = await self._authenticator.of_sts(parsed, sha256(body).hexdigest())
         self._exchange.admit(request, caller)
+        if permission := ACTIONS[name].permission:
+            await access_of(self._services, caller, request.client, parsed, name).require(permission)
         result = await ACTIONS[name].answer(StsCall(self._services, request, fields, caller, self._identities))
         metadata = {"RequestId": request.request_id}
         return sts_response(f"{name}Response", {f"{name}Result": result, "ResponseMetadata": metadata})
