@@ -15,7 +15,7 @@ def _target_of(permission: str, right: Right) -> Target:
         return "cluster"
     if permission.startswith(_ON_FILES):
         return "file"
-    return "listing" if permission.startswith("s3:ListBucket") else "bucket"
+    return "listing" if permission.startswith(("s3:ListBucket", "s3:Listen")) else "bucket"
 
 
 @unique
@@ -56,6 +56,8 @@ class Action(Enum):
     LIST_FILES = "s3:ListBucket", Right.LIST
     LIST_VERSIONS = "s3:ListBucketVersions", Right.LIST
     LIST_UPLOADS = "s3:ListBucketMultipartUploads", Right.WRITE
+    #: MinIO's name. Events show who wrote from where, so a public `read` is not enough.
+    LISTEN = "s3:ListenBucketNotification", Right.READ, _OWN_KEY
     #: Its size, its change events, or an archive of it.
     READ_BUCKET = "s3:ListBucket", Right.READ
     #: Whether it exists. Unlike a listing, this has no prefix.
@@ -87,6 +89,8 @@ class Action(Enum):
     PUT_ENCRYPTION = "s3:PutEncryptionConfiguration", Right.ADMIN
     GET_CORS = "s3:GetBucketCORS", Right.READ, _OWN_KEY
     PUT_CORS = "s3:PutBucketCORS", Right.ADMIN
+    GET_NOTIFICATIONS = "s3:GetBucketNotification", Right.READ, _OWN_KEY
+    PUT_NOTIFICATIONS = "s3:PutBucketNotification", Right.ADMIN, _OWN_KEY
     GET_BUCKET_TAGS = "s3:GetBucketTagging", Right.READ, _OWN_KEY
     PUT_BUCKET_TAGS = "s3:PutBucketTagging", Right.ADMIN
     #: Of S3 features that are always off, such as websites.

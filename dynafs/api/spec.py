@@ -9,6 +9,7 @@ from msgspec import UNSET, Meta, UnsetType
 from dynafs.access.rights import BucketRight, ClusterRight
 from dynafs.api.buckets import NewBucket
 from dynafs.api.keys import ExistingSecret, Grants, KeyId, KeyName
+from dynafs.api.notifications import TargetSpec
 from dynafs.api.oidc import ProviderSpec, RoleSpec
 from dynafs.api.result import Result
 from dynafs.api.scalars import BucketName, Copies, Count
@@ -16,6 +17,7 @@ from dynafs.files.acl_controls import Ownership, Switch
 from dynafs.files.acls import AclMode
 from dynafs.files.cors import CorsRules
 from dynafs.files.lifecycle import LifecycleRules
+from dynafs.files.notifications import Rules
 from dynafs.files.quota import Quota
 from dynafs.files.versioning import DefaultRetention, VersioningMode
 
@@ -43,6 +45,7 @@ class BucketSpec(NewBucket, frozen=True, kw_only=True):
     default_retention: DefaultRetention | UnsetType | None = UNSET
     lifecycle: LifecycleRules | UnsetType = UNSET
     cors: CorsRules | UnsetType = UNSET
+    notifications: Rules | UnsetType = UNSET
     public_access_block: tuple[Switch, ...] | UnsetType = UNSET
     file_acls: AclMode | UnsetType = UNSET
     ownership: Literal[Ownership, ""] | UnsetType = UNSET
@@ -69,6 +72,7 @@ class Spec(Result, frozen=True, forbid_unknown_fields=True):
     access_keys: dict[KeyId, KeySpec] = msgspec.field(default_factory=dict, name="keys")
     providers: dict[str, ProviderSpec] | UnsetType = UNSET
     roles: dict[KeyId, RoleSpec] | UnsetType = UNSET
+    targets: dict[str, TargetSpec] | UnsetType = UNSET
 
 
 class SpecChange(Result, frozen=True):

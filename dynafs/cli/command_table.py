@@ -42,6 +42,11 @@ TASKS = {
         Entry("apply", "spec.commands:apply", "Create and update buckets and keys to match a file."),
         Entry("export", "spec.commands:export", "Write all buckets and keys as a file for `dynafs apply`."),
     ),
+    "Events": (
+        Entry("watch", "events.watch:watch", "Print the writes and deletes in a bucket as they happen."),
+        Entry("notify", "events.rules:notify_app", "Show and change which events a bucket sends to targets."),
+        Entry("target", "events.targets:target_app", "Define and test the webhooks that receive events."),
+    ),
     "History and backup": (
         Entry("versioning", "history.versioning:versioning", "Show or change whether a bucket keeps old versions."),
         Entry("restore", "history.restore:restore", "Bring a bucket, folder or file back to an earlier time."),

@@ -21,6 +21,7 @@ from dynafs.api.deletes import FileToDelete
 from dynafs.client.client import DynafsClient, Prefix
 from dynafs.client.remote_file import RemoteFile
 from dynafs.client.source import LocalSource, open_source, open_standard_input
+from dynafs.files.notifications import NotificationRule
 from dynafs.files.versioning import DefaultRetention, RetentionMode
 
 __all__ = [
@@ -28,6 +29,7 @@ __all__ = [
     "DynafsClient",
     "FileToDelete",
     "LocalSource",
+    "NotificationRule",
     "Prefix",
     "RemoteFile",
     "RetentionMode",

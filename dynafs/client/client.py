@@ -15,6 +15,7 @@ from dynafs.client.body import Body
 from dynafs.client.deletes import DeleteCalls
 from dynafs.client.digest import PIECE_SIZE_BYTES
 from dynafs.client.keys import KeyCalls
+from dynafs.client.notifications import NotificationCalls
 from dynafs.client.oidc import ProviderCalls
 from dynafs.client.operating import OperatorCalls
 from dynafs.client.policies import PolicyCalls
@@ -49,6 +50,7 @@ class DynafsClient(
     KeyCalls,
     PolicyCalls,
     ProviderCalls,
+    NotificationCalls,
     PublicCalls,
     UploadCalls,
 ):

@@ -6,7 +6,6 @@ from dynafs.events.event import Event
 
 #: Called within the request that has made the change, so it must neither block nor raise.
 Listener = Callable[[Event], None]
-ALL_BUCKETS = ""
 
 
 class EventFeed:
@@ -16,7 +15,7 @@ class EventFeed:
         self.listeners: dict[str, list[Listener]] = {}
 
     def subscribe(self, bucket: str, listener: Listener) -> None:
-        """Add a listener for one bucket, or for `ALL_BUCKETS`."""
+        """Add a listener for one bucket."""
         self.listeners.setdefault(bucket, []).append(listener)
 
     def unsubscribe(self, bucket: str, listener: Listener) -> None:
@@ -27,5 +26,5 @@ class EventFeed:
 
     def publish(self, event: Event) -> None:
         """Pass an event to its listeners."""
-        for listener in (*self.listeners.get(event.bucket, ()), *self.listeners.get(ALL_BUCKETS, ())):
+        for listener in tuple(self.listeners.get(event.bucket, ())):
             listener(event)

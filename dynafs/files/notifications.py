@@ -86,17 +86,17 @@ Rules = tuple[NotificationRule, ...]
 def check_rules(rules: Rules) -> None:
     """Raise RequestInvalid unless a bucket can have these rules. At most one rule per target matches an event."""
     if len(rules) > RULES_MAX:
-        raise RequestInvalid(SETTING, f"a bucket has at most {RULES_MAX} rules")
-    for number, rule in enumerate(rules, 1):
-        for _, problem in rule.problems():
-            raise RequestInvalid(SETTING, f"rule {number}: {problem}")
+        raise RequestInvalid("rules", f"a bucket has at most {RULES_MAX} rules")
+    for index, rule in enumerate(rules):
+        for field, problem in rule.problems():
+            raise RequestInvalid("rules", problem, at=[index, field])
         if len(rule.id) > ID_SIZE_MAX or not rule.id.isprintable():
-            raise RequestInvalid(SETTING, f"rule {number}: an id has at most {ID_SIZE_MAX} printable characters")
+            raise RequestInvalid("rules", f"an id has at most {ID_SIZE_MAX} printable characters", at=[index, "id"])
     for (first, one), (second, other) in combinations(enumerate(rules, 1), 2):
         if one.id and one.id == other.id:
-            raise RequestInvalid(SETTING, f"rules {first} and {second} have the same id")
+            raise RequestInvalid("rules", f"rules {first} and {second} have the same id")
         if one.target == other.target and one.overlaps(other):
-            raise RequestInvalid(SETTING, f"rules {first} and {second} overlap: their target would get events twice")
+            raise RequestInvalid("rules", f"rules {first} and {second} overlap: their target would get events twice")
 
 
 def matching(rules: Iterable[NotificationRule], event: str, path: str) -> list[NotificationRule]:

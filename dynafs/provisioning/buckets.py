@@ -19,9 +19,11 @@ from dynafs.files import BucketPolicy
 from dynafs.files.acl_controls import SWITCHES
 from dynafs.files.lifecycle import Lifecycle
 from dynafs.files.name import NOT_FOR_S3, S3_BUCKET_PATTERN, check_bucket
+from dynafs.files.notifications import rules_of
 from dynafs.files.versioning import versioning_of
 from dynafs.provisioning.catalog import Catalog, State
 from dynafs.provisioning.file_acls import exported_mode, plan_file_acls
+from dynafs.provisioning.notifications import plan_rules
 from dynafs.provisioning.plan import Plan, Step, given_fields
 from dynafs.provisioning.policies import plan_bucket_policy
 from dynafs.provisioning.settings import SETTINGS, value_of
@@ -41,6 +43,7 @@ def export_bucket(state: State, name: str) -> BucketSpec:
         fields["owner"] = settings[MAKER]
     fields["public"] = state.keys[ANONYMOUS_ID].grants.get(name)
     fields["policy"] = policy_text(settings) or None
+    fields["notifications"] = rules_of(settings) or None
     fields |= {setting: value_of(setting, settings) for setting in SETTINGS}
     fields["file_acls"] = exported_mode(settings)
     fields |= exported_versioning(versioning_of(settings))
@@ -74,6 +77,8 @@ def _plan_bucket(plan: Plan, name: str, spec: BucketSpec) -> None:
     first, before = len(plan.steps), settings
     with plan.checking(*at, "policy"):
         plan_bucket_policy(plan, name, spec, settings)
+    with plan.checking(*at, "notifications"):
+        plan_rules(plan, name, spec, settings)
     # Before lifecycle rules, so that what they expire is already kept as a version.
     plan_versioning(plan, name, spec, policy, versioning_of(settings))
     for field, setting in SETTINGS.items():

@@ -7,11 +7,13 @@ from typing import NamedTuple
 from dynafs.access import ANONYMOUS_ID, AccessKey
 from dynafs.access.key import new_anonymous_key
 from dynafs.access.provider import PROVIDER_PREFIX
+from dynafs.access.targets import Target
 from dynafs.catalog.access_keys import AccessKeys
 from dynafs.catalog.bucket_deletion import BucketDeleter
 from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.file_acls import FileAclSwitch
+from dynafs.catalog.notifications import BucketNotifications
 from dynafs.catalog.policies import BucketPolicies
 from dynafs.catalog.public_access import PublicAccess
 from dynafs.catalog.quotas import Quotas
@@ -43,6 +45,7 @@ class State(NamedTuple):
     keys: dict[str, AccessKey]
     providers: dict[str, AccessKey]
     roles: dict[str, AccessKey]
+    targets: Mapping[str, Target]
 
 
 class Catalog(NamedTuple):
@@ -61,6 +64,7 @@ class Catalog(NamedTuple):
     versioning: VersioningSwitch
     policies: BucketPolicies
     upgrade: UpgradeGate
+    notifications: BucketNotifications
 
     async def read(self) -> State:
         """Return the current state, past all caches. Raises ReadQuorumLost."""
@@ -79,4 +83,5 @@ class Catalog(NamedTuple):
         providers = {key.id.removeprefix(PROVIDER_PREFIX): key for key in stored if key.provider}
         roles = {key.id: key for key in stored if key.trust}
         keys = {ANONYMOUS_ID: new_anonymous_key(0)} | {key.id: key for key in stored if not (key.provider or key.trust)}
-        return State(self.cluster.view.n, self.buckets.default, buckets, keys, providers, roles)
+        targets = await self.notifications.targets.all()
+        return State(self.cluster.view.n, self.buckets.default, buckets, keys, providers, roles, targets)

@@ -11,6 +11,7 @@ from dynafs.errors import DynafsError, Forbidden, NotFound, RequestInvalid
 from dynafs.provisioning.buckets import export_bucket, plan_buckets
 from dynafs.provisioning.catalog import Catalog
 from dynafs.provisioning.keys import export_key, plan_keys
+from dynafs.provisioning.notifications import export_target, plan_target_removals, plan_targets
 from dynafs.provisioning.oidc import export_provider, export_role, plan_oidc
 from dynafs.provisioning.plan import Plan
 
@@ -45,6 +46,7 @@ class Provisioner:
             keys,
             providers=providers or msgspec.UNSET,
             roles=roles or msgspec.UNSET,
+            targets={name: export_target(one) for name, one in state.targets.items()} or msgspec.UNSET,
         )
 
     async def plan(self, spec: Spec, caller: AccessKey, *, prune: bool, context: RequestContext = NO_CONTEXT) -> Plan:
@@ -54,7 +56,9 @@ class Provisioner:
             raise RequestInvalid("prune", "the spec is empty, so this would remove every bucket and key")
         plan_keys(plan, caller)
         plan_oidc(plan)
+        plan_targets(plan)
         await plan_buckets(plan)
+        plan_target_removals(plan)
         for step in plan.steps:
             with plan.checking(*step.changes[0].at):
                 try:

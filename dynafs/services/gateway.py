@@ -31,7 +31,7 @@ class GatewayServices(RequestServices):
         self.authorize = self.authorizer.authorize
         catalog = Catalog(
             self.cluster, self.clock, self.gateway, self.buckets, self.bucket_settings, self.file_acls, self.quotas,
-            self.public_access,
-            self.bucket_deleter, self.access_keys, self.versioning, self.bucket_policies, self.upgrade,
+            self.public_access, self.bucket_deleter, self.access_keys, self.versioning, self.bucket_policies,
+            self.upgrade, self.notifications,
         )  # fmt: skip
         self.provisioner = Provisioner(catalog, self.authorize)

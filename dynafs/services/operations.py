@@ -1,6 +1,8 @@
 """The services that operators use, and those that follow ring changes."""
 
 from dynafs.config import Settings
+from dynafs.listening.listeners import Listeners
+from dynafs.listening.mailboxes import Mailboxes
 from dynafs.membership.peer_watch import PeerWatch
 from dynafs.membership.secret_change import SecretChange
 from dynafs.observe import metrics
@@ -22,6 +24,7 @@ from dynafs.operations.restart_check import RestartChecks
 from dynafs.operations.ring_changes import RingChanges
 from dynafs.operations.ring_recovery import RingRecovery
 from dynafs.operations.siblings import Siblings
+from dynafs.operations.target_control import TargetControl
 from dynafs.rebalance.partition_pull import PartitionPull
 from dynafs.rebalance.policy_survey import PolicySurvey
 from dynafs.rebalance.promise_settlement import PromiseSettlement
@@ -38,9 +41,11 @@ class OperationServices(HealingServices):
     def __init__(self, settings: Settings, ground: Ground) -> None:
         super().__init__(settings, ground)
         self._compose_operations()
+        self.listeners = Listeners(self.cluster, self.clock)
+        self.target_control = TargetControl(self.notifications, self.event_queues)
         self._serve(
             self.rebalancer, self.surveyor, self.maintenance, self.activity, self.node_jobs, self.audit, self.key_usage,
-            self.restart_checks, self._range_counter,
+            self.restart_checks, self._range_counter, Mailboxes(self.event_feed),
         )  # fmt: skip
         self.register.observe(self._on_ring_learned)
 

@@ -82,6 +82,9 @@ NATIVE_BUCKETS = {
     "GET /v1/files": "ListAllMyBuckets",
     "GET /v1/buckets": "ListAllMyBuckets",
     "GET /v1/events": "ListBucket",
+    "GET /v1/watch/{bucket}": "ListenBucketNotification",
+    "GET /v1/buckets/{bucket}/notifications": "GetBucketNotification",
+    "PUT /v1/buckets/{bucket}/notifications": "PutBucketNotification",
     "GET /v1/buckets/{bucket}": "ListBucket",
     "PUT /v1/buckets/{bucket}": "CreateBucket",
     "DELETE /v1/buckets/{bucket}": "DeleteBucket",
@@ -124,6 +127,7 @@ FOR_OPERATORS = {
     "DELETE /v1/keys/{key}/policy", "POST /v1/keys/{key}/check", "POST /v1/join-tokens", "GET /v1/spec",
     "DELETE /v1/keys/{key}/sessions",
     "POST /v1/spec/secrets", "POST /v1/spec", "GET /v1/public", "POST /v1/public/close",
+    "GET /v1/targets", "PUT /v1/targets/{target}", "DELETE /v1/targets/{target}", "POST /v1/targets/{target}/test",
     "POST /v1/machines/{machine}/drain", "POST /v1/machines/{machine}/resume", "POST /v1/machines/{machine}/restart",
 }  # fmt: skip
 
@@ -146,6 +150,9 @@ S3 = {
     "PutBucketOwnershipControls": "PutBucketOwnershipControls DeleteBucketOwnershipControls",
     "GetBucketPublicAccessBlock": "GetPublicAccessBlock",
     "PutBucketPublicAccessBlock": "PutPublicAccessBlock DeletePublicAccessBlock",
+    "GetBucketNotification": "GetBucketNotificationConfiguration",
+    "PutBucketNotification": "PutBucketNotificationConfiguration DeleteBucketNotification",
+    "ListenBucketNotification": "ListenBucketNotification",
     "GetBucketCORS": "GetBucketCors",
     "PutBucketCORS": "PutBucketCors DeleteBucketCors",
     "PutBucketTagging": "PutBucketTagging DeleteBucketTagging",

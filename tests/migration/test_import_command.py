@@ -51,8 +51,9 @@ async def test_a_real_export_is_tried_imported_and_updated(operator, tmp_path):
     tried = await report(operator, REAL, "--dry-run")
     assert (len(tried["created"]), await operator.keys()) == (10, [])
     assert await report(operator, REAL) == tried | {"is_dry_run": False}
-    for named in ("admin:ServerInfo", "s3:ListenBucketNotification", "group interns"):
+    for named in ("admin:ServerInfo", "group interns"):
         assert named in str(tried["notes"])
+    assert "s3:ListenBucketNotification" not in str(tried["notes"])
     assert await reads(operator, f"{ANN}.8 ch.ars") == [200, 200, 403]
     assert await reads(operator, "ANNPHONE.phone-secret") == [200, 403, 403]
     assert await reads(operator, "viewer.viewer-secret") == [200] * 3

@@ -35,6 +35,15 @@ PLAIN = {
     "LifecycleConfiguration": {
         "Rules": [{"Status": "Disabled", "Filter": {}, "AbortIncompleteMultipartUpload": {"DaysAfterInitiation": 1}}]
     },
+    "NotificationConfiguration": {
+        "QueueConfigurations": [
+            {
+                "QueueArn": "arn:minio:sqs::app:webhook",
+                "Events": ["s3:ObjectCreated:*"],
+                "Filter": {"Key": {"FilterRules": [{"Name": "prefix", "Value": "unused/"}]}},
+            }
+        ]
+    },
     "LegalHold": {"Status": "ON"},
     "ObjectLockConfiguration": {
         "ObjectLockEnabled": "Enabled",
@@ -85,6 +94,9 @@ EFFECTIVE = {
     "Delimiter": "/",
     "EncodingType": "url",
     "ExpiredObjectDeleteMarker": True,
+    "QueueConfigurations.Id": "other",
+    "QueueConfigurations.Events": "s3:ObjectRemoved:*",
+    "FilterRules.Name": "suffix",
     "LegalHold.Status": "OFF",
     "Mode": "COMPLIANCE",
     "ObjectLockEnabledForBucket": True,
@@ -132,6 +144,7 @@ CHECKED = {
     "Key": ("k" * 1025, "KeyTooLongError|400"),
     "MpuObjectSize": (99, "InvalidRequest"),
     "Parts.ETag": ("other", "InvalidPart"),
+    "QueueArn": ("arn:minio:sqs::missing:webhook", "InvalidArgument"),
     "UploadId": ("0" * 24, "NoSuchUpload"),
     **dict.fromkeys(("VersionId", "VersionIdMarker"), ("other", "InvalidArgument|400")),
     **dict.fromkeys(("ObjectLockMode", "ObjectLockLegalHoldStatus"), ("other", "InvalidArgument")),
@@ -158,6 +171,7 @@ REFUSED = {
         "ObjectLockEventHold", "ObjectLockEventHoldDurationDays", "ObjectLockEventHoldDurationYears",
         "GrantFullControl", "GrantRead", "GrantReadACP", "GrantWrite", "GrantWriteACP", "Grantee.URI",
         "CreateBucketConfiguration.Location", "CreateBucketConfiguration.Bucket",
+        "TopicConfigurations", "LambdaFunctionConfigurations", "EventBridgeConfiguration",
         "Transitions", "NoncurrentVersionTransitions",
         "WebsiteRedirectLocation", "WriteOffsetBytes",
     )),

@@ -13,7 +13,6 @@ from tests.support.waiting import until_equal
 LIVE = ("/healthz", "/minio/health/live", "/minio/health/ready")
 READY = ("/readyz", "/minio/health/cluster", "/minio/health/cluster/read")
 REFUSED = [
-    ("GET", "/aaa?events=s3%3AObjectCreated%3A%2A&ping=10&prefix=&suffix=.jpg", {}),
     ("GET", "/?events=s3%3AObjectCreated%3A%2A&ping=10", {}),
     ("GET", "/aaa?replication-metrics=2", {}),
     ("GET", "/aaa/k?lambdaArn=arn", {}),
@@ -58,10 +57,9 @@ async def test_a_fan_out_form_is_refused(own):
         assert response.status == 501
 
 
-async def test_watch_is_refused_however_it_is_signed(two_buckets):
-    """minio-go signs the values of a repeated field in their own order, not sorted."""
+async def test_the_signature_of_a_watch_covers_all_its_events(two_buckets):
     server, _ = two_buckets
-    assert (await signed("v4", "GET", "/aaa?events=b").with_fields("events=a").send(server.url)).status == 501
+    assert (await signed("v4", "GET", "/aaa?events=b").with_fields("events=a").send(server.url)).status == 403
 
 
 async def test_extensions_that_change_nothing_are_accepted(own):

@@ -19,6 +19,7 @@ from multidict import CIMultiDict
 import dynafs
 from dynafs.http.s3.parsing import parse_request
 from dynafs.http.s3.router import route_of
+from tests.contract.receiver import receiver
 from tests.s3 import request_members as members
 
 PAGE = Path(dynafs.__file__).parent / "docs/s3.md"
@@ -223,7 +224,9 @@ async def test_every_member_is_honoured_refused_or_documented(start_s3, model):
             ignored = {name for names, where in rows if not where or operation in where for name in names}
             yield from trials.faults(operation, ignored | members.FOR_LOCKED_VERSIONS)
 
-    assert await asyncio.to_thread(list, faults()) == []
+    async with receiver() as hook:
+        await server.cluster.nodes["n1"].services.targets.put("app", hook.url)
+        assert await asyncio.to_thread(list, faults()) == []
 
 
 def test_the_manual_lists_exactly_the_supported_operations(model):

@@ -12,7 +12,7 @@ def _names(verbs: str, *nouns: str) -> list[str]:
 
 #: Features that are always off. One action reads all of them, and one removes them.
 _CONFIGURATIONS = (
-    "AccelerateConfiguration", "AnalyticsConfiguration", "BucketLogging", "BucketNotification", "BucketRequestPayment",
+    "AccelerateConfiguration", "AnalyticsConfiguration", "BucketLogging", "BucketRequestPayment",
     "BucketWebsite", "IntelligentTieringConfiguration", "InventoryConfiguration", "MetricsConfiguration",
     "ReplicationConfiguration",
 )  # fmt: skip

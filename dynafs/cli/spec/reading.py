@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from dynafs.api.durations import parse_days, parse_duration
+from dynafs.api.notifications import TargetSpec
 from dynafs.api.oidc import ProviderSpec, RoleSpec
 from dynafs.api.policy_problems import problems_of
 from dynafs.api.sizes import parse_size_bytes
@@ -48,9 +49,10 @@ class SpecFile:
             self._section(tables, "keys", KeySpec),
             providers=self._section(tables, "providers", ProviderSpec) or msgspec.UNSET,
             roles=self._section(tables, "roles", RoleSpec) or msgspec.UNSET,
+            targets=self._section(tables, "targets", TargetSpec) or msgspec.UNSET,
         )
         for other in tables:
-            self._refuse((other,), "unknown table; use [buckets.NAME] and [keys.ID], or providers and roles")
+            self._refuse((other,), "unknown table; use [buckets.NAME] and [keys.ID], or providers, roles and targets")
 
     def describe(self, remarks: Iterable[SpecRemark]) -> list[str]:
         """Return remarks as FILE:LINE: PLACE: MESSAGE, in the order of the file."""

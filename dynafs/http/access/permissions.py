@@ -91,6 +91,10 @@ class Access(NamedTuple):
         """Return whether the action is allowed."""
         return (await self._decide(action, bucket, path, file)).is_allowed
 
+    async def is_denied(self, action: Action, bucket: str, path: str) -> bool:
+        """Return whether a statement denies the action."""
+        return (await self._decide(action, bucket, path)).is_denied
+
     async def has_policies(self, bucket: str) -> bool:
         """Return whether a policy applies."""
         return bool(await self.services.authorizer.policies(await self.permit.key(), bucket))

@@ -258,6 +258,11 @@ class ClientConnection(web.RequestHandler):
             self._payload.set_exception(web.RequestPayloadError("the client ended the connection before the body"))
         return True
 
+    @property
+    def has_left(self) -> bool:
+        """Whether the client has closed the connection, or its side of it."""
+        return self._is_half_closed or self.transport is None
+
     async def finish_response(
         self, request: web.BaseRequest, resp: web.StreamResponse, start_time: float | None
     ) -> tuple[web.StreamResponse, bool]:

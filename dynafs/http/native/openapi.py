@@ -33,6 +33,7 @@ PATH_PARAMETERS: Mapping[str, tuple[Any, str]] = {
     "request_key": (RequestKeyText, "Idempotency-Key of the write"),
     "upload": (UploadId, "id of the upload"),
     "number": (PartNumber, "number of the part"),
+    "target": (str, "name of the target"),
     "machine": (NodeName, "name of the machine"),
     "node": (NodeName, "name of the node"),
     "name": (str, "name of the job; GET /v1/jobs lists all"),

@@ -8,6 +8,7 @@ from msgspec import Meta
 from dynafs.api.scalars import BucketName, BytesPerS, PastTime, VersionId
 from dynafs.files.manifest import PAGE_CHUNKS
 from dynafs.files.name import BUCKET_PATTERN
+from dynafs.files.notifications import CREATED, REMOVED
 from dynafs.ring.names import NODE_PATTERN
 
 #: A JSON string without escapes.
@@ -198,6 +199,20 @@ class JobQuery(msgspec.Struct, frozen=True):
     """Whose job it is."""
 
     node: JobNode = ""
+
+
+class WatchQuery(msgspec.Struct, frozen=True):
+    """Of a stream of a bucket's events."""
+
+    prefix: Prefix = ""
+    suffix: Annotated[str, Meta(description="only names that end with it")] = ""
+    events: Annotated[str, Meta(description="names of events, with commas")] = f"{CREATED},{REMOVED}"
+
+
+class TargetRemovalQuery(msgspec.Struct, frozen=True):
+    """Of the removal of a target."""
+
+    force: Annotated[bool, Meta(description="true: even if it is in use; its events are discarded")] = False
 
 
 class EventsQuery(JobQuery, frozen=True, kw_only=True):

@@ -28,6 +28,7 @@ from dynafs.api.keys import (
     UrlToSign,
 )
 from dynafs.api.locks import LegalHoldChange, ObjectLockChange, RetentionChange
+from dynafs.api.notifications import NewTarget, Notifications, TargetList, TargetStatus, TargetTest
 from dynafs.api.oidc import LoginChoices, LoginCode, LoginUrl, Providers, RevokedUser
 from dynafs.api.operating.activity import Activity
 from dynafs.api.operating.audit import AuditEntries
@@ -70,6 +71,7 @@ from dynafs.http.native.history.locks import LockRoutes
 from dynafs.http.native.history.past import RestoreRoutes
 from dynafs.http.native.history.versioning import VersioningRoutes
 from dynafs.http.native.history.versions import VersionRoutes
+from dynafs.http.native.notifications import NotificationRoutes
 from dynafs.http.native.openapi import DocumentRoutes
 from dynafs.http.native.operating.events import EventRoutes
 from dynafs.http.native.operating.inspection import InspectionRoutes
@@ -86,6 +88,7 @@ from dynafs.http.native.operating.recovery import RecoveryRoutes
 from dynafs.http.native.operating.ring import RingRoutes
 from dynafs.http.native.operating.sessions import SessionRoutes
 from dynafs.http.native.operating.spec import SpecRoutes
+from dynafs.http.native.operating.targets import TargetRoutes, target_name
 from dynafs.http.native.operating.trust import TrustRoutes
 from dynafs.http.native.outcomes import OutcomeRoutes, sent_key
 from dynafs.http.native.tags import TagRoutes
@@ -337,6 +340,28 @@ EVENTS = Resource(EventRoutes, (
           EVENT_STREAM, query=queries.EventsQuery),
 ))  # fmt: skip
 
+NOTIFICATIONS = Resource(NotificationRoutes, (
+    Route("GET", "/v1/watch/{bucket}", Action.LISTEN, NotificationRoutes.watch,
+          "Follow the writes and deletes in a bucket", EVENT_STREAM, 200, bucket_name, queries.WatchQuery),
+    Route("GET", "/v1/buckets/{bucket}/notifications", Action.GET_NOTIFICATIONS, NotificationRoutes.show,
+          "Show a bucket's notification rules", Notifications, 200, bucket_name),
+    Route("PUT", "/v1/buckets/{bucket}/notifications", Action.PUT_NOTIFICATIONS, NotificationRoutes.replace,
+          "Replace a bucket's notification rules", Notifications, 200, bucket_name, headers=RULES_CONDITION,
+          takes=JsonBody(Notifications, '{"rules": [{"target": "app", "suffix": ".jpg"}]}', size_bytes_max=LARGE),
+          others=_RULES_CHANGED),
+))  # fmt: skip
+
+_TARGET = "/v1/targets/{target}"
+TARGETS = Resource(TargetRoutes, (
+    Route("GET", "/v1/targets", Action.OPERATE, TargetRoutes.list_all, "List targets of events", TargetList),
+    Route("PUT", _TARGET, Action.OPERATE, TargetRoutes.put, "Create or change a target", TargetStatus, 200, target_name,
+          takes=JsonBody(NewTarget, '{"url": "https://app.example.com/events"}', size_bytes_max=LARGE)),
+    Route("DELETE", _TARGET, Action.OPERATE, TargetRoutes.remove, "Remove a target", None, 204, target_name,
+          queries.TargetRemovalQuery),
+    Route("POST", f"{_TARGET}/test", Action.OPERATE, TargetRoutes.test, "Send a test event to a target", TargetTest,
+          200, target_name),
+))  # fmt: skip
+
 _KEY = "/v1/keys/{key}"
 KEYS = Resource(KeyRoutes, (
     Route("GET", "/v1/keys", Action.OPERATE, KeyRoutes.list_all, "List access keys", Keys),
@@ -483,7 +508,7 @@ DOCUMENT = Resource(lambda services: DocumentRoutes(ROUTES, limits_of(services))
 RESOURCES: tuple[Resource[Any], ...] = (
     FILES, DELETES, FORMS, BUCKETS, ARCHIVES, INSPECTION, CHUNKS, OWNERS, RING, TRUST, RECOVERY, NODES, JOBS, EVENTS,
     KEYS, POLICIES, CHECKS, PUBLIC, JOINING, MACHINES, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS, TAGS, ACLS,
-    OUTCOMES, SESSIONS, PROVIDERS, LOGINS, DOCUMENT,
+    NOTIFICATIONS, TARGETS, OUTCOMES, SESSIONS, PROVIDERS, LOGINS, DOCUMENT,
 )  # fmt: skip
 #: {path: the path that it is another spelling of}
 ALIASES = {"/v1/files/": "/v1/files"}

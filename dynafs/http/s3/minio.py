@@ -20,7 +20,6 @@ API_BUCKET = "minio"
 _API_PATH = re.compile(r"/minio/((admin|kms|metrics)/v[0-9]+|(v2|prometheus)/metrics)(/|$)")
 #: {query field that selects an operation of MinIO: the error message}
 _BUCKET_OPERATIONS: Mapping[str, str] = {
-    "events": "watching for events is not supported; list the bucket from time to time",
     "replication-metrics": "replication is not supported; copy the bucket with `dynafs mirror`",
 }
 _FILE_OPERATIONS = {"lambdaArn": "object lambdas are not supported; transform the file in the client"}

@@ -28,6 +28,7 @@ from dynafs.http.s3.subresources.acl import AclOperations
 from dynafs.http.s3.subresources.cors import CorsOperations
 from dynafs.http.s3.subresources.encryption import EncryptionOperations
 from dynafs.http.s3.subresources.lifecycle import LifecycleOperations
+from dynafs.http.s3.subresources.notification import NotificationOperations
 from dynafs.http.s3.subresources.object_lock import LockOperations
 from dynafs.http.s3.subresources.ownership import OwnershipOperations
 from dynafs.http.s3.subresources.policy import PolicyOperations
@@ -146,6 +147,16 @@ OPERATIONS: Mapping[tuple[str, str, str], Operation] = {
     ("GET", "bucket", "cors"): Operation("GetBucketCors", Action.GET_CORS, CorsOperations.show),
     ("PUT", "bucket", "cors"): Operation("PutBucketCors", Action.PUT_CORS, CorsOperations.replace),
     ("DELETE", "bucket", "cors"): Operation("DeleteBucketCors", Action.PUT_CORS, CorsOperations.remove),
+    ("GET", "bucket", "notification"): Operation(
+        "GetBucketNotificationConfiguration", Action.GET_NOTIFICATIONS, NotificationOperations.show
+    ),
+    ("PUT", "bucket", "notification"): Operation(
+        "PutBucketNotificationConfiguration", Action.PUT_NOTIFICATIONS, NotificationOperations.replace
+    ),
+    ("DELETE", "bucket", "notification"): Operation(
+        "DeleteBucketNotification", Action.PUT_NOTIFICATIONS, NotificationOperations.remove
+    ),
+    ("GET", "bucket", "events"): Operation("ListenBucketNotification", Action.LISTEN, NotificationOperations.listen),
     ("GET", "bucket", "tagging"): Operation(
         "GetBucketTagging", Action.GET_BUCKET_TAGS, TaggingOperations.show_of_bucket
     ),
@@ -172,11 +183,11 @@ INSTEAD: Mapping[str, str] = {
     "accelerate": "send requests to any node of the cluster",
     "analytics": "use the metrics of the nodes at /metrics",
     "encryption": "encrypt the disks of the nodes, or the files before they are sent",
+    "events": "listen with a GET of one bucket",
     "intelligent-tiering": "all files are on the disks of the nodes",
     "inventory": "use ListObjectsV2",
     "logging": "use the audit log of the nodes",
     "metrics": "use the metrics of the nodes at /metrics",
-    "notification": "list the bucket from time to time",
     "replication": "copy the bucket with `dynafs mirror`",
     "requestPayment": "there is nothing to pay",
     "restore": "all files are on the disks of the nodes",
@@ -186,10 +197,12 @@ INSTEAD: Mapping[str, str] = {
 }
 _OWN = frozenset(subresource for _, _, subresource in OPERATIONS if subresource)
 _SUBRESOURCES = _OWN | INSTEAD.keys()
+#: In the URL of a file, `events` is a field of the client's own.
+_OF_FILES = _SUBRESOURCES - {"events"}
 #: Clients send parameters of listings even if they are empty, including those of other stores.
-_LISTINGS = frozenset({"list-type", "versions"})
+_LISTINGS = frozenset({"list-type", "versions", "events"})
 #: Actions whose path is the prefix in the query.
-_BY_PREFIX = (Action.LIST_FILES, Action.LIST_VERSIONS, Action.LIST_UPLOADS)
+_BY_PREFIX = (Action.LIST_FILES, Action.LIST_VERSIONS, Action.LIST_UPLOADS, Action.LISTEN)
 
 
 class Route(NamedTuple):
@@ -203,7 +216,7 @@ class Route(NamedTuple):
 def route_of(request: S3Request) -> Route:
     """Return what a request asks for."""
     kind = "object" if request.key else "bucket" if request.bucket else "service"
-    subresource = _subresource_in(request.query) if request.query else ""
+    subresource = _subresource_in(request.query, kind) if request.query else ""
     is_copy = request.method == "PUT" and "X-Amz-Copy-Source" in request.headers and subresource in ("", "uploadId")
     operation = OPERATIONS.get((_COPY if is_copy else request.method, kind, subresource))
     if kind == "bucket" and subresource in CONFIGURATIONS and (general := _ON_CONFIGURATIONS.get(request.method)):
@@ -247,7 +260,7 @@ class S3Router:
             BucketOperations, ListingOperations, ObjectOperations, AttributeOperations, DeletionOperations,
             MultipartOperations, TaggingOperations, CorsOperations, AclOperations, PolicyOperations,
             BlockOperations, OwnershipOperations, LifecycleOperations, VersioningOperations, EncryptionOperations,
-            VersionListingOperations, LockOperations,
+            VersionListingOperations, LockOperations, NotificationOperations,
         )  # fmt: skip
         self._services = services
         owners = {kind.__name__: kind(services) for kind in parts}
@@ -274,10 +287,10 @@ class S3Router:
             raise
 
 
-def _subresource_in(query: Mapping[str, str]) -> str:
+def _subresource_in(query: Mapping[str, str], kind: str) -> str:
     """Return the subresource that a query names. An unknown field without a value counts as one, and several are joined
     into a name that no operation has: to ignore any of them would run another request."""
-    found = [name for name in query if name in _SUBRESOURCES]
+    found = [name for name in query if name in (_OF_FILES if kind == "object" else _SUBRESOURCES)]
     if _LISTINGS.isdisjoint(found):
         found += [name for name, value in query.items() if not (value or name in PARAMETERS or is_ignored(name))]
     return "&".join(sorted(set(found)))

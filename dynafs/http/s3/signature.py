@@ -13,6 +13,7 @@ from email.utils import parsedate_to_datetime
 from functools import lru_cache
 from hashlib import sha256
 from itertools import product, starmap
+from operator import itemgetter
 from typing import NamedTuple
 from urllib.parse import quote, unquote_to_bytes
 
@@ -147,7 +148,8 @@ def query_claim(query: Sequence[tuple[str, str]], service: str = "s3") -> Claim:
 def is_signed(claim: Claim, secret: str, request: S3Request, payload: str) -> bool:
     """Return whether the key's secret signed this request. payload: the value of X-Amz-Content-Sha256."""
     key = signing_key(secret, claim.scope.date, claim.scope.region, claim.scope.service)
-    query = canonical_query([one for one in request.pairs if one[0] != "X-Amz-Signature"])
+    pairs = [one for one in request.pairs if one[0] != "X-Amz-Signature"]
+    query = canonical_query(pairs)
     sent = {name: _canonical_value(request.headers, name) for name in claim.signed}
 
     def matches(path: str, fields: dict[str, str]) -> bool:
@@ -160,6 +162,12 @@ def is_signed(claim: Claim, secret: str, request: S3Request, payload: str) -> bo
     # Fast path: nothing was changed on the way.
     if sent.get("host") in request.hosts and matches(request.path, sent):
         return True
+    if any(starmap(matches, _variants(request, sent))):
+        return True
+    if sum(name == "events" for name, _ in pairs) < 2:
+        return False
+    # minio-go signs the values of a repeated field in the order in which it sends them.
+    query = "&".join(map("=".join, sorted(starmap(_encoded_field, pairs), key=itemgetter(0))))
     return any(starmap(matches, _variants(request, sent)))
 
 

@@ -7,6 +7,7 @@ import msgspec
 from dynafs.errors import LocalProtocolError, RemoteProtocolError
 from dynafs.wire.messages.chunks import ChunkReply, ChunkStates, ReadChunk, StatChunks, StoreChunk
 from dynafs.wire.messages.fragments import ListedFragments, ListFragments
+from dynafs.wire.messages.listening import PolledEvents, PollEvents
 from dynafs.wire.messages.listings import (
     CountFiles,
     FileCounts,
@@ -95,6 +96,7 @@ Request = (
     | OperatorRequest
     | ReportRequest
     | CountCopies
+    | PollEvents
     | CloseBucket
     | DrainCommits
 )
@@ -109,6 +111,7 @@ Reply = (
     | FileCounts
     | CommitReply
     | ClockReply
+    | PolledEvents
     | PulledRecords
     | Differing
     | LeafRows

@@ -27,8 +27,7 @@ EXPORT = "export.zip"
 ALGORITHMS = ("CRC32", "CRC32C", "CRC64NVME", "SHA1", "SHA256")
 #: {command: what mc reports after a 501}
 UNSUPPORTED: Mapping[str, str] = {
-    "watch dynafs/photos": "`Watch` is not supported",
-    "watch --events put --suffix .jpg dynafs/photos": "`Watch` is not supported",
+    "watch dynafs": "`Watch` is not supported",
     "admin info dynafs": "dynafs key import-minio",
     "admin user list dynafs": "dynafs key import-minio",
     "admin user add dynafs someone some-secret": "dynafs key import-minio",

@@ -2,6 +2,7 @@
 
 import { homeAddress } from "./access/home.js";
 import { showActivity } from "./activity/overview.js";
+import { showTargets } from "./activity/targets.js";
 import { showChange } from "./cluster/change.js";
 import { showMachine } from "./cluster/machine.js";
 import { showNode } from "./cluster/node.js";
@@ -30,6 +31,7 @@ const VIEWS = {
   nodes: showNode,
   activity: showActivity,
   keys: showKeys,
+  targets: showTargets,
 };
 /** Views that belong to a place under another name. @type {Record<string, string>} */
 const PLACES = { machines: "cluster", nodes: "cluster" };

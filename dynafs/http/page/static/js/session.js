@@ -28,7 +28,7 @@ export async function openSession() {
 
 /** @param {Session} session @param {string} place @returns {boolean} whether the key may use a part of the console */
 export function mayUse(session, place) {
-  if (place === "keys") return session.rights.includes("operate");
+  if (place === "keys" || place === "targets") return session.rights.includes("operate");
   if (place === "cluster" || place === "activity") return session.rights.length > 0;
   return true;
 }

@@ -1,5 +1,6 @@
-/** The forms for a bucket's lifecycle and CORS rules. */
+/** The forms for a bucket's lifecycle, CORS and notification rules. */
 
+import { call } from "../api.js";
 import { h } from "../element.js";
 import { field as labelled } from "../fields.js";
 import { counted, size } from "../format.js";
@@ -9,6 +10,8 @@ import { editRules } from "./rule_editor.js";
 /** @typedef {import("./rule_editor.js").Rule} Rule */
 
 const METHODS = ["GET", "HEAD", "PUT", "POST", "DELETE"];
+/** @type {Record<string, string>} */
+const EVENTS = { "s3:ObjectCreated:*": "Writes", "s3:ObjectRemoved:*": "Deletes" };
 const DAYS = { type: "number", min: 1, max: 36500, placeholder: "Never" };
 const BYTES = { type: "number", max: 1000 * 2 ** 40, placeholder: "Any size" };
 const VERBATIM = { autocomplete: "off", autocapitalize: "off", spellcheck: "false" };
@@ -107,21 +110,40 @@ export function editCors(bucket) {
       input(rule, "id", "Name", { placeholder: "Optional" }),
       input(rule, "age_s", "Max age in seconds", { type: "number", min: 0, max: 2 ** 31 - 1, placeholder: "Optional" }),
       list(rule, "origins", "Allowed origins", "https://*.example.com", "wide"),
-      methods(rule),
+      choices(rule, "methods", "Allowed methods", METHODS),
       list(rule, "headers", "Allowed headers", "*"),
       list(rule, "exposed", "Exposed headers", "ETag"),
     ],
   });
 }
 
-/** @param {Rule} rule */
-function methods(rule) {
-  const boxes = METHODS.map((method) =>
-    checkbox(method, rule.methods.includes(method), (isOn) => {
-      rule.methods = isOn ? [...rule.methods, method] : rule.methods.filter((/** @type {string} */ one) => one !== method);
+/** @param {string} bucket @param {boolean} isOperator others cannot list targets, and have to know a name */
+export async function editNotifications(bucket, isOperator) {
+  const listed = isOperator ? await call("GET", "/v1/targets").catch(() => null) : null;
+  const names = (listed?.targets ?? []).map((/** @type {{name: string}} */ one) => one.name);
+  return editRules(bucket, {
+    setting: "notifications",
+    title: "Event rules",
+    text: `Send writes and deletes to a webhook. ${names.length ? `Targets: ${names.join(", ")}.` : "An operator defines it under Targets."}`,
+    create: (others) => ({ id: freeId(others), target: names[0], events: Object.keys(EVENTS) }),
+    fields: (rule) => [
+      input(rule, "id", "Name", { placeholder: "Optional", maxlength: 255 }),
+      input(rule, "target", "Target", { required: true }),
+      input(rule, "prefix", "Path prefix", { placeholder: "All files" }),
+      input(rule, "suffix", "Path suffix", { placeholder: "Optional, such as .jpg" }),
+      choices(rule, "events", "Events", [...new Set([...Object.keys(EVENTS), ...rule.events])], EVENTS),
+    ],
+  });
+}
+
+/** @param {Rule} rule @param {string} name @param {string} legend @param {string[]} values @param {Record<string, string>} [labels] */
+function choices(rule, name, legend, values, labels = {}) {
+  const boxes = values.map((value) =>
+    checkbox(labels[value] ?? value, rule[name].includes(value), (isOn) => {
+      rule[name] = isOn ? [...rule[name], value] : rule[name].filter((/** @type {string} */ one) => one !== value);
     }),
   );
-  return h("fieldset", { class: "wide", "data-field": "methods" }, h("legend", {}, "Allowed methods"), h("div", { class: "inline" }, boxes));
+  return h("fieldset", { class: "wide", "data-field": name }, h("legend", {}, legend), h("div", { class: "inline" }, boxes));
 }
 
 /** @param {Rule} rule @param {string} name @param {string} label @param {Record<string, any>} attributes */

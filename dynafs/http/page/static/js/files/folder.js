@@ -16,7 +16,7 @@ import { follow, pollQuietly } from "../repeat.js";
 import { folderAddress, folderMode, go } from "../router.js";
 import { mayUse } from "../session.js";
 import { dropZone, pickFiles, pickFolder } from "../transfers/picking.js";
-import { editCors, editLifecycle } from "./bucket_rules.js";
+import { editCors, editLifecycle, editNotifications } from "./bucket_rules.js";
 import { deleteBucket } from "./buckets.js";
 import { finishDeletions, isBeingDeleted, newFolder, removeEntries } from "./changes.js";
 import { breadcrumb, cells, downloadLink, entryUrl, noSuchBucket, nothingAllowed, nothingFound, nothingHere, nothingSeen, nothingThen } from "./folder_parts.js";
@@ -268,6 +268,7 @@ class Folder {
       Versioning: may("s3:GetBucketVersioning", "s3:PutBucketVersioning") && (() => editVersioning(bucket, () => this.loadVersioning())),
       Lifecycle: may("s3:GetLifecycleConfiguration", "s3:PutLifecycleConfiguration") && (() => editLifecycle(bucket, this.scope.versioning).then(() => this.loadVersioning())),
       CORS: may("s3:GetBucketCORS", "s3:PutBucketCORS") && (() => editCors(bucket)),
+      Events: may("s3:GetBucketNotification", "s3:PutBucketNotification") && (() => editNotifications(bucket, this.context.session.rights.includes("operate"))),
       Quota: this.context.session.rights.includes("operate") && may("s3:ListBucket") && (() => editQuota(bucket)),
       Tags: may("s3:GetBucketTagging", "s3:PutBucketTagging") && (() => editBucketTags(bucket)),
       "Delete bucket…": may("s3:DeleteBucket") && (() => deleteBucket(bucket, this.history.isOffered)),

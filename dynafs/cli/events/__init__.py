@@ -1,0 +1,1 @@
+"""`dynafs watch`, `dynafs notify` and `dynafs target`."""

@@ -1,0 +1,23 @@
+"""Arguments that select events."""
+
+from typing import Annotated
+
+import typer
+
+from dynafs.cli.targets import path_argument
+from dynafs.files.notifications import CREATED, REMOVED
+
+#: As in mc.
+_SHORT_NAMES = {"put": CREATED, "delete": REMOVED}
+ALL_EVENTS = ",".join(_SHORT_NAMES)
+
+FolderArgument = Annotated[str, path_argument("A bucket, or the files in it that have a prefix.", "BUCKET[/PREFIX]")]
+SuffixOption = Annotated[str, typer.Option("--suffix", metavar="TEXT", help="Only paths that end with it.")]
+EventsOption = Annotated[
+    str, typer.Option("--events", metavar="LIST", help="put, delete, or names such as s3:ObjectCreated:Copy.")
+]
+
+
+def event_names(text: str) -> tuple[str, ...]:
+    """Return S3's names for a list with commas. The node validates them."""
+    return tuple(_SHORT_NAMES.get(name, name) for name in map(str.strip, text.split(",")))

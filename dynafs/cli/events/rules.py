@@ -1,0 +1,66 @@
+"""`dynafs notify`: the rules that send a bucket's events to targets."""
+
+from typing import Annotated
+
+import typer
+
+from dynafs.api.notifications import Notifications
+from dynafs.cli.connection import Connection, connected
+from dynafs.cli.events.options import ALL_EVENTS, EventsOption, FolderArgument, SuffixOption, event_names
+from dynafs.cli.options import shared_options
+from dynafs.cli.targets import BucketArgument
+from dynafs.cli.terminal import out
+from dynafs.errors import NotFound
+from dynafs.files.notifications import NotificationRule, Rules
+
+notify_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shared_options)
+TargetArgument = Annotated[str, typer.Argument(metavar="TARGET", help="A name from `dynafs target list`.")]
+
+
+@notify_app.command("list")
+@connected
+def list_rules(connection: Connection, bucket: BucketArgument) -> None:
+    """Show the notification rules of a bucket."""
+    connection.report(lambda client: client.notifications(bucket), _print_rules)
+
+
+@notify_app.command()
+@connected
+def add(
+    connection: Connection,
+    folder: FolderArgument,
+    target: TargetArgument,
+    suffix: SuffixOption = "",
+    events: EventsOption = ALL_EVENTS,
+    rule_id: Annotated[str, typer.Option("--id", metavar="TEXT", help="Sent in each event as configurationId.")] = "",
+) -> None:
+    """Send the events of a bucket or prefix to a target."""
+    bucket, _, prefix = folder.partition("/")
+    rule = NotificationRule(target=target, events=event_names(events), prefix=prefix, suffix=suffix, id=rule_id)
+
+    def added(rules: Rules) -> Rules:
+        return rules if rule in rules else (*rules, rule)
+
+    connection.report(lambda client: client.change_notifications(bucket, added), _print_rules)
+
+
+@notify_app.command()
+@connected
+def remove(connection: Connection, folder: FolderArgument, target: TargetArgument, suffix: SuffixOption = "") -> None:
+    """Remove the rules with exactly this prefix, suffix and target."""
+    bucket, _, prefix = folder.partition("/")
+
+    def removed(rules: Rules) -> Rules:
+        kept = tuple(one for one in rules if (one.target, one.prefix, one.suffix) != (target, prefix, suffix))
+        if kept == rules:
+            raise NotFound("rule", f"{prefix}*{suffix} -> {target}")
+        return kept
+
+    connection.report(lambda client: client.change_notifications(bucket, removed), _print_rules)
+
+
+def _print_rules(found: Notifications) -> None:
+    for rule in found.rules:
+        out.say(f"{rule.prefix}*{rule.suffix} -> {rule.target}  {','.join(rule.events)}  {rule.id}".rstrip())
+    if not found.rules:
+        out.say("no rules: events go to no target")

@@ -1,0 +1,62 @@
+"""`dynafs watch`."""
+
+import asyncio
+import json
+from typing import Annotated
+
+import msgspec
+import typer
+
+from dynafs.api.notifications import FileEvent
+from dynafs.api.times import local_time
+from dynafs.cli.connection import Connection, connected
+from dynafs.cli.events.options import ALL_EVENTS, EventsOption, FolderArgument, SuffixOption, event_names
+from dynafs.cli.output import human_size
+from dynafs.cli.terminal import err, print_text, shown
+from dynafs.client import DynafsClient
+from dynafs.errors import ServerRefused, ServerUnreachable
+
+RECONNECT_S = 1.0
+
+
+@connected
+def watch(
+    connection: Connection,
+    folder: FolderArgument,
+    suffix: SuffixOption = "",
+    events: EventsOption = ALL_EVENTS,
+    count: Annotated[int | None, typer.Option("--count", metavar="N", min=1, help="Exit after N events.")] = None,
+) -> None:
+    """Print a line for each write and delete, through any node, until Ctrl-C.
+
+    It reconnects after an interruption, and warns: events are not replayed. With --json, each line is an object.
+    """
+    bucket, _, prefix = folder.partition("/")
+
+    async def work(client: DynafsClient) -> None:
+        printed, has_begun = 0, False
+        while True:
+            is_connected = False
+            try:
+                async with client.watch(bucket, prefix, suffix=suffix, events=event_names(events)) as stream:
+                    has_begun = is_connected = True
+                    err.say(f"watching {folder}")
+                    async for event in stream:
+                        print_text(_line(event, as_json=connection.as_json) + "\n")
+                        if (printed := printed + 1) == count:
+                            return
+            except (ServerRefused, ServerUnreachable) as error:
+                if not has_begun or (isinstance(error, ServerRefused) and error.status not in (429, 502, 503, 504)):
+                    raise
+                if is_connected:
+                    err.warn(f"reconnecting; events are missed until then ({error.message})")
+            await asyncio.sleep(RECONNECT_S)
+
+    connection.talk(work)
+
+
+def _line(event: FileEvent, *, as_json: bool) -> str:
+    if as_json:
+        return json.dumps(msgspec.to_builtins(event))
+    kind, size = ("delete", "") if event.size_bytes is None else ("put", human_size(event.size_bytes))
+    return shown(f"{local_time(event.unix_ms)}  {kind:6}  {size:>10}  {event.bucket}/{event.path}")

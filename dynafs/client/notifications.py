@@ -1,0 +1,86 @@
+"""Requests about events: watching them, notification rules, and targets."""
+
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Sequence
+from contextlib import aclosing, asynccontextmanager
+
+import aiohttp
+
+from dynafs.api.notifications import FileEvent, NewTarget, Notifications, TargetList, TargetStatus, TargetTest
+from dynafs.client.requests.connection import JSON_SIZE_BYTES_MAX, Connection, body_of, encoded
+from dynafs.client.requests.failures import reason_of, refusal
+from dynafs.client.requests.urls import quoted
+from dynafs.errors import ServerUnreachable
+from dynafs.files.notifications import NotificationRule, Rules
+
+
+class NotificationCalls(Connection):
+    """Each raises DynafsError as `request` does."""
+
+    @asynccontextmanager
+    async def watch(
+        self, bucket: str, prefix: str = "", *, suffix: str = "", events: Sequence[str] = ()
+    ) -> AsyncIterator[AsyncIterator[FileEvent]]:
+        """Yield an iterator over the events of all writes that begin once the context is open. events: by default all.
+
+        It ends only with ServerRefused or ServerUnreachable. It does not reconnect, because that would hide a gap.
+        """
+        query = {"prefix": prefix, "suffix": suffix, "events": ",".join(events)}
+        request = self.request("GET", f"/v1/watch/{quoted(bucket, 'bucket')}", query=query)
+        async with request as response, aclosing(self._events_in(response)) as found:
+            yield found
+
+    async def _events_in(self, response: aiohttp.ClientResponse) -> AsyncGenerator[FileEvent, None]:
+        status = 0
+        try:
+            async for line in response.content:
+                field, _, value = line.strip().partition(b": ")
+                if field == b"status" and value.isdigit():
+                    status = int(value[:3])
+                elif field == b"data" and status:
+                    raise refusal(self.url, status, value, {})
+                elif field == b"data":
+                    yield await self._decoded(response, value, FileEvent)
+        except (aiohttp.ClientError, TimeoutError) as error:
+            raise ServerUnreachable(f"the stream of events broke off: {reason_of(error)}") from error
+        raise ServerUnreachable("the stream of events has ended")
+
+    async def notifications(self, bucket: str) -> Notifications:
+        """Return a bucket's notification rules."""
+        return await self.json("GET", _rules_path(bucket), Notifications)
+
+    async def set_notifications(self, bucket: str, rules: Iterable[NotificationRule]) -> Notifications:
+        """Replace a bucket's notification rules."""
+        return await self.json("PUT", _rules_path(bucket), Notifications, data=encoded(Notifications(tuple(rules))))
+
+    async def change_notifications(self, bucket: str, change: Callable[[Rules], Rules]) -> Notifications:
+        """Replace the rules by what `change` returns for them. Refused if someone else changes them meanwhile."""
+        async with self.request("GET", _rules_path(bucket)) as response:
+            old = await self._decoded(response, await body_of(response, JSON_SIZE_BYTES_MAX), Notifications)
+        body, unchanged = encoded(Notifications(change(old.rules))), {"If-Match": response.headers.get("ETag", "")}
+        return await self.json("PUT", _rules_path(bucket), Notifications, data=body, headers=unchanged)
+
+    async def targets(self) -> list[TargetStatus]:
+        """Return all targets of events, with their backlog."""
+        return (await self.json("GET", "/v1/targets", TargetList)).targets
+
+    async def set_target(self, name: str, url: str, secret: str | None = None) -> TargetStatus:
+        """Create or change a webhook. secret: None keeps the stored one, and empty removes it."""
+        return await self.json("PUT", _target_path(name), TargetStatus, data=encoded(NewTarget(url, secret)))
+
+    async def remove_target(self, name: str, *, force: bool = False) -> None:
+        """Remove a target. force: even if rules use it or events wait for it."""
+        query = {"force": "true" if force else ""}
+        async with self.request("DELETE", _target_path(name), statuses=(204,), query=query):
+            return
+
+    async def test_target(self, name: str) -> TargetTest:
+        """Have the node send a test event, and return the result."""
+        return await self.json("POST", f"{_target_path(name)}/test", TargetTest)
+
+
+def _rules_path(bucket: str) -> str:
+    return f"/v1/buckets/{quoted(bucket, 'bucket')}/notifications"
+
+
+def _target_path(name: str) -> str:
+    return f"/v1/targets/{quoted(name, 'name')}"

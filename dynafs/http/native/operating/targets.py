@@ -1,0 +1,48 @@
+"""Targets of events."""
+
+from aiohttp import web
+
+from dynafs.api.notifications import NewTarget, TargetList, TargetTest
+from dynafs.events.event import Actor
+from dynafs.http.access.audit import DETAILS
+from dynafs.http.native.queries import TargetRemovalQuery
+from dynafs.http.responses import json_response
+from dynafs.http.routing.parameters import NoQuery, decoded
+from dynafs.http.routing.route import Call, PlainCall
+from dynafs.services import Services
+
+
+def target_name(rest: str) -> str:
+    """Return the target that NAME or NAME/ACTION, still percent-encoded, names. Raises NameInvalid."""
+    return decoded(rest.partition("/")[0], "name")
+
+
+class TargetRoutes:
+    """Defines, lists, tests and removes targets."""
+
+    def __init__(self, services: Services) -> None:
+        self._targets, self._control = services.targets, services.target_control
+        self._courier, self._node = services.courier, services.cluster.me
+
+    async def list_all(self, _: PlainCall) -> web.StreamResponse:
+        """List all targets with their backlog."""
+        return json_response(TargetList(await self._control.statuses()))
+
+    async def put(self, call: Call[str, NoQuery, NewTarget]) -> web.StreamResponse:
+        """Create or change a target."""
+        # The audit log must not get the body: a URL, above all a refused one, may hold a secret.
+        call.request[DETAILS] = None
+        await self._targets.put(call.target, call.body.url, call.body.secret)
+        status = await self._control.status(call.target)
+        call.request[DETAILS] = NewTarget(status.url)
+        return json_response(status)
+
+    async def remove(self, call: Call[str, TargetRemovalQuery, None]) -> web.StreamResponse:
+        """Remove a target."""
+        await self._control.remove(call.target, force=call.query.force)
+        return web.Response(status=204)
+
+    async def test(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
+        """Send a test event from this node."""
+        error = await self._courier.send_test(call.target, Actor(call.caller.key.id))
+        return json_response(TargetTest(self._node, error))

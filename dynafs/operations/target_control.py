@@ -1,0 +1,49 @@
+"""What operators see of targets of events, and do to them."""
+
+from dynafs.access.targets import target_arn
+from dynafs.api.notifications import TargetStatus
+from dynafs.catalog.notifications import BucketNotifications
+from dynafs.errors import NotFound, RequestInvalid
+from dynafs.events.pages import Backlog
+from dynafs.events.queues import Queues
+
+BUCKETS_NAMED_MAX = 5
+
+
+class TargetControl:
+    """Joins targets with the rules that use them and the events that wait for them."""
+
+    def __init__(self, notifications: BucketNotifications, queues: Queues) -> None:
+        self._notifications, self._targets, self._queues = notifications, notifications.targets, queues
+
+    async def statuses(self) -> list[TargetStatus]:
+        """Describe all targets. Raises ReadQuorumLost."""
+        targets = await self._targets.all()
+        if not targets:
+            return []
+        users, backlogs, found = await self._notifications.users(), await self._queues.backlogs(), []
+        for name, target in targets.items():
+            backlog = backlogs.get(name, Backlog())
+            found.append(TargetStatus(
+                name, target.shown_url, target_arn(name), bool(target.secret), target.is_unreadable,
+                users.get(name, []), backlog.events, backlog.oldest_unix_ms, backlog.last_error,
+            ))  # fmt: skip
+        return found
+
+    async def status(self, name: str) -> TargetStatus:
+        """Describe one target. Raises NotFound, ReadQuorumLost."""
+        for status in await self.statuses():
+            if status.name == name:
+                return status
+        raise NotFound("target", name)
+
+    async def remove(self, name: str, *, force: bool) -> None:
+        """Remove a target. force: even if that discards events. Raises RequestInvalid, NotFound, QuorumError."""
+        if not force:
+            status = await self.status(name)
+            if status.buckets:
+                named = ", ".join(status.buckets[:BUCKETS_NAMED_MAX])
+                raise RequestInvalid("target", f"rules of {named} use {name}; remove them first, or use --force")
+            if status.backlog:
+                raise RequestInvalid("target", f"events still wait for {name}; --force discards them")
+        await self._targets.remove(name)
