@@ -47,7 +47,8 @@ class PolicySupport(UpgradeGate):
 
 def _needs_wire_6(policy: Policy) -> str:
     """Name what older nodes cannot parse in a policy, so that they would deny everything; empty if there is none."""
-    if '"sts:' in policy.text.lower():
-        return "an action of STS in a policy"
+    for start in ("sts:", "s3:Listen"):
+        if f'"{start.lower()}' in policy.text.lower():
+            return f"an action {start}* in a policy"
     has_claims = "${" + JWT in policy.text.lower() or not policy.condition_keys.isdisjoint(JWT_KEYS)
     return "a claim in a policy" if has_claims else ""
