@@ -12,7 +12,9 @@ from dynafs.access.policy.condition_keys import EXISTING_TAG
 from dynafs.errors import DynafsError, RequestInvalid
 from dynafs.events.event import Event
 from dynafs.files import FileName
+from dynafs.files.acls import PRIVATE
 from dynafs.files.notifications import EventFilter
+from dynafs.files.version import ACL_FIELD, UNSTAMPED, Version, VersionKind
 from dynafs.http.access.permissions import Access
 from dynafs.http.access.permit import RECHECK_S
 from dynafs.http.connections.connection import ClientConnection
@@ -87,7 +89,8 @@ async def _visible(access: Access, event: Event) -> Event | None:
     is_denied = await access.is_denied(Action.LIST_FILES, *file) or await access.is_denied(Action.GET_FILE, *file)
     if is_denied or not await access.allows(Action.LISTEN, *file):
         return None
-    # The tags that a policy would test are those of the current file, which need not be the event's.
-    if await access.tests(event.bucket, EXISTING_TAG) or not await access.allows(Action.GET_FILE, *file):
+    # The current file need not be the event's, so its tags and its ACL say nothing.
+    private = Version(UNSTAMPED, VersionKind.FILE, metadata={ACL_FIELD: PRIVATE})
+    if await access.tests(event.bucket, EXISTING_TAG) or not await access.allows(Action.GET_FILE, *file, file=private):
         return msgspec.structs.replace(event, metadata={})
     return event

@@ -218,6 +218,17 @@ async def test_each_version_has_its_own_acl(site):
     assert await visit(site, bucket, "f") == CLOSED
 
 
+async def test_public_listener_gets_no_metadata(site):
+    """An event does not say which ACL its file had."""
+    bucket, stranger = await acl_bucket(site), await site.user({})
+    async with bucket_policy(site, bucket, statement("Allow", "s3:*", "*")):
+        for user, expected in (stranger, {}), (site.admin, {"note": "hush"}):
+            async with user.client.watch(bucket) as events:
+                await put(site, bucket, "f", "private", Metadata={"note": "hush"})
+                await site.admin.client.set_file_acl(bucket, "f", "")
+                assert (await anext(events)).metadata == expected
+
+
 async def test_who_may_set_an_acl(site):
     bucket = await acl_bucket(site)
     file, denied = {"Bucket": bucket, "Key": "f"}, ("AccessDenied", 403)
