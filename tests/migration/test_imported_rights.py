@@ -6,7 +6,7 @@ from itertools import product
 
 import pytest
 
-from dynafs.access import AccessKey
+from dynafs.access import AccessKey, Action
 from dynafs.access.policy import actions_named, context_of
 from dynafs.access.policy.evaluation import evaluate
 from dynafs.access.policy.request import Request
@@ -120,3 +120,10 @@ def test_common_patterns_match_exactly_what_both_do():
         common = common_patterns(frozenset({one}), frozenset({other}))
         found = [text for text in texts if any(fnmatchcase(text, pattern) for pattern in common)]
         assert found == [text for text in texts if fnmatchcase(text, one) and fnmatchcase(text, other)], (one, other)
+
+
+@pytest.mark.parametrize("effect", ["Allow", "Deny"])
+def test_a_deny_of_sessions_is_kept(tmp_path, effect):
+    key, notes = imported(tmp_path, [ALL, {"Effect": effect, "Action": ["sts:AssumeRole"]}], own=[ALL])
+    assert evaluate(key, Request(Action.ASSUME_ROLE, "", None)).is_allowed == (effect == "Allow")
+    assert (allows(key, "GetObject a/x"), notes) == (True, set())

@@ -22,6 +22,8 @@ _CHECKED_AS: Mapping[str, str] = {
     "s3:GetBucketAcl": "s3:GetBucketPolicy",
     "s3:PutBucketAcl": "s3:PutBucketPolicy",
 }
+#: Only a Deny of these has an effect, and it needs no resource.
+_SESSIONS = frozenset({"sts:AssumeRole", "sts:*"})
 _VARIABLE = re.compile(r"\$\{[^${}]*\}")
 _ALL_FILES = re.compile(r"([^/]+)/\**")
 
@@ -30,12 +32,13 @@ def translate(name: str, policy: MinioPolicy, note: Note) -> list[Statement]:
     """Return the statements of a policy that have an effect in dynafs."""
     found = []
     for given in policy.statement or ():
+        if given.effect == "Deny" and (named := _SESSIONS.intersection(_texts(given.action))):
+            denial = Statement(is_allow=False, actions=named, resources=frozenset({"*"}), origin=name)
+            found.append(with_conditions(denial, _conditions(given), note))
         if actions := _actions(given, note):
             statement = Statement(given.effect == "Allow", actions, origin=name)
-            statement = with_conditions(_with_resources(statement, given, note), _conditions(given), note)
-            if statement.resources:
-                found.append(statement)
-    return found
+            found.append(with_conditions(_with_resources(statement, given, note), _conditions(given), note))
+    return [statement for statement in found if statement.resources]
 
 
 def _texts(given: Value | list[Value] | list[str] | None) -> list[str]:
@@ -53,7 +56,7 @@ def _action_patterns(given: Names) -> list[str]:
 def _actions(given: MinioStatement, note: Note) -> Patterns:
     named = _action_patterns(given.action) or (["s3:*"] if given.not_action else [])
     kept = {one for one in named if expanded([one])}
-    if dropped := [one for one in named if one not in kept]:
+    if dropped := [one for one in named if one not in kept | _SESSIONS]:
         note(f"left out, as dynafs has no such actions: {', '.join(dropped)}")
     names = expanded(kept)
     kept |= {one for one, other in _CHECKED_AS.items() if other in names} - names
