@@ -1,0 +1,49 @@
+"""Notification rules follow a bucket to a store that has their webhook."""
+
+import asyncio
+
+from aiohttp import web
+
+from dynafs.access import AccessKey
+from dynafs.client import DynafsClient
+from tests.mirror.sites import changes, link, mirror
+from tests.mirror.test_settings import notes
+from tests.s3.conftest import SECRET
+from tests.support.local_cluster import shares_cluster
+from tests.support.other_stores import minio_with_webhook
+
+pytestmark = shares_cluster
+ARN = "arn:minio:sqs::PRIMARY:webhook"
+
+
+async def accept(request, forward):
+    return web.Response()
+
+
+async def test_rules_of_minio_wait_for_their_webhook_and_spare_the_targets_own(there, bucket, tmp_path, aws_profiles):
+    operator = AccessKey(id="operator", grants={"*": ("admin",)}, rights=("operate",))
+    await there.server.cluster.nodes["n1"].services.access_keys.store(operator, SECRET)
+    async with link(there, accept) as hook, DynafsClient(there.server.cluster.url(), f"operator.{SECRET}") as client:
+        with minio_with_webhook(tmp_path, hook) as minio:
+            aws_profiles(minio.profile)
+            name = minio.new_bucket()
+            route, add = (f"minio:{name}", "there:"), ("event", "add", f"minio/{name}", ARN, "--suffix", ".jpg")
+            await asyncio.to_thread(minio.mc, *add)
+            assert "PRIMARY" in notes(await mirror(*route))
+            await client.set_target("PRIMARY", hook)
+            for expected in ({"settings": 1}, {}):
+                report = await mirror(*route, "--verify")
+                assert (changes(report), notes(report)) == (expected, "")
+            (rule,) = (await client.notifications(name)).rules
+            assert (rule.target, rule.prefix, rule.suffix) == ("PRIMARY", "", ".jpg")
+            assert notes(await mirror(f"there:{name}", f"minio:{name}-back")) == ""
+            assert ".jpg" in minio.mc("event", "ls", f"minio/{name}-back")
+
+            minio.mc("event", "rm", "--force", f"minio/{name}")
+            await mirror(*route)
+            assert (await client.notifications(name)).rules == ()
+            await client.set_notifications(name, [rule])
+            assert changes(await mirror(*route, "--delete")) == {}
+            await asyncio.to_thread(minio.mc, *add, "--prefix", "other/")
+            assert "own notifications" in notes(await mirror(*route, "--delete"))
+            assert (await client.notifications(name)).rules == (rule,)
