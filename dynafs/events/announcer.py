@@ -142,13 +142,8 @@ class Announcement(NamedTuple):
         return self._queue(event)
 
     def _queue(self, event: Event) -> list[Stored]:
-        stored = []
-        for rule in matching(self.rules, event.name, event.path):
-            outbox = self.announcer.queues.outbox(rule.target)
-            slot = outbox.add(Entry(event, rule.id), self.copies)
-            outbox.send(slot)
-            stored.append(slot.stored)
-        return stored
+        outbox, rules = self.announcer.queues.outbox, matching(self.rules, event.name, event.path)
+        return [outbox(rule.target).offer(Entry(event, rule.id), self.copies) for rule in rules]
 
     async def _remove(self, commit: Commit, version_id: str) -> Receipt:
         receipt = await commit()
@@ -174,7 +169,7 @@ class Announcement(NamedTuple):
 
 
 async def durable(stored: Sequence[Stored]) -> None:
-    """Wait until an event is stored for all its targets. Raises WriteQuorumLost with an unknown outcome."""
+    """Wait until an event is stored or delivered for all its targets. Raises WriteQuorumLost with an unknown outcome."""
     for one in stored:
         if (lost := await one) is not None:
             raise WriteQuorumLost(lost.needed, lost.answered, lost.failures)

@@ -1,7 +1,8 @@
 """The new entries of one queue at one node: stores them by group commit, and delivers them from memory.
 
 While its target keeps up, the open page holds only the entries in flight, and never fills. A page that does fill is
-left to `backlog` once each of its entries has been tried.
+left to `backlog` once each of its entries has been tried. An entry that is delivered needs no store, so a target that
+was quick the last time gets a head start.
 """
 
 import asyncio
@@ -24,10 +25,11 @@ EVENT_PAGE_BYTES = 16 << 10
 SENDING_PAGES_MAX, HELD_PAGES_MAX = 64, 1024
 #: Pause before a store that no client waits for, and between retries of the open page's entries.
 TIDY_S, RETRY_S = 0.5, 3.0
+HEAD_START_S = 0.01
 #: After the clock was set back by this much, other nodes may reject the stamps of a page as too far ahead.
 CLOCK_STEP_MS = 10_000
 
-#: Resolves to None once an entry is durable, else to the reason why it is not.
+#: Resolves to None once an entry is durable or delivered, else to the reason why it is not.
 Stored = asyncio.Future[WriteQuorumLost | None]
 
 
@@ -46,12 +48,16 @@ class _Page:
 
 @dataclass(eq=False, slots=True)
 class Slot:
-    """An entry in a page. is_busy: it is being delivered, or the caller of `add` still has it."""
+    """An entry in a page. page_time: before the page had the entry. is_busy: it is being delivered, or the caller of
+    `add` still has it."""
 
     entry: Entry
     data: msgspec.Raw
     page: _Page
+    page_time: int
+    copies: int
     stored: Stored
+    head_start: asyncio.TimerHandle | None = None
     is_busy: bool = True
 
 
@@ -71,8 +77,8 @@ class Outbox:
         self._loop = asyncio.get_running_loop()
         self._open = _Page(pages.new_path(queue))
         self._held: dict[_Page, None] = {}
-        self._unsent = deque[Slot]()
-        self._senders, self._error = 0, ""
+        self._unsent = deque[tuple[Slot, float]]()
+        self._senders, self._error, self._is_quick = 0, "", False
 
     def held_paths(self) -> set[str]:
         """Return the pages that this node is still working on."""
@@ -80,41 +86,65 @@ class Outbox:
 
     def add(self, entry: Entry, copies: int) -> Slot:
         """Begin to store an entry at so many nodes. Pass the result to `send` or `remove`. Raises WriteQuorumLost."""
-        if self._open.size_bytes >= EVENT_PAGE_BYTES:
-            if len(self._held) >= HELD_PAGES_MAX:
-                metrics.events_dropped.labels(self._queue).inc()
-                raise WriteQuorumLost(copies, [], {"its event": Overloaded.code})
-            self._open = _Page(self._pages.new_path(self._queue))
-        page = self._open
-        slot = Slot(entry, msgspec.Raw(msgspec.msgpack.encode(entry)), page, self._loop.create_future())
-        page.slots[slot], page.is_dirty = None, True
-        page.size_bytes += len(slot.data)
-        page.waiters.append((slot.stored, copies))
-        page.wakeup.set()
-        if page not in self._held:
-            self._held[page] = None
-            self._begin(self._keep(page))
+        slot = self._new_slot(entry, copies)
+        self._begin_store(slot)
         return slot
+
+    def offer(self, entry: Entry, copies: int) -> Stored:
+        """Have an entry delivered, and stored unless its target is quicker. Raises WriteQuorumLost."""
+        slot = self._new_slot(entry, copies)
+        if self._is_quick:
+            slot.head_start = self._loop.call_later(HEAD_START_S, self._begin_store, slot)
+        else:
+            self._begin_store(slot)
+        self.send(slot)
+        return slot.stored
 
     def send(self, slot: Slot) -> None:
         """Have an entry delivered."""
         slot.is_busy = len(self._held) <= SENDING_PAGES_MAX
         if slot.is_busy:
-            self._unsent.append(slot)
+            self._unsent.append((slot, self._loop.time()))
             if self._senders < SENDS_AT_ONCE:
                 self._senders += 1
                 self._begin(self._send_all())
 
     def remove(self, slot: Slot) -> None:
-        """Leave an entry out of the next store of its page."""
-        del slot.page.slots[slot]
-        slot.page.size_bytes -= len(slot.data)
-        slot.page.is_dirty = True
+        """End an entry that is done, and leave it out of the next store of its page."""
+        page = slot.page
+        del page.slots[slot]
+        page.size_bytes -= len(slot.data)
+        page.is_dirty |= page.time != slot.page_time
+        if slot.head_start is not None:
+            slot.head_start.cancel()
+        if not slot.stored.done():
+            slot.stored.set_result(None)
+
+    def _new_slot(self, entry: Entry, copies: int) -> Slot:
+        if self._open.size_bytes >= EVENT_PAGE_BYTES:
+            if len(self._held) >= HELD_PAGES_MAX:
+                metrics.events_dropped.labels(self._queue).inc()
+                raise WriteQuorumLost(copies, [], {"its event": Overloaded.code})
+            self._open = _Page(self._pages.new_path(self._queue))
+        page, data = self._open, msgspec.Raw(msgspec.msgpack.encode(entry))
+        slot = Slot(entry, data, page, page.time, copies, self._loop.create_future())
+        page.slots[slot] = None
+        page.size_bytes += len(data)
+        return slot
+
+    def _begin_store(self, slot: Slot) -> None:
+        page = slot.page
+        page.is_dirty, self._is_quick = True, False
+        page.waiters.append((slot.stored, slot.copies))
+        page.wakeup.set()
+        if page not in self._held:
+            self._held[page] = None
+            self._begin(self._keep(page))
 
     async def _send_all(self) -> None:
         try:
             while self._unsent:
-                slot = self._unsent.popleft()
+                slot, since_s = self._unsent.popleft()
                 try:
                     error = await self._deliver(self._queue, slot.entry)
                 finally:
@@ -123,7 +153,7 @@ class Outbox:
                     self.remove(slot)
                 elif error != self._error:
                     slot.page.is_dirty = True  # operators read the error in the page
-                self._error = error
+                self._error, self._is_quick = error, not error and self._loop.time() - since_s < HEAD_START_S
         finally:
             self._senders -= 1
 

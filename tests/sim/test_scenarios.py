@@ -33,7 +33,7 @@ SLOW = LONG | {
     "work-of-collection-follows-deletes", "zone-loses-power", "shared-disk-is-lost", "collectors-share-one-pass",
     "events-outlive-their-node", "event-of-a-client-that-left", "lifecycle-crashes-before-its-event",
     "page-is-written-while-taken-over", "dead-target-holds-up-nothing", "events-on-full-disks",
-    "shared-stripe-loses-a-reference",
+    "shared-stripe-loses-a-reference", "quick-target-stops-responding",
 }  # fmt: skip
 
 

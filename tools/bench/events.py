@@ -1,9 +1,10 @@
 """What events cost a 4 KiB PUT, and how soon they arrive, on three real nodes. Needs wrk.
 
 Two buckets, one with a rule, are written in turns through both APIs: by 18 clients, and by one that waits for each
-response. The webhook runs on the same machine. An event's delay counts from its commit.
+response. The webhook runs on the same machine. An event's delay counts from its commit. With --webhook-ms 20 the
+webhook is so slow that every event is also stored.
 
-tools/dev bench events [--rounds 5] [--seconds 2]
+tools/dev bench events [--rounds 5] [--seconds 2] [--webhook-ms 0]
 """
 
 import argparse
@@ -15,6 +16,7 @@ import time
 from datetime import datetime
 from pathlib import Path
 from statistics import median, quantiles
+from typing import cast
 from uuid import uuid4
 
 from dynafs.client import DynafsClient
@@ -28,19 +30,19 @@ from tools.bench.peers.stores import DynafsStore, running
 PLAIN, WATCHED = BUCKETS = ("plain", "watched")
 #: (API, nodes that get requests, load of each)
 CASES = (("s3", 3, LOADS["put_4k"]), ("native", 3, LOADS["put_4k"]), ("s3", 1, LOADS["put_4k"]._replace(connections=1)))
+_ACCEPTED = b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"
 _TIME = re.compile(rb'"eventTime":"([^"]+)"')
 
 
 class Receiver(asyncio.Protocol):
     """A webhook that does as little as it can, because it shares the cores with the nodes."""
 
-    def __init__(self, delays_ms: list[float]) -> None:
-        self._delays_ms, self._data = delays_ms, b""
+    def __init__(self, delays_ms: list[float], response_s: float = 0.0) -> None:
+        self._delays_ms, self._response_s, self._data = delays_ms, response_s, b""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Keep the transport."""
-        assert isinstance(transport, asyncio.Transport)
-        self._transport = transport
+        self._transport = cast("asyncio.Transport", transport)
 
     def data_received(self, data: bytes) -> None:
         """Accept an event once it is complete."""
@@ -48,7 +50,7 @@ class Receiver(asyncio.Protocol):
         if self._data.endswith(b"}]}") and (found := _TIME.search(self._data)):
             self._delays_ms.append(1000 * (time.time() - datetime.fromisoformat(found[1].decode()).timestamp()))
             self._data = b""
-            self._transport.write(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+            asyncio.get_running_loop().call_later(self._response_s, self._transport.write, _ACCEPTED)
 
 
 def new_urls(store: DynafsStore, api: str, bucket: str, node: int, seconds: int) -> list[str]:
@@ -85,10 +87,10 @@ async def compare(
     print(f"  {len(delays_ms)} events: median {median(delays_ms):.1f} ms (aim: under 300), p99 {p99_ms:.1f} ms")
 
 
-async def measure(work: Path, rounds: int, seconds: int) -> None:
+async def measure(work: Path, rounds: int, seconds: int, response_s: float) -> None:
     """Run all cases on a new cluster."""
     delays_ms: list[float] = []
-    server = await asyncio.get_running_loop().create_server(lambda: Receiver(delays_ms), "127.0.0.1", 0)
+    server = await asyncio.get_running_loop().create_server(lambda: Receiver(delays_ms, response_s), "127.0.0.1", 0)
     async with server, running(DynafsStore("dynafs", work / "dynafs")) as store:
         async with DynafsClient(store.native_urls[0]) as client:
             for bucket in BUCKETS:
@@ -104,11 +106,12 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--seconds", type=int, default=2, help="for each bucket in a round")
+    parser.add_argument("--webhook-ms", type=float, default=0.0, help="until the webhook responds")
     parser.add_argument("--data", type=Path, default=None)
     chosen = parser.parse_args()
     print(machine.heading())
     with tempfile.TemporaryDirectory(dir=chosen.data) as work:
-        asyncio.run(measure(Path(work), chosen.rounds, chosen.seconds))
+        asyncio.run(measure(Path(work), chosen.rounds, chosen.seconds, chosen.webhook_ms / 1000))
 
 
 if __name__ == "__main__":

@@ -35,6 +35,11 @@ def _start_prometheus(cluster: DevCluster, work: Path) -> None:
     authority = Path(cluster.exports["AWS_CA_BUNDLE"])
     access = {**cluster.exports, "DYNAFS_URL": cluster.urls[1], "DYNAFS_CA": str(authority)}
     created = run(*DYNAFS, "key", "create", "prometheus", "--cluster", "inspect", env=access)
+    # Only a target with a backlog has the series of events.
+    run(*DYNAFS, "put", SOURCE / "alerts.yaml", "watched/first", env=access)
+    run(*DYNAFS, "target", "set", "dead", f"http://{ADDRESS}/no-webhook", env=access)
+    run(*DYNAFS, "notify", "add", "watched", "dead", env=access)
+    run(*DYNAFS, "put", SOURCE / "alerts.yaml", "watched/second", env=access)
     (work / "dynafs-token").write_text(re.findall(r"DYNAFS_TOKEN=(\S+)", created)[0])
     (work / "dynafs-ca.pem").write_bytes(authority.read_bytes())
     (work / "alerts.yaml").write_text(re.sub(r"for: \w+", "for: 2s", (SOURCE / "alerts.yaml").read_text()))

@@ -26,6 +26,7 @@ class SimWebhooks:
 
     def __init__(self) -> None:
         self.received = defaultdict[str, list[Received]](list)
+        self.delay_s = DELAY_S
         self.silent: set[str] = set()
         self.refuses: Callable[[Received], bool] = lambda _: False
 
@@ -38,7 +39,7 @@ class SimWebhooks:
         if url in self.silent:
             await asyncio.sleep(TIMEOUT_S)
             return "no response"
-        await asyncio.sleep(DELAY_S)
+        await asyncio.sleep(self.delay_s)
         sent = msgspec.json.decode(body)
         file = sent["Records"][0]["s3"]["object"]
         value = file["userMetadata"].get("X-Amz-Meta-Value", "") if "userMetadata" in file else None
@@ -49,5 +50,5 @@ class SimWebhooks:
         if self.refuses(event):
             return "status 500"
         self.received[url].append(event)
-        await asyncio.sleep(DELAY_S)
+        await asyncio.sleep(self.delay_s)
         return ""

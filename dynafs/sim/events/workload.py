@@ -54,6 +54,7 @@ async def subscribe_plan(world: World, history: History, plan: Plan) -> None:
     rng, webhooks = random.Random(f"{plan.options.seed} webhook"), world.webhooks  # noqa: S311
     share = rng.choice([0.0, 0.3, 1.0, 1.0])
     webhooks.refuses = lambda _: rng.random() < share
+    webhooks.delay_s = rng.choice([0.002, 0.002, 0.2])
     if rng.random() < 0.3:
         webhooks.silent.add(url_of("hook"))
     if rng.random() < 0.5:

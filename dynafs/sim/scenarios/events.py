@@ -77,6 +77,24 @@ async def events_outlive_their_node(stage: Stage) -> None:
 
 
 @scenario(WORLD)
+async def quick_target_stops_responding(stage: Stage) -> None:
+    """Events that are delivered at once are never stored. The first one that is not, is, before its node crashes."""
+    world = stage.world
+    await _subscribe(stage)
+    for path in "ab":
+        await stage.put("n1", path, path)
+        await asyncio.sleep(1.0)
+    (page,) = records_in(world, {EVENTS_BUCKET})
+    before = newest_of(world, page)
+    await stage.put("n1", "c", "c")
+    expect("c" in _values(stage) and newest_of(world, page) == before, "the delivery takes the place of the store")
+    world.webhooks.silent.add(HOOK)
+    began_s = world.loop.time()
+    expect(await stage.put("n1", "d", "d") and world.loop.time() - began_s < 1.0, "the write does not wait for it")
+    world.kill("n1")
+
+
+@scenario(WORLD)
 async def retries_make_up_for_events(stage: Stage) -> None:
     """A node crashes right after a commit. The retry, which writes nothing, is acknowledged only with an event."""
     await _subscribe(stage)
@@ -199,8 +217,10 @@ async def events_on_full_disks(stage: Stage) -> None:
         node.platter.used_share = 0.995
     await asyncio.sleep(15.0)
     expect(not await stage.put("n1", "d", "d", 4000), "the disks are full")
+    stage.world.webhooks.refuses = lambda _: True
     for path in "abc":
         expect(await stage.client.delete("n1", Target("demo", path)), "a delete works")
-    await asyncio.sleep(2.0)
+    stage.world.webhooks.heal()
+    await asyncio.sleep(6.0)
     pages = [newest_of(stage.world, page) for page in records_in(stage.world, {EVENTS_BUCKET})]
     expect([page and page.is_file for page in pages] == [False], f"one empty page is left, not {pages}")

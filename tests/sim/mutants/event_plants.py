@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from typing import Any
 
+from dynafs.events.outbox import Outbox
 from dynafs.causality.stamp import hybrid_time
 from dynafs.contents.outcomes import Outcomes
 from dynafs.events import announcer
@@ -53,9 +54,18 @@ async def _keep_all(self, queue, pages) -> None:
     """Let the backlog grow without a limit."""
 
 
+def _trust_quick_target(self, slot, begin_store=Outbox._begin_store) -> None:
+    """Acknowledge a change at the end of its target's head start."""
+    if slot.head_start is None:
+        begin_store(self, slot)
+    else:
+        slot.stored.set_result(None)
+
+
 EVENT_PLANTS: dict[str, list[tuple[Any, str, Callable[..., Any]]]] = {
     "event-not-awaited": [(announcer, "durable", _do_not_wait)],
     "events-of-batch-not-awaited": [(deletion, "durable", _do_not_wait)],
+    "event-left-to-quick-target": [(Outbox, "_begin_store", _trust_quick_target)],
     "event-on-one-node": [(Pages, "copies_for", _one_copy)],
     "event-for-refusal": [(Announcement, "failed", _announce_refusal)],
     "event-cancelled-with-request": [(Announcement, "failed", _forget)],
