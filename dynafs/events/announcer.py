@@ -169,7 +169,7 @@ class Announcement(NamedTuple):
 
 
 async def durable(stored: Sequence[Stored]) -> None:
-    """Wait until an event is stored or delivered for all its targets. Raises WriteQuorumLost with an unknown outcome."""
+    """Wait until an event is stored or delivered for all targets. Raises WriteQuorumLost with an unknown outcome."""
     for one in stored:
         if (lost := await one) is not None:
             raise WriteQuorumLost(lost.needed, lost.answered, lost.failures)

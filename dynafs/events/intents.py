@@ -35,7 +35,7 @@ class IntentJudge:
         if intent.row_id:
             return None if await self.version(name, intent.row_id) else event
         version = await (self._written(name, intent.upload_id) if intent.upload_id else self._tombstone(name))
-        return version and Event.of(event.name, name, version, event.actor, event.unix_ms)
+        return None if version is None else Event.of(event.name, name, version, event.actor, event.unix_ms)
 
     async def version(self, name: FileName, version_id: str) -> Version | None:
         """Return a version or a marker, None if there is none."""

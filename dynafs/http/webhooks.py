@@ -1,6 +1,6 @@
 """Calls webhooks over HTTP/1.1; see `ports.webhooks`.
 
-Each event is one request, for which aiohttp's client makes a quarter as many calls as a whole small PUT. Only the
+Each event is one request, for which aiohttp's client takes three times as much processor time. Only the
 status of the response matters here. Its body is skipped to keep the connection, which is closed in any doubt.
 """
 

@@ -6,6 +6,7 @@ from contextlib import asynccontextmanager, suppress
 
 import pytest
 
+from dynafs.cli.nodes.dev_certificate import prepare_certificate
 from dynafs.http.webhooks import HttpWebhooks
 
 OK, CHUNKED = b"HTTP/1.1 200 OK\r\n", b"HTTP/1.1 202 Accepted\r\nTransfer-Encoding: chunked\r\n\r\n"
@@ -67,3 +68,12 @@ async def test_connection_is_kept_only_after_a_whole_response(name):
 async def test_server_that_closes_without_notice(response, result):
     async with serving(response, closes=True) as (url, _):
         assert await post_twice(url) == {result}
+
+
+async def test_certificate_is_verified(tmp_path, monkeypatch):
+    files, tls = prepare_certificate(tmp_path), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(files.certificate, files.key)
+    async with serving(EMPTY, tls=tls) as (url, connections):
+        assert await post_twice(url) == {"its certificate is not trusted"}
+        monkeypatch.setenv("SSL_CERT_FILE", str(files.authority))
+        assert (await post_twice(url), len(connections)) == ({""}, 1)

@@ -3,6 +3,7 @@
 import pytest
 
 from dynafs.sim.coding.plan import draw_coded_plan
+from dynafs.sim.events.workload import draw_event_plan
 from dynafs.sim.run import run_plan
 from dynafs.sim.sweep import sweep
 from dynafs.sim.versions.plan import draw_versioned_plan
@@ -22,6 +23,13 @@ def test_versioned_plan_holds_and_gets_work_done() -> None:
     outcome = run_plan(draw_versioned_plan(17))
     assert not outcome.failure, f"tools/dev sim --versions --seed 17 --trace: {outcome.failure}"
     assert {"switch done", "put done", "purge done", "purge version_locked", "get id done"} <= set(outcome.counts)
+
+
+def test_plan_with_events_holds_and_delivers_some() -> None:
+    """`tools/dev sim --events --seeds 50` runs more."""
+    outcome = run_plan(draw_event_plan(3))
+    assert not outcome.failure, f"tools/dev sim --events --seed 3 --trace: {outcome.failure}"
+    assert outcome.counts["events received"] > 10
 
 
 @pytest.mark.parametrize("seed", [31, 33, 35])

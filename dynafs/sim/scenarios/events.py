@@ -10,6 +10,7 @@ from dynafs.files import BucketPolicy
 from dynafs.files.history.changes import Purge
 from dynafs.files.history.locks import Lock
 from dynafs.files.name import EVENTS_BUCKET
+from dynafs.files.notifications import DELETE, MARKER
 from dynafs.files.versioning import VersioningMode
 from dynafs.gateway import Write
 from dynafs.sim.aging import apply_rules, grow_old, set_rules
@@ -20,6 +21,7 @@ from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.events.workload import subscribe, url_of
 from dynafs.sim.scenarios.stage import Stage, expect, scenario, until
 from dynafs.sim.versions.client import VersionClient
+from dynafs.sim.versions.workload import grow_old as age_versions
 
 HOOK = url_of("hook")
 WORLD = WorldOptions(partitions=4)
@@ -224,3 +226,20 @@ async def events_on_full_disks(stage: Stage) -> None:
     await asyncio.sleep(6.0)
     pages = [newest_of(stage.world, page) for page in records_in(stage.world, {EVENTS_BUCKET})]
     expect([page and page.is_file for page in pages] == [False], f"one empty page is left, not {pages}")
+
+
+@scenario(WorldOptions(nodes=1, n=1, r=1, w=1, partitions=4), faults=("power_cut",))
+async def single_node_keeps_its_events(stage: Stage) -> None:
+    """Lifecycle adds a marker and removes a version while the webhook is down. The only node then loses power."""
+    world, client = stage.world, VersionClient(stage.world, stage.history, "demo")
+    await _subscribe(stage)
+    await client.set_mode("n1", VersioningMode.ENABLED)
+    world.webhooks.silent.add(HOOK)
+    ids = [await client.put("n1", "f", value) for value in "abcd"]
+    await age_versions(world, stage.history, "demo")
+    apply_rules(world, "n1")
+    await asyncio.sleep(2.0)
+    world.cut_power("n1")
+    world.end_faults()
+    await _soon(lambda: (DELETE, ids[0]) in {(one.name, one.version_id) for one in world.webhooks.received[HOOK]})
+    await _soon(lambda: MARKER in {one.name for one in world.webhooks.received[HOOK]})

@@ -3,13 +3,13 @@
 from collections.abc import Callable
 from typing import Any
 
-from dynafs.events.outbox import Outbox
 from dynafs.causality.stamp import hybrid_time
 from dynafs.contents.outcomes import Outcomes
 from dynafs.events import announcer
 from dynafs.events.announcer import Announcement
 from dynafs.events.backlog import BacklogKeeper
 from dynafs.events.intents import IntentJudge
+from dynafs.events.outbox import Outbox
 from dynafs.events.pages import Pages, page_version
 from dynafs.gateway import deletion
 
