@@ -219,6 +219,8 @@ async def test_a_session_policy_tests_tags_and_hides_what_is_missing(deployment,
     by_tag = statement("Allow", "s3:GetObject", "*", StringEquals={"s3:ExistingObjectTag/class": "open"})
     policy = document(by_tag, on_path("Allow", "s3:GetObject", bucket, "in/*"))
     session = await issued(deployment, deployment.admin, policy)
+    # The fast path takes only sessions that the node has seen.
+    assert await send(deployment, session, f"GET /v1/files/{bucket}/in/missing") == "forbidden"
     async with ClientSession(deployment.url, headers=session.bearer) as http:
         for path, status in (("out/tagged", 200), ("in/file", 200), ("in/missing", 403), ("out/file", 403)):
             async with http.get(f"/v1/files/{bucket}/{path}") as response:
