@@ -16,6 +16,7 @@ from tests.cli.in_process import dynafs
 from tests.contract.deployment import deploy
 from tests.contract.policies import bucket_policy, document, on_path, statement
 from tests.contract.receiver import running_mc
+from tests.contract.sessions import issued
 from tests.s3.conftest import TOKEN
 from tests.support.waiting import until
 
@@ -106,6 +107,16 @@ async def test_policies_hide_events_and_metadata(deployment):
             await deployment.admin.client.put(bucket, path, b"", metadata={"m": "1"})
         assert [(one.path, one.metadata) for one in await take(events, 2)] == [("named", {}), ("open", {"m": "1"})]
         assert [one.path for one in await take(others, 2)] == ["named", "open"]
+
+
+async def test_a_session_policy_hides_events_that_its_parent_would_get(deployment):
+    bucket, admin = await deployment.bucket(), deployment.admin
+    allowed = statement("Allow", "s3:ListenBucketNotification", bucket)
+    session = await issued(deployment, admin, document(allowed, on_path("Deny", "s3:GetObject", bucket, "a")))
+    async with DynafsClient(deployment.url, session.token) as client, client.watch(bucket) as events:
+        for path in "ab":
+            await admin.client.put(bucket, path, b"", metadata={"m": "1"})
+        assert [(one.path, one.metadata) for one in await take(events, 1)] == [("b", {})]
 
 
 @pytest.mark.slow

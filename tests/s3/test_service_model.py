@@ -96,7 +96,7 @@ def with_member(given, shape, path, value, without):
         return value
     if shape.type_name == "string":
         return shape.enum[-1] if shape.enum else "other"
-    return {"boolean": True, "timestamp": members.FUTURE}.get(shape.type_name, 1)
+    return {"boolean": True, "timestamp": members.FUTURE, "structure": {}}.get(shape.type_name, 1)
 
 
 def stable(response):
