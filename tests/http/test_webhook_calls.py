@@ -14,13 +14,14 @@ EMPTY, INVALID = OK + b"Content-Length: 0\r\n\r\n", "no valid HTTP response"
 
 
 @asynccontextmanager
-async def serving(response, *, closes=False, tls=None):
+async def serving(response, *, closes=False, tls=None, on_request=lambda _: None):
     """Yield the URL of a server with one response, and its connections."""
 
     async def serve(reader, writer):
         connections.append(writer)
         with suppress(EOFError, OSError):
-            while await reader.readuntil(b"\r\n\r\n{}"):
+            while request := await reader.readuntil(b"\r\n\r\n{}"):
+                on_request(request)
                 writer.write(response)
                 if closes:
                     break
@@ -45,8 +46,8 @@ RESPONSES = {
     "no content": (b"HTTP/1.1 204\r\n\r\n", "", 1),
     "chunks": (CHUNKED + b"2\r\nok\r\nA\r\n0\r\n\r\n56789\r\n0\r\n\r\n", "", 1),
     "interim": (b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 500 No\r\nContent-Length: 1\r\n\r\nx", "status 500", 1),
-    "trailer": (CHUNKED + b"0\r\nA: b\r\n\r\n", "", 2),
-    "bad chunk": (CHUNKED + b"no\r\n", "", 2),
+    "trailer": (CHUNKED + b"0\r\nA: b\r\n\r\n", "", 1),
+    "bad chunk": (CHUNKED + b"no\r\n", INVALID, 2),
     "large chunk": (CHUNKED + b"fffffff\r\n", "", 2),
     "large body": (OK + b"Content-Length: 99999999\r\n\r\n", "", 2),
     "no length": (OK + b"\r\n", "", 2),
@@ -77,3 +78,17 @@ async def test_certificate_is_verified(tmp_path, monkeypatch):
         assert await post_twice(url) == {"its certificate is not trusted"}
         monkeypatch.setenv("SSL_CERT_FILE", str(files.authority))
         assert (await post_twice(url), len(connections)) == ({""}, 1)
+
+
+async def test_request_goes_to_its_exact_url_without_proxy_cookie_or_redirect(monkeypatch):
+    requests, path = [], "/a/../%7e?sig=%2f%3D"
+    async with serving(EMPTY) as (other, strays):
+        monkeypatch.setenv("http_proxy", other)
+        monkeypatch.setenv("no_proxy", "")
+        moved = f"HTTP/1.1 307 Moved\r\nLocation: {other}\r\nSet-Cookie: a=b; Path=/\r\nContent-Length: 0\r\n\r\n"
+        async with serving(moved.encode(), on_request=requests.append) as (url, _):
+            results = await post_twice(url.replace("127.0.0.1", "localhost") + path)
+    assert (results, strays) == ({"status 307; redirects are not followed"}, [])
+    first, second = requests
+    assert first == second
+    assert first.startswith(f"POST {path} HTTP/1.1".encode())
