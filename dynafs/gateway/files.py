@@ -164,8 +164,8 @@ class FileGateway:
         publisher, target = self._assembly.publisher, await self._planner.target(write, policy)
         try:
             return Written(await publisher.delete(target), policy.is_available)
-        except (NotFound, PreconditionFailed):
-            if write.marks_missing:  # its client is told of success if there is no file
+        except (NotFound, PreconditionFailed) as error:
+            if error.evidence.get("etag") is None:  # no file: success in S3, and for any client that is retrying
                 await publisher.announce_again(target)
             raise
 

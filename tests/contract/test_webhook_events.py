@@ -9,6 +9,7 @@ import pytest_asyncio
 from aiohttp import web
 from botocore.exceptions import ClientError
 
+from dynafs.api.deletes import FileToDelete
 from dynafs.errors import ServerRefused
 from dynafs.events.event import Actor
 from dynafs.files.notifications import NotificationRule
@@ -86,6 +87,21 @@ async def test_deletes_and_moves_have_events_but_tags_and_refusals_have_none(dep
     await s3.copy_object(Bucket=bucket, Key="i", CopySource=f"{bucket}/i", MetadataDirective="REPLACE")
     await expect(services, hook, bucket, {("Copy", "moved"), ("Copy", "i"), *(("Delete", path) for path in "abcdefgh")})
     assert senders(hook, bucket) == {(deployment.admin.key_id, "127.0.0.1")}
+
+
+async def test_retried_deletes_make_up_for_their_events(deployment, services, hook, bucket, kind):
+    """Clients take a missing file for success. Deletes before the rule stand for those whose node has crashed."""
+    client, s3 = deployment.admin.client, deployment.admin.s3
+    for path in "abcde":
+        await client.put(bucket, path, b"x")
+        await client.delete(bucket, path)
+    await subscribe(services, bucket)
+    with pytest.raises(ServerRefused):
+        await client.delete(bucket, "a")
+    await client.delete_many(bucket, ["b", FileToDelete("c", if_match="0123") if kind == "strong" else "c", "missing"])
+    await s3.delete_object(Bucket=bucket, Key="d")
+    await s3.delete_object(Bucket=bucket, Key="e", IfMatchSize=1)
+    await expect(services, hook, bucket, {("Delete", path) for path in "abcde"})
 
 
 async def test_markers_restores_and_purges_name_their_versions_in_order(deployment, services, hook):

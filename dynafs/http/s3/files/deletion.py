@@ -136,6 +136,10 @@ class _Deletion:
             return wanted.condition
         try:
             return wanted.only(await self._services.gateway.newest(self._name, self._version_id))
+        except NotFound as error:
+            if self._version_id is None and _says_no_file(error):
+                await self._services.gateway.announce_again(Write(self._name, actor=self._call.access.actor), None)
+            raise
         except VersionIsMarker as error:
             raise S3Error("PreconditionFailed", f"{error.message}; remove it without a condition") from None
 
