@@ -141,7 +141,7 @@ asyncio.run(main())
 
 
 @pytest.mark.slow
-async def test_released_clients_never_write_a_rule_back_without_its_filter(cluster, tmp_path):
+async def test_released_clients_drop_neither_a_filter_nor_its_rule(cluster, tmp_path):
     async with DynafsClient(cluster.url()) as client:
         await client.make_bucket("demo")
         for commit, days in (("0b0fedb", None), ("9cba1069", 9)):
@@ -150,6 +150,11 @@ async def test_released_clients_never_write_a_rule_back_without_its_filter(clust
             assert len((await client.bucket("demo")).lifecycle.rules) == 2
             environment = os.environ | {"PYTHONPATH": str(release(commit, tmp_path))}
             command = [sys.executable, "-Pc", REWRITE, cluster.url()]
+            before = (await client.bucket("demo")).lifecycle
+            refused = await asyncio.to_thread(subprocess.run, command, env=environment, capture_output=True, text=True)
+            assert (await client.bucket("demo")).lifecycle == before
+            assert "upgrade the client" in refused.stderr
+            await dynafs("lifecycle", "demo", "--tag", "a=1", "--expire-days", "none", url=cluster.url())
             await asyncio.to_thread(subprocess.run, command, env=environment, check=True)
             (left,) = (await client.bucket("demo")).lifecycle.rules
             assert (left.expire_days, left.noncurrent_days, left.abort_uploads_days) == (None, days, 2)

@@ -91,7 +91,15 @@ class BucketRoutes:
 
     async def set_lifecycle(self, call: Call[str, NoQuery, Lifecycle]) -> web.StreamResponse:
         """Replace the rules that delete a bucket's files."""
-        await self._services.lifecycle.set(call.target, call.body, write_condition_of(call.request.headers))
+        condition = write_condition_of(call.request.headers)
+        may_be_older_client = condition is None and not call.body.has_tag_or_size
+        if may_be_older_client and Lifecycle.of(await self._services.bucket_settings.read(call.target)).has_tag_or_size:
+            raise RequestInvalid(
+                "If-Match",
+                "this would remove the rules that filter by tag or size, which clients up to 0.2.0 do not see; "
+                "upgrade the client, or send If-Match: *",
+            )
+        await self._services.lifecycle.set(call.target, call.body, condition)
         return json_response(await self._describe_one(call.target))
 
     async def show_lifecycle(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
