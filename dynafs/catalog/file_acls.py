@@ -57,8 +57,8 @@ class FileAclSwitch(NamedTuple):
                 await drain_all_members(self.cluster, _doing(bucket), bucket)
 
     async def warn_if_off(self, bucket: str) -> None:
-        """Log that a bucket was made public with its private files. S3 has no way to tell the client."""
-        if mode_of(await self.settings.shown(bucket)) == "off":
+        """Log that a bucket, or a prefix* of names, was made public with its private files."""
+        if "*" in bucket or mode_of(await self.settings.shown(bucket)) == "off":
             log.warning("bucket.private_files_public", bucket=bucket, advice=ignored_acls_warning(bucket))
 
     async def _announce(self, bucket: str) -> None:

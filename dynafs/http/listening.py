@@ -10,7 +10,7 @@ from aiohttp import web
 from dynafs.access import Action
 from dynafs.access.policy.condition_keys import EXISTING_TAG
 from dynafs.errors import DynafsError, RequestInvalid
-from dynafs.events.event import Event
+from dynafs.events.event import Actor, Event
 from dynafs.files import FileName
 from dynafs.files.acls import PRIVATE
 from dynafs.files.notifications import EventFilter
@@ -89,6 +89,8 @@ async def _visible(access: Access, event: Event) -> Event | None:
     is_denied = await access.is_denied(Action.LIST_FILES, *file) or await access.is_denied(Action.GET_FILE, *file)
     if is_denied or not await access.allows(Action.LISTEN, *file):
         return None
+    if access.key.is_anonymous:  # a public `s3:List*` includes listening, which its author may not have meant
+        event = msgspec.structs.replace(event, actor=Actor())
     # The current file need not be the event's, so its tags and its ACL say nothing.
     private = Version(UNSTAMPED, VersionKind.FILE, metadata={ACL_FIELD: PRIVATE})
     if await access.tests(event.bucket, EXISTING_TAG) or not await access.allows(Action.GET_FILE, *file, file=private):

@@ -74,7 +74,7 @@ CATALOGUE = {
     "download.aborted": "a download was aborted: a chunk was unavailable, or the client read too slowly",
     "bucket.made": "a bucket was created",
     "bucket.deleted": "an empty bucket was deleted",
-    "bucket.private_files_public": "an S3 client made a bucket public that ignores the ACLs of its files",
+    "bucket.private_files_public": "a client made a bucket public that ignores the ACLs of its files",
     "bucket.versioning_changed": "a bucket's versioning mode or Object Lock configuration was changed",
     "bucket.switch_rolled_back": "a change of a bucket's versioning failed or took too long, and was rolled back",
     "bucket.left_closed": "a bucket was not deleted and could not be opened again; it takes files again after 30 s",

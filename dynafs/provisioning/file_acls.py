@@ -23,6 +23,10 @@ def exported_mode(settings: Mapping[str, str]) -> AclMode | None:
 def plan_file_acls(plan: Plan, name: str, spec: BucketSpec, settings: Mapping[str, str], first: int) -> None:
     """Add the step for a bucket's mode, once its other settings are planned. first: the index of their first step."""
     at, switch, before = ("buckets", name, SETTING), plan.catalog.file_acls, mode_of(settings)
+    if plan.prune and spec.file_acls is UNSET and before != "off":
+        # An omission must not publish private files, and a spec for 0.2.0 cannot have this field.
+        plan.warn(at, f'stays "{before}"; to turn the ACLs of files off, set it to "off"')
+        return
     change = plan.difference(at, exported_mode(settings), None if spec.file_acls == "off" else spec.file_acls)
     if change is None:
         if before == "off" and spec.file_acls is UNSET and not plan.problems and _opens(plan, name, spec, settings):

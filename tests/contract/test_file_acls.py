@@ -229,6 +229,18 @@ async def test_public_listener_gets_no_metadata(site):
                 assert (await anext(events)).metadata == expected
 
 
+async def test_listener_without_a_key_does_not_learn_who_writes(site):
+    bucket = await site.bucket()
+    async with (
+        bucket_policy(site, bucket, statement("Allow", "s3:List*", bucket)),
+        ClientSession() as visitor,
+        visitor.get(f"{site.s3_url}/{bucket}?events=s3:ObjectCreated:*", raise_for_status=True) as stream,
+    ):
+        await put(site, bucket, "news", "private")
+        event = await anext(line.decode() async for line in stream.content if b"news" in line)
+    assert [one for one in (site.admin.key_id, "127.0.0.1") if one in event] == []
+
+
 async def test_who_may_set_an_acl(site):
     bucket = await acl_bucket(site)
     file, denied = {"Bucket": bucket, "Key": "f"}, ("AccessDenied", 403)
@@ -314,6 +326,28 @@ async def test_spec_hides_private_files_for_as_long_as_the_bucket_is_public(site
     assert (await client.export_spec()).buckets[bucket].file_acls == "on"
     assert await changed(file_acls="on") == await changed() == []
     assert await changed(public=(), file_acls="off") == ["public", "file_acls"]
+
+
+async def test_pruning_does_not_publish_private_files(site):
+    bucket, client = await acl_bucket(site, public="public-read"), site.admin.client
+    await put(site, bucket, "f", "private")
+    spec = await client.export_spec()
+    spec.buckets[bucket] = BucketSpec(public=("read",))
+    outcome = await client.apply_spec(spec, prune=True)
+    assert await visit(site, bucket, "f") == CLOSED
+    assert ("buckets", bucket, "file_acls") in [one.at for one in outcome.warnings]
+
+
+async def test_native_routes_log_that_private_files_become_public(site):
+    for bucket, count in (await site.bucket(), 2), (await acl_bucket(site), 0):
+        policy = document({"Principal": "*", **statement("Allow", "s3:GetObject", f"{bucket}/*")})
+        with capture_logs() as logs:
+            for right in ("write", "get"):
+                await site.admin.http.post(
+                    "/v1/keys/anonymous/allow", json={"bucket": f"{bucket}/d/", "rights": [right]}
+                )
+            await site.admin.http.put(f"/v1/buckets/{bucket}/policy", json={"policy": policy})
+        assert [one["bucket"] for one in logs if one["event"] == "bucket.private_files_public"] == [bucket] * count
 
 
 async def test_all_nodes_follow_at_once_and_a_lone_one_stays_closed(tmp_path):

@@ -8,6 +8,7 @@ from dynafs.api.oidc import RoleSpec
 from dynafs.api.spec import Spec
 from dynafs.errors import NotSafe, RequestInvalid
 from dynafs.node import Node
+from tests.contract.policies import document
 from tests.support.oidc import HOME_POLICY
 from tests.support.waiting import until
 
@@ -27,6 +28,9 @@ async def test_gate_waits_for_all_members_and_then_keeps_older_ones_out(cluster)
         await services.upgrade.require("something new")
     with pytest.raises(NotSafe, match="a claim in a policy needs wire version 6"):
         await services.access_keys.store(AccessKey(id="home", policy=HOME_POLICY), "secret")
+    no_sessions = document({"Effect": "Deny", "Action": "sts:AssumeRole", "Resource": "*"})
+    with pytest.raises(NotSafe, match=r"an action sts:\* in a policy needs wire version 6"):
+        await services.access_keys.store(AccessKey(id="app", policy=no_sessions), "secret")
     with pytest.raises(RequestInvalid, match="single sign-on needs wire version 6"):
         await services.provisioner.plan(Spec(roles={"home": RoleSpec()}), ROOT_KEY, prune=False)
     assert not peers.view.state.is_upgrade_final

@@ -7,9 +7,9 @@ from collections.abc import Callable
 import msgspec
 from aiohttp import web
 
-from dynafs.access import ANONYMOUS_ID, AccessKey, check_key_id, check_secret
+from dynafs.access import ANONYMOUS_ID, AccessKey, Right, check_key_id, check_secret
 from dynafs.access.key import SECRET_SIZE_BYTES, check_existing_secret, new_anonymous_key
-from dynafs.access.rights import BUCKET_RIGHTS, CLUSTER_RIGHTS
+from dynafs.access.rights import BUCKET_RIGHTS, CLUSTER_RIGHTS, given_by
 from dynafs.api.keys import Key, KeyExpiry, KeyGrant, Keys, KeySecret, MadeKey, NewKey
 from dynafs.errors import KeyExists, NotFound, RequestInvalid
 from dynafs.http.access.callers import TOKEN_ID
@@ -32,7 +32,7 @@ class KeyRoutes:
 
     def __init__(self, services: Services) -> None:
         self._keys, self._random_bytes = services.access_keys, services.clock.random_bytes
-        self._usage = services.key_usage
+        self._usage, self._file_acls = services.key_usage, services.file_acls
 
     async def list_all(self, _: PlainCall) -> web.StreamResponse:
         """List all keys."""
@@ -97,10 +97,13 @@ class KeyRoutes:
             if any(one not in BUCKET_RIGHTS for one in rights):
                 raise RequestInvalid("rights", f"in a bucket, use some of {', '.join(BUCKET_RIGHTS)}")
             named = tuple(one for one in BUCKET_RIGHTS if one in rights)
-            return await self._change(
+            response = await self._change(
                 call.target,
                 lambda key: key.with_grant(bucket, named) if is_given else key.without_grant(bucket, named),
             )
+            if is_given and call.target == ANONYMOUS_ID and Right.GET in given_by(named):
+                await self._file_acls.warn_if_off(bucket.partition("/")[0])
+            return response
         if any(one not in CLUSTER_RIGHTS for one in rights):
             raise RequestInvalid("rights", f"name a bucket, or use some of {', '.join(CLUSTER_RIGHTS)}")
         of_cluster = tuple(one for one in CLUSTER_RIGHTS if one in rights)

@@ -4,6 +4,8 @@ import msgspec
 from aiohttp import web
 
 from dynafs.access import ANONYMOUS_ID, AccessKey
+from dynafs.access.policy.parser import stored_policy
+from dynafs.access.policy.visitors import opens_files
 from dynafs.api.policies import AccessQuestion, PathAccess, PolicyDraft, PolicyProblems, PolicyText
 from dynafs.api.policy_problems import problems_of
 from dynafs.catalog.policies import policy_etag
@@ -24,7 +26,7 @@ class PolicyRoutes:
     """Shows, changes and validates policies."""
 
     def __init__(self, services: Services) -> None:
-        self._keys, self._policies = services.access_keys, services.bucket_policies
+        self._keys, self._policies, self._file_acls = services.access_keys, services.bucket_policies, services.file_acls
 
     async def show_of_bucket(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Show a bucket's policy."""
@@ -38,6 +40,8 @@ class PolicyRoutes:
         except PolicyInvalid:
             _valid(text, call.target)  # adds the line and the column
             raise
+        if opens_files(call.target, stored_policy(text, call.target)):
+            await self._file_acls.warn_if_off(call.target)
         return _shown(text.removeprefix("\ufeff"))
 
     async def remove_of_bucket(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
