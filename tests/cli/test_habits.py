@@ -86,14 +86,15 @@ def commands(command, words=()):
 
 
 def test_every_argument_for_a_bucket_or_path_takes_a_url() -> None:
-    """Except in the commands that look at the URL themselves, which the tests above run."""
+    """Except in the commands that look at the URL themselves, which the tests above run. `oidc role` shares the
+    option of `key create`."""
     unaware = {
         " ".join(words)
         for words, command in commands(typer.main.get_command(app))
         for one in command.params
         if "BUCKET" in (one.metavar or "") and one.type.convert("s3://photos", one, None) != "photos"
     }
-    assert unaware == {"put", "get", "cp", "mv", "key create", "key allow", "key deny"}
+    assert unaware == {"put", "get", "cp", "mv", "key create", "key allow", "key deny", "oidc role"}
 
 
 async def test_url_tells_sync_which_side_is_remote(run) -> None:
