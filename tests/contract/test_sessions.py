@@ -106,9 +106,7 @@ async def send(deployment, session, request: str, **options) -> str:
     return await outcome(deployment.admin.http.request(*request.split(), headers=headers, **options))
 
 
-async def test_only_a_temporary_key_needs_its_token(deployment, browser, bucket, monkeypatch) -> None:
-    # The refusals of earlier tests on these nodes count too, and would make the log sample the following ones.
-    monkeypatch.setattr("dynafs.http.access.audit.REFUSAL_LINES_MAX", 10**6)
+async def test_only_a_temporary_key_needs_its_token(deployment, browser, bucket) -> None:
     admin, read = deployment.admin, f"GET /v1/files/{bucket}/in/file"
     session, other = await issued(deployment, admin), await issued(deployment, admin)
     assert await send(deployment, session, read) == "ok"

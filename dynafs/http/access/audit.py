@@ -41,6 +41,11 @@ REFUSAL_LINES_MAX = 100
 WRONG_KEYS_MAX, WRONG_KEY_DELAY_S = 10, 1.0
 
 
+def is_refusal(status: int, error: DynafsError | None) -> bool:
+    """Return whether a request was refused for its key, its origin or a limit. S3 gives a bad session token a 400."""
+    return status in REFUSED_STATUSES or isinstance(error, Unauthorized)
+
+
 class Subject(msgspec.Struct):
     """What a request acts on, where method and path do not show it; see `AuditEntry`. It is filled in from the values
     that the handler uses, as soon as they are known, so that failed requests have it too.
@@ -98,7 +103,7 @@ class AuditLog:
 
     def add(self, request: ClientRequest, status: int, error: DynafsError | None = None) -> None:
         """Add the line of a request, if it gets one."""
-        if status in REFUSED_STATUSES or request.method not in READ_METHODS or isinstance(error, Unauthorized):
+        if request.method not in READ_METHODS or is_refusal(status, error):
             sent = Sent(
                 request.request_id, request.get(CALLER), request.client.address, request.method,
                 request.raw_path.partition("?")[0], request.content.total_bytes, request.get(DETAILS),
@@ -113,8 +118,7 @@ class AuditLog:
         suppressed, subject = 0, sent.subject or Subject()
         # A form can be refused, by a quota, after some of its files were stored.
         has_stored = isinstance(sent.details, list) and bool(sent.details)
-        # S3 refuses a bad session token with a 400.
-        is_refused = status in REFUSED_STATUSES or isinstance(error, Unauthorized)
+        is_refused = is_refusal(status, error)
         if is_refused and not has_stored:
             now_s = time.monotonic()
             if self._refusals.add(sent.address, now_s) > REFUSAL_LINES_MAX:

@@ -12,7 +12,7 @@ from dynafs.admission.reservation import Reservation
 from dynafs.errors import DynafsError, RangeNotSatisfiable
 from dynafs.files import FileName, Version
 from dynafs.files.ranges import ByteRange, parse_ranges
-from dynafs.http.access.audit import REFUSED_STATUSES
+from dynafs.http.access.audit import is_refusal
 from dynafs.http.access.callers import Caller
 from dynafs.http.access.proxies import Peer
 from dynafs.http.connections.connection import ClientConnection
@@ -102,7 +102,7 @@ class WholeFiles:
             status, fields, body = found
         except DynafsError as error:
             status, fields, body = self._api.refusal(error, read, request_id)
-            if status in REFUSED_STATUSES:
+            if is_refusal(status, error):
                 return None  # the general way adds refusals to the audit log
         except Exception as error:  # noqa: BLE001  it is logged
             failure = requests.add_failure(error, method, path, request_id)
