@@ -80,8 +80,10 @@ class Machine:
 
     async def settled(self, count: int):
         """Wait for a healthy ring of so many nodes, each of which has seen the others; return its status."""
+        found = None
 
         async def state():
+            nonlocal found
             with suppress(DynafsError):
                 found = await self.status()
                 if (now := (len(found.nodes), found.step, found.problems)) == (count, "stable", []):
@@ -92,7 +94,8 @@ class Machine:
                 return now
 
         await until_equal((count, "stable", []), state, WAIT_S)
-        return await self.status()
+        # Another request to the shared port could reach a node that has left, and still has the former ring.
+        return found
 
 
 def data_options(disks):
