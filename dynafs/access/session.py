@@ -17,7 +17,7 @@ from dynafs.access.actions import Action
 from dynafs.access.key import AccessKey
 from dynafs.access.policy.parser import session_policy
 from dynafs.access.policy.statements import Policy
-from dynafs.access.rights import BucketRight
+from dynafs.access.rights import BucketRight, Right
 
 #: No stored key has a tilde in its id, and URLs need not escape it.
 ID_PREFIX = "TMP~"
@@ -28,7 +28,8 @@ class Terms(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What a session is issued with. policy: narrows the parents' rights. name: a label for logs.
 
     subject: identifies the user of a web identity, whose parents are roles. Without it, the session acts as its one
-    parent. claims: of that user, for policies.
+    parent. claims: of that user, for policies. role: the only one that gives rights; the user's other roles stay
+    parents, so that asking for one sheds no Deny.
     """
 
     expires_unix_ms: int
@@ -36,6 +37,7 @@ class Terms(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     name: str = ""
     subject: str = ""
     claims: dict[str, tuple[str, ...]] = {}
+    role: str = ""
 
 
 class Session(msgspec.Struct, frozen=True, array_like=True):
@@ -47,12 +49,18 @@ class Session(msgspec.Struct, frozen=True, array_like=True):
     issued_unix_ms: int
     terms: Terms
 
+    @property
+    def granting(self) -> tuple[str, ...]:
+        """The parents whose rights it has."""
+        return (self.terms.role,) if self.terms.role else self.parents
+
 
 class SessionKey(AccessKey, frozen=True, kw_only=True):
     """A session with the union of its parents' current rights. It is never stored.
 
     id: that of the parent, or `sso:SUBJECT`; it owns buckets and has rate limits. limit: the session policy.
-    principals: the parents' names in bucket policies. readable: starts of BUCKET/PATH that `limit` always lets it get.
+    principals: the granting parents' names in bucket policies. denied_as: those of all parents, for a Deny.
+    readable: starts of BUCKET/PATH that `limit` always lets it get.
     """
 
     session: Session
@@ -60,17 +68,26 @@ class SessionKey(AccessKey, frozen=True, kw_only=True):
     limit: Policy | None
     inherited: Policy | None
     principals: tuple[str, ...]
+    denied_as: tuple[str, ...]
     readable: tuple[str, ...]
 
     @property
     def parsed_policy(self) -> Policy | None:
-        """The statements of all parents."""
+        """The statements of the granting parents, and every Deny of the others."""
         return self.inherited
 
 
 def limit_of(key: AccessKey) -> Policy | None:
     """Return the session policy, if this is a session with one."""
     return key.limit if isinstance(key, SessionKey) else None
+
+
+def is_owner(key: AccessKey, bucket: str, maker: str) -> bool:
+    """Return whether a key has all rights in a bucket as its creator. A web identity needs a role with `create` for
+    that: unlike a key it cannot be revoked for good, and it must not exceed its roles."""
+    if maker != key.id:
+        return False
+    return not (isinstance(key, SessionKey) and key.session.terms.subject) or key.allows(Right.CREATE, bucket)
 
 
 def binding_of(parents: Sequence[AccessKey]) -> bytes:
@@ -80,12 +97,13 @@ def binding_of(parents: Sequence[AccessKey]) -> bytes:
 
 def session_key(session: Session, token: str, parents: Sequence[AccessKey]) -> SessionKey:
     """Return the key of a session. Raises PolicyInvalid."""
-    terms, first = session.terms, parents[0]
+    granting = [one for one in parents if one.id in session.granting]
+    terms, first = session.terms, granting[0]
     assert terms.subject or len(parents) == 1
     grants: dict[str, tuple[BucketRight, ...]] = first.grants
-    for parent in parents[1:]:
+    for parent in granting[1:]:
         grants = grants | {at: tuple(sorted({*grants.get(at, ()), *held})) for at, held in parent.grants.items()}
-    inherited = _joined([one.parsed_policy for one in parents if one.parsed_policy])
+    inherited = _joined([policy for one in parents if (policy := _inherited(session, one))])
     limit = session_policy(terms.policy) if terms.policy else None
     return SessionKey(
         id=f"sso:{quote(terms.subject, safe=':@')}" if terms.subject else first.id,
@@ -95,15 +113,27 @@ def session_key(session: Session, token: str, parents: Sequence[AccessKey]) -> S
         expires_unix_ms=min([terms.expires_unix_ms, *(one.expires_unix_ms for one in parents if one.expires_unix_ms)]),
         grants=grants,
         # Policies have no names for the actions of the cluster, so a session policy allows none.
-        rights=() if terms.policy else tuple(sorted({right for one in parents for right in one.rights})),
+        rights=() if terms.policy else tuple(sorted({right for one in granting for right in one.rights})),
         policy=inherited.text if inherited else "",
         session=session,
         token=token,
         limit=limit,
         readable=_readable(limit),
         inherited=inherited,
-        principals=(*session.parents, *(one.username for one in parents if one.username)),
+        principals=_names(granting),
+        denied_as=_names(parents),
     )
+
+
+def _names(keys: Sequence[AccessKey]) -> tuple[str, ...]:
+    return tuple(name for one in keys for name in (one.id, one.username) if name)
+
+
+def _inherited(session: Session, parent: AccessKey) -> Policy | None:
+    policy = parent.parsed_policy
+    if policy is None or parent.id in session.granting:
+        return policy
+    return Policy(policy.text, [one for one in policy.statements if one.is_deny]) if policy.has_deny else None
 
 
 def _readable(limit: Policy | None) -> tuple[str, ...]:

@@ -12,7 +12,7 @@ from dynafs.access.policy.file_acls import SETTING_ACLS, depends_on_acl, on_priv
 from dynafs.access.policy.reach import denying_reads, is_listed, is_within_session, may_list_buckets, named_folders
 from dynafs.access.policy.request import Request
 from dynafs.access.rights import IN_BUCKETS
-from dynafs.access.session import SessionKey, limit_of
+from dynafs.access.session import SessionKey, is_owner, limit_of
 from dynafs.catalog.bucket_access import BucketAccess
 from dynafs.catalog.buckets import MAKER
 from dynafs.catalog.policies import BucketPolicies
@@ -227,7 +227,7 @@ class Authorizer:
         return [
             (name, one)
             for name, one in rows
-            if one.metadata.get(MAKER) == key.id or is_listed(key, name, one.metadata, context, now_ms)
+            if is_owner(key, name, one.metadata.get(MAKER, "")) or is_listed(key, name, one.metadata, context, now_ms)
             if is_within_session(key, name, context, now_ms)
         ]
 

@@ -19,7 +19,7 @@ from dynafs.api.spec import KeySpec, Spec
 from dynafs.errors import ServerRefused
 from tests.cli.in_process import dynafs
 from tests.contract.deployment import deploy
-from tests.contract.policies import document, statement
+from tests.contract.policies import bucket_policy, document, statement
 from tests.s3.conftest import TOKEN
 from tests.support.oidc import CLIENT_SECRET, HOME_POLICY, RealProvider
 
@@ -54,9 +54,13 @@ class Site:
         return caught.value.response["Error"]["Code"]
 
     async def status(self, session, path, method="GET") -> int:
+        return (await self.ask(session, f"/v1/files/{path}", method))[0]
+
+    async def ask(self, session, path, method="GET", **options) -> tuple[int, str]:
         headers = {"Authorization": "Bearer {AccessKeyId}.{SecretAccessKey}.{SessionToken}".format(**session)}
         async with ClientSession(self.nodes.url, headers=headers) as http:
-            return (await http.request(method, f"/v1/files/{path}")).status
+            response = await http.request(method, path, **options)
+            return response.status, await response.text()
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
@@ -107,6 +111,44 @@ async def test_a_role_is_not_given_for_asking(site):
     assert await site.status(await site.session(policy=site.nodes.admin.key_id), "docs/a") == 403
 
 
+async def test_roles_that_were_not_asked_for_give_nothing(site):
+    rules = document(statement("Deny", "s3:DeleteObject", "docs/*"))
+    await site.admin.apply_spec(
+        Spec(roles={"wide": RoleSpec(grants={"*": ("read",)}, rights=("operate",), policy=rules)})
+    )
+    async with bucket_policy(site.nodes, "team", statement("Allow", "s3:*", "team/*"), principal={"AWS": "wide"}):
+        for role, expected in ("any", [200] * 3), ("readers", [200, 403, 403]):
+            session = await site.session(role, policy="wide,readers")
+            paths = ("/v1/files/docs/a", "/v1/files/team/a", "/v1/keys")
+            assert [(await site.ask(session, one))[0] for one in paths] == expected
+
+
+async def test_asking_for_one_role_sheds_no_deny_of_another(site):
+    await site.admin.apply_spec(Spec(roles={"interns": RoleSpec()}))
+    session, deny = await site.session("readers", policy="interns,readers"), statement("Deny", "s3:GetObject", "docs/*")
+    for field in ("Principal", "NotPrincipal"):  # an exception is a right of its role
+        await site.admin.set_bucket_policy("docs", document(deny | {field: {"AWS": "interns"}}))
+        status = await site.status(session, "docs/a")
+        await site.admin.remove_bucket_policy("docs")
+        assert (status, await site.status(session, "docs/a")) == (403, 200)
+    await site.admin.set_key_policy("interns", document(deny))
+    assert await site.status(session, "docs/a") == 403
+
+
+async def test_a_user_owns_buckets_only_with_the_right_to_create_them(site):
+    async def reaches(session):
+        return [await site.status(session, "made-1") == 200, "made-1" in (await site.ask(session, "/v1/buckets"))[1]]
+
+    await site.run("oidc", "role", "makers", "--allow", "made-*=create")
+    maker = await site.session(policy="makers")
+    assert (await site.ask(maker, "/v1/buckets/made-1", "PUT", json={}))[0] == 201
+    assert await reaches(maker) == [True, True]
+    for other in await site.session(), await site.session("home", policy="makers"):
+        assert await reaches(other) == [False, False]
+    await site.run("key", "deny", "makers", "made-*", "create")
+    assert await reaches(maker) == [False, False]
+
+
 async def test_all_claims_of_a_match_must_hold(site):
     match = {"realm_access.roles": ("a", "b"), "email": ("c@example.com",)}
     await site.admin.apply_spec(Spec(roles={"nested": RoleSpec(match=match)}))
@@ -129,8 +171,9 @@ async def test_a_deny_on_a_group_holds_with_any_number_of_groups(site, others):
     rules = statement("Allow", "s3:GetObject", "docs/*") | on[0], statement("Deny", "s3:GetObject", "team/*") | on[1]
     await site.admin.apply_spec(Spec(roles={"guard": RoleSpec(policy=document(*rules))}))
     groups = ["staff", "docs", "temps", *(f"group-{number}" for number in range(others))]
-    session = await site.session("editors", groups=groups, policy="guard")
-    assert [await site.status(session, path) for path in ("docs/a", "team/a")] == [200, 403]
+    for role, expected in ("any", [200, 403]), ("editors", [403, 403]):
+        session = await site.session(role, groups=groups, policy="guard")
+        assert [await site.status(session, path) for path in ("docs/a", "team/a")] == expected
     session = await site.session(groups=["staff"], policy="guard")
     assert [await site.status(session, path) for path in ("docs/a", "team/a")] == [403, 200]
 

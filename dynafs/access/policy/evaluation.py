@@ -11,7 +11,7 @@ from dynafs.access.policy.decision import Decision, Source
 from dynafs.access.policy.request import Facts, Request
 from dynafs.access.policy.statements import Policy, Statement
 from dynafs.access.rights import IN_BUCKETS, Right
-from dynafs.access.session import SessionKey
+from dynafs.access.session import SessionKey, is_owner
 
 #: Operators always may take these, so that no policy can lock them out.
 _ON_POLICIES = (Action.GET_POLICY, Action.PUT_POLICY, Action.DELETE_POLICY)
@@ -46,6 +46,7 @@ def facts_of(key: AccessKey, request: Request) -> Facts:
     facts = Facts(request, key.id, "" if key.is_anonymous else key.username or key.id)
     if isinstance(key, SessionKey):
         facts.names += key.principals
+        facts.denied_as += key.denied_as
         if key.session.terms.claims:
             facts.add_claims(key.session.terms.claims)
     elif key.trust:  # a role makes no requests: this is `dynafs key check`
@@ -87,7 +88,7 @@ def _granted(key: AccessKey, request: Request, everyone: AccessKey | None, maker
     for holder in (key, None if action.needs_key else everyone):
         if holder is not None and (scope := _scope(holder, request)):
             return Decision(is_allowed=True, source="acl" if holder.is_anonymous else "grant", scope=scope)
-    return _OWNER if maker == key.id else None
+    return _OWNER if is_owner(key, request.bucket, maker) else None
 
 
 def _scope(key: AccessKey, request: Request) -> str | None:

@@ -53,6 +53,8 @@ class Facts(dict[str, Sequence[str] | None]):
         self.request, self._username = request, user
         self.user: User = user
         self.names: tuple[str, ...] = ("*", key_id, user)
+        #: The names by which a Deny finds the caller. Only `names` earn an Allow or an exception.
+        self.denied_as: tuple[str, ...] = self.names
         self.resource: str | None = request.bucket
         if request.action.target == "file":
             self.resource = None if request.path is None else f"{request.bucket}/{request.path}"

@@ -48,7 +48,8 @@ class Statement:
 
     def matches(self, facts: Facts) -> bool | None:
         """Return whether it applies to a request for one of its actions, None if that is not known yet."""
-        if self.principals.isdisjoint(facts.names) != self.excludes_principals:
+        names = facts.denied_as if self.is_deny and not self.excludes_principals else facts.names
+        if self.principals.isdisjoint(names) != self.excludes_principals:
             return False
         if facts.resource is None:
             found = self.resources(facts.user).matches_below(f"{facts.request.bucket}/")

@@ -135,7 +135,7 @@ class AuditLog:
         if sent.caller is not None and isinstance(sent.caller.key, SessionKey):
             session = sent.caller.key.session
             entry.session, entry.session_name = session.id, session.terms.name
-            entry.roles = list(session.parents) if session.terms.subject else []
+            entry.roles = list(session.granting) if session.terms.subject else []
         self._file.add(self._encoder.encode(entry) + b"\n")
         if is_refused or not subject.is_inquiry:
             self._latest.add(entry)

@@ -72,8 +72,9 @@ class WebIdentities:
         if is_revoked(latest.key, claims, token.registered.iat * 1000):
             raise IdentityTokenInvalid("the token was issued before its user was revoked; log in again")
         name = terms.name or next(claims[one][0] for one in NAMES if one in claims)
+        role = role if any(one.id == role for one in roles) else ""
         terms = msgspec.structs.replace(
-            terms, name=name, subject=f"{provider.name}:{token.registered.sub}", claims=claims
+            terms, name=name, subject=f"{provider.name}:{token.registered.sub}", claims=claims, role=role
         )
         return self._services.sessions.issue([*roles, provider.record], terms)
 
@@ -85,13 +86,8 @@ class WebIdentities:
             if one.trust and one.trust.provider == provider.name and not one.is_expired(now_ms)
             if one.trust.admits(one.id, token.claims, provider.client.provider.role_claim)
         ]
-        if any(one.id == asked for one in stored):
-            if not (chosen := [one for one in roles if one.id == asked]):
-                raise Forbidden(Right.ANY, reason=f"the token's claims do not match the role {asked}")
-            # Asking for one role must not shed the Deny of another.
-            roles = chosen + [
-                one for one in roles if one.id != asked and one.parsed_policy and one.parsed_policy.has_deny
-            ]
+        if any(one.id == asked and one not in roles for one in stored):
+            raise Forbidden(Right.ANY, reason=f"the token's claims do not match the role {asked}")
         if not roles:
             names = ", ".join(sorted(token.claims))[:500]
             raise Forbidden(Right.ANY, reason=f"no role matches this user, whose token has the claims {names}")

@@ -57,7 +57,7 @@ class StsCall(NamedTuple):
         """Note a new session for the audit log, and return it as a result."""
         key, session, expires = known.key, known.key.session, iso_time(known.key.expires_unix_ms)
         self.request[DETAILS] = {
-            "session": session.id, "name": session.terms.name, "key": key.id, "parents": session.parents,
+            "session": session.id, "name": session.terms.name, "key": key.id, "parents": session.granting,
             "expires": expires, "policy": session.terms.policy,
         }  # fmt: skip
         credentials = {"AccessKeyId": session.id, "SecretAccessKey": known.secret, "SessionToken": key.token}
@@ -70,4 +70,4 @@ class StsCall(NamedTuple):
 def arn_of(key: SessionKey) -> str:
     """Return a session's name in Amazon's form."""
     session = key.session
-    return f"arn:aws:sts::{ACCOUNT}:assumed-role/{session.parents[0]}/{session.terms.name or session.id}"
+    return f"arn:aws:sts::{ACCOUNT}:assumed-role/{session.granting[0]}/{session.terms.name or session.id}"
