@@ -3,7 +3,6 @@
 from operator import attrgetter
 
 from dynafs.access.policy import Policy
-from dynafs.access.policy.condition_keys import JWT, JWT_KEYS
 from dynafs.catalog.all_members import check_all_up, older_members
 from dynafs.catalog.upgrade_gate import WIRE_6, RingFlag, UpgradeGate
 from dynafs.membership import RingConsensus
@@ -34,21 +33,12 @@ class PolicySupport(UpgradeGate):
 
     def check_storable(self, policy: Policy) -> None:
         """Raise NotSafe if `enable` would."""
-        if feature := _needs_wire_6(policy):
-            self._wire_6.check(feature)
+        if policy.new_feature:
+            self._wire_6.check(f"{policy.new_feature} in a policy")
         self.check("a policy")
 
     async def enable(self, policy: Policy | None = None) -> None:
         """Allow policies to be stored. Raises what `require` raises."""
-        if policy and (feature := _needs_wire_6(policy)):
-            await self._wire_6.require(feature)
+        if policy and policy.new_feature:
+            await self._wire_6.require(f"{policy.new_feature} in a policy")
         await self.require("a policy")
-
-
-def _needs_wire_6(policy: Policy) -> str:
-    """Name what older nodes cannot parse in a policy, so that they would deny everything; empty if there is none."""
-    for start in ("sts:", "s3:Listen"):
-        if f'"{start.lower()}' in policy.text.lower():
-            return f"an action {start}* in a policy"
-    has_claims = "${" + JWT in policy.text.lower() or not policy.condition_keys.isdisjoint(JWT_KEYS)
-    return "a claim in a policy" if has_claims else ""

@@ -1,5 +1,7 @@
 """The first use of a feature of wire version 6 makes the upgrade final."""
 
+from contextlib import suppress
+
 import pytest
 from structlog.testing import capture_logs
 
@@ -19,6 +21,38 @@ async def restart(cluster, name, wire_version):
     await cluster.nodes[name].start()
 
 
+def policy_with(**fields):
+    return document({"Effect": "Allow", "Action": "s3:*", "Resource": "*"} | fields)
+
+
+#: {policy: whether 0.2.0 parses it}
+POLICIES = {
+    policy_with(Action="STS:assumerole").replace("STS", r"\u0053TS"): False,
+    policy_with(Action="s3:*ListenBucket*"): False,
+    policy_with(Action="s3:Liste?BucketNotification"): False,
+    policy_with(Resource="arn:aws:s3:::b/${JWT:sub}").replace("$", r"\u0024"): False,
+    policy_with(Condition={"StringLike": {"s3:prefix": "${jwt:email}"}}): False,
+    **{
+        policy_with(Condition={"Null": {key: "true"}}): False
+        for key in ("JWT:groups", "s3:signatureAge", "s3:TlsVersion", "s3:ObjectCreationOperation")
+    },
+    policy_with(Action=["s3:List*", "s3:*Notification", "s3:PutBucketNotification", "s3:RestoreObject"]): True,
+    policy_with(Sid="${jwt:sub}", Resource="arn:aws:s3:::b/${$}{jwt:sub}/${aws:username}"): True,
+    policy_with(Condition={"StringLike": {"s3:prefix": ["sts:logs/*", "s3:listen/*"]}}): True,
+}
+
+
+async def test_policy_waits_for_an_older_member_only_if_that_cannot_parse_it(cluster):
+    services, stored = cluster.nodes["n1"].services, dict.fromkeys(POLICIES, False)
+    await restart(cluster, "n3", 5)
+    await until(lambda: services.cluster.is_up("n3") and services.cluster.membership.wire_version("n3") == 5)
+    for number, policy in enumerate(POLICIES):
+        with suppress(NotSafe):
+            await services.access_keys.store(AccessKey(id=f"key-{number}").with_policy(policy), "secret")
+            stored[policy] = True
+    assert stored == POLICIES
+
+
 async def test_gate_waits_for_all_members_and_then_keeps_older_ones_out(cluster):
     services = cluster.nodes["n1"].services
     peers = services.cluster
@@ -29,7 +63,7 @@ async def test_gate_waits_for_all_members_and_then_keeps_older_ones_out(cluster)
     with pytest.raises(NotSafe, match="a claim in a policy needs wire version 6"):
         await services.access_keys.store(AccessKey(id="home", policy=HOME_POLICY), "secret")
     no_sessions = document({"Effect": "Deny", "Action": "sts:AssumeRole", "Resource": "*"})
-    with pytest.raises(NotSafe, match=r"an action sts:\* in a policy needs wire version 6"):
+    with pytest.raises(NotSafe, match="the action sts:AssumeRole in a policy needs wire version 6"):
         await services.access_keys.store(AccessKey(id="app", policy=no_sessions), "secret")
     with pytest.raises(RequestInvalid, match="single sign-on needs wire version 6"):
         await services.provisioner.plan(Spec(roles={"home": RoleSpec()}), ROOT_KEY, prune=False)

@@ -6,12 +6,13 @@ from functools import lru_cache
 
 from dynafs.access.actions import Action
 from dynafs.access.policy.action_names import POLICY_ACTIONS, actions_named, names_like
-from dynafs.access.policy.condition_keys import normal_key
+from dynafs.access.policy.condition_keys import CREATES_FILE, JWT_KEYS, SIGNATURE_AGE, TLS_VERSION, normal_key
 from dynafs.access.policy.conditions import Condition, Operator
 from dynafs.access.policy.document import Element, read_document
 from dynafs.access.policy.patterns import (
     Pattern,
     fixed_start,
+    has_claim_variable,
     has_user_variable,
     longest_literal,
     patterns_for,
@@ -32,6 +33,9 @@ _FIELDS = ("Sid", "Effect", "Principal", "NotPrincipal", "Action", "NotAction", 
 _USER = re.compile(r"(?![0-9]{12}$)(?:arn:aws:iam::[0-9]*:user/)?(?!anonymous$)([^\s*?:/$]{1,128})")
 #: A cluster has no account number. Zeros are what tools write for none.
 _IN_ACCOUNT = re.compile(r"arn:aws:iam::0*[1-9]")
+#: See `Policy.new_feature`.
+_NEW_KEYS = (*JWT_KEYS, CREATES_FILE, SIGNATURE_AGE, TLS_VERSION)
+_NEW_ACTIONS = {Action.LISTEN.permission}
 
 
 def parse_policy(
@@ -53,9 +57,8 @@ def parse_policy(
     if len(items) > STATEMENTS_MAX:
         fields["Statement"].refuse(f"there are {len(items)} statements; the limit is {STATEMENTS_MAX}")
     parser = _Parser(bucket, has_variables=header.get("Version") == VERSION, is_stored=is_stored)
-    return Policy(
-        text, [parser.statement(index, one) for index, one in enumerate(items) if not (is_session and _is_void(one))]
-    )
+    statements = [parser.statement(index, one) for index, one in enumerate(items) if not (is_session and _is_void(one))]
+    return Policy(text, statements, new_feature=parser.new_feature)
 
 
 @lru_cache(maxsize=4096)
@@ -93,6 +96,7 @@ class _Parser:
     def __init__(self, bucket: str | None, *, has_variables: bool, is_stored: bool) -> None:
         self._bucket, self._has_variables, self._is_stored = bucket, has_variables, is_stored
         self._wildcards = self._mixed_size = 0
+        self.new_feature = ""
 
     def statement(self, index: int, element: Element) -> Statement:
         fields = element.fields(_FIELDS)
@@ -102,6 +106,8 @@ class _Parser:
         named, places = _either(element, fields, "Action").items(), _either(element, fields, "Resource").items()
         for one in named:
             self._count_wildcards(one)
+            if names_like(one.text()) <= _NEW_ACTIONS:  # those of STS match no name
+                self.new_feature = f"the action {one.text()[:100]}"
         actions = frozenset(action for one in named for action in _actions(one))
         resources = [self._resource(one) for one in places]
         statement = Statement(
@@ -153,6 +159,8 @@ class _Parser:
             operator = block.checked(Operator.parse, name)
             for key, values in (block.fields() or block.refuse("must not be empty")).items():
                 texts = [self._pattern(one) for one in values.items()]
+                if key.lower() in _NEW_KEYS:
+                    self.new_feature = f"the condition key {key}"
                 yield values.checked(Condition, operator, values.checked(normal_key, key), texts)
 
     def _pattern(self, element: Element) -> str:
@@ -160,6 +168,8 @@ class _Parser:
         element.checked(has_user_variable, text)
         if "${" in text and not self._has_variables:
             element.refuse(f'variables need "Version": "{VERSION}"')
+        if has_claim_variable(text):
+            self.new_feature = "a claim"
         self._count_wildcards(element)
         return text
 

@@ -91,9 +91,15 @@ class Statement:
 
 
 class Policy:
-    """A policy. text: the document as it was given. is_readable: the statements are those of the text."""
+    """A policy. text: the document as it was given. is_readable: the statements are those of the text.
 
-    def __init__(self, text: str, statements: Sequence[Statement], *, is_readable: bool = True) -> None:
+    new_feature: names something in it that 0.2.0 cannot parse, and would take for a Deny of everything.
+    """
+
+    def __init__(
+        self, text: str, statements: Sequence[Statement], *, is_readable: bool = True, new_feature: str = ""
+    ) -> None:
+        self.new_feature = new_feature
         self.text, self.statements, self.is_readable = text, statements, is_readable
         self.is_public = any(one.is_public for one in statements)
         self.has_deny = any(one.is_deny for one in statements)
