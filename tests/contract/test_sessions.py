@@ -124,6 +124,15 @@ async def test_only_a_temporary_key_needs_its_token(deployment, browser, bucket)
     assert refusals == ["PUT", "GET", "POST"] * 2
 
 
+async def test_a_bad_token_is_audited_on_the_fast_path(deployment, bucket) -> None:
+    session = (await issued(deployment, deployment.admin))._replace(session_token="wrong")
+    s3 = boto("s3", deployment.s3_url, *session, signature_version="s3v4")
+    link = s3.generate_presigned_url("get_object", {"Bucket": bucket, "Key": "in/file"})
+    async with ClientSession() as fresh:  # earlier requests can take a connection off the fast path
+        assert await outcome(fresh.get(link)) == "InvalidToken"
+    assert [line["status"] for line in await deployment.audit_lines(bucket) if line["method"] == "GET"] == [400]
+
+
 @pytest.mark.parametrize("end", ["revoked", "made again", "new secret", "ended", "parent expired"])
 async def test_links_forms_and_cookies_end_with_their_session(deployment, browser, bucket, end) -> None:
     parent, admin = await deployment.user({bucket: ["admin"]}), deployment.admin
