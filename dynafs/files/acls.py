@@ -1,6 +1,6 @@
 """ACLs of single files, and the setting that makes a bucket follow them."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Final, Literal
 
 import msgspec
@@ -31,6 +31,11 @@ def stored_mode(mode: AclMode) -> str:
     return f'"{mode}"'
 
 
+def kept_private(sources: Iterable[Version]) -> dict[str, str]:
+    """Return the ACL, as metadata, of what is made out of these versions: private if one of them is."""
+    return {ACL_FIELD: PRIVATE} if PRIVATE in map(acl_of, sources) else {}
+
+
 def mode_of(settings: Mapping[str, str]) -> AclMode:
     """Return the mode that was chosen for a bucket."""
     mode: AclMode = msgspec.json.decode(settings.get(SETTING, '"off"'))
@@ -41,6 +46,13 @@ def block_of(settings: Mapping[str, str]) -> AclBlock:
     """Return which other setting of a bucket suspends `public-read`."""
     if "IgnorePublicAcls" in switches_of(settings):
         return "IgnorePublicAcls"
+    return "BucketOwnerEnforced" if settings.get(OWNERSHIP) == '"BucketOwnerEnforced"' else ""
+
+
+def refuser_of(settings: Mapping[str, str]) -> Literal["", "BlockPublicAcls", "BucketOwnerEnforced"]:
+    """Return the setting of a bucket that refuses new `public-read` ACLs, if any."""
+    if "BlockPublicAcls" in switches_of(settings):
+        return "BlockPublicAcls"
     return "BucketOwnerEnforced" if settings.get(OWNERSHIP) == '"BucketOwnerEnforced"' else ""
 
 

@@ -17,7 +17,7 @@ from dynafs.files import FileName
 from dynafs.files.lifecycle import Lifecycle
 from dynafs.gateway.files import FileGateway
 from dynafs.gateway.requests import NO_OVERRIDE
-from dynafs.gateway.restore import Authorize, Restored, RestoreOutcome, Restorer
+from dynafs.gateway.restore import Authorize, ChooseAcl, Restored, RestoreOutcome, Restorer
 from dynafs.jobs.tasks import gather_bounded
 from dynafs.ports import Clock
 from dynafs.quorum import QuorumPolicy
@@ -52,6 +52,7 @@ class Restore(NamedTuple):
     at_ms: int
     is_dry_run: bool = False
     actor: FindActor = Actor
+    choose_acl: ChooseAcl | None = None
 
     @property
     def folder(self) -> str:
@@ -135,7 +136,9 @@ class HistoryGateway:
             with suppress(Forbidden, Unauthorized):  # the user of folder "a/" must not learn of a file "a"
                 await authorize(Action.LIST_VERSIONS, wanted.bucket, wanted.path)
                 files.insert(0, itself)
-        restorer = Restorer(self._files, wanted.bucket, authorize, wanted.is_dry_run, started_ms, wanted.actor)
+        restorer = Restorer(
+            self._files, wanted.bucket, authorize, wanted.is_dry_run, started_ms, wanted.actor, wanted.choose_acl
+        )
         end_s = self._clock.monotonic_s() + RESTORE_PAGE_S
         in_time = takewhile(lambda one: one is files[0] or self._clock.monotonic_s() < end_s, files[:limit])
         results = await gather_bounded(map(restorer.restore, in_time), min(len(files), RESTORED_AT_ONCE))

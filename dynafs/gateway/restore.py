@@ -6,17 +6,18 @@ was examined, so what a client writes meanwhile stays.
 """
 
 import asyncio
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
 from enum import StrEnum
 from functools import partial
 from typing import NamedTuple, Protocol
 
 from dynafs.access import Action
 from dynafs.catalog.point_in_time import PastFile
-from dynafs.contents.moves import UNCHANGED
+from dynafs.contents.moves import Attributes
 from dynafs.errors import DynafsError, NotFound, OutcomeUnknown, Overloaded, PeerError, PreconditionFailed, QuorumError
 from dynafs.events.event import FindActor
 from dynafs.files import FileName, Version
+from dynafs.files.acls import Acl
 from dynafs.files.notifications import COPY
 from dynafs.files.write_condition import WriteCondition
 from dynafs.gateway.files import FileGateway
@@ -24,6 +25,8 @@ from dynafs.gateway.requests import CopySource, Write
 
 #: Pauses before the retries of a write, for example after its coordinator has died.
 RETRY_PAUSES_S = (0.1, 1.0)
+#: Returns the ACL with which a version comes back, None for its own.
+ChooseAcl = Callable[[FileName, Version], Awaitable[Acl | None]]
 
 
 class Authorize(Protocol):
@@ -68,6 +71,7 @@ class Restorer(NamedTuple):
     is_dry_run: bool
     started_ms: int | None
     actor: FindActor
+    choose_acl: ChooseAcl | None
 
     async def restore(self, file: PastFile) -> Restored:
         """Give a file its earlier state. Errors are in the result."""
@@ -81,7 +85,7 @@ class Restorer(NamedTuple):
     async def _restore(self, file: PastFile) -> Restored:
         if file.is_unavailable:
             return _result(file, RestoreOutcome.UNAVAILABLE)
-        if _is_restored(file, file.head):
+        if await self._is_restored(file, file.head):
             return _result(file, RestoreOutcome.UNCHANGED)
         if self.started_ms is not None and file.head.modified_ms > self.started_ms:
             return _result(file, RestoreOutcome.CONFLICT)
@@ -111,11 +115,11 @@ class Restorer(NamedTuple):
                 written = await self.gateway.delete(write)
             else:
                 source = CopySource(name, version_id=file.then.version.internal_id)
-                written = await self.gateway.copy(source, write, UNCHANGED)
+                written = await self.gateway.copy(source, write, partial(self._attributes, name))
         except (PreconditionFailed, NotFound):
             # An earlier attempt, or another restore, may have done it.
             current, current_id = await self._current(name)
-            if _is_restored(file, current):
+            if await self._is_restored(file, current):
                 await self.gateway.announce_again(write, current)
                 return current_id
             raise
@@ -128,11 +132,17 @@ class Restorer(NamedTuple):
             return None, error.marker_id
         return version, version.version_id
 
+    async def _attributes(self, name: FileName, version: Version) -> Attributes:
+        return Attributes(acl=await self.choose_acl(name, version) if self.choose_acl else None)
 
-def _is_restored(file: PastFile, current: Version | None) -> bool:
-    if current is None or not current.is_file:
-        return file.then is None
-    return file.then is not None and file.then.version.contents == current.contents
+    async def _is_restored(self, file: PastFile, current: Version | None) -> bool:
+        if current is None or not current.is_file:
+            return file.then is None
+        if file.then is None or (old := file.then.version).etag != current.etag:
+            return False
+        if old.contents == current.contents:
+            return True
+        return (await self._attributes(FileName(self.bucket, file.path), old)).of(old).contents == current.contents
 
 
 def _result(file: PastFile, outcome: RestoreOutcome) -> Restored:

@@ -1,10 +1,13 @@
-"""The ACL of a file, in both APIs: who may see and set it. A version id of None stands for the file itself."""
+"""The ACL of a file, in both APIs: who may see, set and keep it. A version id of None stands for the file itself."""
+
+from contextlib import suppress
 
 from dynafs.access import Action
+from dynafs.errors import NotFound, RequestInvalid
 from dynafs.files import FileName, Version
-from dynafs.files.acls import PRIVATE, Acl, acl_of
+from dynafs.files.acls import PRIVATE, PUBLIC_READ, Acl, acl_of, kept_private, refuser_of
 from dynafs.files.history.changes import SetAcl
-from dynafs.gateway import Attributes
+from dynafs.gateway import Attributes, CopySource, Write
 from dynafs.http.access.conditions import present
 from dynafs.http.access.permissions import Access
 
@@ -41,3 +44,50 @@ async def replace_acl(access: Access, name: FileName, version_id: str | None, ac
         reading = Action.GET_FILE if version_id is None else Action.GET_VERSION
         await access.require(reading, name.bucket, name.path, file=hidden)
     return await gateway.change(name, SetAcl(version_id, acl))
+
+
+async def acl_of_copy(access: Access, source: CopySource, target: FileName, version: Version) -> Acl | None:
+    """Return the ACL of a copy whose request names none; None leaves it to `copy_file`. Raises RequestInvalid for a
+    move that would expose a private file."""
+    if source.name == target:
+        return None if source.version_id is None else await acl_of_restored(access, target, version)
+    if not source.is_moved:
+        return None
+    if source.name.bucket == target.bucket:
+        return await _kept(access, target, version)
+    if acl_of(version) == PRIVATE:
+        policies = access.services.bucket_policies
+        old, new = [(await policies.acl_rules(one.bucket)).follows_acls for one in (source.name, target)]
+        if old and not new and await policies.is_public(target.bucket):
+            reason = f"{source.name} is private, but {target.bucket} has public access and ignores the ACLs of files"
+            raise RequestInvalid("to_bucket", f"{reason}; copy the file, or first run: dynafs acl {target.bucket} on")
+    return None
+
+
+async def acl_of_restored(access: Access, name: FileName, version: Version) -> Acl | None:
+    """Return the ACL with which a version becomes the current one, None for its own. A private file stays private."""
+    if (await access.services.bucket_policies.acl_rules(name.bucket)).file_acls is not None:
+        with suppress(NotFound):
+            current = await access.services.gateway.newest(name)
+            if acl_of(current) == PRIVATE:
+                return PRIVATE
+            if current.version_id == version.version_id:
+                return None
+    return await _kept(access, name, version)
+
+
+async def acl_field_of_merge(access: Access, write: Write) -> dict[str, str]:
+    """Return the ACL, as metadata, of a native upload with a context. That is how a client keeps one of several
+    concurrent versions, and it cannot name an ACL."""
+    if (await access.services.bucket_policies.acl_rules(write.name.bucket)).file_acls is not None:
+        with suppress(NotFound):
+            return kept_private((await access.services.gateway.stat(write.name, write.quorum)).files)
+    return {}
+
+
+async def _kept(access: Access, name: FileName, version: Version) -> Acl | None:
+    """Drop `public-read` where the caller could not set it. A refusal would let a block prevent restores."""
+    if acl_of(version) != PUBLIC_READ:
+        return None
+    may_set = await access.given({"s3:x-amz-acl": (PUBLIC_READ,)}).allows(Action.PUT_FILE_ACL, name.bucket, name.path)
+    return None if may_set and not refuser_of(await access.services.bucket_settings.read(name.bucket)) else ""

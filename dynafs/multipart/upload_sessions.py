@@ -29,6 +29,7 @@ from dynafs.contents.upload import Uploader
 from dynafs.coordinator.commit import UNSTAMPED
 from dynafs.errors import DynafsError, NotFound, RequestInvalid, RequestUnderWay
 from dynafs.files import FileName, Version, VersionKind
+from dynafs.files.acls import kept_private
 from dynafs.files.history.locks import Lock
 from dynafs.files.layout import RUNS_MAX
 from dynafs.files.name import UPLOADS_BUCKET
@@ -170,7 +171,7 @@ class UploadSessions:
             joiner = Joiner(self._services, assembly, chunk_size_bytes)
             await joiner.add_range(source, version, start, stop, may_add_run=number <= UNALIGNED_PARTS_MAX)
             contents = await joiner.finish()
-            etag, metadata = contents.digest, dict(metadata or {})
+            etag, metadata = contents.digest, (metadata or {}) | kept_private([version])
             if contents.inline is not None and session.has_md5_etags:
                 etag = hashlib.md5(contents.inline, usedforsecurity=False).hexdigest()
                 metadata[ETAG_DIGEST] = "md5"
@@ -283,7 +284,8 @@ class UploadSessions:
                 elif version.inline:
                     await joiner.add_bytes(version.inline)
         contents = await joiner.finish()
-        metadata, etag = session.metadata, contents.digest
+        # S3 clients copy and rename large files in parts.
+        metadata, etag = kept_private(part for _, part in chosen) | session.metadata, contents.digest
         if session.has_md5_etags:
             metadata, etag = {**metadata, ETAG_DIGEST: "md5"}, etag_of_parts([version for _, version in chosen])
         elif not contents.is_even:

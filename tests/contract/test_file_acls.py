@@ -218,6 +218,91 @@ async def test_each_version_has_its_own_acl(site):
     assert await visit(site, bucket, "f") == CLOSED
 
 
+async def bring_back(user, way, bucket, path, version, then):
+    if way == "s3":
+        await user.s3.copy_object(Bucket=bucket, Key=path, CopySource=f"{bucket}/{path}?versionId={version}")
+    elif way == "native":
+        copy = {"from_bucket": bucket, "from_path": path, "to_bucket": bucket, "to_path": path}
+        await user.http.post("/v1/copies", json=copy | {"from_version_id": version}, raise_for_status=True)
+    else:
+        for expected in ["restored"], []:  # a repeated restore has nothing left to do
+            done = await (await user.http.post(f"/v1/restores/{bucket}", json={"path": path, "at": then})).json()
+            assert [one["action"] for one in done["changes"]] == expected
+
+
+@pytest.mark.parametrize("way", ["s3", "native", "restore", "move"])
+async def test_public_read_is_carried_over_only_where_it_could_be_set(site, way):
+    bucket, admin = await acl_bucket(site, "versioned"), site.admin
+    no_publishing = statement("Deny", "s3:PutObjectAcl", "*", StringEquals={"s3:x-amz-acl": "public-read"})
+    limited = await site.user({bucket: ["admin"]}, policy=document(no_publishing))
+    for path, user, expected in ("allowed", admin, OPEN), ("denied", limited, CLOSED), ("blocked", admin, CLOSED):
+        old, then = await put(site, bucket, "source" if way == "move" else path, "public-read"), await moment()
+        await admin.client.put(bucket, path, b"withdrawn")
+        if path == "blocked":
+            await admin.client.apply_spec(Spec({bucket: BucketSpec(public_access_block=("BlockPublicAcls",))}))
+        if way == "move":
+            await user.client.move(bucket, "source", bucket, path)
+        else:
+            await bring_back(user, way, bucket, path, old, then)
+        assert (await visit(site, bucket, path), (await admin.client.stat(bucket, path)).size_bytes) == (expected, 4)
+
+
+@pytest.mark.parametrize("way", ["s3", "native", "restore"])
+async def test_private_file_stays_private_with_earlier_contents(site, way):
+    bucket = await acl_bucket(site, "versioned", "public-read")
+    old, then = (await site.admin.s3.put_object(Bucket=bucket, Key="f", Body=b"old"))["VersionId"], await moment()
+    await put(site, bucket, "f", "private")
+    await bring_back(site.admin, way, bucket, "f", old, then)
+    assert (await visit(site, bucket, "f"), (await site.admin.client.stat(bucket, "f")).size_bytes) == (CLOSED, 3)
+
+
+@pytest.mark.parametrize("kind", ["strong", "versioned", "available", "keep-both"])
+async def test_private_file_stays_private_through_native_edits(site, kind):
+    bucket, http = await acl_bucket(site, kind, "public-read"), site.admin.http
+    await put(site, bucket, "f", "private")
+    same = {"from_bucket": bucket, "from_path": "f", "to_bucket": bucket, "to_path": "f"}
+    await http.put(f"/v1/tags/{bucket}/f", json={"tags": {"a": "b"}}, raise_for_status=True)
+    for change in {"metadata": {}}, {"content_type": "text/html"}, {"to_path": "g", "is_move": True, "metadata": {}}:
+        await http.post("/v1/copies", json=same | change, raise_for_status=True)
+    assert await visit(site, bucket, "g") == CLOSED
+
+
+async def test_copy_in_parts_keeps_private(site):
+    bucket, s3 = await acl_bucket(site, public="public-read"), site.admin.s3
+    await put(site, bucket, "f", "private", BODY)
+    for path, given, expected in ("g", {}, CLOSED), ("f", {}, CLOSED), ("g", {"ACL": "public-read"}, OPEN):
+        upload = {"Bucket": bucket, "Key": path}
+        upload["UploadId"] = (await s3.create_multipart_upload(**upload, **given))["UploadId"]
+        etag = (await s3.upload_part_copy(**upload, PartNumber=1, CopySource=f"{bucket}/f"))["CopyPartResult"]["ETag"]
+        await s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": [{"PartNumber": 1, "ETag": etag}]})
+        assert await visit(site, bucket, path) == expected
+
+
+@pytest.mark.parametrize("is_in_parts", [False, True])
+async def test_resolving_concurrent_versions_keeps_private(site, is_in_parts):
+    bucket, http = await acl_bucket(site, "keep-both", "public-read"), site.admin.http
+    await put(site, bucket, "f", "private")
+    await http.put(url := f"/v1/files/{bucket}/f", data=b"concurrent")
+    seen = {"X-Dynafs-Context": (await (await http.get(url)).json())["context"]}
+    if is_in_parts:
+        upload = (await (await http.post("/v1/uploads", json={"bucket": bucket, "path": "f"})).json())["id"]
+        await http.put(f"/v1/uploads/{upload}/parts/1", data=b"text", raise_for_status=True)
+        await http.post(f"/v1/uploads/{upload}/complete", headers=seen, raise_for_status=True)
+    else:
+        await http.put(url, data=b"text", headers=seen)
+    assert (await (await http.get(url)).read(), await visit(site, bucket, "f")) == (b"text", CLOSED)
+
+
+async def test_private_file_is_not_moved_to_a_public_bucket_that_ignores_acls(site):
+    bucket, other = await acl_bucket(site), await site.bucket()
+    await site.admin.s3.put_bucket_acl(Bucket=other, ACL="public-read")
+    await put(site, bucket, "f", "private")
+    with pytest.raises(DynafsError, match=f"dynafs acl {other} on"):
+        await site.admin.client.move(bucket, "f", other, "f")
+    assert await visit(site, other, "f") == [404, 404]
+    await site.admin.client.move(bucket, "f", f"new-{other}", "f")
+
+
 async def test_public_listener_gets_no_metadata(site):
     """An event does not say which ACL its file had."""
     bucket, stranger = await acl_bucket(site), await site.user({})

@@ -5,8 +5,7 @@ from aiohttp import web
 from dynafs.api.acls import AclChange, AclModeChange, BucketFileAcls, FileAcl
 from dynafs.errors import PublicAccessBlocked, RequestInvalid
 from dynafs.files import FileName
-from dynafs.files.acl_controls import switches_of
-from dynafs.files.acls import PUBLIC_READ, acl_of, block_of, mode_of
+from dynafs.files.acls import PUBLIC_READ, acl_of, block_of, mode_of, refuser_of
 from dynafs.http.access.audit import DETAILS
 from dynafs.http.acls import check_may_set, reading_acl, replace_acl
 from dynafs.http.native.queries import AclQuery
@@ -38,9 +37,9 @@ class AclRoutes:
         settings = await self._settings.read(name.bucket)
         if mode_of(settings) == "off":
             raise RequestInvalid("acl", f"the bucket ignores the ACLs of files; first run: dynafs acl {name.bucket} on")
-        if acl == PUBLIC_READ and "BlockPublicAcls" in switches_of(settings):
+        if acl == PUBLIC_READ and refuser_of(settings) == "BlockPublicAcls":
             raise PublicAccessBlocked(name.bucket, "BlockPublicAcls")
-        if acl == PUBLIC_READ and block_of(settings) == "BucketOwnerEnforced":
+        if acl == PUBLIC_READ and refuser_of(settings) == "BucketOwnerEnforced":
             raise RequestInvalid("acl", "the bucket's ownership is BucketOwnerEnforced, which allows no public ACL")
         version = await replace_acl(call.access, name, version_id, acl)
         return json_response(FileAcl(acl, mode_of(settings), version.version_id))

@@ -56,7 +56,7 @@ class FileRoutes:
         services, request, name, query = self._services, call.request, call.target, call.query
         headers, pace = request.headers, Pace(share_of(request), self._settings)
         write, session = await write_of(call.access, name, headers, request_key(request), query), sent_token(headers)
-        info = body_info_of(name, headers, request.content_length, pace)
+        info = await body_info_of(call.access, write, headers, request.content_length, pace)
         written = await services.gateway.put(write, info, body_of(request, pace))
         return ReadyResponse(201, *self._stored(name, written, session))
 

@@ -5,6 +5,7 @@ from typing import Any, NamedTuple
 
 from aiohttp import web
 from msgspec import UNSET
+from msgspec.structs import replace
 
 from dynafs.access import Action
 from dynafs.api.files import StoredFile
@@ -24,6 +25,7 @@ from dynafs.http.access.conditions import (
     copy_facts,
     metadata_facts,
 )
+from dynafs.http.acls import acl_field_of_merge, acl_of_copy
 from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
 from dynafs.http.native.writes import write_of
@@ -108,6 +110,8 @@ class UploadRoutes:
         session = await self._find(call, call.target, Action.PUT_FILE)
         await call.access.check_preconditions(session)
         write = await write_of(call.access, session.name, call.request.headers, request_key(call.request))
+        if write.replaces:
+            session = replace(session, metadata=await acl_field_of_merge(call.access, write) | session.metadata)
         done, is_available = await self._uploads.complete(call.target, session, write)
         fields = session_field(token, session.name, Stamp.parse(done.result), is_available=is_available)
         return json_response(_result(done), 201, fields)
@@ -152,7 +156,7 @@ class UploadRoutes:
         async def confirmed(version: Version) -> Attributes:
             await reader.confirm(reading, source, version)
             await writer.check_copied_tags(source, version, target)
-            return attributes
+            return attributes._replace(acl=await acl_of_copy(writer, origin, target, version))
 
         async with reader.reading(reading, source):
             receipt, is_available, _ = await services.gateway.copy(origin, write, confirmed)

@@ -6,6 +6,7 @@ from dynafs.files import FileName
 from dynafs.gateway import BodyInfo, QuorumOverride, Write
 from dynafs.gateway.requests import NO_OVERRIDE
 from dynafs.http.access.permissions import Access
+from dynafs.http.acls import acl_field_of_merge
 from dynafs.http.fields import Headers, write_condition_of
 from dynafs.http.native.queries import QuorumQuery
 from dynafs.http.routing.parameters import context_of
@@ -24,8 +25,11 @@ async def write_of(
     )
 
 
-def body_info_of(name: FileName, headers: Headers, size_bytes: int | None, client: Client) -> BodyInfo:
+async def body_info_of(
+    access: Access, write: Write, headers: Headers, size_bytes: int | None, client: Client
+) -> BodyInfo:
     """Return what a request or a part of a form says about its body. Raises RequestInvalid."""
-    return BodyInfo(
-        size_bytes, content_type_of(headers, name.path), metadata_of(headers), expected_digests(headers), client
-    )
+    content_type, metadata = content_type_of(headers, write.name.path), metadata_of(headers)
+    if write.replaces:
+        metadata = metadata | await acl_field_of_merge(access, write)
+    return BodyInfo(size_bytes, content_type, metadata, expected_digests(headers), client)

@@ -2,6 +2,7 @@
 
 import asyncio
 from datetime import UTC
+from functools import partial
 from typing import NamedTuple, Self, cast
 
 import msgspec
@@ -21,6 +22,7 @@ from dynafs.http.access.conditions import (
     VERSION_ID,
 )
 from dynafs.http.access.permissions import Access
+from dynafs.http.acls import acl_of_restored
 from dynafs.http.native.cursors import cursor_of, resumed
 from dynafs.http.native.permissions import as_listed
 from dynafs.http.native.queries import FilesQuery, VersionQuery
@@ -87,7 +89,8 @@ class RestoreRoutes:
             await call.access.deferring(VERSION_ID).require(Action.GET_VERSION, bucket)
             # A version created in the millisecond of `started_ms` would survive the undo.
             await asyncio.sleep(0.002)
-        wanted = Restore(bucket, body.path, position.at_ms, body.dry_run, call.access.actor)
+        choose_acl = partial(acl_of_restored, call.access)
+        wanted = Restore(bucket, body.path, position.at_ms, body.dry_run, call.access.actor, choose_acl)
         created_ms = await services.history.created_ms(bucket)
         page = await services.history.restore(wanted, position.after, body.limit, call.access.require)
         changes = [_change(one) for one in page.files if one.outcome != "unchanged"]

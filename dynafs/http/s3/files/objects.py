@@ -15,6 +15,7 @@ from dynafs.files.tags import tags_of
 from dynafs.files.version import CHECKSUM_TYPE_FIELD, HEADER_FIELDS
 from dynafs.gateway import UNCHANGED, Attributes, BodyInfo, CopySource
 from dynafs.http.access.permissions import Access
+from dynafs.http.acls import acl_of_copy
 from dynafs.http.download import Sender
 from dynafs.http.fields import Headers
 from dynafs.http.plain.ready import ReadyResponse
@@ -202,6 +203,8 @@ class ObjectOperations:
     ) -> Attributes:
         """Return the attributes of a copy of this version. Raises PreconditionFailed if it is not to be copied."""
         await check_source(call, source, version)
+        if given.acl is None:
+            given = given._replace(acl=await acl_of_copy(call.access, source, call.name, version))
         if given.tags is None:
             await call.access.check_copied_tags(source.name, version, call.name)
         algorithm = call.headers.get("X-Amz-Checksum-Algorithm", "").lower()
