@@ -17,6 +17,7 @@ from dynafs.access.actions import Action
 from dynafs.access.key import AccessKey
 from dynafs.access.policy.parser import session_policy
 from dynafs.access.policy.statements import Policy
+from dynafs.access.provider import PROVIDER_PREFIX
 from dynafs.access.rights import BucketRight, Right
 
 #: No stored key has a tilde in its id, and URLs need not escape it.
@@ -52,7 +53,9 @@ class Session(msgspec.Struct, frozen=True, array_like=True):
     @property
     def granting(self) -> tuple[str, ...]:
         """The parents whose rights it has."""
-        return (self.terms.role,) if self.terms.role else self.parents
+        if self.terms.role:
+            return (self.terms.role,)
+        return tuple(one for one in self.parents if not one.startswith(PROVIDER_PREFIX))
 
 
 class SessionKey(AccessKey, frozen=True, kw_only=True):

@@ -135,6 +135,14 @@ async def test_asking_for_one_role_sheds_no_deny_of_another(site):
     assert await site.status(session, "docs/a") == 403
 
 
+async def test_receipts_and_audit_lines_go_by_role(site):
+    writer, renewed, narrow = [await site.session(role, groups=["staff"]) for role in ("any", "any", "home")]
+    assert (await site.ask(writer, "/v1/files/team/plans", "PUT", headers={"Idempotency-Key": "k"}))[0] == 201
+    assert await site.status(narrow, "team/plans") == 403
+    assert ["plans" in (await site.ask(one, "/v1/outcomes/k"))[1] for one in (renewed, narrow)] == [True, False]
+    assert [one["roles"] for one in await site.nodes.audit_lines("plans")] == [["editors", "home"], ["home"]]
+
+
 async def test_a_user_owns_buckets_only_with_the_right_to_create_them(site):
     async def reaches(session):
         return [await site.status(session, "made-1") == 200, "made-1" in (await site.ask(session, "/v1/buckets"))[1]]

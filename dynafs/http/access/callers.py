@@ -57,10 +57,12 @@ class Caller(NamedTuple):
 
     @property
     def writer(self) -> str:
-        """Whose idempotency keys it uses. A renewed session can retry a write, but a session with another policy must
-        not see the receipt."""
+        """Whose idempotency keys it uses. A renewed session can retry a write, but a session with another policy or
+        role must not see the receipt."""
         key = self.key
-        return f"{key.id} {key.limit.text}" if isinstance(key, SessionKey) and key.limit else key.id
+        if isinstance(key, SessionKey) and (key.limit or key.session.terms.role):
+            return f"{key.id} {key.session.terms.role} {key.session.terms.policy}"
+        return key.id
 
     def share(self, address: str) -> str:
         """Return as what its requests count when clients share memory: its access key, however many addresses use it;

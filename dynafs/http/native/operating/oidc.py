@@ -90,7 +90,7 @@ class LoginRoutes:
         # ID tokens often last only minutes, so this is as long as a login with a key.
         known = await self._identities.issue(provider, token, Terms(expires_unix_ms=now_ms + DURATION_S_MAX * 1000))
         caller = request[CALLER] = Caller(known.key, known.secret)
-        request[DETAILS] = {"name": known.key.name, "parents": known.key.session.parents}
+        request[DETAILS] = {"name": known.key.name, "parents": known.key.session.granting}
         is_secure = attempt.redirect_uri.startswith("https:")
         cookies = (self._callers.session_cookie(caller, is_secure=is_secure), seed_cookie("", is_secure=is_secure))
         return web.Response(status=204, headers=[("Set-Cookie", one) for one in cookies])
