@@ -110,6 +110,8 @@ class Gossip:
         self.members: dict[str, GossipMember] = {}
         #: invalid names of members, which are left out of `members`
         self._invalid_names: set[str] = set()
+        #: {node: the last other address that has claimed its name}, since every exchange repeats the claim
+        self._rivals: dict[str, str] = {}
         #: nodes that reads should try last
         self.avoided: frozenset[str] = frozenset()
 
@@ -208,7 +210,8 @@ class Gossip:
                 self._observer.on_alive(member.name)
             case kinship.MemberSuspect(member=member) | kinship.MemberDead(member=member):
                 log.info("gossip.doubted", peer=member.name)
-            case kinship.NameConflict(member=member, other_addr=address):
+            case kinship.NameConflict(member=member, other_addr=address) if self._rivals.get(member.name) != address:
+                self._rivals[member.name] = address
                 log.warning("gossip.name_taken", peer=member.name, address=address)
             case _:
                 pass

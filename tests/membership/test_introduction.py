@@ -207,3 +207,21 @@ async def test_introduction_needs_the_secret_and_the_cluster_id(
         await ask_at(address, me, AskIntroduction(), TimeoutSettings())
     with pytest.raises((PeerError, OSError)):
         await ask_at(f"127.0.0.1:{free_port()}", me, AskIntroduction(), TimeoutSettings())
+
+
+async def test_a_taken_name_is_logged_once_per_address(events) -> None:
+    """Every exchange repeats the claim, for half a minute after a node has come back on another port."""
+    names = ("one", "twin", "twin", "last")
+    one, twin, other, last = nodes = [
+        Gossip(name, "test", [SECRET.encode()], b"", NodeInfo(port="7400"), GossipObserver()) for name in names
+    ]
+    try:
+        for node in nodes:
+            await node.start("127.0.0.1", 0)
+        for node in (twin, *[other] * 20, last):
+            await node.join("127.0.0.1", one.port)
+        await until(lambda: "last" in one.members)
+    finally:
+        for node in nodes:
+            await node.close()
+    assert 1 <= [event["event"] for event in events].count("gossip.name_taken") <= len(nodes)
