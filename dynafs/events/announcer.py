@@ -51,7 +51,7 @@ class Announcer:
 
     def is_wanted(self, bucket: str) -> bool:
         """Return whether the changes in a bucket may have a rule or a listener."""
-        return self._rules.cached(bucket) != () or bool(self.feed.listeners)
+        return self._rules.cached(bucket) != () or bucket in self.feed.listeners
 
     async def prepare(self, name: FileName, cause: Cause, policy: QuorumPolicy) -> "Announcement":
         """Return the announcement for a change with this quorum. Raises ReadQuorumLost, so call it first."""

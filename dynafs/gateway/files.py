@@ -19,7 +19,7 @@ from dynafs.events.announcer import Cause
 from dynafs.events.event import Actor, FindActor
 from dynafs.files import FileName, Record, Version
 from dynafs.files.history.changes import Change, Purge, SetAcl, SetTags
-from dynafs.files.history.ids import check_version_id
+from dynafs.files.history.ids import NULL_ID, check_version_id
 from dynafs.files.history.locks import NO_LOCK, Lock
 from dynafs.files.history.rule import check_lockable
 from dynafs.files.notifications import COPY, DELETE
@@ -201,8 +201,14 @@ class FileGateway:
                 await self.newest(name, change.version_id)
             given = Attributes(tags=change.tags) if isinstance(change, SetTags) else Attributes(acl=change.acl)
             return (await self.amend(name, given._replace(keeps_date=True))).receipt.version
-        version = await self.newest(name, change.version_id)
+        write = Write(name, change.condition, replaces=Replaces.CURRENT, quorum=override, actor=actor)
+        try:
+            version = await self.newest(name, change.version_id)
+        except NotFound:
+            if change.version_id == NULL_ID:
+                await self.announce_again(write, None)
+            raise
         if change.guard is not None:
             raise PreconditionFailed("version", version.etag)
-        await self.delete(Write(name, change.condition, replaces=Replaces.CURRENT, quorum=override, actor=actor))
+        await self.delete(write)
         return version

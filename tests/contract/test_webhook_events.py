@@ -92,7 +92,7 @@ async def test_deletes_and_moves_have_events_but_tags_and_refusals_have_none(dep
 async def test_retried_deletes_make_up_for_their_events(deployment, services, hook, bucket, kind):
     """Clients take a missing file for success. Deletes before the rule stand for those whose node has crashed."""
     client, s3 = deployment.admin.client, deployment.admin.s3
-    for path in "abcde":
+    for path in "abcdefg":
         await client.put(bucket, path, b"x")
         await client.delete(bucket, path)
     await subscribe(services, bucket)
@@ -101,7 +101,18 @@ async def test_retried_deletes_make_up_for_their_events(deployment, services, ho
     await client.delete_many(bucket, ["b", FileToDelete("c", if_match="0123") if kind == "strong" else "c", "missing"])
     await s3.delete_object(Bucket=bucket, Key="d")
     await s3.delete_object(Bucket=bucket, Key="e", IfMatchSize=1)
-    await expect(services, hook, bucket, {("Delete", path) for path in "abcde"})
+    await s3.delete_object(Bucket=bucket, Key="f", VersionId="null")
+    with pytest.raises(ServerRefused):
+        await client.purge(bucket, "g", "null")
+    await expect(services, hook, bucket, {("Delete", path) for path in "abcdefg"})
+
+
+async def test_a_listener_keeps_other_buckets_off_the_path_of_events(deployment, services):
+    buckets = [await deployment.bucket(), await deployment.bucket()]
+    for bucket in buckets:
+        await deployment.admin.client.put(bucket, "a", b"x")
+    async with deployment.admin.client.watch(buckets[0]):
+        assert [services.announcer.is_wanted(bucket) for bucket in buckets] == [True, False]
 
 
 async def test_markers_restores_and_purges_name_their_versions_in_order(deployment, services, hook):
