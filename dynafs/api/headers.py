@@ -17,6 +17,8 @@ OWNERS = "X-Dynafs-Owners"
 NATIVE_PORT = "X-Dynafs-Native-Port"
 #: In the response to plain HTTP at an HTTPS port, which has not read the request: `https`.
 SCHEME = "X-Dynafs-Scheme"
+#: In requests for specs and lifecycle rules: `2` from clients that know what 0.3.0 has added to them.
+FORMAT = "X-Dynafs-Format"
 #: Identifies a request in the node's log.
 REQUEST_ID = "X-Request-Id"
 #: Prefix of a file's own metadata.

@@ -3,19 +3,26 @@ lifecycle filters by tag or size (0.2.0).
 
 Those clients reject a whole response for one such value, but ignore unknown fields. So a field is sent without
 them, and a second one beside it if anything was left out. Newer clients put that back in its place.
+
+In a spec and a list of lifecycle rules they reject unknown fields too. These are complete only for requests with
+`CURRENT_FORMAT`, which is a header because older nodes refuse unknown query parameters.
 """
 
 from collections.abc import Callable, Mapping
+from operator import attrgetter
 from typing import Any, NamedTuple, TypeVar
 
 from msgspec import UNSET
 from msgspec.structs import replace
 
 from dynafs.api.buckets import Bucket, Buckets
+from dynafs.api.headers import FORMAT
 from dynafs.api.keys import Key, Keys, MadeKey, Session
 from dynafs.files.lifecycle import Lifecycle
 
 T = TypeVar("T")
+
+CURRENT_FORMAT: Mapping[str, str] = {FORMAT: "2"}
 
 
 class _Narrowing(NamedTuple):
@@ -37,22 +44,22 @@ def _lifecycle(lifecycle: Lifecycle) -> Lifecycle:
     return Lifecycle(tuple(one for one in rules if one.has_action))
 
 
-def _prefix_rules(lifecycle: Lifecycle) -> Lifecycle:
-    """Omit whole rules: written back without its filter, a rule would delete more."""
-    return Lifecycle(tuple(one for one in lifecycle.rules if not one.has_tag_or_size))
-
-
 _GRANTS = _Narrowing("grants", "full_grants", _grants)
 #: From the newest release to the oldest.
 _FIELDS: Mapping[type, tuple[_Narrowing, ...]] = {
     Bucket: (
-        _Narrowing("lifecycle", "lifecycle_with_filters", _prefix_rules),
+        _Narrowing("lifecycle", "lifecycle_with_filters", attrgetter("by_prefix")),
         _Narrowing("lifecycle", "full_lifecycle", _lifecycle),
     ),
     Key: (_GRANTS,),
     Session: (_GRANTS, _Narrowing("bucket_rights", "full_bucket_rights", _rights)),
 }
 _CONTAINERS: Mapping[type, str] = {Buckets: "buckets", Keys: "keys", MadeKey: "key"}
+
+
+def is_older_client(headers: Mapping[str, str]) -> bool:
+    """Return whether a request may come from a program that was written for 0.2.0 or earlier."""
+    return headers.get(FORMAT) != CURRENT_FORMAT[FORMAT]
 
 
 def narrowed(body: object) -> object:

@@ -66,13 +66,18 @@ class KeySpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
 
 
 class Spec(Result, frozen=True, forbid_unknown_fields=True):
-    """Buckets by name, and access keys by id."""
+    """Buckets by name, and access keys by id.
+
+    format: with 2, omitting them also removes what 0.2.0 did not have, namely providers, roles, targets, notification
+    rules, and lifecycle rules with tags or sizes.
+    """
 
     buckets: dict[BucketName, BucketSpec] = {}
     access_keys: dict[KeyId, KeySpec] = msgspec.field(default_factory=dict, name="keys")
     providers: dict[str, ProviderSpec] | UnsetType = UNSET
     roles: dict[KeyId, RoleSpec] | UnsetType = UNSET
     targets: dict[str, TargetSpec] | UnsetType = UNSET
+    format: Literal[2] | UnsetType = UNSET
 
 
 class SpecChange(Result, frozen=True):

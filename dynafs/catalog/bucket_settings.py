@@ -96,19 +96,20 @@ class BucketSettings:
         """Return a bucket's settings, past the cache. Raises NotFound, ReadQuorumLost."""
         return (await self._version(bucket)).metadata
 
-    async def change(self, bucket: str, name: str, value: str, only_if: WriteCondition | None = None) -> None:
-        """Replace a setting. value: JSON in one line, empty to remove the setting. only_if: on its `setting_etag`.
+    async def change(self, bucket: str, name: str, value: str | Callable[[Mapping[str, str]], str], only_if: WriteCondition | None = None) -> None:
+        """Replace a setting. value: JSON in one line, empty to remove the setting, or a function that makes it from
+        the current settings. only_if: on its `setting_etag`.
 
         Raises RequestInvalid for one that is too large, NotFound, BucketClosing, Overloaded while many others change
         the bucket, PreconditionFailed, QuorumError.
         """
-        value = stored_setting(name, value)
 
         def changes(settings: Mapping[str, str]) -> dict[str, str]:
+            stored = stored_setting(name, value if isinstance(value, str) else value(settings))
             failure = None if only_if is None else only_if.failure_of_etag(setting_etag(settings, name))
-            if failure and settings.get(name, "") != value:
+            if failure and settings.get(name, "") != stored:
                 raise failure
-            return {name: value}
+            return {name: stored}
 
         await self.update(bucket, changes)
 

@@ -5,6 +5,7 @@ from contextlib import ExitStack, asynccontextmanager
 from pathlib import Path
 from secrets import token_hex
 
+from dynafs.api.older_clients import CURRENT_FORMAT
 from dynafs.api import headers as fields
 from dynafs.api.buckets import Bucket, Buckets, NewBucket
 from dynafs.api.files import BucketPage, FileMetadata, FilePage, ListedFile, StoredFile
@@ -30,7 +31,7 @@ from dynafs.client.source import LocalSource, open_source
 from dynafs.client.terms import write_terms
 from dynafs.client.uploads import UploadCalls
 from dynafs.client.versions import Time, VersionCalls, version_query
-from dynafs.errors import AnswerUnexpected, ContentMismatch, DynafsError, RequestInvalid, ServerRefused
+from dynafs.errors import AnswerUnexpected, ContentMismatch, DynafsError, RequestInvalid
 from dynafs.files import FileName
 from dynafs.files.content_type import guess_content_type
 from dynafs.files.history.ids import NULL_ID
@@ -296,13 +297,7 @@ class DynafsClient(
     async def set_lifecycle(self, bucket: str, rules: Lifecycle) -> Bucket:
         """Replace the rules that delete a bucket's files."""
         target = f"/v1/buckets/{quoted(bucket, 'bucket')}/lifecycle"
-        try:
-            return await self.json("PUT", target, Bucket, data=encoded(rules))
-        except ServerRefused as error:
-            if error.evidence.get("field") != "If-Match":
-                raise
-        # Confirms the removal of rules that older clients do not see. Nodes of 0.1.0 would refuse the field.
-        return await self.json("PUT", target, Bucket, data=encoded(rules), headers={"If-Match": "*"})
+        return await self.json("PUT", target, Bucket, data=encoded(rules), headers=CURRENT_FORMAT)
 
     async def buckets(self) -> AsyncIterator[str]:
         """Yield the names of all buckets."""

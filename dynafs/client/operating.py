@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 
+from dynafs.api.older_clients import CURRENT_FORMAT
 from dynafs.api.operating.jobs import Census, Hints, Jobs, JobStatus
 from dynafs.api.operating.join_tokens import LIFETIME_S, IssuedJoinToken, NewJoinToken
 from dynafs.api.operating.nodes import MachineAction, NodeAction, RestartCheck, Throttle
@@ -22,11 +23,11 @@ class OperatorCalls(Connection):
     async def export_spec(self, *, with_secrets: bool = False) -> Spec:
         """Return all buckets and access keys. with_secrets: needs the node's http.token."""
         if with_secrets:
-            return await self.json("POST", "/v1/spec/secrets", Spec)
-        return await self.json("GET", "/v1/spec", Spec)
+            return await self.json("POST", "/v1/spec/secrets", Spec, headers=CURRENT_FORMAT)
+        return await self.json("GET", "/v1/spec", Spec, headers=CURRENT_FORMAT)
 
     async def apply_spec(self, spec: Spec, *, dry_run: bool = False, prune: bool = False) -> SpecOutcome:
-        """Make buckets and access keys match a spec. prune: remove what it omits.
+        """Make buckets and access keys match a spec. prune: remove what it omits, but see `Spec.format`.
 
         An invalid spec changes nothing; the error has all its `problems` as evidence.
         """

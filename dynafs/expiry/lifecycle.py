@@ -17,7 +17,7 @@ Tested in the simulator: clients replace files while all nodes apply a rule to t
 """
 
 from collections import Counter
-from collections.abc import AsyncIterator, Awaitable
+from collections.abc import AsyncIterator, Awaitable, Mapping
 from functools import partial
 
 from dynafs.catalog.bucket_settings import BucketSettings, stored_setting
@@ -89,15 +89,22 @@ class LifecycleKeeper:
         """Return the rules of a bucket for what is only shown: a few seconds old, older while they cannot be read."""
         return Lifecycle.of(await self._settings.shown(bucket))
 
-    async def set(self, bucket: str, rules: Lifecycle, condition: WriteCondition | None = None) -> None:
+    async def set(self, bucket: str, rules: Lifecycle, condition: WriteCondition | None = None, *, keeps_filtered: bool = False) -> None:
         """Replace the rules of a bucket. Raises RequestInvalid for rules that contradict each other, NotSupported for
-        those that would delete files of an available bucket, NotSafe, and what `BucketSettings.change` raises."""
+        those that would delete files of an available bucket, NotSafe, and what `BucketSettings.change` raises.
+
+        keeps_filtered: see `Lifecycle.keeping_filtered`.
+        """
         rules.check_for(await self._buckets.find(bucket))
         check_rules_readable(self._cluster, rules)
         stored = stored_setting(SETTING, rules.stored)
         if rules.has_tag_or_size:
             await self._upgrade.require(A_FILTER)
-        await self._settings.change(bucket, SETTING, stored, condition)
+
+        def value(settings: Mapping[str, str]) -> str:
+            return rules.keeping_filtered(Lifecycle.of(settings)).stored
+
+        await self._settings.change(bucket, SETTING, value if keeps_filtered else stored, condition)
 
     async def _apply(self, job: Job) -> None:
         after: bytes | None = b""

@@ -206,6 +206,27 @@ class Lifecycle(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return Lifecycle(tuple(one for one in rules if one.has_action))
 
     @property
+    def by_prefix(self) -> "Lifecycle":
+        """The rules that 0.2.0 can express. The others are left out: without its filter, a rule would delete more."""
+        return Lifecycle(tuple(one for one in self.rules if not one.has_tag_or_size))
+
+    def keeping_filtered(self, current: "Lifecycle") -> "Lifecycle":
+        """Return these rules and the current ones with tags or sizes, for an author who has only seen `by_prefix`.
+        A kept rule whose id the author has taken gets another one. Raises RequestInvalid."""
+        if self.has_tag_or_size:
+            return self
+        if self == current.by_prefix:
+            return current
+        rules, taken = [*self.rules], {one.id for one in self.rules}
+        for rule in current.rules:
+            if rule.has_tag_or_size:
+                name = free_id(one.id for one in (*rules, *current.rules)) if rule.id in taken else rule.id
+                rules.append(msgspec.structs.replace(rule, id=name))
+        if len(rules) > RULES_MAX:
+            raise RequestInvalid("rules", f"a bucket has at most {RULES_MAX}, counting those with tags or sizes")
+        return Lifecycle(tuple(rules))
+
+    @property
     def expires_files(self) -> bool:
         """Whether a rule deletes files."""
         return any(rule.expires_files for rule in self.rules)

@@ -23,6 +23,7 @@ from dynafs.files.notifications import rules_of
 from dynafs.files.versioning import versioning_of
 from dynafs.provisioning.catalog import Catalog, State
 from dynafs.provisioning.file_acls import exported_mode, plan_file_acls
+from dynafs.provisioning.first_format import with_filtered_rules
 from dynafs.provisioning.notifications import plan_rules
 from dynafs.provisioning.plan import Plan, Step, given_fields
 from dynafs.provisioning.policies import plan_bucket_policy
@@ -81,6 +82,8 @@ def _plan_bucket(plan: Plan, name: str, spec: BucketSpec) -> None:
         plan_rules(plan, name, spec, settings)
     # Before lifecycle rules, so that what they expire is already kept as a version.
     plan_versioning(plan, name, spec, policy, versioning_of(settings))
+    with plan.checking(*at, "lifecycle"):
+        spec = with_filtered_rules(plan, (*at, "lifecycle"), spec, Lifecycle.of(settings))
     for field, setting in SETTINGS.items():
         with plan.checking(*at, field):
             given = getattr(spec, field)

@@ -13,6 +13,7 @@ from dynafs.catalog.bucket_settings import stored_setting
 from dynafs.catalog.targets import FEATURE
 from dynafs.errors import RequestInvalid
 from dynafs.files.notifications import SETTING, check_rules, rules_of, rules_setting
+from dynafs.provisioning.first_format import prunes_newer, removes_newer
 from dynafs.provisioning.plan import Plan, Step
 
 
@@ -56,7 +57,7 @@ def _plan_target(plan: Plan, name: str, spec: TargetSpec) -> None:
 def plan_target_removals(plan: Plan) -> None:
     """Add the steps that prune targets. They must follow those for rules."""
     for name in plan.state.targets:
-        if name not in (plan.spec.targets or {}) and plan.removes(at := ("targets", name)):
+        if name not in (plan.spec.targets or {}) and removes_newer(plan, at := ("targets", name)):
             remove = partial(plan.catalog.notifications.targets.remove, name)
             plan.steps.append(Step([SpecChange("remove", at)], remove))
 
@@ -64,15 +65,17 @@ def plan_target_removals(plan: Plan) -> None:
 def plan_rules(plan: Plan, bucket: str, spec: BucketSpec, settings: Mapping[str, str]) -> None:
     """Add the step for a bucket's rules. Raises RequestInvalid, NotSafe."""
     at, current, wanted = ("buckets", bucket, SETTING), rules_of(settings), spec.notifications or ()
+    if spec.notifications is UNSET and not (current and removes_newer(plan, at)):
+        return
     check_rules(wanted)
     stored_setting(SETTING, rules_setting(wanted))
-    available = {*(plan.spec.targets or {}), *(() if plan.prune else plan.state.targets)}
+    available = {*(plan.spec.targets or {}), *(() if prunes_newer(plan) else plan.state.targets)}
     for index, rule in enumerate(wanted):
         if rule.target not in available:
             is_left_over = rule in current and rule.target not in plan.state.targets
             remark = plan.warn if is_left_over else plan.refuse
             remark((*at, index, "target"), "there is no such target; define it in [targets.NAME]")
-    if change := plan.difference(at, current, spec.notifications):
+    if change := plan.difference(at, current, wanted):
         plan.catalog.notifications.check_members(bucket)
         store = partial(plan.catalog.notifications.replace, bucket, wanted)
         plan.steps.append(Step([change], store, Action.PUT_NOTIFICATIONS, bucket))

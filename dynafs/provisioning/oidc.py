@@ -29,6 +29,7 @@ from dynafs.api.oidc import ProviderSpec, RoleSpec
 from dynafs.api.spec import Place, SpecChange
 from dynafs.errors import KeyExists, NotFound, RequestInvalid
 from dynafs.provisioning.catalog import State
+from dynafs.provisioning.first_format import prunes_newer, removes_newer
 from dynafs.provisioning.keys import changed_fields, export_key, with_fields
 from dynafs.provisioning.plan import Plan, Step, given_fields
 
@@ -50,12 +51,12 @@ def export_role(state: State, key: AccessKey) -> RoleSpec:
 def plan_oidc(plan: Plan) -> None:
     """Add the steps for all providers and roles."""
     providers, roles = plan.spec.providers or {}, plan.spec.roles or {}
-    remaining = {*providers, *(() if plan.prune else plan.state.providers)}
+    remaining = {*providers, *(() if prunes_newer(plan) else plan.state.providers)}
     if providers and len(remaining) > PROVIDERS_MAX:
         plan.refuse(("providers",), f"a cluster has at most {PROVIDERS_MAX} providers")
     for section, stored, wanted in (("providers", plan.state.providers, providers), ("roles", plan.state.roles, roles)):
         for name, key in stored.items():
-            if name not in wanted and plan.removes(at := (section, name)):
+            if name not in wanted and removes_newer(plan, at := (section, name)):
                 plan.steps.append(Step([SpecChange("remove", at)], partial(plan.catalog.keys.revoke, key.id)))
     for name, provider in providers.items():
         with plan.checking("providers", name):

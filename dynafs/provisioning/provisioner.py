@@ -10,6 +10,7 @@ from dynafs.api.spec import KeySpec, Spec, SpecChange, SpecOutcome
 from dynafs.errors import DynafsError, Forbidden, NotFound, RequestInvalid
 from dynafs.provisioning.buckets import export_bucket, plan_buckets
 from dynafs.provisioning.catalog import Catalog
+from dynafs.provisioning.first_format import in_first_format
 from dynafs.provisioning.keys import export_key, plan_keys
 from dynafs.provisioning.notifications import export_target, plan_target_removals, plan_targets
 from dynafs.provisioning.oidc import export_provider, export_role, plan_oidc
@@ -41,13 +42,15 @@ class Provisioner:
             for name, key in state.providers.items()
         }
         roles = {name: export_role(state, key) for name, key in state.roles.items()}
-        return Spec(
+        spec = Spec(
             {name: export_bucket(state, name) for name in state.buckets},
             keys,
             providers=providers or msgspec.UNSET,
             roles=roles or msgspec.UNSET,
             targets={name: export_target(one) for name, one in state.targets.items()} or msgspec.UNSET,
         )
+        # Only where it is needed, so that other exports still apply to a cluster of 0.2.0.
+        return spec if spec == in_first_format(spec) else msgspec.structs.replace(spec, format=2)
 
     async def plan(self, spec: Spec, caller: AccessKey, *, prune: bool, context: RequestContext = NO_CONTEXT) -> Plan:
         """Return the steps to a spec. Raises RequestInvalid with all `problems` as evidence, ReadQuorumLost."""

@@ -198,8 +198,9 @@ async def test_spec_files(tmp_path, monkeypatch):
         assert await run(*prune, text=exported) == "no changes\n"
         await deployment.admin.client.put("photos", "a.jpg", b"")
         await until_equal({"photos/a.jpg"}, hook.keys)
-        assert "no such target" in await run(*prune, text=rules, code=1)
-        assert "- targets.app" in await run(*prune, text="[buckets.photos]")
+        assert "no such target" in await run(*prune, text=f"{rules}[spec]\nformat = 2", code=1)
+        assert "only format = 2" in await run(*prune, text="[spec]\nformat = 3", code=2)
+        assert "- targets.app" in await run(*prune, text="[spec]\nformat = 2\n[buckets.photos]")
         assert "real query" in await run(*apply, text=exported, code=1)
         assert "add secret_file" in await run(*apply, text=exported.replace("?(hidden)", ""), code=1)
 

@@ -150,11 +150,9 @@ async def test_released_clients_drop_neither_a_filter_nor_its_rule(cluster, tmp_
             assert len((await client.bucket("demo")).lifecycle.rules) == 2
             environment = os.environ | {"PYTHONPATH": str(release(commit, tmp_path))}
             command = [sys.executable, "-Pc", REWRITE, cluster.url()]
-            before = (await client.bucket("demo")).lifecycle
-            refused = await asyncio.to_thread(subprocess.run, command, env=environment, capture_output=True, text=True)
-            assert (await client.bucket("demo")).lifecycle == before
-            assert "upgrade the client" in refused.stderr
-            await dynafs("lifecycle", "demo", "--tag", "a=1", "--expire-days", "none", url=cluster.url())
+            _, filtered = (await client.bucket("demo")).lifecycle.rules
             await asyncio.to_thread(subprocess.run, command, env=environment, check=True)
+            assert filtered in (await client.bucket("demo")).lifecycle.rules
+            await dynafs("lifecycle", "demo", "--tag", "a=1", "--expire-days", "none", url=cluster.url())
             (left,) = (await client.bucket("demo")).lifecycle.rules
             assert (left.expire_days, left.noncurrent_days, left.abort_uploads_days) == (None, days, 2)

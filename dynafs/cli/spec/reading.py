@@ -44,12 +44,17 @@ class SpecFile:
         except (ValueError, RecursionError) as error:
             self._refuse((), f"not valid TOML: {error}")
             self._text, tables = "", {}
+        # A table, because a bare key would end up in the last table of another file when files are concatenated.
+        header = tables.pop("spec", {})
+        if header not in ({}, {"format": 2}):
+            self._refuse(("spec",), "this table takes only format = 2")
         self.spec = Spec(
             self._section(tables, "buckets", BucketSpec),
             self._section(tables, "keys", KeySpec),
             providers=self._section(tables, "providers", ProviderSpec) or msgspec.UNSET,
             roles=self._section(tables, "roles", RoleSpec) or msgspec.UNSET,
             targets=self._section(tables, "targets", TargetSpec) or msgspec.UNSET,
+            format=2 if header else msgspec.UNSET,
         )
         for other in tables:
             self._refuse((other,), "unknown table; use [buckets.NAME] and [keys.ID], or providers, roles and targets")

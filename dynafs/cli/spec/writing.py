@@ -16,7 +16,10 @@ _SIGNS = {"add": "+", "change": "~", "remove": "-"}
 def spec_text(spec: Spec, secret_files: Mapping[str, str]) -> str:
     """Return a spec as TOML, never with a secret in it. secret_files: paths by key id."""
     lines = ["# Buckets and access keys, for `dynafs apply -f FILE`."]
-    for section, entries in msgspec.to_builtins(spec, builtin_types=(date, datetime)).items():
+    sections = msgspec.to_builtins(spec, builtin_types=(date, datetime))
+    if "format" in sections:
+        lines += ["", "[spec]", f"format = {sections.pop('format')}"]
+    for section, entries in sections.items():
         for name, fields in entries.items():
             if fields.pop("secret", None):
                 fields["secret_file"] = secret_files[PROVIDER_PREFIX + name if section == "providers" else name]

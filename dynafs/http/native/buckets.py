@@ -1,7 +1,7 @@
 """Buckets: making and describing one, and listing buckets and files."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 
 import msgspec
@@ -13,6 +13,7 @@ from dynafs.access.policy.bucket_rules import rules_of
 from dynafs.access.policy.visitors import admits_visitors
 from dynafs.api.buckets import Bucket, Buckets, NewBucket
 from dynafs.api.files import BucketPage, FilePage
+from dynafs.api.older_clients import is_older_client
 from dynafs.api.sizes import parse_size_bytes
 from dynafs.catalog.bucket_settings import setting_etag
 from dynafs.errors import NotFound, ReadQuorumLost, RequestInvalid
@@ -92,23 +93,19 @@ class BucketRoutes:
     async def set_lifecycle(self, call: Call[str, NoQuery, Lifecycle]) -> web.StreamResponse:
         """Replace the rules that delete a bucket's files."""
         condition = write_condition_of(call.request.headers)
-        may_be_older_client = condition is None and not call.body.has_tag_or_size
-        if may_be_older_client and Lifecycle.of(await self._services.bucket_settings.read(call.target)).has_tag_or_size:
-            raise RequestInvalid(
-                "If-Match",
-                "this would remove the rules that filter by tag or size, which clients up to 0.2.0 do not see; "
-                "upgrade the client, or send If-Match: *",
-            )
-        await self._services.lifecycle.set(call.target, call.body, condition)
+        is_older = is_older_client(call.request.headers)
+        await self._services.lifecycle.set(call.target, call.body, condition, keeps_filtered=is_older)
         return json_response(await self._describe_one(call.target))
 
     async def show_lifecycle(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Show a bucket's lifecycle rules."""
-        return await self._show_rules(call.target, LIFECYCLE, Lifecycle)
+        if is_older_client(call.request.headers):
+            return await self._show_rules(call.target, LIFECYCLE, lambda settings: Lifecycle.of(settings).by_prefix)
+        return await self._show_rules(call.target, LIFECYCLE, Lifecycle.of)
 
     async def show_cors(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
         """Show a bucket's CORS rules."""
-        return await self._show_rules(call.target, CORS, Cors)
+        return await self._show_rules(call.target, CORS, Cors.of)
 
     async def set_cors(self, call: Call[str, NoQuery, Cors]) -> web.StreamResponse:
         """Replace a bucket's CORS rules."""
@@ -117,10 +114,10 @@ class BucketRoutes:
         await self._services.bucket_settings.change(call.target, CORS, call.body.stored, condition)
         return json_response(call.body)
 
-    async def _show_rules(self, bucket: str, setting: str, kind: type[Lifecycle | Cors]) -> web.StreamResponse:
+    async def _show_rules(self, bucket: str, setting: str, decode: Callable[[Mapping[str, str]], Lifecycle | Cors]) -> web.StreamResponse:
         """Read past the cache and add an ETag, so that an editor overwrites no rule that it has not seen."""
         settings = await self._services.bucket_settings.read(bucket)
-        return json_response(kind.of(settings), headers={"ETag": f'"{setting_etag(settings, setting)}"'})
+        return json_response(decode(settings), headers={"ETag": f'"{setting_etag(settings, setting)}"'})
 
     async def _describe_one(self, name: str) -> Bucket:
         for found in await self._describe([name]):

@@ -61,6 +61,7 @@ from dynafs.http.native.forms import FormRoutes, folder
 from dynafs.http.native.header_parameters import (
     CONDITIONS,
     DIGESTS,
+    FORMATS,
     RANGE,
     REPEATABLE,
     RULES_CONDITION,
@@ -160,9 +161,9 @@ BUCKETS = Resource(BucketRoutes, (
     Route("PUT", "/v1/buckets/{bucket}/lifecycle", Action.PUT_LIFECYCLE, BucketRoutes.set_lifecycle,
           "Replace the rules that delete a bucket's files", Bucket, 200, bucket_name,
           takes=JsonBody(Lifecycle, '{"rules": [{"id": "logs", "prefix": "logs/", "expire_days": 30}]}',
-                         size_bytes_max=LARGE), headers=RULES_CONDITION, others=_RULES_CHANGED),
+                         size_bytes_max=LARGE), headers=(*RULES_CONDITION, *FORMATS), others=_RULES_CHANGED),
     Route("GET", "/v1/buckets/{bucket}/lifecycle", Action.GET_LIFECYCLE, BucketRoutes.show_lifecycle,
-          "Show a bucket's lifecycle rules", Lifecycle, 200, bucket_name),
+          "Show a bucket's lifecycle rules", Lifecycle, 200, bucket_name, headers=FORMATS),
     Route("PUT", "/v1/buckets/{bucket}/cors", Action.PUT_CORS, BucketRoutes.set_cors, "Replace a bucket's CORS rules",
           Cors, 200, bucket_name, headers=RULES_CONDITION, others=_RULES_CHANGED,
           takes=JsonBody(Cors, '{"rules": [{"origins": ["*"], "methods": ["GET"]}]}', size_bytes_max=LARGE)),
@@ -443,9 +444,9 @@ PUBLIC = Resource(PublicRoutes, (
 ))  # fmt: skip
 
 SPEC = Resource(SpecRoutes, (
-    Route("GET", "/v1/spec", Action.OPERATE, SpecRoutes.export, "Export all buckets and keys", Spec),
+    Route("GET", "/v1/spec", Action.OPERATE, SpecRoutes.export, "Export all buckets and keys", Spec, headers=FORMATS),
     Route("POST", "/v1/spec/secrets", Action.EXPORT_SECRETS, SpecRoutes.export_secrets,
-          "Export all buckets and keys, with secrets", Spec),
+          "Export all buckets and keys, with secrets", Spec, headers=FORMATS),
     Route("POST", "/v1/spec", Action.MANAGE_KEYS, SpecRoutes.apply, "Make buckets and keys match a spec", SpecOutcome,
           query=queries.SpecQuery,
           takes=JsonBody(Spec, '{"buckets": {"photos": {"public": ["get"]}}}', size_bytes_max=SPEC_SIZE_BYTES_MAX)),

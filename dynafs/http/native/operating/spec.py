@@ -2,11 +2,13 @@
 
 from aiohttp import web
 
+from dynafs.api.older_clients import is_older_client
 from dynafs.api.spec import Spec, SpecChange, SpecOutcome
 from dynafs.http.access.audit import DETAILS
 from dynafs.http.native.queries import SpecQuery
 from dynafs.http.responses import json_response
 from dynafs.http.routing.route import Call, PlainCall
+from dynafs.provisioning.first_format import in_first_format
 from dynafs.services import Services
 
 
@@ -16,13 +18,13 @@ class SpecRoutes:
     def __init__(self, services: Services) -> None:
         self._provisioner = services.provisioner
 
-    async def export(self, _: PlainCall) -> web.StreamResponse:
+    async def export(self, call: PlainCall) -> web.StreamResponse:
         """Return the cluster's spec without secrets."""
-        return json_response(await self._provisioner.export())
+        return _exported(call, await self._provisioner.export())
 
-    async def export_secrets(self, _: PlainCall) -> web.StreamResponse:
+    async def export_secrets(self, call: PlainCall) -> web.StreamResponse:
         """Return it with secrets. This is a POST so that it is audited and never cached."""
-        return json_response(await self._provisioner.export(with_secrets=True))
+        return _exported(call, await self._provisioner.export(with_secrets=True))
 
     async def apply(self, call: Call[None, SpecQuery, Spec]) -> web.StreamResponse:
         """Make the cluster match a spec, or only compare them."""
@@ -36,3 +38,7 @@ class SpecRoutes:
             changes = [change for step in plan.steps for change in step.changes]
             return json_response(SpecOutcome(changes, plan.kept, plan.warnings))
         return json_response(await self._provisioner.apply(plan, done))
+
+
+def _exported(call: PlainCall, spec: Spec) -> web.StreamResponse:
+    return json_response(in_first_format(spec) if is_older_client(call.request.headers) else spec)

@@ -63,7 +63,7 @@ export async function send(method, path, options = {}) {
   const body = json === undefined ? options.body : JSON.stringify(json);
   let response;
   try {
-    response = await fetch(url(path, options.query), { method, body, signal, headers: { ...CONSOLE, ...headers } });
+    response = await fetch(url(path, options.query), { method, body, signal, headers: { ...CONSOLE, ...FORMAT, ...headers } });
   } catch (error) {
     if (signal?.aborted) throw error;
     report(false);
@@ -76,6 +76,8 @@ export async function send(method, path, options = {}) {
 
 /** Marks requests of the console: no page of another site can send this header. */
 export const CONSOLE = { "X-Dynafs-Console": "1" };
+/** Without it, a node hides the lifecycle rules that older clients cannot decode. */
+const FORMAT = { "X-Dynafs-Format": "2" };
 
 /**
  * Send a request and return the JSON of its response. Throws like `send`.
