@@ -89,7 +89,7 @@ async def _visible(access: Access, event: Event) -> Event | None:
     is_denied = await access.is_denied(Action.LIST_FILES, *file) or await access.is_denied(Action.GET_FILE, *file)
     if is_denied or not await access.allows(Action.LISTEN, *file):
         return None
-    if access.key.is_anonymous:  # a public `s3:List*` includes listening, which its author may not have meant
+    if access.key.is_anonymous:  # a public `s3:*` includes listening, which its author may not have meant
         event = msgspec.structs.replace(event, actor=Actor())
     # The current file need not be the event's, so its tags and its ACL say nothing.
     private = Version(UNSTAMPED, VersionKind.FILE, metadata={ACL_FIELD: PRIVATE})

@@ -317,7 +317,7 @@ async def test_public_listener_gets_no_metadata(site):
 async def test_listener_without_a_key_does_not_learn_who_writes(site):
     bucket = await site.bucket()
     async with (
-        bucket_policy(site, bucket, statement("Allow", "s3:List*", bucket)),
+        bucket_policy(site, bucket, statement("Allow", "s3:*", bucket)),
         ClientSession() as visitor,
         visitor.get(f"{site.s3_url}/{bucket}?events=s3:ObjectCreated:*", raise_for_status=True) as stream,
     ):

@@ -10,9 +10,10 @@ def _names(verbs: str, *nouns: str) -> list[str]:
     return [f"s3:{verb}{noun}" for verb in verbs.split() for noun in nouns]
 
 
-#: Features that are always off. One action reads all of them, and one removes them.
+#: Features that are always off. One action reads all of them, and one removes them. Notifications were among
+#: them in 0.2.0, and its policies keep their meaning.
 _CONFIGURATIONS = (
-    "AccelerateConfiguration", "AnalyticsConfiguration", "BucketLogging", "BucketRequestPayment",
+    "AccelerateConfiguration", "AnalyticsConfiguration", "BucketLogging", "BucketNotification", "BucketRequestPayment",
     "BucketWebsite", "IntelligentTieringConfiguration", "InventoryConfiguration", "MetricsConfiguration",
     "ReplicationConfiguration",
 )  # fmt: skip

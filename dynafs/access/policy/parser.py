@@ -109,12 +109,16 @@ class _Parser:
             if names_like(one.text()) <= _NEW_ACTIONS:  # those of STS match no name
                 self.new_feature = f"the action {one.text()[:100]}"
         actions = frozenset(action for one in named for action in _actions(one))
+        if "NotAction" in fields:
+            actions = POLICY_ACTIONS - actions
+        if effect.value == "Allow" and not ("Action" in fields and any(map(_allows_listening, named))):
+            actions -= {Action.LISTEN}
         resources = [self._resource(one) for one in places]
         statement = Statement(
             index,
             fields["Sid"].text() if "Sid" in fields else "",
             is_deny=effect.value == "Deny",
-            actions=actions if "Action" in fields else POLICY_ACTIONS - actions,
+            actions=actions,
             resources=per_user(resources, patterns_for),
             excludes_resources="NotResource" in fields,
             principals=self._principals(element, fields),
@@ -210,6 +214,12 @@ def _actions(element: Element) -> list[Action]:
     if not names_like(element.text()):
         element.refuse(f"the action {element.text()[:100]!r} is unknown")
     return actions_named(element.text())
+
+
+def _allows_listening(element: Element) -> bool:
+    """Events show more than a listing, so `s3:List*` must not gain them by the accident of their name."""
+    name = element.text().lower()
+    return name in ("*", "s3:*") or name.startswith("s3:listen")
 
 
 def _targets(resource: str, bucket: str) -> list[str]:

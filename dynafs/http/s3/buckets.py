@@ -28,6 +28,7 @@ from dynafs.services import Services
 CONFIGURATIONS: Mapping[str, str | tuple[str, Content]] = {
     "accelerate": ("AccelerateConfiguration", ""),
     "logging": ("BucketLoggingStatus", ""),
+    "notification": ("NotificationConfiguration", ""),
     "replication": "ReplicationConfigurationNotFoundError",
     "requestPayment": ("RequestPaymentConfiguration", {"Payer": "BucketOwner"}),
     "website": "NoSuchWebsiteConfiguration",

@@ -221,7 +221,7 @@ def route_of(request: S3Request) -> Route:
     operation = OPERATIONS.get((_COPY if is_copy else request.method, kind, subresource))
     if kind == "bucket" and subresource in CONFIGURATIONS and (general := _ON_CONFIGURATIONS.get(request.method)):
         words = [word[0].upper() + word[1:] for word in subresource.split("-")]
-        operation = general._replace(name=general.name + "".join(words))
+        operation = operation or general._replace(name=general.name + "".join(words))
     return Route(kind, subresource, operation)
 
 
@@ -231,6 +231,8 @@ async def check_request(access: Access, route: Route, request: S3Request, versio
     kind, subresource, operation = route
     if operation is None and kind == "service":
         _refuse(request.method, kind, subresource)
+    if subresource == "notification" and operation is not None:
+        operation = await _on_notifications(access, operation, request)
     # The right comes first: nothing shows whether a file or a bucket exists to callers without it.
     action = action_on(_action_of(request.method, operation), version_id)
     if operation is not None and operation.name in CHECKED_ELSEWHERE:
@@ -250,6 +252,15 @@ async def check_request(access: Access, route: Route, request: S3Request, versio
         await access.require(Action.PUT_FILE_TAGS, request.bucket, path)
     check_supported(request, operation.name, subresource)
     return operation
+
+
+async def _on_notifications(access: Access, own: Operation, request: S3Request) -> Operation:
+    """In 0.2.0 notifications were always off, and the permission for any such feature covered them. It still does in a
+    bucket without rules, where there is nothing to reveal or remove."""
+    general, bucket = _ON_CONFIGURATIONS.get(request.method), request.bucket
+    if general is None or await access.allows(own.action, bucket) or not await access.allows(general.action, bucket):
+        return own
+    return own if await access.services.notifications.read(bucket) else general._replace(name=own.name)
 
 
 class S3Router:
