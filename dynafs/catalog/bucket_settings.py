@@ -96,7 +96,13 @@ class BucketSettings:
         """Return a bucket's settings, past the cache. Raises NotFound, ReadQuorumLost."""
         return (await self._version(bucket)).metadata
 
-    async def change(self, bucket: str, name: str, value: str | Callable[[Mapping[str, str]], str], only_if: WriteCondition | None = None) -> None:
+    async def change(
+        self,
+        bucket: str,
+        name: str,
+        value: str | Callable[[Mapping[str, str]], str],
+        only_if: WriteCondition | None = None,
+    ) -> None:
         """Replace a setting. value: JSON in one line, empty to remove the setting, or a function that makes it from
         the current settings. only_if: on its `setting_etag`.
 

@@ -5,10 +5,10 @@ from contextlib import ExitStack, asynccontextmanager
 from pathlib import Path
 from secrets import token_hex
 
-from dynafs.api.older_clients import CURRENT_FORMAT
 from dynafs.api import headers as fields
 from dynafs.api.buckets import Bucket, Buckets, NewBucket
 from dynafs.api.files import BucketPage, FileMetadata, FilePage, ListedFile, StoredFile
+from dynafs.api.older_clients import CURRENT_FORMAT
 from dynafs.api.outcomes import Outcome
 from dynafs.api.uploads import NewUpload
 from dynafs.client import part_upload

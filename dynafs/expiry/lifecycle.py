@@ -89,7 +89,9 @@ class LifecycleKeeper:
         """Return the rules of a bucket for what is only shown: a few seconds old, older while they cannot be read."""
         return Lifecycle.of(await self._settings.shown(bucket))
 
-    async def set(self, bucket: str, rules: Lifecycle, condition: WriteCondition | None = None, *, keeps_filtered: bool = False) -> None:
+    async def set(
+        self, bucket: str, rules: Lifecycle, condition: WriteCondition | None = None, *, keeps_filtered: bool = False
+    ) -> None:
         """Replace the rules of a bucket. Raises RequestInvalid for rules that contradict each other, NotSupported for
         those that would delete files of an available bucket, NotSafe, and what `BucketSettings.change` raises.
 

@@ -13,10 +13,11 @@ from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
 from dynafs.files.lifecycle import RULES_MAX, Lifecycle, LifecycleRule
 from tests.cli.in_process import dynafs
+from tests.contract.deployment import deploy
 from tests.contract.receiver import receiver
+from tests.s3.conftest import TOKEN
 from tests.support.releases import release
 
-TOKEN = "t" * 32
 PRUNE = "apply", "-f", "-", "--prune", "--yes"
 NEWER = """
 targets.app.url = "URL"
@@ -33,12 +34,10 @@ lifecycle = [{ id = "big", size_bytes_over = 9, expire_days = 1 }, { id = "logs"
 
 
 @pytest.fixture
-async def node(make_cluster):
-    cluster = make_cluster(count=1, n=1, r=1, w=1)
-    await cluster.start(http={"token": TOKEN})
-    async with receiver() as hook:
-        await run(cluster.url(), *PRUNE, text=NEWER.replace("URL", hook.url))
-        yield cluster.url()
+async def node(tmp_path):
+    async with deploy(tmp_path, 1) as site, receiver() as hook:
+        await run(site.url, *PRUNE, text=NEWER.replace("URL", hook.url))
+        yield site.url
 
 
 @pytest.fixture
@@ -53,7 +52,9 @@ def old(node, tmp_path):
 
     async def run_old(*words, text=""):
         command = [sys.executable, "-Pm", "dynafs", *words, "--url", node, "--token", TOKEN]
-        done = await asyncio.to_thread(subprocess.run, command, env=environment, input=text, capture_output=True, text=True)
+        done = await asyncio.to_thread(
+            subprocess.run, command, env=environment, input=text, capture_output=True, text=True
+        )
         assert done.returncode == 0, done.stderr
         return done.stdout
 

@@ -109,7 +109,9 @@ async def test_policies_hide_events_and_metadata(deployment):
         assert [one.path for one in await take(others, 2)] == ["named", "open"]
 
 
-@pytest.mark.parametrize("actions", [{"Action": "s3:List*"}, {"Action": "s3:*Notification"}, {"NotAction": "s3:GetObject"}])
+@pytest.mark.parametrize(
+    "actions", [{"Action": "s3:List*"}, {"Action": "s3:*Notification"}, {"NotAction": "s3:GetObject"}]
+)
 async def test_a_policy_from_before_there_were_events_does_not_allow_listening(deployment, actions):
     user = await deployment.user({}, policy=document({"Effect": "Allow", "Resource": "*", **actions}))
     assert await status_of(user.client.watch(await deployment.bucket())) == 403

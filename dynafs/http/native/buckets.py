@@ -114,7 +114,9 @@ class BucketRoutes:
         await self._services.bucket_settings.change(call.target, CORS, call.body.stored, condition)
         return json_response(call.body)
 
-    async def _show_rules(self, bucket: str, setting: str, decode: Callable[[Mapping[str, str]], Lifecycle | Cors]) -> web.StreamResponse:
+    async def _show_rules(
+        self, bucket: str, setting: str, decode: Callable[[Mapping[str, str]], Lifecycle | Cors]
+    ) -> web.StreamResponse:
         """Read past the cache and add an ETag, so that an editor overwrites no rule that it has not seen."""
         settings = await self._services.bucket_settings.read(bucket)
         return json_response(decode(settings), headers={"ETag": f'"{setting_etag(settings, setting)}"'})
