@@ -10,7 +10,10 @@ KEPT_PRIVATE = "kept: the ACL private of copies whose original has none; S3 cann
 
 def wanted_acl(context: Context, original: Entry) -> Acl | None:
     """Return the ACL that a copy is to have, None if the source has no say. Raises RequestFailed."""
-    acl = read_acl(context.source, original) if context.carries_acls else None
+    if not context.carries_acls:
+        return None
+    # Passes compare listings, so none would notice that a file was public only when it was copied.
+    acl = PRIVATE if original.is_private and context.source.follows_acls else read_acl(context.source, original)
     return "" if acl == PUBLIC_READ and context.withholds_public_read else acl
 
 

@@ -15,7 +15,7 @@ from dynafs.mirror.s3.endpoint import RequestFailed
 from dynafs.mirror.s3.folder import Folder
 from dynafs.mirror.s3.uploads import abort_uploads
 from dynafs.mirror.settings import BucketSettings
-from dynafs.mirror.settings.exposure import with_acls_checked
+from dynafs.mirror.settings.exposure import access_before_listing, with_acls_checked
 
 #: No further key starts while those in flight have this many versions in memory.
 VERSIONS_IN_FLIGHT = 50_000
@@ -29,6 +29,7 @@ def mirror_bucket(context: Context) -> None:
     """Mirror files and settings. Raises MirrorFailed for what concerns the whole bucket."""
     source, target, options, report = context.source, context.target, context.options, context.report
     source.inspect()
+    context = context._replace(access_before=access_before_listing(source))
     has_target = _exists(target)
     settings = BucketSettings(context, has_target=has_target)
     if has_target and not options.dry_run:
@@ -51,11 +52,11 @@ def mirror_bucket(context: Context) -> None:
                 abort_uploads(target, key)
                 context.ledger.end_upload(target.bucket, key)
         report.add("files", totals.keys)
-        files = _Files(context, settings, inventory)
+        files, errors_before = _Files(context, settings, inventory), report.counts["errors"]
         files.run()
         check_listed(context, settings, inventory)
     settings.has_surplus |= totals.surplus > 0 and not options.delete  # also counts files that failed
-    settings.after_files(expects_files=files.may_follow)
+    settings.after_files(expects_files=files.may_follow, has_failures=report.counts["errors"] > errors_before)
 
 
 def _checked_totals(context: Context, inventory: Inventory, settings: BucketSettings) -> Totals:

@@ -37,7 +37,7 @@ class Inventory:
     def add(self, page: list[Entry], *, is_target: bool) -> None:
         """Store a page of a listing."""
         rows = [(is_target, *entry) for entry in page]
-        self._db.executemany("INSERT INTO entries VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", rows)
+        self._db.executemany("INSERT INTO entries VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", rows)
 
     def forget_target(self) -> None:
         """Make room for another listing of the target."""

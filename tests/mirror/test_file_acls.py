@@ -1,5 +1,10 @@
 """A private file stays private on the target, or the pass fails."""
 
+from functools import partial
+
+import pytest
+from aiohttp import web
+
 from tests.mirror.sites import MIB, changes, link, mirror
 from tests.mirror.test_command import policy
 from tests.mirror.test_protection import anonymous
@@ -102,3 +107,64 @@ async def test_neither_a_backup_in_minio_nor_its_restore_is_public(here, there, 
     await here.s3.delete_bucket_policy(Bucket=name)
     assert changes(await mirror(f"minio:{name}", "here:")) == {}
     assert await readable(here, name) == ["public-read"]
+
+
+def after_the_listing(pending):
+    """Return an interceptor that runs a pending action when a pass has listed the source."""
+
+    async def intercept(request, forward):
+        response = await forward()
+        if "metadata" in request.query and pending:
+            await pending.pop()()
+        return response
+
+    return intercept
+
+
+@pytest.mark.parametrize("mode", ["on", "off"])
+async def test_a_bucket_that_is_opened_during_a_pass_waits_for_the_next(here, there, bucket, mode):
+    async def mark_and_open():
+        await services(here).file_acls.set(bucket, "on")
+        await here.s3.put_object_acl(Bucket=bucket, Key="private", ACL="private")
+        await here.s3.put_bucket_policy(Bucket=bucket, Policy=policy(bucket))
+
+    for store in (here, there):
+        await with_acls(store, bucket, mode)
+    for key in ("private", "plain"):
+        await here.write(bucket, "x", key)
+    pending = []
+    async with link(here, after_the_listing(pending)) as url:
+        await mirror(f"{url}/{bucket}", "there:")
+        pending.append(mark_and_open)
+        await mirror(f"{url}/{bucket}", "there:")
+        assert await readable(there, bucket) == []
+        await mirror(f"{url}/{bucket}", "there:")
+    assert await readable(there, bucket) == (["plain"] if mode == "on" else [])
+
+
+async def test_a_file_that_was_public_only_between_two_listings_is_private(here, there, bucket):
+    await fill(here, bucket)
+    await with_acls(there, bucket)
+    set_acl = partial(here.s3.put_object_acl, Bucket=bucket, Key="private")
+    async with link(here, after_the_listing([partial(set_acl, ACL="public-read")])) as url:
+        await mirror(f"{url}/{bucket}", "there:")
+        await set_acl(ACL="private")
+        await mirror(f"{url}/{bucket}", "there:")
+    assert await readable(there, bucket) == ["public-read"]
+
+
+@pytest.mark.parametrize(("status", "is_partly_open"), [(400, False), (403, True)])
+async def test_public_access_does_not_grow_while_an_acl_fails(here, there, bucket, status, is_partly_open):
+    async def refusing(request, forward):
+        return web.Response(status=status) if request.method == "PUT" and "acl" in request.query else await forward()
+
+    await fill(here, bucket)
+    await with_acls(there, bucket)
+    if is_partly_open:
+        await here.s3.put_bucket_policy(Bucket=bucket, Policy=policy(f"{bucket}/www"))
+    async with link(there, refusing) as url:
+        await mirror(f"here:{bucket}", url)
+        await here.s3.put_object_acl(Bucket=bucket, Key="plain", ACL="private")
+        await here.s3.put_bucket_policy(Bucket=bucket, Policy=policy(bucket))
+        await mirror(f"here:{bucket}", url, code=1)
+    assert await readable(there, bucket) == ["public-read"]

@@ -10,6 +10,7 @@ from urllib.parse import unquote_plus
 from xml.etree.ElementTree import Element, fromstring
 
 from dynafs.api.headers import FILE_ACLS
+from dynafs.files.acls import PRIVATE
 from dynafs.mirror.report import MirrorFailed
 from dynafs.mirror.s3.documents import at, each, parse
 from dynafs.mirror.s3.endpoint import Endpoint, RequestFailed, Response
@@ -31,6 +32,8 @@ class Entry(NamedTuple):
     is_latest: bool = True
     #: a digest of metadata, tags and ACL; empty unless the store lists them, as dynafs and MinIO do
     described: str = ""
+    #: whether the listing has shown the ACL private
+    is_private: bool = False
 
 
 @dataclass
@@ -177,6 +180,7 @@ class Folder:
             0 if is_marker else int(fields["Size"]), "" if is_marker else fields["ETag"].strip('"'),
             datetime.fromisoformat(fields["LastModified"]).timestamp(), fields.get("IsLatest") != "false",
             digest_of((metadata, fields.get("UserTags"), *each(fields.get("Acl")))) if any(metadata) else "",
+            fields.get("Acl") == PRIVATE,
         )  # fmt: skip
 
 

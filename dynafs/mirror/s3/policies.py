@@ -5,7 +5,7 @@ import re
 from fnmatch import fnmatchcase
 
 from dynafs.mirror.report import MirrorFailed
-from dynafs.mirror.s3.documents import Document, at, each
+from dynafs.mirror.s3.documents import Document, at, each, normalized
 
 _COPYING = ("putobject", "putobjecttagging", "putobjectretention", "putobjectlegalhold", "deleteobject")
 
@@ -35,6 +35,12 @@ def statements(policy: str | None, effect: str) -> list[Document]:
 def is_public(policy: str | None) -> bool:
     """Return whether it may allow something to everyone."""
     return any("NotPrincipal" in one or "*" in json.dumps(one.get("Principal")) for one in statements(policy, "Allow"))
+
+
+def has_all(policy: str | None, other: str | None, effect: str) -> bool:
+    """Return whether a policy has all of another's statements with an effect."""
+    own = [normalized(one) for one in statements(policy, effect)]
+    return all(normalized(one) in own for one in statements(other, effect))
 
 
 def may_deny_copying(policy: str) -> bool:

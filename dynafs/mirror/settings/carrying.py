@@ -10,6 +10,7 @@ from dynafs.mirror.s3 import lifecycle, notifications, policies
 from dynafs.mirror.s3.configuration import SETTINGS, UNPORTABLE, Hidden, Unsupported, read_document
 from dynafs.mirror.s3.documents import normalized
 from dynafs.mirror.s3.endpoint import RequestFailed
+from dynafs.mirror.settings.exposure import may_rely_on_unseen_acls
 from dynafs.mirror.settings.protection import at_least, disables_acls, is_amazons_default, switches
 from dynafs.mirror.settings.writing import Outcome, Writer
 
@@ -34,7 +35,7 @@ class Carrier:
         self._context, self._source, self._target = context, context.source, context.target
         self._options, self._ledger, self._has_target = context.options, context.ledger, has_target
         self._settled: dict[SettingName, bool] = {}
-        self._expects_files = self._has_surplus = False
+        self._expects_files = self._has_failures = self._has_surplus = False
 
     def undo_trial(self) -> None:
         """Bring back the lifecycle rules that an interrupted pass has left replaced."""
@@ -45,9 +46,9 @@ class Carrier:
                 SETTINGS[SettingName.LIFECYCLE].write(self._target, *before)
             self._ledger.record_setting(self._target.bucket, _BEFORE_TRIAL, None)
 
-    def carry_all(self, *, expects_files: bool, has_surplus: bool) -> None:
+    def carry_all(self, *, expects_files: bool, has_failures: bool, has_surplus: bool) -> None:
         """expects_files: some have failed that a later pass may copy. has_surplus: some are only on the target."""
-        self._expects_files, self._has_surplus = expects_files, has_surplus
+        self._expects_files, self._has_failures, self._has_surplus = expects_files, has_failures, has_surplus
         with suppress(MirrorFailed):  # a public access block would hide an outdated public ACL, so that goes first
             if _ACL not in self._options.skipped and self._ours(_ACL) is None:
                 self.carry(_ACL)
@@ -162,18 +163,20 @@ class Carrier:
             return "kept: the target's policy, which has a Deny of its own; --delete replaces it"
         if is_amazons_default(name, ours) and any(map(self._stays_public, _SWITCHES)):
             return f"not carried: the setting {name}, which would end public access that only the target has"
-        if _is_public(name, ours) and self._may_lack_acls(is_open=_is_public(name, theirs)):
+        if _is_public(name, ours) and self._may_lack_acls(name, ours, theirs):
             return f"not carried until all copies have their ACLs: the setting {name}, which could expose private files"
         for limit in self._limits_of(name, ours):
             if not self.carry(limit):
                 return f"not carried until the {limit} is: the setting {name}, which would grant more without it"
         return ""
 
-    def _may_lack_acls(self, *, is_open: bool) -> bool:
-        """Return whether the copy of a private file may be unmarked: it has failed, or its original is gone."""
-        if not self._source.follows_acls or SettingName.FILE_ACLS in self._options.skipped:
+    def _may_lack_acls(self, name: SettingName, ours: Any, theirs: Any) -> bool:
+        """Return whether a public value could open the unmarked copy of a private file."""
+        is_open = _is_public(name, theirs)
+        if SettingName.FILE_ACLS in self._options.skipped or (is_open and not _may_show_more(name, ours, theirs)):
             return False
-        return not self._target.follows_acls or (not is_open and (self._expects_files or self._has_surplus))
+        is_incomplete = not self._target.follows_acls or self._has_failures or (self._has_surplus and not is_open)
+        return (self._source.follows_acls and is_incomplete) or may_rely_on_unseen_acls(self._context, name)
 
     def _limits_of(self, name: SettingName, ours: Any) -> list[SettingName]:
         """Return the source's settings without which this one would grant more than it does there."""
@@ -185,8 +188,7 @@ class Carrier:
         return [_BLOCK] * is_ineffective + [_POLICY] * is_denied
 
     def _would_lift_deny(self, ours: str, theirs: str | None) -> bool:
-        our, their = ([normalized(one) for one in policies.statements(text, "Deny")] for text in (ours, theirs))
-        return any(one not in our for one in their) and not self._is_copy(_POLICY, theirs)
+        return not policies.has_all(ours, theirs, "Deny") and not self._is_copy(_POLICY, theirs)
 
     def _stays_public(self, name: SettingName) -> bool:
         """Return whether the target has a public policy or ACL of its own, which this pass leaves in place."""
@@ -263,6 +265,11 @@ class Carrier:
 
     def _note(self, text: str) -> None:
         self._context.note("", text)
+
+
+def _may_show_more(name: SettingName, ours: Any, theirs: Any) -> bool:
+    """Compare two public values. All public ACLs show the same files."""
+    return name is _POLICY and not (policies.has_all(theirs, ours, "Allow") and policies.has_all(ours, theirs, "Deny"))
 
 
 def _is_public(name: SettingName, value: Any) -> bool:

@@ -1,6 +1,7 @@
-"""Checks before the first copy that the ACLs of files, or their loss, expose nothing that the source hides."""
+"""Checks that the ACLs of files, or their loss, expose nothing that the source hides."""
 
 from contextlib import suppress
+from dataclasses import replace
 from typing import Any
 
 from dynafs.api.headers import PUBLIC_GRANTS
@@ -10,7 +11,6 @@ from dynafs.mirror.report import MirrorFailed
 from dynafs.mirror.s3 import policies
 from dynafs.mirror.s3.attributes import headers_of
 from dynafs.mirror.s3.configuration import SETTINGS, Unsupported, read_document, response_of
-from dynafs.mirror.s3.documents import normalized
 from dynafs.mirror.s3.endpoint import RequestFailed
 from dynafs.mirror.s3.folder import Folder
 from dynafs.mirror.settings.protection import switches
@@ -36,6 +36,23 @@ def with_acls_checked(context: Context, *, has_target: bool) -> Context:
     return context._replace(withholds_public_read=bool(reason))
 
 
+def access_before_listing(source: Folder) -> dict[SettingName, Any]:
+    """Return the settings that can open a bucket with ACLs of files. The pass will see all ACLs that they rely on."""
+    found = {}
+    for name in (SettingName.POLICY, SettingName.ACL) if source.follows_acls else ():
+        with suppress(MirrorFailed):  # it is reported when the setting is carried
+            found[name] = _setting(source, name)
+    return found
+
+
+def may_rely_on_unseen_acls(context: Context, name: SettingName) -> bool:
+    """Return whether files may have been made private, and then the source opened, since the pass has listed it."""
+    if context.source.follows_acls:
+        return not SETTINGS[name].is_same(context.access_before.get(name), _setting(context.source, name))
+    (now := replace(context.source)).inspect()
+    return now.follows_acls
+
+
 def _danger(source: Folder, target: Folder) -> str:
     if source.follows_acls == target.follows_acls or not _may_be_public(target):
         return ""
@@ -54,11 +71,10 @@ def _reason_to_withhold(context: Context) -> str:
     if (source.acl_mode, target.acl_mode) == ("private-only", "on"):
         return "which opens nothing on the source"
     ours = policies.renamed(_setting(source, SettingName.POLICY) or "", source.bucket, target.bucket)
-    theirs = [normalized(one) for one in policies.statements(_setting(target, SettingName.POLICY), "Deny")]
-    for deny in policies.statements(ours, "Deny"):
-        if normalized(deny) not in theirs or source.prefix != target.prefix:
-            return "until a pass finds the source's Deny in force on the target"
-    return ""
+    theirs = _setting(target, SettingName.POLICY) if source.prefix == target.prefix else None
+    return (
+        "" if policies.has_all(theirs, ours, "Deny") else "until a pass finds the source's Deny in force on the target"
+    )
 
 
 def _may_be_public(folder: Folder) -> bool:

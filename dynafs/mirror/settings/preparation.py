@@ -81,8 +81,8 @@ class BucketSettings:
             with self._lock:
                 self._set_versioning("Enabled")
 
-    def after_files(self, *, expects_files: bool) -> None:
-        """Carry the other settings. expects_files: some have failed that a later pass may copy."""
+    def after_files(self, *, expects_files: bool, has_failures: bool) -> None:
+        """Carry the other settings. has_failures: files have failed. expects_files: a later pass may copy some."""
         if self._context.has_history and self._carries_versioning:
             try:
                 self._finish_versioning()
@@ -93,7 +93,7 @@ class BucketSettings:
             return
         if self._options.skipped:
             self._context.note("", f"not carried, as asked: {', '.join(sorted(self._options.skipped))}")
-        self._carrier.carry_all(expects_files=expects_files, has_surplus=self.has_surplus)
+        self._carrier.carry_all(expects_files=expects_files, has_failures=has_failures, has_surplus=self.has_surplus)
 
     def _finish_versioning(self) -> None:
         if self._source.versioning == "Suspended":
