@@ -78,7 +78,7 @@ async def test_lifecycle_shows_the_clauses_for_old_versions(open_page, expect):
 
 
 async def test_lifecycle_filters_by_tag_and_size(open_page, expect):
-    page = await open_page("/")
+    page = await open_page("/", viewport={"width": 1000, "height": 700})  # the bucket's buttons take two rows
     rule = {"id": "big", "expire_days": 7, "size_bytes_over": 0, "tags": {"a": "b"}}
     await put(page, "sifted", {})
     await put(page, "sifted/lifecycle", {"rules": [rule]})
@@ -95,3 +95,8 @@ async def test_lifecycle_filters_by_tag_and_size(open_page, expect):
     await expect(page.get_by_role("dialog")).to_contain_text("Deletes files that are tagged “a=b=c” and")
     changed = {"tags": {"a": "b=c", "empty": ""}, "size_bytes_under": 2048}
     assert await saved(page, expect, "sifted/lifecycle") == [rule | changed]
+    odd = {"a=b": "c", " spaced": "out "}
+    await put(page, "sifted/lifecycle", {"rules": [rule | {"tags": odd}]})
+    await page.get_by_role("button", name="Lifecycle").click()
+    await tags.fill(await tags.input_value() + "\nnew = 1")
+    assert await saved(page, expect, "sifted/lifecycle") == [rule | {"tags": odd | {"new": "1"}}]

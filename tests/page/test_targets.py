@@ -32,6 +32,11 @@ async def test_a_target_is_defined_tested_used_and_removed(open_page, expect):
 
     await page.goto("/ui/targets")
     await expect(page.get_by_text("Used by noisy")).to_be_visible()
+    await page.get_by_role("button", name="Edit").click()
+    await page.get_by_label("URL").fill(hook.url + "/" + "long" * 30)
+    await page.get_by_label("Send no token").check()
+    await page.get_by_role("button", name="Save target").click()
+    await expect(page.get_by_text("longlong")).to_be_in_viewport(ratio=1)
     await page.get_by_role("button", name="Remove app").click()
     await page.get_by_label("to confirm").fill("app")
     await page.get_by_role("button", name="Remove", exact=True).click()

@@ -53,9 +53,11 @@ function freeId(rules) {
 
 /** @param {Rule} rule */
 function requiredTags(rule) {
+  // Parsing would change a key with "=", and spaces at the ends.
+  const stored = new Map(Object.entries(rule.tags ?? {}).map((pair) => [pair.join("="), pair]));
   const oninput = () => {
     const lines = control.value.split("\n").filter((line) => line.trim());
-    const tags = Object.fromEntries(lines.map((line) => line.split(/=(.*)/, 2).map((one) => one.trim())));
+    const tags = Object.fromEntries(lines.map((line) => stored.get(line) ?? line.split(/=(.*)/, 2).map((one) => one.trim())));
     const isValid = Object.keys(tags).length === lines.length && lines.every((line) => line.includes("="));
     control.setCustomValidity(isValid ? "" : "Write key=value on each line, and each key once.");
     // The node refuses empty tags, so a typing error cannot widen the rule even after the form is redrawn.
