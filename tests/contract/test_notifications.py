@@ -146,6 +146,8 @@ async def test_commands(deployment, hook):
     assert hook.accepted[0][0].headers["Authorization"] == "Basic abc"
     for _ in range(2):
         assert await run(f"notify add {hook.name}/in/ app --events put") == f"in/* -> app  {CREATED}\n"
+    assert "no wildcard" in await run(f"notify add {hook.name}/out/ arn:minio:sqs::app:webhook --suffix *.jpg")
+    await run(f"notify remove {hook.name}/out/ arn:minio:sqs::app:webhook --suffix *.jpg")
     assert hook.name in await run("target remove app", 1)
     hook.status = 500
     assert "status 500" in await run("target test app", 1)
@@ -167,7 +169,8 @@ async def test_mc_event(deployment, hook, tmp_path):
             assert process.returncode == 0, output
             return [json.loads(line) for line in output.splitlines()]
 
-    await mc("add", hook.arn, "--suffix", ".jpg")
+    for _ in range(2):
+        await mc("add", hook.arn, "--suffix", ".jpg", "--ignore-existing")
     await mc("add", hook.arn, "--suffix", ".png", "--event", "put")
     assert [(one["arn"], one["suffix"]) for one in await mc("ls")] == [(hook.arn, ".jpg"), (hook.arn, ".png")]
     await deployment.admin.client.put(hook.name, "a.png", b"")

@@ -5,6 +5,7 @@ from typing import Annotated
 import typer
 
 from dynafs.cli.targets import path_argument
+from dynafs.cli.terminal import err
 from dynafs.files.notifications import CREATED, REMOVED
 
 #: As in mc.
@@ -16,6 +17,12 @@ SuffixOption = Annotated[str, typer.Option("--suffix", metavar="TEXT", help="Onl
 EventsOption = Annotated[
     str, typer.Option("--events", metavar="LIST", help="put, delete, or names such as s3:ObjectCreated:Copy.")
 ]
+
+
+def warn_of_wildcards(prefix: str, suffix: str) -> None:
+    """Warn of a filter that is valid, but most likely selects nothing."""
+    if "*" in prefix + suffix:
+        err.warn("* is no wildcard here, and matches only itself; write a filter as in: photos/uploads/ --suffix .jpg")
 
 
 def event_names(text: str) -> tuple[str, ...]:

@@ -4,9 +4,17 @@ from typing import Annotated
 
 import typer
 
+from dynafs.access.targets import target_of_arn
 from dynafs.api.notifications import Notifications
 from dynafs.cli.connection import Connection, connected
-from dynafs.cli.events.options import ALL_EVENTS, EventsOption, FolderArgument, SuffixOption, event_names
+from dynafs.cli.events.options import (
+    ALL_EVENTS,
+    EventsOption,
+    FolderArgument,
+    SuffixOption,
+    event_names,
+    warn_of_wildcards,
+)
 from dynafs.cli.options import shared_options
 from dynafs.cli.targets import BucketArgument
 from dynafs.cli.terminal import out
@@ -36,6 +44,8 @@ def add(
 ) -> None:
     """Send the events of a bucket or prefix to a target."""
     bucket, _, prefix = folder.partition("/")
+    warn_of_wildcards(prefix, suffix)
+    target = target_of_arn(target) or target
     rule = NotificationRule(target=target, events=event_names(events), prefix=prefix, suffix=suffix, id=rule_id)
 
     def added(rules: Rules) -> Rules:
@@ -49,6 +59,7 @@ def add(
 def remove(connection: Connection, folder: FolderArgument, target: TargetArgument, suffix: SuffixOption = "") -> None:
     """Remove the rules with exactly this prefix, suffix and target."""
     bucket, _, prefix = folder.partition("/")
+    target = target_of_arn(target) or target
 
     def removed(rules: Rules) -> Rules:
         kept = tuple(one for one in rules if (one.target, one.prefix, one.suffix) != (target, prefix, suffix))

@@ -10,7 +10,14 @@ import typer
 from dynafs.api.notifications import FileEvent
 from dynafs.api.times import local_time
 from dynafs.cli.connection import Connection, connected
-from dynafs.cli.events.options import ALL_EVENTS, EventsOption, FolderArgument, SuffixOption, event_names
+from dynafs.cli.events.options import (
+    ALL_EVENTS,
+    EventsOption,
+    FolderArgument,
+    SuffixOption,
+    event_names,
+    warn_of_wildcards,
+)
 from dynafs.cli.output import human_size
 from dynafs.cli.terminal import err, print_text, shown
 from dynafs.client import DynafsClient
@@ -32,6 +39,7 @@ def watch(
     It reconnects after an interruption, and warns: events are not replayed. With --json, each line is an object.
     """
     bucket, _, prefix = folder.partition("/")
+    warn_of_wildcards(prefix, suffix)
 
     async def work(client: DynafsClient) -> None:
         printed, has_begun = 0, False

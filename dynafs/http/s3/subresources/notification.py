@@ -41,7 +41,9 @@ class NotificationOperations:
         if any(map(document.all, _OTHER_KINDS)):
             raise S3Error("NotImplemented", f"events go only to webhooks; {_ADVICE}")
         _check_children(document, repeated=_QUEUE)
-        await self._services.notifications.replace(call.bucket, tuple(map(_rule_in, document.children)))
+        # `mc event add --ignore-existing`, which setup scripts repeat, appends the rule again.
+        rules = tuple(dict.fromkeys(map(_rule_in, document.children)))
+        await self._services.notifications.replace(call.bucket, rules)
         return web.Response()
 
     async def remove(self, call: S3Call) -> web.StreamResponse:
