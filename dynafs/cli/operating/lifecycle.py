@@ -10,7 +10,7 @@ from dynafs.api.sizes import human_size, parse_size_bytes
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.output import usage_errors
 from dynafs.cli.targets import BucketArgument
-from dynafs.cli.terminal import out
+from dynafs.cli.terminal import err, out
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
 from dynafs.files.lifecycle import KEPT_VERSIONS_MAX, FileFilter, Lifecycle, LifecycleRule
@@ -79,9 +79,15 @@ def lifecycle(
         found = await client.bucket(bucket)
         if not found.lifecycle.rules:
             await _check_visible(client, found)
+        _warn_if_nothing_is_removed(found.lifecycle, files, changes)
         return await client.set_lifecycle(bucket, found.lifecycle.changed(files, **changes)) if changes else found
 
     connection.report(work, _print_rules)
+
+
+def _warn_if_nothing_is_removed(current: Lifecycle, files: FileFilter, changes: dict[str, int | None]) -> None:
+    if set(changes.values()) == {None} and current.rules and all(rule.filter != files for rule in current.rules):
+        err.warn("nothing is removed: no rule has exactly this prefix, these tags and these sizes")
 
 
 async def _check_visible(client: DynafsClient, bucket: Bucket) -> None:
