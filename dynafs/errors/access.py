@@ -30,7 +30,13 @@ class Forbidden(DynafsError):
     code = "forbidden"
 
     def __init__(self, right: str, bucket: str = "", reason: str = "") -> None:
-        where = f" in bucket {bucket}" if bucket else " of the cluster"
+        where = (
+            f" in bucket {bucket}"
+            if bucket
+            else " the cluster"
+            if right in ("inspect", "operate")
+            else " of the cluster"
+        )
         lack = reason or f"the key lacks the right to {right}{where}"
         super().__init__(
             "this needs http.token, not an access key" if right == "token" else lack, right=right, bucket=bucket

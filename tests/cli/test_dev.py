@@ -87,6 +87,17 @@ async def test_cluster_that_runs_keeps_its_settings(tmp_path: Path, foreign_serv
         running.close()
 
 
+@pytest.mark.slow
+async def test_cluster_with_a_token_has_its_s3_key(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setenv("DYNAFS_HTTP_TOKEN", "a-token-for-the-login-page")
+    process = await start_dev("--nodes", 1, "--port", dev_port(1), cwd=tmp_path)
+    try:
+        await asyncio.wait_for(process.stdout.readuntil(b"AWS_ACCESS_KEY_ID=dev"), START_S)
+    finally:
+        process.terminate()
+        await process.communicate()
+
+
 async def test_ports_that_cannot_be_are_refused(tmp_path: Path) -> None:
     for arguments, problem in (
         (["--port", 65_000, "--nodes", 64], "needs ports up to 65564"),

@@ -82,8 +82,13 @@ async def site(tmp_path_factory):
             yield site
 
 
+async def test_a_token_for_another_client_is_refused_with_its_claims(site):
+    with pytest.raises(ClientError, match="aud '<account>'"):
+        await site.session(aud="<account>")
+
+
 async def test_boto3_takes_a_web_identity_with_the_variables_of_the_guide(site, tmp_path):
-    (tmp_path / "token").write_text(await site.provider.id_token("u1") + "\n")
+    (tmp_path / "token").write_text(await site.provider.id_token("u1") + "\r\n", encoding="utf-8-sig")
     environment = {
         "AWS_ENDPOINT_URL": site.nodes.s3_url,
         "AWS_WEB_IDENTITY_TOKEN_FILE": str(tmp_path / "token"),

@@ -1,5 +1,6 @@
 """S3 clients of `dynafs dev`: their access key, and their settings as lines for a shell."""
 
+import os
 import ssl
 from pathlib import Path
 
@@ -26,9 +27,11 @@ async def s3_lines(data: Path, authority: Path | None, number: int = 1) -> list[
     scheme = "http" if authority is None else "https"
     key = NewKey(id=KEY_ID, name="dynafs dev", secret=plan.s3_secret, grants={"*": ("admin",)})
     url = f"{scheme}://127.0.0.1:{plan.port + number - 1}/v1/keys"
+    token = os.environ.get("DYNAFS_HTTP_TOKEN")  # the nodes have inherited it
+    headers = {"Authorization": f"Bearer {token}"} if token else {}
     async with (
         aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=trust)) as session,
-        session.post(url, data=msgspec.json.encode(key)) as response,
+        session.post(url, data=msgspec.json.encode(key), headers=headers) as response,
     ):
         if response.status not in (CREATED, EXISTS):
             return []

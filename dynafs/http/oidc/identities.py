@@ -55,7 +55,9 @@ class WebIdentities:
         for one in await self.providers():
             if token.is_for(one.client.provider):
                 return one
-        raise IdentityTokenInvalid("no provider of this cluster has the token's issuer (iss) and client (aud or azp)")
+        said = token.registered
+        claims = f"iss {said.iss!r:.200}, aud {said.aud!r:.200}, azp {said.azp!r:.200}"
+        raise IdentityTokenInvalid(f"no provider of this cluster has the token's issuer and client: {claims}")
 
     async def issue(self, provider: KnownProvider, token: Token, terms: Terms, role: str = "") -> KnownSession:
         """Verify a token and return a session. role: the one that is asked for; an unknown name asks for all.

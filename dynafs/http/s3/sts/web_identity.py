@@ -12,7 +12,8 @@ TOKEN_SIZE_MIN = 4
 
 async def assume_role_with_web_identity(call: StsCall) -> Result:
     """Issue a session with the roles that the token earns. Without a duration it ends with the token, as in MinIO."""
-    text = call.fields.get("WebIdentityToken", "").strip()  # SDKs send a token file with its newline
+    # SDKs send a token file with its byte order mark and newline.
+    text = call.fields.get("WebIdentityToken", "").removeprefix("\ufeff").strip()
     if not TOKEN_SIZE_MIN <= len(text) <= TOKEN_SIZE_MAX:
         raise RequestInvalid("WebIdentityToken", f"use {TOKEN_SIZE_MIN} to {TOKEN_SIZE_MAX} characters")
     terms, token = call.terms(DURATION_S_MAX), Token.parse(text)
