@@ -180,7 +180,7 @@ def test_a_syntax_error_names_its_cause(text, cause):
 
 async def test_apply_and_export_carry_policies_and_folders(store, operator):
     Path("team.json").write_text(OFFICE_ONLY)
-    spec = PAGE.read_text().split("```toml\n")[2].split("```")[0]
+    spec = "[buckets.team]" + PAGE.read_text().split("```toml\n[buckets.team]")[1].split("```")[0]
     spec += 'secret_env = "WEBSITE_SECRET"\nusername = "alice-smith"\ngrants = { "team/a*" = ["read"] }\n'
     spec += '[keys.anonymous]\ngrants = { "team/press" = ["get"] }\n'
     assert "store.toml:5: keys.alice.policy.Statement[0]" in await store.apply(spec.replace("Allow", "Maybe"), code=1)
