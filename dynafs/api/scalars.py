@@ -11,6 +11,8 @@ from msgspec import Meta
 from dynafs.files.history.ids import ID_PATTERN, NULL_ID
 from dynafs.files.manifest import CHUNK_ID_SIZE_BYTES
 from dynafs.files.name import BUCKET_PATTERN, PATH_SIZE_BYTES_MAX
+from dynafs.ring.change import CODE_OFF
+from dynafs.ring.fragments import CODE
 from dynafs.ring.names import BYTES_PER_S_MAX, HOST_LENGTH_MAX, LABEL_LENGTH_MAX, NODE_PATTERN, WEIGHT_MAX, WEIGHT_MIN
 
 _LABEL, _GROUP = "[a-zA-Z0-9_-]{1,63}", "[0-9a-fA-F]{1,4}"
@@ -47,6 +49,7 @@ PastTime = Annotated[
     ),
 ]
 NodeName = Annotated[str, Meta(extra_json_schema={"pattern": rf"^(?!\.{{1,2}}$){NODE_PATTERN}$"})]
+CodeChoice = Annotated[str, Meta(extra_json_schema={"enum": [CODE, CODE_OFF]})]
 #: A failure domain.
 Zone = Annotated[str, Meta(extra_json_schema={"format": "label", "minLength": 1, "maxLength": LABEL_LENGTH_MAX})]
 #: HOST:PORT or [IPv6]:PORT; empty: unknown.

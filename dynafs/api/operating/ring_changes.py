@@ -2,7 +2,7 @@
 
 import msgspec
 
-from dynafs.api.scalars import Address, Copies, NodeName, Weight, Zone
+from dynafs.api.scalars import Address, CodeChoice, Copies, NodeName, Weight, Zone
 
 
 class _Change(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True, tag_field="kind"):
@@ -56,7 +56,7 @@ class SetCopies(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag_fie
 class SetCode(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag_field="kind", tag="code"):
     """Large chunks are erasure-coded, or become whole copies again. code: "4+2" or "off"."""
 
-    code: str
+    code: CodeChoice
 
 
 RingChange = Join | Leave | Replace | SetWeight | SetZone | SetCopies | SetCode
