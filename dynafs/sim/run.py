@@ -31,6 +31,7 @@ from dynafs.sim.checks.copies_made import CopiesMade
 from dynafs.sim.checks.history import History
 from dynafs.sim.checks.leftovers import leftovers
 from dynafs.sim.checks.nothing_revived import NothingRevived
+from dynafs.sim.checks.segments import CompressionDeclared
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.coding.survival import ChunksSurvive
 from dynafs.sim.coding.workload import destroy_disks, store_stock
@@ -141,9 +142,9 @@ def run_script(
                 watch.result()
             world.after_fault()
             await settle(world, history)
-            _check_all(faults, world, history, watch)
+            await _check_all(faults, world, history, watch)
             await clear_up(world, history)
-            _check_all(faults, world, history, watch)
+            await _check_all(faults, world, history, watch)
         except SimulationError as error:
             outcome.checker, outcome.failure = str(error.evidence.get("checker", error.code)), error.message
             if bug := bug_in(world):
@@ -169,7 +170,9 @@ def bug_in(world: World) -> str:
     return next(bugs, "")
 
 
-def _check_all(faults: list[str], world: World, history: History, watch: "asyncio.Task[None]") -> None:
+async def _check_all(faults: list[str], world: World, history: History, watch: "asyncio.Task[None]") -> None:
+    # A commit in flight changes the index a moment before the node's count.
+    await wait_for(CompressionDeclared(), 1.0, world, history)
     for checker in (*all_checkers(faults), EventsDelivered()):
         checker.check(world, history)
     if watch.done():
