@@ -20,7 +20,16 @@ from tools.clients.installation import Missing, install_from_conda
 ROOT = Path(__file__).resolve().parents[1]
 #: {environment: (how uv resolves it, position of its Python among the supported ones)}
 ENVIRONMENTS = {"lowest": ("lowest-direct", 0), "newest": ("highest", -1)}
-TEST_PACKAGES = ("boto3", "greenlet", "hypothesis", "pytest", "pytest-asyncio", "pytest-randomly", "pytest-timeout")
+TEST_PACKAGES = (
+    "boto3",
+    "greenlet",
+    "hypothesis",
+    "pytest",
+    "pytest-asyncio",
+    "pytest-randomly",
+    "pytest-timeout",
+    "pytest-xdist",
+)
 #: Together they use every dependency.
 TESTS = (
     "tests/repository/test_dependencies.py", "tests/cli/test_commands.py", "tests/cluster/test_restart.py",

@@ -40,7 +40,8 @@ def install(program: str, work: Path) -> str:
     if program == "helm":
         target = ("--python", sys.executable, "--target", work / chart.LIBRARIES)
         run(sys.executable, "-m", "uv", "pip", "install", *target, "kubernetes-validate")
-    if which(program):
+    # Debian's docker-compose is version 1, which cannot print JSON.
+    if which(program) and not (program == "docker-compose" and run(program, "version", "--short").startswith("1.")):
         return os.environ["PATH"]
     if program not in CONDA_PACKAGES:
         raise Missing(f"install {program}")
