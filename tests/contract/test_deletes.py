@@ -114,7 +114,9 @@ async def test_client_refuses_a_malformed_entry_before_its_first_request(deploym
 async def test_interrupted_request_names_the_deletes_that_may_take_effect(deployment, monkeypatch) -> None:
     """A node that stops cancels its requests."""
     bucket = await deployment.bucket()
-    await store(deployment, bucket, "a", "b")
+    for path in ("a", "b"):
+        # On every owner: a batch leaves a file on which they differ to a single delete, which would never start.
+        await deployment.admin.client.put(bucket, path, b"x", w=3)
     delete = BatchDeleter.delete
 
     async def interrupted(deleter, batch):
