@@ -31,7 +31,7 @@ from dynafs.sim.checks.copies_made import CopiesMade
 from dynafs.sim.checks.history import History
 from dynafs.sim.checks.leftovers import leftovers
 from dynafs.sim.checks.nothing_revived import NothingRevived
-from dynafs.sim.checks.segments import CompressionDeclared
+from dynafs.sim.checks.segments import SavingsCounted
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.coding.survival import ChunksSurvive
 from dynafs.sim.coding.workload import destroy_disks, store_stock
@@ -172,7 +172,7 @@ def bug_in(world: World) -> str:
 
 async def _check_all(faults: list[str], world: World, history: History, watch: "asyncio.Task[None]") -> None:
     # A commit in flight changes the index a moment before the node's count.
-    await wait_for(CompressionDeclared(), 1.0, world, history)
+    await wait_for(SavingsCounted(), 1.0, world, history)
     for checker in (*all_checkers(faults), EventsDelivered()):
         checker.check(world, history)
     if watch.done():

@@ -14,7 +14,7 @@ from dynafs.sim.checks.history import History, LooseWrite, SeenListing
 from dynafs.sim.checks.leftovers import leftovers
 from dynafs.sim.checks.linearizability import Operation, first_violation, is_linearizable
 from dynafs.sim.checks.moved_files import MovedFilesKept
-from dynafs.sim.checks.segments import CompressionDeclared
+from dynafs.sim.checks.segments import CompressionDeclared, SavingsCounted
 from dynafs.sim.coding.at_rest import body_at, due_pieces
 from dynafs.sim.environment.world import World
 from dynafs.sim.errors import PromiseBroken
@@ -304,7 +304,7 @@ def all_checkers(faults: Sequence[str]) -> list[Checker]:
     """
     return [
         NoErrors(faults), Linearizable(), NothingLost(), AvailableKept(), MovedFilesKept(), StampsOrdered(),
-        ListingsComplete(), VersionsKept(), Converged(), NothingPending(), CompressionDeclared(),
+        ListingsComplete(), VersionsKept(), Converged(), NothingPending(), CompressionDeclared(), SavingsCounted(),
     ]  # fmt: skip
 
 

@@ -22,19 +22,28 @@ def saved_bytes_on(platter: Platter) -> int:
 
 
 class CompressionDeclared:
-    """A directory with compressed chunks has the format that keeps earlier versions out, and its node reports what they
-    save."""
+    """A directory with compressed chunks has the format that keeps earlier versions out."""
 
     name: ClassVar[str] = "compression"
 
     def check(self, world: World, history: History) -> None:  # noqa: ARG002
         """Read every platter."""
         for name, node in world.nodes.items():
-            saved_bytes = saved_bytes_on(node.platter)
-            if saved_bytes and node.platter.format < COMPRESSED_CHUNKS_FORMAT:
+            if saved_bytes_on(node.platter) and node.platter.format < COMPRESSED_CHUNKS_FORMAT:
                 raise PromiseBroken(self.name, f"{name} has compressed chunks in format {node.platter.format}")
             has_tables = any(place.is_compressed and is_large(place) for place in places_on(node.platter).values())
             if has_tables and node.platter.format < FRAME_TABLES_FORMAT:
                 raise PromiseBroken(self.name, f"{name} has chunks of several frames in format {node.platter.format}")
+
+
+class SavingsCounted:
+    """A node reports what its compressed chunks save."""
+
+    name: ClassVar[str] = "compression"
+
+    def check(self, world: World, history: History) -> None:  # noqa: ARG002
+        """Compare the count of each running node with its index."""
+        for name, node in world.nodes.items():
+            saved_bytes = saved_bytes_on(node.platter)
             if node.is_running and node.store.saved_bytes() not in (None, saved_bytes):
                 raise PromiseBroken(self.name, f"{name} saves {saved_bytes} bytes, not {node.store.saved_bytes()}")
