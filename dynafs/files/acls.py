@@ -44,15 +44,15 @@ def mode_of(settings: Mapping[str, str]) -> AclMode:
 
 def block_of(settings: Mapping[str, str]) -> AclBlock:
     """Return which other setting of a bucket suspends `public-read`."""
-    if "IgnorePublicAcls" in switches_of(settings):
-        return "IgnorePublicAcls"
-    return "BucketOwnerEnforced" if settings.get(OWNERSHIP) == '"BucketOwnerEnforced"' else ""
+    return "IgnorePublicAcls" if "IgnorePublicAcls" in switches_of(settings) else _enforced_ownership(settings)
 
 
 def refuser_of(settings: Mapping[str, str]) -> Literal["", "BlockPublicAcls", "BucketOwnerEnforced"]:
     """Return the setting of a bucket that refuses new `public-read` ACLs, if any."""
-    if "BlockPublicAcls" in switches_of(settings):
-        return "BlockPublicAcls"
+    return "BlockPublicAcls" if "BlockPublicAcls" in switches_of(settings) else _enforced_ownership(settings)
+
+
+def _enforced_ownership(settings: Mapping[str, str]) -> Literal["", "BucketOwnerEnforced"]:
     return "BucketOwnerEnforced" if settings.get(OWNERSHIP) == '"BucketOwnerEnforced"' else ""
 
 

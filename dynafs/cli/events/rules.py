@@ -22,7 +22,12 @@ from dynafs.errors import NotFound
 from dynafs.files.notifications import NotificationRule, Rules
 
 notify_app = typer.Typer(no_args_is_help=True, rich_markup_mode=None, callback=shared_options)
-TargetArgument = Annotated[str, typer.Argument(metavar="TARGET", help="A name from `dynafs target list`.")]
+TargetArgument = Annotated[
+    str,
+    typer.Argument(
+        metavar="TARGET", help="A name from `dynafs target list`.", parser=lambda text: target_of_arn(text) or text
+    ),
+]
 
 
 @notify_app.command("list")
@@ -45,7 +50,6 @@ def add(
     """Send the events of a bucket or prefix to a target."""
     bucket, _, prefix = folder.partition("/")
     warn_of_wildcards(prefix, suffix)
-    target = target_of_arn(target) or target
     rule = NotificationRule(target=target, events=event_names(events), prefix=prefix, suffix=suffix, id=rule_id)
 
     def added(rules: Rules) -> Rules:
@@ -59,7 +63,6 @@ def add(
 def remove(connection: Connection, folder: FolderArgument, target: TargetArgument, suffix: SuffixOption = "") -> None:
     """Remove the rules with exactly this prefix, suffix and target."""
     bucket, _, prefix = folder.partition("/")
-    target = target_of_arn(target) or target
 
     def removed(rules: Rules) -> Rules:
         kept = tuple(one for one in rules if (one.target, one.prefix, one.suffix) != (target, prefix, suffix))
