@@ -156,9 +156,14 @@ class Node:
 
     async def _meet_peers(self) -> None:
         """Wait until this node and its running peers are connected both ways. Whoever sees it ready may stop the next
-        node, and the others then depend on this one."""
+        node, and the others then depend on this one. A newcomer may be staged next, on any member."""
         with suppress(TimeoutError):
             async with asyncio.timeout(self.settings.timeouts.connect_s):
+                if not self.services.cluster.is_member:
+                    # Only the seeds know where the founders are.
+                    await self.discovery.seeds_tried.wait()
+                    await self.pool.wait_tried()
+                    await self.discovery.greet_peers()
                 await self.pool.wait_tried()
                 await self.services.surveyor.wait_reached()
 

@@ -100,6 +100,8 @@ class Discovery:
         self._gossip, self._call, self._host_of, self._peers = gossip, call, host_of, peers
         self._info = info
         self._tasks: list[asyncio.Task[None]] = []
+        #: set once each seed has replied or failed
+        self.seeds_tried = asyncio.Event()
 
     def start(self, seeds: Sequence[str], ask_at: AskAt, on_addresses: Callable[[Mapping[str, str]], None]) -> None:
         """Start contacting peers and seeds. on_addresses: called with {node: HOST:PORT} as reported by a seed."""
@@ -107,6 +109,12 @@ class Discovery:
         if seeds:
             join_seeds = partial(self._join_seeds, seeds, ask_at, on_addresses)
             self._tasks.append(supervised("introduction to seeds", join_seeds))
+        else:
+            self.seeds_tried.set()
+
+    async def greet_peers(self) -> None:
+        """Tell each connected peer about this node now; gossip would take some rounds to reach them all."""
+        await asyncio.gather(*(self._join_peer(node, host) for node in self._peers() if (host := self._host_of(node))))
 
     async def _join_peers(self) -> None:
         while True:
@@ -127,16 +135,19 @@ class Discovery:
     async def _join_seeds(
         self, seeds: Sequence[str], ask_at: AskAt, on_addresses: Callable[[Mapping[str, str]], None]
     ) -> None:
+        async def join(seed: str) -> None:
+            try:
+                answer, host = await ask_at(seed)
+                intro = checked_introduction(answer)
+            except (DynafsError, OSError) as error:
+                log.debug("gossip.unanswered", host=seed, port=0, reason=str(error))
+                return
+            on_addresses(intro.addresses)
+            await self._gossip.join(host, intro.gossip_port)
+
         while True:
-            for seed in seeds:
-                try:
-                    answer, host = await ask_at(seed)
-                    intro = checked_introduction(answer)
-                except (DynafsError, OSError) as error:
-                    log.debug("gossip.unanswered", host=seed, port=0, reason=str(error))
-                    continue
-                on_addresses(intro.addresses)
-                await self._gossip.join(host, intro.gossip_port)
+            await asyncio.gather(*map(join, seeds))
+            self.seeds_tried.set()
             await asyncio.sleep(SEEDS_INTERVAL_S if self._gossip.members else RETRY_S)
 
     async def close(self) -> None:

@@ -67,6 +67,15 @@ async def test_secret_address_and_one_seed_are_enough(cluster: LocalCluster, ses
         assert await response.read() == bytes(100_000)
 
 
+@pytest.mark.parametrize("member", ["n1", "n2", "n3"])
+async def test_started_node_can_be_staged_at_once_on_any_member(cluster, session, member):
+    """A script starts a node, waits until it is ready, and stages it without a pause."""
+    await newcomer(cluster, "n4", seed="n2").start()
+    async with session.post(f"{cluster.url(member)}/v1/ring/stage", json={"kind": "join", "node": "n4"}) as response:
+        assert response.status == 200, await response.text()
+        assert "attic" in await response.text()
+
+
 async def test_node_on_all_interfaces_gossips_its_member_address(make_cluster) -> None:
     """The interface of the default route need not be one that peers reach."""
     cluster = make_cluster(count=1, n=1, r=1, w=1)
