@@ -87,9 +87,10 @@ class Shrinker:
         def other(node: str) -> str:
             return "n1" if node == last else node
 
-        clients = tuple(
-            tuple(msgspec.structs.replace(step, node=other(step.node)) for step in steps) for steps in plan.clients
-        )
+        def moved(steps: Sequence[Step]) -> tuple[Step, ...]:
+            return tuple(msgspec.structs.replace(step, node=other(step.node)) for step in steps)
+
+        clients, prelude = tuple(map(moved, plan.clients)), moved(plan.prelude)
         faults = tuple(
             msgspec.structs.replace(fault, nodes=nodes)
             for fault in plan.faults
@@ -97,7 +98,9 @@ class Shrinker:
         )
         changes = tuple(msgspec.structs.replace(change, node=other(change.node)) for change in plan.changes)
         smaller = options.with_nodes(options.nodes - 1)
-        fewer = msgspec.structs.replace(plan, options=smaller, clients=clients, faults=faults, changes=changes)
+        fewer = msgspec.structs.replace(
+            plan, options=smaller, clients=clients, prelude=prelude, faults=faults, changes=changes
+        )
         return self._try(fewer, plan)
 
     def _calmer(self, plan: Plan) -> Plan:

@@ -6,6 +6,7 @@ from dynafs.sim.plan import draw_plan
 from dynafs.sim.run import run_plan
 from dynafs.sim.scenarios import run_scenario
 from dynafs.sim.shrink import Shrinker
+from dynafs.sim.sweep import Workload
 from tests.sim.mutants import PLANTS, planted
 from tests.sim.mutants.finds import Find, find, recorded
 
@@ -32,6 +33,12 @@ def test_failing_plan_is_made_smaller() -> None:
         assert run_plan(smaller).checker == checker
     assert sum(smaller.size) < sum(plan.size) / 2
     assert not run_plan(smaller).failure
+
+
+@pytest.mark.parametrize("workload", Workload)
+def test_shrunk_plan_of_any_workload_can_run(workload):
+    plan = next(one for one in map(workload.draw, range(50)) if one.options.nodes > 4)
+    assert not run_plan(Shrinker(lambda _: True).shrink(plan)).failure
 
 
 def test_every_planted_bug_is_recorded() -> None:
