@@ -50,6 +50,8 @@ class SimDisk:
         self.root = _Root(platter, f"life {life.number}")
         #: virtual time before which no operation returns, set by a pause
         self.resume_at_s = 0.0
+        #: virtual time at which the last operation of a slow disk returns, which may be long after the fault
+        self.slow_until_s = 0.0
         #: number of operations by workers, and a callback before each of them
         self.operations = 0
         self.on_operation: Callable[[int], None] | None = None
@@ -90,6 +92,8 @@ class SimDisk:
     def latency_s(self, mean_s: float) -> float:
         """Return the latency of one operation, drawn at random."""
         drawn_s = self.rng.expovariate(1 / mean_s) * self.conditions.slowness
+        if self.conditions.slowness > 1:
+            self.slow_until_s = max(self.slow_until_s, self.loop.time() + drawn_s)
         return max(self.resume_at_s - self.loop.time(), 0.0) + drawn_s
 
     def pass_time(self, mean_s: float) -> None:

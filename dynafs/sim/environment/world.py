@@ -258,7 +258,7 @@ class World:
         """Wait until the running nodes, or those named, are connected and answer reads. Raises SimulationStuck."""
         names = names or tuple(self.running)
         within_s = CONNECT_MAX_S * self.options.patience
-        deadline_s = self.loop.time() + within_s
+        deadline_s = max([self.loop.time(), *(self.nodes[name].disk.slow_until_s for name in self.running)]) + within_s
         while not all(self._is_ready(name, names) for name in names):
             if self.loop.time() > deadline_s:
                 raise SimulationStuck(f"{names} did not connect within {within_s} s")
