@@ -61,6 +61,10 @@ class Rebalancer:
         """Run now: the peer may have a newer ring."""
         self.job.run_soon()
 
+    def on_disk_lost(self) -> None:
+        """Run now: this node does not vote until the job has recovered the ring state and renewed it."""
+        self.job.run_soon()
+
     def serve(self, request: ReadPulled) -> Answer[Pulled]:
         """Return the partitions that this node has pulled for an epoch."""
         done = self._puller.done(request.epoch, request.needed)

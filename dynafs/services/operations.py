@@ -63,6 +63,7 @@ class OperationServices(HealingServices):
             self.cluster, self.register, self.consensus, policies, puller, promises, jobs, self._ground.keys,
             self.histories.request,
         )  # fmt: skip
+        self.disk.observe(self.rebalancer.on_disk_lost)
         self.surveyor = StatusSurvey(
             self.cluster, store, clock, self.status, self.disk, self.register, lambda: self.compactor.dead_bytes,
             jobs.transfers, self._coding_status,

@@ -64,6 +64,19 @@ async def snapshot_is_restored(stage: Stage) -> None:
     await _expect_no_stale_read(stage)
 
 
+@scenario()
+async def rollback_is_found_late(stage: Stage) -> None:
+    """Nodes learn of a rollback when their ring job is idle already. They vote again as soon as they are refilled."""
+    await stage.put("n1", "f", "old")
+    await asyncio.sleep(5.0)
+    nodes = [stage.world.nodes[name].services for name in ("n2", "n3")[stage.world.options.seed % 2 :]]
+    for services in nodes:
+        services.rollbacks.note_loss("a late reply remembers a later state of the disk")
+    await stage.world.wait_connected()
+    await asyncio.sleep(5.0)
+    expect(all(services.register.is_voting for services in nodes), "a refilled node does not vote on the ring")
+
+
 @scenario(WorldOptions(r=1, w=3))
 async def snapshot_is_read_alone(stage: Stage) -> None:
     """With R = 1, a restored node gets a read before it has connected to its peers."""

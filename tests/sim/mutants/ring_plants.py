@@ -129,6 +129,7 @@ RING_PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     "promises-of-old-owners": [(Decider, "_prepare", _prepare_by_readers)],
     "former-members-trusted": [(FormerRecords, "check", _trust_former_members)],
     "votes-not-renewed": [(RingRegister, "is_abstaining", property(_vote_no_more))],
+    "votes-renewed-late": [(Rebalancer, "on_disk_lost", lambda _: None)],
     "abstainers-make-a-majority": [(Proposal, "_is_quorum", _count_abstainers)],
     "founded-at-once": [(Founding, "is_allowed", _found_at_once)],
     "recovered-from-owners-only": [(RingState, "sources", _old_owners), (Rebalancer, "_quorums", _one_source)],
