@@ -11,7 +11,9 @@ from tools.checkout import UnknownRevision, checked_out
 
 def release(commit: str, tmp_path: Path) -> Path:
     """Return a checkout of a release, shared by all tests of the run so that it is compiled once. Skips the test in a
-    clone without that history."""
+    clone without that history, and on a Python that the release cannot run on."""
+    if commit in ("fdb88d9", "0b0fedb") and not hasattr(os, "RWF_NOWAIT"):
+        pytest.skip("this release reads no chunk on a portable build of Python")
     folder = tmp_path.parents["PYTEST_XDIST_WORKER" in os.environ] / commit
     try:
         if not folder.exists():

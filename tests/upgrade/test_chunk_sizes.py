@@ -19,8 +19,6 @@ async def chunks_of(client, bucket, path):
 
 @pytest.mark.parametrize("commit", ["0b0fedb", "9cba1069"])
 async def test_old_and_new_nodes_share_both_kinds_of_bucket(tmp_path, session, commit) -> None:
-    if commit == "0b0fedb" and not hasattr(os, "RWF_NOWAIT"):
-        pytest.skip("this release reads no chunk on a portable build of Python")
     source, cluster = release(commit, tmp_path), PatientCluster(tmp_path / "cluster", 2)
     try:
         await cluster.launch("n1", source=source)
