@@ -67,6 +67,10 @@ async def _trust_former_members(self: FormerRecords, key: bytes, incoming: Recor
     """Take old files from a node that was removed from the ring."""
 
 
+def _ignore_loss(_self) -> None:
+    """A node that finds its disk lost leaves its abstention to the next regular run of the ring job."""
+
+
 def _vote_no_more(self: RingRegister) -> bool:
     """Never vote again after a lost disk, unless others change the ring."""
     return False
@@ -129,7 +133,7 @@ RING_PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     "promises-of-old-owners": [(Decider, "_prepare", _prepare_by_readers)],
     "former-members-trusted": [(FormerRecords, "check", _trust_former_members)],
     "votes-not-renewed": [(RingRegister, "is_abstaining", property(_vote_no_more))],
-    "votes-renewed-late": [(Rebalancer, "on_disk_lost", lambda _: None)],
+    "votes-renewed-late": [(Rebalancer, "on_disk_lost", _ignore_loss)],
     "abstainers-make-a-majority": [(Proposal, "_is_quorum", _count_abstainers)],
     "founded-at-once": [(Founding, "is_allowed", _found_at_once)],
     "recovered-from-owners-only": [(RingState, "sources", _old_owners), (Rebalancer, "_quorums", _one_source)],
