@@ -106,7 +106,7 @@ class Fill:
             for piece_id in ids:
                 stripes.setdefault(stripe_of(piece_id), []).append(Place(node, piece_id))
 
-        await asyncio.gather(*(list_at(node) for node in nodes if self._cluster.is_up(node)))
+        await gather_bounded((list_at(node) for node in nodes if self._cluster.is_up(node)), len(nodes))
         return replies, stripes
 
     def _has_enough_sources(self, partition: int, replies: Mapping[str, ListedFragments]) -> bool:

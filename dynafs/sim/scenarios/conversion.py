@@ -1,9 +1,11 @@
 """Erasure coding: the conversion of stored data, in both directions."""
 
 import asyncio
+from dataclasses import replace
 
 from dynafs.ring.change import CODE_OFF
 from dynafs.ring.fragments import is_fragment
+from dynafs.sim.checks.leftovers import leftovers
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.coding.stage import (
     POLL_S,
@@ -17,6 +19,7 @@ from dynafs.sim.coding.stage import (
 )
 from dynafs.sim.scenarios.stage import MIDDLE, Stage, expect, resume_jobs, scenario, stop_jobs, until
 from dynafs.wire.messages import ReadChunk, StoreChunk
+from dynafs.wire.messages.fragments import ListFragments
 
 
 @scenario(THREE)
@@ -51,6 +54,21 @@ async def conversion_overtakes_reads(stage: Stage) -> None:
     copies.lift()
     expect(await before, "a read by the ring without a code fails")
     expect(await during, "a read misses both forms")
+
+
+@scenario(replace(THREE, caps={"RUN_PARTITIONS": 1, "BATCHES_MAX": 1}))
+async def fill_is_paused(stage: Stage) -> None:
+    """A fill that is paused between two listings leaves no task outside its job."""
+    await put_coded(stage)
+    listing = Obstacle(stage, "holds", lambda _, one: isinstance(one, ListFragments))
+    stage.world.kill("n1")
+    stage.world.start("n1")
+    await listing.met()
+    stop_jobs(stage, "fragments")
+    listing.lift()
+    await asyncio.sleep(5.0)
+    expect(not any("Fill" in leftovers(stage.world, name) for name in stage.world.names), "a fill has left tasks")
+    resume_jobs(stage)
 
 
 @scenario(THREE)
