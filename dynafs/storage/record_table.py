@@ -6,7 +6,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 
-from dynafs.errors import DynafsError, RemoteProtocolError, StoreError, StoreFull
+from dynafs.errors import DynafsError, RemoteProtocolError, StoreError, StoreFailed, StoreFull
 from dynafs.files.history.upkeep import needs_room
 from dynafs.ports import Hint, RecordPage, RecordScan, Usage
 from dynafs.ports.progress import PEER_POSITION_FACT
@@ -61,6 +61,8 @@ class _PutValue:
     error: DynafsError | None = None
     #: set once readers of the index can see the row
     is_applied: bool = False
+    #: set once the event loop knows its outcome
+    is_settled: bool = False
     hint: Hint | None = None
     #: recompute this branch of the record tree instead
     branch: int | None = None
@@ -95,6 +97,9 @@ class RecordTable:
         #: records that no write under way changes, and durable promises
         self._found, self._found_promises = RecentRows(disk.index), RecentRows(disk.index)
         self._must_sync = False
+        #: the last write that a scan of the index can have seen, and what wakes the listings that wait for one
+        self._last_shown: _PutValue | None = None
+        self._settled: asyncio.Event | None = None
         self._sums = CachedRows[int](disk.index, SUMS_MAX)
         self._counts = CachedRows[list[int]](disk.index, CACHED_ROWS_MAX)
         self._resync: asyncio.TimerHandle | None = None
@@ -210,6 +215,10 @@ class RecordTable:
     def _on_settled(self, write: _PutValue, error: DynafsError | None) -> None:
         """Drop a record from memory once its write has succeeded or failed. A cancelled waiter does not drop it:
         otherwise the next merge would start from the previous record and overwrite this one."""
+        write.is_settled = True
+        if self._settled is not None:
+            self._settled.set()
+            self._settled = None
         if write.family != "records":
             if write.key.startswith(PROMISE):
                 self._on_promise_settled(write.key[len(PROMISE) :], write.data, error)
@@ -323,6 +332,7 @@ class RecordTable:
         trees.write_to(batch)
         counts.write_to(batch)
         position = self._progress.count(batch)
+        self._last_shown = writes[-1]
         self._index.apply(batch)
         has_changed = False
         for write in writes:
@@ -348,15 +358,33 @@ class RecordTable:
 
         is_live: return the listing rows of records with files.
         """
+        page = None
         if is_live and limit <= BRIEF_ROWS_MAX:
             # A look whether there are any files costs as little as a look at one of them, and no thread.
             with suppress(ScanTooLong):
-                return list_records(self._index, bucket, prefix, delimiter, after, limit, is_live, is_brief=True)
-        return await self._disk.read(list_records, self._index, bucket, prefix, delimiter, after, limit, is_live)
+                page = list_records(self._index, bucket, prefix, delimiter, after, limit, is_live, is_brief=True)
+        if page is None:
+            page = await self._disk.read(list_records, self._index, bucket, prefix, delimiter, after, limit, is_live)
+        await self._wait_durable(bucket, [prefix])
+        return page
 
     async def list_ranges(self, bucket: str, ranges: Sequence[PathRange], *, with_markers: bool) -> list[RecordPage]:
         """Return a page of listing rows for each range. with_markers: include heads with a delete marker or a note."""
-        return await self._disk.read(partial(list_ranges, self._index, bucket, ranges, with_markers=with_markers))
+        pages = await self._disk.read(partial(list_ranges, self._index, bucket, ranges, with_markers=with_markers))
+        await self._wait_durable(bucket, (one.prefix for one in ranges))
+        return pages
+
+    async def _wait_durable(self, bucket: str, prefixes: Iterable[str]) -> None:
+        """Return when all that a scan has just seen under these prefixes is durable, and `read_record` shows it too.
+        That takes at most the sync in flight. Raises StoreFailed."""
+        last, starts = self._last_shown, tuple(f"{bucket}\0{prefix}".encode() for prefix in prefixes)
+        if last is None or not any(key.startswith(starts) for key in self._unwritten):
+            return
+        while not last.is_settled:
+            self._settled = self._settled or asyncio.Event()
+            await self._settled.wait()
+        if any(key.startswith(starts) for key in self._unsynced):
+            raise StoreFailed("some listed records are not durable: a sync has failed")
 
     async def scan_records(self, after: bytes, limit: int) -> RecordScan:
         """Return up to `limit` records of all buckets after a key."""

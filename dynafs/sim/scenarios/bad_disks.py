@@ -6,6 +6,7 @@ from dataclasses import replace
 from dynafs.files.history.changes import Purge
 from dynafs.files.name import ROWS_PREFIX
 from dynafs.ring.change import Change
+from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import LARGE, SMALL, Stage, expect, resume_jobs, rot_all, scenario, stop_jobs
@@ -30,6 +31,27 @@ async def upload_meets_damaged_copies(stage: Stage) -> None:
     await stage.world.wait_connected()
     for path in ("tuesday", "monday"):
         expect(await stage.get("n2", path), "an upload was confirmed against damaged copies")
+
+
+@scenario()
+async def listing_meets_slow_syncs(stage: Stage) -> None:
+    """Every index has a write or a delete long before its sync ends. A read agrees with the listing that shows it."""
+
+    async def is_listed() -> bool:
+        page = await stage.client.ask("n2", lambda services: services.gateway.list("demo", "", "", b"", limit))
+        return bool(page.files)
+
+    await stage.put("n1", "f", "old")
+    writer, limit = SimClient(stage.world, stage.history, "writer"), (1, 100)[stage.world.options.seed % 2]
+    for node in stage.world.nodes.values():
+        node.disk_conditions.sync_s = 0.1
+    for value in (None, "new", None, "newer"):
+        file = Target("demo", "f")
+        writing = asyncio.create_task(writer.put("n1", file, value, SMALL) if value else writer.delete("n1", file))
+        while await is_listed() != bool(value):  # noqa: ASYNC110  as a client would poll
+            await asyncio.sleep(0.001)
+        expect(await stage.get("n3", "f") and stage.last("f") == value, "a listing is ahead of a later read")
+        await writing
 
 
 async def _copy_to_strangers(stage: Stage) -> None:

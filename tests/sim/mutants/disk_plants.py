@@ -4,6 +4,7 @@ from dynafs.coordinator.history.head_goal import HeadGoal
 from dynafs.healing.handoff import Handoff
 from dynafs.rebalance import partition_pull
 from dynafs.storage.duplicates import DuplicateChecks
+from dynafs.storage.record_table import RecordTable
 from dynafs.wire.messages import ConfirmReferences
 
 
@@ -28,7 +29,12 @@ async def _force_every_row(self, version, stamp, *, is_delete):
     await self._services.rows.store(self._name.row(version.internal_id), version, stamp, self.policy, is_forced=True)
 
 
+async def _list_unsynced_rows(self, bucket, prefixes):
+    """List what the index shows, durable or not."""
+
+
 DISK_PLANTS = {
+    "unsynced-rows-listed": [(RecordTable, "_wait_durable", _list_unsynced_rows)],
     "duplicate-not-compared": [(DuplicateChecks, "_is_intact", _trust_the_stored_copy)],
     "stray-dropped-for-damage": [(Handoff, "_has_chunk", _trust_the_index_of_the_owner)],
     "leftovers-trusted": [(partition_pull, "verify_leftovers", _trust_leftovers)],
