@@ -159,12 +159,13 @@ class Node:
         node, and the others then depend on this one. A newcomer may be staged next, on any member."""
         with suppress(TimeoutError):
             async with asyncio.timeout(self.settings.timeouts.connect_s):
-                if not self.services.cluster.is_member:
+                if self.services.cluster.is_member:
+                    await self.pool.wait_tried()
+                else:
                     # Only the seeds know where the founders are.
                     await self.discovery.seeds_tried.wait()
                     await self.pool.wait_tried()
                     await self.discovery.greet_peers()
-                await self.pool.wait_tried()
                 await self.services.surveyor.wait_reached()
 
     async def _load_ring(self, remembered: RingState | None) -> RingState:

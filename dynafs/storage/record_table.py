@@ -63,6 +63,8 @@ class _PutValue:
     is_applied: bool = False
     #: set once the event loop knows its outcome
     is_settled: bool = False
+    #: made by the first listing that waits for that; `future` would not do, since its writer may cancel it
+    settled: asyncio.Event | None = None
     hint: Hint | None = None
     #: recompute this branch of the record tree instead
     branch: int | None = None
@@ -97,9 +99,8 @@ class RecordTable:
         #: records that no write under way changes, and durable promises
         self._found, self._found_promises = RecentRows(disk.index), RecentRows(disk.index)
         self._must_sync = False
-        #: the last write that a scan of the index can have seen, and what wakes the listings that wait for one
+        #: the last write that a scan of the index can have seen
         self._last_shown: _PutValue | None = None
-        self._settled: asyncio.Event | None = None
         self._sums = CachedRows[int](disk.index, SUMS_MAX)
         self._counts = CachedRows[list[int]](disk.index, CACHED_ROWS_MAX)
         self._resync: asyncio.TimerHandle | None = None
@@ -216,9 +217,8 @@ class RecordTable:
         """Drop a record from memory once its write has succeeded or failed. A cancelled waiter does not drop it:
         otherwise the next merge would start from the previous record and overwrite this one."""
         write.is_settled = True
-        if self._settled is not None:
-            self._settled.set()
-            self._settled = None
+        if write.settled is not None:
+            write.settled.set()
         if write.family != "records":
             if write.key.startswith(PROMISE):
                 self._on_promise_settled(write.key[len(PROMISE) :], write.data, error)
@@ -380,9 +380,9 @@ class RecordTable:
         last, starts = self._last_shown, tuple(f"{bucket}\0{prefix}".encode() for prefix in prefixes)
         if last is None or not any(key.startswith(starts) for key in self._unwritten):
             return
-        while not last.is_settled:
-            self._settled = self._settled or asyncio.Event()
-            await self._settled.wait()
+        if not last.is_settled:
+            last.settled = last.settled or asyncio.Event()
+            await last.settled.wait()
         if any(key.startswith(starts) for key in self._unsynced):
             raise StoreFailed("some listed records are not durable: a sync has failed")
 
