@@ -39,14 +39,14 @@ class ClusterThrottle:
         #: {node: (time of its reply, its load)}
         self._loads: dict[str, tuple[float, Load]] = {}
         self._began_s = self._asked_s = -math.inf
-        self._turn, self._share = 0, 1.0
+        self._turn, self._share, self._repair_share = 0, 1.0, 1.0
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that ask for this node's load."""
         dispatcher.register(AskLoad, lambda *_: Answer(self._own_load()))
 
     def _own_load(self) -> Load:
-        return Load(self._throttle.share(), self._throttle.has_clients)
+        return Load(self._throttle.share(), self._throttle.has_clients, self._throttle.repair_share())
 
     def share(self) -> float:
         """Return the share, above 0 up to 1, for a transfer that runs now."""
@@ -61,7 +61,7 @@ class ClusterThrottle:
 
     def repair_share(self) -> float:
         """Return the share for a transfer that restores missing copies."""
-        return max(self.share(), REPAIR_SHARE_MIN)
+        return max(self.share(), self._repair_share, REPAIR_SHARE_MIN)
 
     def _ask_peers(self) -> None:
         peers = [node for node in self._cluster.others if self._cluster.is_up(node)]
@@ -83,7 +83,7 @@ class ClusterThrottle:
         now_s = self._cluster.loop.time()
         self._loads[node] = now_s, load
         loads = [one for noted_s, one in self._loads.values() if now_s - noted_s <= REPLY_AGE_S]
-        share = min(one.share for one in loads)
-        if any(one.has_clients for one in loads):
-            share = min(share, SHARE_MIN * 2 ** min((now_s - self._began_s) / DOUBLING_S, 32))
-        self._share = max(share, SHARE_MIN)
+        has_clients = any(one.has_clients for one in loads)
+        growth = 2 ** min((now_s - self._began_s) / DOUBLING_S, 32) if has_clients else math.inf
+        self._share = max(min(SHARE_MIN * growth, *(one.share for one in loads)), SHARE_MIN)
+        self._repair_share = min(REPAIR_SHARE_MIN * growth, *(one.repair_share or one.share for one in loads))

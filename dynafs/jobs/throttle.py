@@ -6,10 +6,12 @@ that come too late protect no data.
 
 The normal latency is measured while no job runs, and while jobs hardly run. A refill can take a day, in which the load
 of clients changes: latency that stays high at the smallest share is not due to jobs, and must not hold them there.
+
+Work that restores missing copies has a share of its own, which falls only for a delay that clients can feel.
 """
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
 #: Size of the window of recent requests, in requests and in seconds.
@@ -20,6 +22,8 @@ SAMPLES_MIN = 16
 ADJUST_INTERVAL_S = 0.25
 #: Jobs slow down when the percentile exceeds TOLERANCE times the normal one plus TOLERANCE_S.
 TOLERANCE, TOLERANCE_S = 1.3, 0.0003
+#: The same for repair: about two seeks. Any transfer doubles the latency of a request that is served from memory.
+REPAIR_TOLERANCE_S = 0.02
 #: Smallest share, and the factors by which the share falls and grows.
 SHARE_MIN, FALL, GROWTH = 1 / 16, 0.5, 1.1
 #: Up to this share, latencies count as unaffected by jobs.
@@ -32,10 +36,9 @@ QUIET_S = 2.0
 
 @dataclass
 class _Kind:
-    """Requests of one kind. normal_s: their percentile without jobs, None until measured."""
+    """Requests of one kind."""
 
     recent: deque[tuple[float, float]] = field(default_factory=lambda: deque(maxlen=SAMPLES))
-    normal_s: float | None = None
 
     def has_samples(self, since_s: float) -> bool:
         """Return whether enough requests for a percentile have ended since a time."""
@@ -46,16 +49,38 @@ class _Kind:
         ordered = sorted(latency_s for ended_s, latency_s in self.recent if ended_s >= since_s)
         return ordered[int(0.9 * (len(ordered) - 1))]
 
-    def learn(self, percentile_s: float, *, is_unaffected: bool) -> None:
+
+class _Share:
+    """The share of work that may add `tolerance_s` to the latency of clients."""
+
+    def __init__(self, tolerance_s: float, now_s: float) -> None:
+        self.value, self._tolerance_s, self._fell_s = 1.0, tolerance_s, now_s
+        #: {kind of request: its percentile without this work}
+        self._normal_s: dict[str, float] = {}
+
+    def adjust(self, kinds: Mapping[str, _Kind], now_s: float, *, is_quiet: bool) -> None:
+        """Follow the recent requests. is_quiet: no job runs."""
+        is_late = is_unclear = False
+        # Requests from before the last decrease have been answered by it. One spike must not count again and again.
+        since_s = max(now_s - RECENT_S, self._fell_s)
+        for name, kind in kinds.items():
+            if kind.has_samples(since_s):
+                percentile_s = kind.percentile_s(since_s)
+                self._learn(name, percentile_s, is_unaffected=is_quiet or self.value <= SHARE_HARMLESS)
+                is_late |= percentile_s > TOLERANCE * self._normal_s[name] + self._tolerance_s
+            else:
+                is_unclear |= kind.has_samples(now_s - RECENT_S)
+        if is_late and not is_quiet:
+            self.value, self._fell_s = max(self.value * FALL, SHARE_MIN), now_s
+        elif not is_unclear:
+            self.value = min(self.value * GROWTH, 1.0)
+
+    def _learn(self, kind: str, percentile_s: float, *, is_unaffected: bool) -> None:
         """Update the normal latency. A percentile that jobs may have raised can only lower it, and no outlier raises it
         by much."""
-        known_s = percentile_s if self.normal_s is None else self.normal_s
+        known_s = self._normal_s.get(kind, percentile_s)
         highest_s = TOLERANCE * known_s + TOLERANCE_S if is_unaffected else known_s
-        self.normal_s = known_s + NEWEST_WEIGHT * (min(percentile_s, highest_s) - known_s)
-
-    def is_late(self, percentile_s: float) -> bool:
-        """Return whether a percentile is well above normal."""
-        return self.normal_s is not None and percentile_s > TOLERANCE * self.normal_s + TOLERANCE_S
+        self._normal_s[kind] = known_s + NEWEST_WEIGHT * (min(percentile_s, highest_s) - known_s)
 
 
 class Throttle:
@@ -64,8 +89,8 @@ class Throttle:
     def __init__(self, monotonic_s: Callable[[], float]) -> None:
         self._monotonic_s = monotonic_s
         self._kinds: dict[str, _Kind] = {}
-        self._worked_s = self._adjusted_s = self._fell_s = monotonic_s()
-        self._share = 1.0
+        self._worked_s = self._adjusted_s = now_s = monotonic_s()
+        self._upkeep, self._repair = _Share(TOLERANCE_S, now_s), _Share(REPAIR_TOLERANCE_S, now_s)
 
     def add(self, kind: str, latency_s: float) -> None:
         """Add the latency of one client request. kind: groups requests that normally take about equally long."""
@@ -86,23 +111,15 @@ class Throttle:
         """Return the share of its normal pace, above 0 up to 1, that a job may use for its next step."""
         self._worked_s = self._monotonic_s()
         self._adjust(self._worked_s)
-        return self._share
+        return self._upkeep.value
+
+    def repair_share(self) -> float:
+        """Return the same for work that restores missing copies. It is never the smaller one."""
+        return max(self.share(), self._repair.value)
 
     def _adjust(self, now_s: float) -> None:
         if now_s < self._adjusted_s + ADJUST_INTERVAL_S:
             return
         self._adjusted_s = now_s
-        is_quiet, is_late, is_unclear = now_s > self._worked_s + QUIET_S, False, False
-        # Requests from before the last decrease have been answered by it. One spike must not count again and again.
-        since_s = max(now_s - RECENT_S, self._fell_s)
-        for kind in self._kinds.values():
-            if kind.has_samples(since_s):
-                percentile_s = kind.percentile_s(since_s)
-                kind.learn(percentile_s, is_unaffected=is_quiet or self._share <= SHARE_HARMLESS)
-                is_late |= kind.is_late(percentile_s)
-            else:
-                is_unclear |= kind.has_samples(now_s - RECENT_S)
-        if is_late and not is_quiet:
-            self._share, self._fell_s = max(self._share * FALL, SHARE_MIN), now_s
-        elif not is_unclear:
-            self._share = min(self._share * GROWTH, 1.0)
+        for share in (self._upkeep, self._repair):
+            share.adjust(self._kinds, now_s, is_quiet=now_s > self._worked_s + QUIET_S)

@@ -131,7 +131,8 @@ async def refill_resumes_after_a_power_cut(stage: Stage) -> None:
 
 @scenario(WorldOptions(network=DISTANT), faults=("lost_disk",))
 async def refill_gives_way_to_clients_of_a_source(stage: Stage) -> None:
-    """Only n1 has clients, and they become slow. The refill of n3 falls to its least share, and still ends."""
+    """Only n1 has clients. The refill of n3 ignores a few milliseconds more. When they become slow, it falls to its
+    least share, and still ends."""
     chunks, latency_s = await _fill(stage, 30), 0.002
 
     async def serve() -> None:
@@ -142,9 +143,12 @@ async def refill_gives_way_to_clients_of_a_source(stage: Stage) -> None:
     clients = asyncio.create_task(serve())
     await asyncio.sleep(10.0)
     await _begin_refill(stage)
-    job, latency_s = stage.world.nodes["n3"].services.jobs["refill"], 0.02
+    job, latency_s = stage.world.nodes["n3"].services.jobs["refill"], 0.006
     # Else it could end before any throttle has had enough samples.
     job.limit(4096)
+    await asyncio.sleep(5.0)
+    expect(job.status.state == "busy" and job.status.share == 1, f"the refill yields to quick clients: {job.status}")
+    latency_s = 0.1
     await asyncio.sleep(5.0)
     is_slowest = job.status.share == round(REPAIR_SHARE_MIN, 3)
     expect(job.status.state == "busy" and is_slowest, f"the refill ignores slow clients: {job.status}")

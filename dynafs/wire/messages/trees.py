@@ -58,10 +58,12 @@ class ReadLeaves(Question[LeafRows], frozen=True):
 
 
 class Load(Message, frozen=True):
-    """share: of their pace that the node's clients leave to jobs. has_clients: whether it serves any."""
+    """share: of their pace that the node's clients leave to jobs. has_clients: whether it serves any.
+    repair_share: the same for work that restores copies; 0 from nodes up to 0.3.0."""
 
     share: Annotated[float, msgspec.Meta(gt=0, le=1)]
     has_clients: bool
+    repair_share: Annotated[float, msgspec.Meta(ge=0, le=1)] = 0.0
 
 
 class AskLoad(Question[Load], frozen=True):

@@ -8,6 +8,7 @@ from dynafs.healing import transfer, tree_pull
 from dynafs.healing.anti_entropy import AntiEntropy
 from dynafs.healing.tree_descent import Descent
 from dynafs.jobs.cluster_throttle import ClusterThrottle
+from dynafs.jobs.throttle import Throttle
 from dynafs.jobs.window import Window
 from dynafs.replica.fence import Fence
 from dynafs.ring import LEAF_COUNT
@@ -84,5 +85,6 @@ TRANSFER_PLANTS = {
     "wiped-owner-left-behind": [(quorum_write, "promise_in", _take_for_real)],
     "compared-before-copying": [(Descent, "find", _compare_all_first)],
     "least-share-ignored": [(ClusterThrottle, "repair_share", ClusterThrottle.share)],
+    "repair-yields-to-quick-clients": [(Throttle, "repair_share", Throttle.share)],
     "pull-done-twice": [(AntiEntropy, "_shared", _share_with_new_owners)],
 }
