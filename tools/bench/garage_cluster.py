@@ -36,19 +36,24 @@ class Garage:
         self.urls = [f"http://127.0.0.1:{self._port + node}" for node in NODES]
 
     def start(self) -> None:
-        self._work.mkdir(parents=True)
+        self._work.mkdir(parents=True, exist_ok=True)
         secret = secrets.token_hex(32)
         for node in NODES:
             self._config(node).write_text(self._settings(node, secret))
-            self._launch(node)
-        addresses = [self._order(node, "node", "id", "--quiet") for node in NODES]
-        for node, other in combinations(NODES, 2):
-            self._order(node, "node", "connect", addresses[other])
-        for node, address in enumerate(addresses):
+        for node, address in enumerate(self.restart()):
             self._order(0, "layout", "assign", "--zone", f"z{node}", "--capacity", "100G", address.partition("@")[0])
         self._order(0, "layout", "apply", "--version", "1")
         self._order(0, "key", "import", "--yes", SIGNER.key_id, SIGNER.secret)
         self._order(0, "key", "allow", "--create-bucket", SIGNER.key_id)
+
+    def restart(self) -> list[str]:
+        """Start the stopped nodes and connect them; return their addresses."""
+        for node in NODES:
+            self._launch(node)
+        addresses = [self._order(node, "node", "id", "--quiet") for node in NODES]
+        for node, other in combinations(NODES, 2):
+            self._order(node, "node", "connect", addresses[other])
+        return addresses
 
     def _config(self, node: int) -> Path:
         return self._work / f"{node}.toml"
@@ -56,7 +61,7 @@ class Garage:
     def _settings(self, node: int, secret: str) -> str:
         rpc, is_synced = f"{self._places[node].address}:{self._port + len(NODES) + node}", str(self._is_synced).lower()
         return (
-            f'metadata_dir = "{self._work}/metadata{node}"\ndata_dir = "{self._work}/data{node}"\n'
+            f'metadata_dir = "{self.home(node)}/metadata"\ndata_dir = "{self.contents(node)}"\n'
             f"replication_factor = 3\nmetadata_fsync = {is_synced}\ndata_fsync = {is_synced}\n"
             f'rpc_bind_addr = "{rpc}"\nrpc_public_addr = "{rpc}"\nrpc_secret = "{secret}"\n'
             f'[s3_api]\ns3_region = "{REGION}"\napi_bind_addr = "127.0.0.1:{self._port + node}"\n'
@@ -74,9 +79,13 @@ class Garage:
         """Run a command at a node, again until the node is ready for it; return its output."""
         return wait_for_command(*self._command(node, *words))
 
+    def home(self, node: int) -> Path:
+        """Return the folder with all that a node stores."""
+        return self._work / str(node)
+
     def contents(self, node: int) -> Path:
         """Return the folder with a node's blocks."""
-        return self._work / f"data{node}"
+        return self.home(node) / "data"
 
     @property
     def last_contents(self) -> Path:

@@ -13,6 +13,7 @@ from tools.faults.setup.hosts import ISOLATED, SUBNET
 
 #: In a container MinIO rejects 127.0.0.0/8 for its peers, so the namespace's loopback device gets a second address.
 PEER_ADDRESS = f"{SUBNET}.1"
+LOOPBACK_SETUP = f"ip link set lo up && ip address add {PEER_ADDRESS}/32 dev lo"
 PORTS = (9000, 9001, 9002)
 SIGNER = Signer("bench", "a-secret-for-benchmarks-only")
 #: Set inside the namespace, to the path of the server.
@@ -25,7 +26,7 @@ def isolate() -> None:
     Call it before starting anything. Needs ip, unshare and permission to create user namespaces.
     """
     if _PROGRAM not in os.environ:
-        setup = f'ip link set lo up && ip address add {PEER_ADDRESS}/32 dev lo && exec "$@"'
+        setup = f'{LOOPBACK_SETUP} && exec "$@"'
         command = [*ISOLATED, "sh", "-c", setup, "-", sys.executable, *sys.orig_argv[1:]]
         sys.exit(subprocess.call(command, env={**os.environ, _PROGRAM: server_program()}))
 
@@ -36,20 +37,24 @@ def server_program() -> str:
 
 
 class MinIO:
-    """A cluster without buckets. It starts only after `isolate`, or at places in namespaces."""
+    """A cluster without buckets. It starts only in namespaces: after `isolate` or `LOOPBACK_SETUP`, or at places."""
 
     def __init__(self, work: Path, places: Sequence[Place] = ()) -> None:
-        self._work, self._has_places = work, bool(places)
+        self._work = work
         self._places = dict(zip(PORTS, places or [Place(PEER_ADDRESS)] * len(PORTS), strict=True))
         self._running: dict[str, subprocess.Popen[bytes]] = {}
         self.urls = [f"http://{self._places[port].address if places else '127.0.0.1'}:{port}" for port in PORTS]
 
     def start(self) -> None:
-        self._work.mkdir(parents=True)
-        for port in PORTS:
-            self._launch(port)
+        self._work.mkdir(parents=True, exist_ok=True)
+        self.restart()
         for url in self.urls:
             wait_for(f"{url}/minio/health/cluster")
+
+    def restart(self) -> None:
+        """Start the stopped nodes, without waiting for them."""
+        for port in PORTS:
+            self._launch(port)
 
     def _launch(self, port: int) -> None:
         drives = [f"http://{self._places[one].address}:{one}{self._work.absolute()}/{one}" for one in PORTS]
@@ -58,14 +63,18 @@ class MinIO:
             "MINIO_UPDATE": "off", "MINIO_BROWSER": "off",
             "MINIO_CI_CD": "1",  # allows drives on the root file system
         }  # fmt: skip
-        program = server_program() if self._has_places else os.environ[_PROGRAM]
+        program = os.environ.get(_PROGRAM) or server_program()
         command = [*self._places[port].enter, program, "server", "--address", f":{port}", *drives]
         with (self._work / f"{port}.log").open("ab") as log:
             self._running[str(port)] = subprocess.Popen(command, env=environment, stdout=log, stderr=log)
 
+    def home(self, node: int) -> Path:
+        """Return the folder with all that a node stores."""
+        return self._work / str(PORTS[node])
+
     def contents(self, node: int) -> Path:
         """Return the folder with a node's shards."""
-        return self._work / str(PORTS[node]) / BUCKET
+        return self.home(node) / BUCKET
 
     @property
     def last_contents(self) -> Path:

@@ -23,7 +23,7 @@ from pathlib import Path
 from tools.bench import garage_cluster, minio_cluster
 from tools.bench.links.cases import CASES, Run, parse_run
 from tools.bench.links.results import document
-from tools.bench.links.stores import OWN, PEERS, Contender
+from tools.bench.links.stores import OWN, PEERS, contenders_of
 from tools.bench.links.workers import Job, measure, remove
 from tools.bench.machine import heading
 from tools.checkout import ROOT, checked_out, git
@@ -51,7 +51,8 @@ def main() -> int:
 
 
 def _measure_all(chosen: argparse.Namespace) -> int:
-    work, contenders, has_failed, began_s = chosen.isolated, _contenders(chosen), False, time.monotonic()
+    work, has_failed, began_s = chosen.isolated, False, time.monotonic()
+    contenders = contenders_of(chosen.only, PEERS, chosen.against, work / "source")
     print(f"`tools/dev bench links` at commit {git('describe', '--always', '--dirty')}; {heading()}\n", flush=True)
     slow = [run for run in chosen.runs if run.profile in SLOW_PROFILES]
     for runs in (*([run] for run in chosen.runs if run not in slow), slow):
@@ -68,16 +69,6 @@ def _measure_all(chosen: argparse.Namespace) -> int:
             remove(jobs)
     print(f"The run took {(time.monotonic() - began_s) / 60:.1f} minutes.")
     return int(has_failed)
-
-
-def _contenders(chosen: argparse.Namespace) -> list[Contender]:
-    own = [Contender(name, ROOT, is_coded=name != "dynafs") for name in OWN if name in chosen.only]
-    earlier = [
-        Contender(f"{one.name} at {chosen.against}", chosen.isolated / "source", one.is_coded)
-        for one in own
-        if chosen.against
-    ]
-    return [*own, *earlier, *(Contender(name) for name in PEERS if name in chosen.only)]
 
 
 def _report(run: Run, jobs: Sequence[Job]) -> bool:

@@ -1,6 +1,7 @@
 """The stores under test: three nodes on the hosts of a network, and a client beside the first."""
 
 import time
+from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -8,6 +9,7 @@ from tools.bench import garage_cluster, minio_cluster
 from tools.bench.links.client import Client, RequestFailed
 from tools.bench.programs import READY_TIMEOUT_S, Place
 from tools.bench.s3_requests import BUCKET, Signer
+from tools.checkout import ROOT
 from tools.faults.links.cluster import S3_URL, Cluster, data_folder
 from tools.faults.links.network import Network
 
@@ -22,6 +24,13 @@ class Contender(NamedTuple):
     name: str
     source: Path | None = None
     is_coded: bool = False
+
+
+def contenders_of(names: Sequence[str], peers: Sequence[str], revision: str | None, source: Path) -> list[Contender]:
+    """Return the columns with these names, and those of dynafs again at a revision. source: its checkout."""
+    own = [Contender(name, ROOT, is_coded=name != "dynafs") for name in OWN if name in names]
+    earlier = [Contender(f"{one.name} at {revision}", source, one.is_coded) for one in own if revision]
+    return [*own, *earlier, *(Contender(name) for name in peers if name in names)]
 
 
 class Store(NamedTuple):

@@ -1,0 +1,1 @@
+"""dynafs beside MinIO and Garage on emulated hard disks."""

@@ -1,0 +1,44 @@
+"""The namespaces in which a command can have emulated disks."""
+
+import os
+import shutil
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+from tools.faults.disks.disk import EMULATOR, LOOP_CONTROL
+
+#: {command: its Debian package}
+NEEDED = {
+    "cc": "gcc", "ip": "iproute2", "mkfs.ext4": "e2fsprogs", "mount": "mount", "blockdev": "util-linux",
+    "setpriv": "util-linux", "unshare": "util-linux",
+}  # fmt: skip
+#: No user namespace, in which ext4 cannot be mounted.
+ISOLATED = ("setpriv", "--pdeathsig", "KILL", "unshare", "--net", "--pid", "--mount-proc", "--kill-child")
+
+
+def obstacle() -> str:
+    """Return why this process cannot emulate disks; empty if it can."""
+    if os.geteuid() or not all(os.access(path, os.W_OK) for path in ("/dev/fuse", LOOP_CONTROL, "/sys/block")):
+        return f"emulated disks need root, /dev/fuse, {LOOP_CONTROL} and a writable /sys"
+    missing = sorted({package for command, package in NEEDED.items() if shutil.which(command) is None})
+    return f"install {' '.join(missing)}" if missing else ""
+
+
+def run_isolated(work: Path, *arguments: str) -> int:
+    """Build the emulator in `work`, and run this command again with more arguments; return its exit code.
+
+    It has its own mounts, processes and network, which the kernel removes however it ends. Ctrl-C and SIGTERM reach it
+    as SIGINT, and it is waited for.
+    """
+    subprocess.run(["cc", "-O2", "-o", work / EMULATOR, Path(__file__).with_name(f"{EMULATOR}.c")], check=True)
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, signal.default_int_handler)
+    command = [*ISOLATED, sys.executable, *sys.orig_argv[1:], *arguments]
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL, start_new_session=True) as unshare:
+        while True:
+            try:
+                return unshare.wait()
+            except KeyboardInterrupt:
+                os.killpg(unshare.pid, signal.SIGINT)
