@@ -43,7 +43,7 @@ async def test_lost_writes_are_noticed_and_a_torn_tail_is_not(tmp_path, damage):
     if damage == "deleted":
         log.unlink()
     elif damage == "truncated":
-        log.write_bytes(log.read_bytes()[:-1])
+        log.write_bytes(log.read_bytes().rstrip(b"\0")[:-1])
     elif damage == "torn tail":
         log.write_bytes(log.read_bytes() + b"torn\x20\x00\x01" + bytes(40))
     # The doubt survives further writes and a restart.

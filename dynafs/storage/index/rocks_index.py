@@ -32,6 +32,7 @@ from dynafs.storage.ballast import Ballast
 from dynafs.storage.directory import BALLAST_FILE
 from dynafs.storage.disk import FAMILIES, Batch, Index, NotCached, ScanTooLong
 from dynafs.storage.index.index_files import CURRENT_FILE, current_manifest, data_files
+from dynafs.storage.index.log_padding import LogPadding, mark_gaps
 from dynafs.storage.index.page_cache_watch import PageCacheWatch
 from dynafs.storage.index.rocks_options import index_options
 from dynafs.storage.index.writers import Writers, closed_error
@@ -82,6 +83,7 @@ class RocksIndex(Index):
         self._brief = ReadOptions()
         self._brief.set_max_skippable_internal_keys(BRIEF_MARKS_MAX)
         self._page_cache = PageCacheWatch()
+        self._padding = LogPadding(path)
         self._at_once = WriteOptions()
         self._at_once.no_slowdown = True
         try:
@@ -100,6 +102,7 @@ class RocksIndex(Index):
         )
         try:
             self._path.mkdir(mode=0o700, exist_ok=True)
+            mark_gaps(self._path)
             with self.ballast.flushing():
                 self._db = Rdict(str(self._path), options, column_families=families)
         except Exception as error:
@@ -204,7 +207,8 @@ class RocksIndex(Index):
         """Apply a batch atomically. Raises StoreError."""
         rocks = cast("RocksBatch", batch)
         raw = rocks.encoded(self._handles)
-        self.ballast.before_write(raw.size_in_bytes())
+        self.ballast.before_write(size_bytes := raw.size_in_bytes())
+        self._padding.unsynced_bytes += size_bytes
         with self._writers:
             if rocks.opening != self.opening:
                 raise StoreFailed("the index was reopened during a write")
@@ -262,11 +266,14 @@ class RocksIndex(Index):
         """Make all applied batches durable. Raises StoreError."""
         self._reopen_if_broken()
         with self._writers:
+            self._padding.before_sync(has_room=not self.ballast.is_short)
+            began_s = time.monotonic()
             try:
                 # Not WriteOptions.sync: rocksdict holds the interpreter lock during that, but releases it here.
                 self._db.flush_wal(True)  # noqa: FBT003
             except Exception as error:  # noqa: BLE001  it is raised
                 self._fail_write(error, "sync the index")
+            self._padding.after_sync(time.monotonic() - began_s)
 
     def compact(self, family: str, start: bytes) -> bytes | None:
         """See `Index.compact`. One table at a time, which limits the space that it takes."""
