@@ -2,8 +2,11 @@
 
     tools/dev bench disks --against HEAD~3 --json disks.json        every case, before and after
     tools/dev bench disks put_16m_1 get_16m --only dynafs,dynafs-4+2        some cases, without the other stores
+    tools/dev bench disks refill scrub --only dynafs --scale 0.2    a quick count
+    tools/dev bench disks idle --idle-seconds 600                   all columns wait at the same time
 
 A word chooses a group, or the cases whose names begin with it. The last number of a name counts its clients.
+Without a word, 4+2 runs only the groups put, cold and idle.
 Garage syncs its writes, and runs put_16m_16 and put_16m_64 only if they are named in full. MinIO stores 2+1 shards.
 Cold means that the disks were mounted again, the nodes restarted, and no file is read twice. Rates need a quiet
 machine; disk time, seeks and flushes depend on it far less. Nodes inherit DYNAFS_* variables.
@@ -36,7 +39,7 @@ from tools.bench.machine import heading
 from tools.bench.peers.results import DYNAFS, Results
 from tools.checkout import ROOT, checked_out, git
 from tools.faults.disks.disk import MODEL
-from tools.faults.disks.isolation import obstacle, run_isolated
+from tools.faults.disks.isolation import interrupt_once, obstacle, run_isolated
 from tools.faults.workplace import workplace
 
 PROGRAMS = {"minio": minio_cluster.server_program, GARAGE: garage_cluster.server_program}
@@ -61,6 +64,7 @@ def main() -> int:
 
 
 def _measure_all(chosen: argparse.Namespace) -> int:
+    interrupt_once()
     subprocess.run(["sh", "-c", minio_cluster.LOOPBACK_SETUP], check=True)
     command = shlex.join(["tools/dev", "bench", "disks", *sys.argv[1:-2]])
     setup = [f"`{command}` at commit {git('describe', '--always', '--dirty')}", heading(), f"emulated disks: {MODEL}"]

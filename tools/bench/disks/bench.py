@@ -17,6 +17,7 @@ from tools.bench.machine import KIB, MIB
 from tools.bench.peers.results import CaseFailed
 from tools.bench.peers.stores import DynafsStore, PeerStore
 from tools.bench.programs import READY_TIMEOUT_S
+from tools.bench.s3_requests import BUCKET
 from tools.faults.disks.disk import Disk, Work, mounted_disks
 
 NODES = range(3)
@@ -106,11 +107,36 @@ class Bench:
             until_accepted("GET", self.store.url("GET", FIRST.target, node), FIRST)
         self.is_cold, self._started_s = True, time.monotonic()
 
+    @contextmanager
+    def real_starts(self) -> Iterator[None]:
+        """For a start that is timed. Otherwise nodes are forked from a process that has done their imports."""
+        if isinstance(self.store, DynafsStore):
+            self.store.cluster.is_forked = False
+        yield
+        if isinstance(self.store, DynafsStore):
+            self.store.cluster.is_forked = True
+
+    def wait_for_drives(self) -> None:
+        """Wait until every node of MinIO uses all drives. After a start it may do without one for a while."""
+        deadline_s = time.monotonic() + READY_TIMEOUT_S
+        left = list(NODES) if self.store.name == "minio" else []
+        while left:
+            file = new_file("drives", KIB)
+            until_accepted("PUT", self.store.url("PUT", file.target, left[-1]), file)
+            if all((disk.path / f"{BUCKET}{file.target}").exists() for disk in self.disks):
+                left.pop()
+            elif time.monotonic() > deadline_s:
+                raise CaseFailed("a drive stays offline")
+            else:
+                time.sleep(0.5)
+
     def make_cold(self) -> None:
         """Empty the caches of the nodes and the kernel, then turn delays on."""
         if not self.is_cold:
             self.stop_cold()
             self.restart()
+        self.set_delays(are_on=False)
+        self.wait_for_drives()
         time.sleep(max(0, self._started_s + AFTER_START_S - time.monotonic()))
         # Jobs of dynafs read its index after a start. The others have an inode per file, which eviction would cache.
         self.evict() if isinstance(self.store, DynafsStore) else self.settle()
@@ -129,7 +155,7 @@ def running(contender: Contender, work: Path, options: Options) -> Iterator[Benc
     store: DynafsStore | PeerStore
     if contender.source:
         store = DynafsStore(contender.name, folder, contender.source)
-        store.is_coded, store.cluster.is_forked = contender.is_coded, False
+        store.is_coded = contender.is_coded
         homes = [store.cluster.data(name) for name in store.cluster.names]
     else:
         store = PeerStore(contender.name, folder)
@@ -141,6 +167,7 @@ def running(contender: Contender, work: Path, options: Options) -> Iterator[Benc
             until_accepted("PUT", store.url("PUT", ""))
             for node in NODES:
                 until_accepted("PUT", store.url("PUT", FIRST.target, node), FIRST)
+            bench.wait_for_drives()
             yield bench
         finally:
             bench.set_delays(are_on=False)

@@ -4,14 +4,14 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import NamedTuple
 
-from tools.bench.disks import request_cases
+from tools.bench.disks import index_cases, job_cases, request_cases, wear_cases
 from tools.bench.disks.bench import Bench
 from tools.bench.disks.request_cases import SMALL
 from tools.bench.links.stores import Contender
-from tools.bench.machine import MIB
+from tools.bench.machine import KIB, MIB
 from tools.bench.peers.results import Sample
 
-GARAGE = "garage-fsync"
+GARAGE, IDLE, LARGE_INDEX = "garage-fsync", "idle", "index 10x its cache"
 PEERS = ("minio", GARAGE)
 SIZES = {"4k": (SMALL, "4 KiB"), "1m": (MIB, "1 MiB"), "16m": (16 * MIB, "16 MiB"), "64m": (64 * MIB, "64 MiB")}
 
@@ -37,7 +37,17 @@ def _loads(method: str, *more: tuple[str, int]) -> dict[str, Case]:
     return cases
 
 
-#: {group: its cases}. The cases of a group share a cluster.
+def _refills(kind: str) -> dict[str, Case]:
+    measure, label = partial(job_cases.refill, is_small=kind == "small"), f"refill of {kind} files"
+    return {
+        f"refill_{kind}_alone": Case(label, partial(measure, has_load=False)),
+        f"refill_{kind}_load": Case(
+            f"{label} beside {job_cases.GETS_PER_S} GETs a second", partial(measure, has_load=True)
+        ),
+    }
+
+
+#: {group: its cases}. The cases of a group share a cluster, so those that change its settings come last.
 GROUPS = {
     "put": _loads("put", ("16m", 64)),
     "cold": {
@@ -45,6 +55,32 @@ GROUPS = {
         "page": Case("cold page of 1,000 files, s", request_cases.page, SMALL),
         **_loads("get", ("64m", 4)),
     },
+    "small": {
+        "folders": Case("cold listing of folders", index_cases.folders),
+        "census": Case("census", partial(job_cases.record_job, name="census")),
+        "walk": Case("walk", partial(job_cases.record_job, name="walk")),
+        **_refills("small"),
+        "index_page": Case(f"{LARGE_INDEX}, page of 1,000 files", index_cases.large_page),
+        "index_folders": Case(f"{LARGE_INDEX}, listing of folders", index_cases.large_folders),
+        **{
+            f"index_{method}_{clients}": Case(
+                f"{LARGE_INDEX}, {method.upper()} 4 KiB, {clients}", partial(measure, clients=clients)
+            )
+            for method, measure in (("get", index_cases.large_get), ("put", index_cases.large_put))
+            for clients in (1, 16)
+        },
+    },
+    "large": {
+        "scrub": Case("scrub", job_cases.scrub),
+        **_refills("large"),
+        "conversion": Case("conversion to 4+2", job_cases.conversion),
+    },
+    "wear": {
+        "wear_1m": Case("files of 1 MiB", partial(wear_cases.amplification, size_bytes=MIB, count=100)),
+        "wear_4k": Case("files of 4 KiB", partial(wear_cases.amplification, size_bytes=SMALL, count=8000)),
+        "wear_60k": Case("files of 60 KiB", partial(wear_cases.amplification, size_bytes=60 * KIB, count=2000)),
+    },
+    IDLE: {IDLE: Case("idle", wear_cases.idle)},
 }
 CASES = {name: case for group in GROUPS.values() for name, case in group.items()}
 WITH_PEERS = (*GROUPS["put"], *GROUPS["cold"])
@@ -62,6 +98,8 @@ def cases_of(contender: Contender, words: Sequence[str]) -> list[str]:
     chosen = {name for word in words for name in named(word)} or set(CASES)
     if not contender.source:
         chosen &= set(WITH_PEERS)
+    if contender.is_coded:
+        chosen = chosen - {"conversion"} if words else {*WITH_PEERS, IDLE}
     if contender.name == GARAGE:
         chosen -= set(SLOW_IN_GARAGE) - set(words)
     return [name for name in CASES if name in chosen]

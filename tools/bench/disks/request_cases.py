@@ -38,9 +38,9 @@ def measure_load(bench: Bench, method: str, files: Iterable[File], clients: int)
     }  # fmt: skip
 
 
-def put(bench: Bench, size_bytes: int, clients: int) -> Sample:
+def put(bench: Bench, size_bytes: int, clients: int, prefix: str = "put") -> Sample:
     bench.settle()
-    return measure_load(bench, "PUT", (new_file("put", size_bytes) for _ in count()), clients)
+    return measure_load(bench, "PUT", (new_file(prefix, size_bytes) for _ in count()), clients)
 
 
 def stock(bench: Bench, size_bytes: int) -> list[File]:
@@ -63,7 +63,8 @@ def start(bench: Bench) -> Sample:
     bench.stop_cold()
     bench.set_delays(are_on=True)
     before, began_s = bench.work, time.monotonic()
-    bench.restart()
+    with bench.real_starts():
+        bench.restart()
     return {"seconds": time.monotonic() - began_s, **cost(bench.work.since(before))}
 
 

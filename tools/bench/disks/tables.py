@@ -1,6 +1,7 @@
 """The results as Markdown."""
 
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from tools.bench.disks.cases import CASES, PEERS, WITH_PEERS
 from tools.bench.links.stores import OWN
@@ -8,15 +9,28 @@ from tools.bench.peers.results import Results, Sample
 from tools.bench.peers.tables import NAMES, number, table
 
 COUNTS = ("seeks", "flushes", "read_kib", "written_kib")
+#: {a figure of dynafs alone: its label}, in the order of the rows. The others are only in the JSON.
+FIGURES = {
+    "rate": "requests a second", "mb_per_s": "MB/s", "steady_mb_per_s": "MB/s between 10 and 90 %",
+    "files_per_s": "files a second", "steady_files_per_s": "files a second between 10 and 90 %",
+    "seconds": "seconds", "percent": "% done in that time", "items": "items checked", "disk_ms": "ms of disk time",
+    "writes": "writes", "reads": "reads", "seeks": "seeks", "flushes": "flushes", "read_kib": "KiB read",
+    "seeks_per_mb": "seeks per MB", "flushes_per_mb": "flushes per MB", "rest_s": "longest rest of all disks, s",
+    "written_per_byte": "bytes written per byte", "healthz_ms": "worst `/healthz`, ms", "get_ms": "worst GET, ms",
+}  # fmt: skip
 
 
 def document(results: Results, stores: Sequence[str]) -> str:
     """Return the setup, all tables that have rows, and the errors."""
     ran = [case for case in CASES if case in results.samples or case in results.errors]
     shared = [case for case in ran if case in WITH_PEERS]
+    own = [case for case in ran if case not in WITH_PEERS]
     tables = {
         "Requests a second, and in brackets ms of disk time per request and disk.": _rates(results, shared, stores),
         "Seeks / flushes / KiB read / KiB written, per request and disk.": _counts(results, shared, stores),
+        "Counts are per disk, and per request where there are requests. A refill includes the node's start.": _alone(
+            results, own, stores
+        ),
     }
     errors = [f"- {case}, {store}: {why}" for case, found in results.errors.items() for store, why in found.items()]
     parts = (
@@ -54,6 +68,17 @@ def _counts(results: Results, cases: Sequence[str], stores: Sequence[str]) -> st
 
     rows = [[f"`{case}`", *_cells(results, case, stores, cell)] for case in cases]
     return table(["case", *_names(stores)], rows)
+
+
+def _alone(results: Results, cases: Sequence[str], stores: Sequence[str]) -> str:
+    present = {store for case in cases for store in (*results.summary(case), *results.errors.get(case, {}))}
+    stores, rows = [store for store in stores if store in present], []
+    for case in cases:
+        samples = results.summary(case).values()
+        first, *others = [name for name in FIGURES if any(name in sample for sample in samples)] or ["seconds"]
+        labels = {first: f"{CASES[case].label}: {FIGURES[first]}"} | {name: f"- {FIGURES[name]}" for name in others}
+        rows += [[label, *_cells(results, case, stores, partial(_figure, name))] for name, label in labels.items()]
+    return table(["dynafs alone", *stores], rows)
 
 
 def _figure(name: str, sample: Sample) -> str:

@@ -7,6 +7,7 @@ census then has to find three good copies of everything. Chunks that arrive duri
 
 import asyncio
 import json
+import shutil
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -115,21 +116,26 @@ class Refill:
             raise CaseFailed(f"the wiped node is not complete after {limit_s} s; {back}")
 
 
-@asynccontextmanager
-async def refilling(store: DynafsStore, files: int, chunk_bytes: int) -> AsyncIterator[Refill]:
-    """Kill a node, empty its disk, start it again and watch it."""
+async def wipe(store: DynafsStore) -> None:
+    """Kill a node, and empty its disk and its log."""
     cluster = store.cluster
     await cluster.kill(WIPED)
     key = cluster.data(WIPED) / "node.key"
     # Turning on a code pins the keys, and a new one would wait for an operator's `ring trust`.
-    kept = key.rename(store.folder / key.name) if store.is_coded else None
+    kept = shutil.move(key, store.folder / key.name) if store.is_coded else None
     cluster.wipe(WIPED)
     if kept is not None:
-        kept.rename(key)
+        shutil.move(kept, key)
     cluster.log(WIPED).unlink()
+
+
+@asynccontextmanager
+async def refilling(store: DynafsStore, files: int, chunk_bytes: int) -> AsyncIterator[Refill]:
+    """Kill a node, empty its disk, start it again and watch it."""
+    await wipe(store)
     await store.settle(0)
     refill = Refill(store, files, chunk_bytes)
-    await cluster.launch(WIPED, source=store.source)
+    await store.cluster.launch(WIPED, source=store.source)
     watcher = asyncio.create_task(refill.watch())
     try:
         yield refill

@@ -99,9 +99,9 @@ class DynafsStore(Store):
         await self.cluster.start(source=self.source)
         await s3_lines(self.folder, None)  # creates the access key
         if self.is_coded:
-            await self._turn_code_on()
+            await self.turn_code_on()
 
-    async def _turn_code_on(self) -> None:
+    async def turn_code_on(self) -> None:
         async with DynafsClient(self.native_urls[0]) as client:
             if (await client.ring()).epoch > 1:
                 return

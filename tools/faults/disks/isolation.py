@@ -16,6 +16,7 @@ NEEDED = {
 }  # fmt: skip
 #: No user namespace, in which ext4 cannot be mounted.
 ISOLATED = ("setpriv", "--pdeathsig", "KILL", "unshare", "--net", "--pid", "--mount-proc", "--kill-child")
+SIGNALS = (signal.SIGINT, signal.SIGTERM)
 
 
 def obstacle() -> str:
@@ -33,12 +34,23 @@ def run_isolated(work: Path, *arguments: str) -> int:
     as SIGINT, and it is waited for.
     """
     subprocess.run(["cc", "-O2", "-o", work / EMULATOR, Path(__file__).with_name(f"{EMULATOR}.c")], check=True)
-    for number in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, signal.default_int_handler)
+    interrupt_once()
     command = [*ISOLATED, sys.executable, *sys.orig_argv[1:], *arguments]
     with subprocess.Popen(command, stdin=subprocess.DEVNULL, start_new_session=True) as unshare:
-        while True:
-            try:
-                return unshare.wait()
-            except KeyboardInterrupt:
-                os.killpg(unshare.pid, signal.SIGINT)
+        try:
+            return unshare.wait()
+        except KeyboardInterrupt:
+            os.killpg(unshare.pid, signal.SIGINT)
+            return unshare.wait()
+
+
+def interrupt_once() -> None:
+    """Let the first SIGINT or SIGTERM raise KeyboardInterrupt, and no further one disturb the cleanup."""
+
+    def interrupt(*_: object) -> None:
+        for number in SIGNALS:
+            signal.signal(number, signal.SIG_IGN)
+        raise KeyboardInterrupt
+
+    for number in SIGNALS:
+        signal.signal(number, interrupt)
