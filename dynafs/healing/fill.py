@@ -2,7 +2,8 @@
 
 Rule: the node lists a range of ids at all its holders. It copies a fragment that another node has, and rebuilds any
 other from four of its stripe, with the references of one of them. A stripe with fewer is what a failed write or a
-delete has left, unless a holder that did not answer could complete it.
+delete has left, unless a holder that did not answer could complete it. Most gaps wait in a `fetch_queue` for the end
+of the listing, and their partitions are then listed again.
 
 A partition is complete when nothing has failed or is in doubt, and the holders of four slots have answered from intact
 disks. With the version of a moving ring in each request, these reject every stripe that is still written by the old
@@ -10,14 +11,16 @@ table, so none is acknowledged behind the fill.
 """
 
 import asyncio
+import struct
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial
 from typing import NamedTuple
 
 from dynafs.coordinator.chunk_reads import ChunkBytes, HedgedChunkRead
 from dynafs.errors import ChunkMismatch, ChunkUnavailable, DynafsError, PeerError, RemoteProtocolError, RingChanged
 from dynafs.files.manifest import split_ids
+from dynafs.healing.fetch_queue import FetchQueue, Wanted
 from dynafs.healing.transfer import OfferedChunk, Transfers, offered_chunks
 from dynafs.jobs.job import Job
 from dynafs.jobs.tasks import gather_bounded
@@ -28,13 +31,15 @@ from dynafs.ports import Store
 from dynafs.replica.fragments import END
 from dynafs.replica.references import PAGE_CHUNKS
 from dynafs.ring import leaves_per_partition
-from dynafs.ring.fragments import DATA_SLOTS, SLOTS, Place, slot_of, stripe_of
+from dynafs.ring.fragments import DATA_SLOTS, SLOTS, Place, fragment_id, slot_of, stripe_of
 from dynafs.wire.erasure import encode
 from dynafs.wire.messages import ReadChunk
 from dynafs.wire.messages.fragments import ListedFragments, ListFragments
 
 #: Neighbouring partitions that are listed together.
 RUN_PARTITIONS = 16
+#: A gap in the queue: a bit for each wanted slot, and for each slot the number of a node that has it, or -1.
+_NOTE = struct.Struct(f">B{SLOTS}h")
 
 
 class _Gap(NamedTuple):
@@ -48,6 +53,20 @@ class _Gap(NamedTuple):
         """The fragment whose references are copied."""
         return next((one for one in self.listed if one.piece_id in self.wanted), self.listed[0])
 
+    def packed(self, numbers: Mapping[str, int]) -> Wanted:
+        """Return the gap for the queue, with the first place of each fragment. numbers: of the nodes."""
+        holders = {slot_of(piece_id): numbers[node] for node, piece_id in reversed(self.listed)}
+        slots = sum({1 << slot_of(one) for one in self.wanted})
+        return Wanted(self.wanted[0], _NOTE.pack(slots, *(holders.get(slot, -1) for slot in range(SLOTS))))
+
+    @classmethod
+    def unpacked(cls, queued: Wanted, nodes: Sequence[str]) -> "_Gap":
+        """Return a gap from the queue, with its places sorted."""
+        slots, *holders = _NOTE.unpack(queued.note)
+        ids = [fragment_id(queued.piece_id, slot) for slot in range(SLOTS)]
+        listed = sorted(Place(nodes[number], one) for number, one in zip(holders, ids, strict=True) if number >= 0)
+        return cls([one for one in ids if slots >> slot_of(one) & 1], listed)
+
 
 class Fill:
     """One fill by the current ring, on behalf of a job. Failures are noted there."""
@@ -57,17 +76,25 @@ class Fill:
         self._job, self._cluster, self._store, self._transfers = job, cluster, store, transfers
         self._view, self._window, self._ring_version = cluster.view, transfers.window, ring_version
         self._incomplete: set[int] = set()
+        #: the partitions with gaps in the queue, and {node: its number there}
+        self._queued, self._numbers = set[int](), dict[str, int]()
         #: {source: why its fragments could not be listed}
         self.errors: dict[str, DynafsError] = {}
 
     async def run(self, partitions: Iterable[int]) -> set[int]:
         """Fill these partitions; return those that are not complete. Raises RingChanged."""
-        runs = list(_runs(sorted(partitions)))
-        self._job.progress.begin("fragments", sum(map(len, runs)))
-        await gather_bounded(map(self._fill_run, runs), min(len(runs), BATCHES_MAX))
+        with closing(FetchQueue(self._job, self._cluster, self._store, self._window)) as queue:
+            await self._fill_all(partitions, queue)
+            await queue.drain(self._close_queued)
+        await self._fill_all(self._queued, None)
         return self._incomplete
 
-    async def _fill_run(self, run: range) -> None:
+    async def _fill_all(self, partitions: Iterable[int], queue: FetchQueue | None) -> None:
+        runs = list(_runs(sorted(partitions)))
+        self._job.progress.begin("fragments", sum(map(len, runs)))
+        await gather_bounded((self._fill_run(run, queue) for run in runs), min(len(runs), BATCHES_MAX))
+
+    async def _fill_run(self, run: range, queue: FetchQueue | None) -> None:
         view = self._view
         nodes = sorted({node for partition in run for node in view.holders_of(partition)})
         after, before = self._start_of(run.start), self._start_of(run.stop)
@@ -81,7 +108,7 @@ class Fill:
             end = min((reply.end for reply in replies.values()), default=before)
             gaps = [self._gap(stripe, listed, replies) for stripe, listed in stripes.items() if stripe < end]
             share = (_fraction(end) - _fraction(after)) * view.partition_count
-            await self._close_all([gap for gap in gaps if gap.wanted], share)
+            await self._close_all([gap for gap in gaps if gap.wanted], share, queue)
             after = end
 
     def _start_of(self, partition: int) -> bytes:
@@ -135,18 +162,41 @@ class Fill:
         ring = self._view.ring
         return (node in ring.zones and node not in ring.vacated) or self._cluster.is_up(node)
 
-    async def _close_all(self, gaps: Sequence[_Gap], share: float) -> None:
+    async def _close_all(self, gaps: Sequence[_Gap], share: float, queue: FetchQueue | None) -> None:
         """share: of the job's progress."""
-        gaps_at: dict[str, list[_Gap]] = {}
+        if not gaps:
+            self._job.progress.advance(share)
+            return
+        part, gaps_at = share / len(gaps), dict[str, list[_Gap]]()
+        if queue is not None:
+            direct = queue.split(len(gaps), part)
+            await self._put_off(gaps[direct:], queue)
+            gaps = gaps[:direct]
         for gap in gaps:
             gaps_at.setdefault(gap.source.node, []).append(gap)
-        self._job.progress.advance(0 if gaps else share)
         for node, some in gaps_at.items():
             for start in range(0, len(some), PAGE_CHUNKS):
-                failed = await self._close_page(node, some[start : start + PAGE_CHUNKS], share / len(gaps))
+                failed = await self._close_page(node, some[start : start + PAGE_CHUNKS], part)
                 self._incomplete.update(self._view.partition_of(gap.wanted[0]) for gap in failed)
 
-    async def _close_page(self, node: str, gaps: Sequence[_Gap], share: float) -> Sequence[_Gap]:
+    async def _put_off(self, gaps: Sequence[_Gap], queue: FetchQueue) -> None:
+        later: dict[str, dict[bytes, Wanted]] = {}
+        for gap in gaps:
+            # One holder sets the order for all: they have stored their fragments at the same time.
+            gap.listed.sort()
+            for node, _ in gap.listed:
+                self._numbers.setdefault(node, len(self._numbers))
+            later.setdefault(gap.source.node, {})[gap.source.piece_id] = gap.packed(self._numbers)
+            self._queued.add(self._view.partition_of(gap.wanted[0]))
+        await queue.add(later)
+
+    async def _close_queued(self, node: str, run: Sequence[Wanted], part: float, turn: asyncio.Lock) -> None:
+        nodes = list(self._numbers)
+        await self._close_page(node, [_Gap.unpacked(one, nodes) for one in run], part, turn)
+
+    async def _close_page(
+        self, node: str, gaps: Sequence[_Gap], share: float, turn: asyncio.Lock | None = None
+    ) -> Sequence[_Gap]:
         """Return the gaps that are left. The next listing shows whether their stripes were removed meanwhile."""
         try:
             ask = partial(offered_chunks, self._cluster, node, [gap.source.piece_id for gap in gaps])
@@ -159,7 +209,7 @@ class Fill:
             Move(partial(self._close, gap, one), len(gap.wanted) * one.size_bytes, SLOTS * one.size_bytes, share)
             for gap, one in found
         )
-        failed = [found[number][0] for number in await self._window.run(self._job, moves)]
+        failed = [found[number][0] for number in await self._window.run(self._job, moves, turn)]
         return failed + [gap for gap in gaps if gap.source.piece_id not in offered]
 
     async def _close(self, gap: _Gap, offered: OfferedChunk) -> int:

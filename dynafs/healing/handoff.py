@@ -29,6 +29,7 @@ from dynafs.coordinator.chunk_reads import ChunkBytes
 from dynafs.coordinator.copies import repair_chunk, send_copy
 from dynafs.errors import PeerRefused, PeerTimeout, PeerUnreachable, RingOutdated
 from dynafs.files.history.upkeep import is_reapable
+from dynafs.healing.cold_rows import load_rows
 from dynafs.healing.rescue import RescueGuard
 from dynafs.healing.transfer import Transfers
 from dynafs.healing.verification import verified_hash
@@ -188,6 +189,7 @@ class Handoff:
             if hint.chunk_id:
                 await self._send_chunk(hint)
                 return True
+            await load_rows(self._store.load_records, [hint.key])
             data = self._store.read_record(hint.key)
             if data and not await self._has_stray(hint, data):
                 await send_copy(self._cluster, hint.target, StoreRecord(hint.key), data)
@@ -220,6 +222,7 @@ class Handoff:
     async def _send_chunk(self, hint: Hint) -> None:
         """Raises ChunkUnavailable if no node has good bytes. The hint then stays: a read error may pass."""
         piece_id, store = hint.chunk_id, self._store
+        await load_rows(store.load_chunks, [piece_id])
         # A piece that is missing here was collected or converted.
         if store.chunk_state(piece_id) == "missing" or (body := await self._lacking_body(hint)) is None:
             return

@@ -7,6 +7,7 @@ from functools import partial
 from dynafs.coordinator.copies import send_copy
 from dynafs.coordinator.stripes.presence import converted_among
 from dynafs.errors import DynafsError
+from dynafs.healing.cold_rows import load_rows
 from dynafs.healing.transfer import Merge, MissingCopy, Transfers, pull_record
 from dynafs.healing.tree_comparison import Leaf, TreeReader
 from dynafs.healing.tree_descent import Ranges
@@ -81,6 +82,7 @@ class LeafExchange:
         }
         pulls = (Move(partial(self._pull_record, node, key)) for (key, _), node in sources.items())
         await self._window.run(self._job, pulls)
+        await load_rows(self._store.load_records, [key for leaf in leaves for key in _disputed(leaf)])
         await self._window.run(self._job, self._record_sends(leaves))
 
     async def _pull_record(self, node: str, key: bytes) -> int:
@@ -88,8 +90,9 @@ class LeafExchange:
 
     def _record_sends(self, leaves: Collection[Leaf]) -> Iterator[Move]:
         for leaf in leaves:
+            disputed = _disputed(leaf)
             for node, rows in leaf.theirs.items():
-                for key in leaf.own | rows:
+                for key in (one for one in disputed if one in leaf.own or one in rows):
                     data = self._store.read_record(key)
                     if data and record_digest(data) != rows.get(key):
                         yield Move(partial(self._send_record, node, key), len(data))
@@ -110,6 +113,7 @@ class LeafExchange:
                 lacking = [node for node, rows in leaf.theirs.items() if chunk_id not in rows]
                 if lacking and self._is_sender(chunk_id, {*lacking, *refilling}):
                     lacks[chunk_id] = lacking
+        await load_rows(self._store.load_chunks, list(lacks))
         large = (one for one in lacks if is_codable(self._store.chunk_size_bytes(one)))
         for chunk_id in await converted_among(self._cluster, large):
             del lacks[chunk_id]
@@ -160,3 +164,8 @@ class LeafExchange:
 
     def _owners_up(self, hash_bytes: bytes) -> list[str]:
         return [node for node in self._cluster.owners(hash_bytes) if self._cluster.is_up(node)]
+
+
+def _disputed(leaf: Leaf) -> list[bytes]:
+    """Return the keys whose records are not the same on all nodes."""
+    return sorted({key for rows in leaf.theirs.values() for key, _ in rows.items() ^ leaf.own.items()})

@@ -26,6 +26,7 @@ from dynafs.coordinator.stripes.presence import ask_holders
 from dynafs.errors import DynafsError
 from dynafs.files import Version
 from dynafs.files.name import file_key
+from dynafs.healing.cold_rows import load_rows
 from dynafs.healing.handoff import Handoff
 from dynafs.healing.histories import HistoryRepair
 from dynafs.healing.tombstones import TombstoneReaper
@@ -105,6 +106,7 @@ class RecordWalk:
             await job.step()
             hints = (self._try(self._handoff.hint_record(key)) for key in strays)
             await gather_bounded(hints, min(len(strays), FILES_AT_ONCE))
+            await load_rows(self._store.load_records, keys)
             await self._try(self._reaper.reap(keys))
             await gather_bounded(map(self._repair_file, keys), min(len(keys), FILES_AT_ONCE))
             job.status.items += len(keys)

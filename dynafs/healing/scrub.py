@@ -2,33 +2,55 @@
 
 Problem: a flipped bit in a chunk that is never read goes unnoticed, and the other copies may decay in the meantime.
 
-Rule: all chunks are read in the order of their ids and verified against them, at the pace that finishes one pass in
-`scrub_period_s`, but at least at `RATE_BYTES_PER_S_MIN`, and faster when an operator started the scrub. The store
-quarantines a corrupt chunk, and a good copy from another owner replaces it at once. The position is durable, so a
-restart continues there. Each run begins with the chunks that are still in quarantine.
+Rule: all chunks are read in the order of the disk (`disk_order`) and verified against their ids, at the pace that
+finishes one pass in `scrub_period_s`, but at least at `RATE_BYTES_PER_S_MIN`, and faster when an operator started the
+scrub. The store quarantines a corrupt chunk, and a good copy from another owner replaces it at once. The position is
+durable, so a restart continues there. Each run begins with the chunks that are still in quarantine.
 
 Tested in the simulator: bits flip at random, and all copies must be good again before any read.
 """
 
+from collections.abc import Iterator, Sequence
+from contextlib import closing
+from typing import NamedTuple
+
+import msgspec
+
 from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.errors import ChunkCorrupt, ChunkMissing, DynafsError
+from dynafs.healing.disk_order import DiskOrder
 from dynafs.healing.segment_usage import segment_usage
 from dynafs.jobs.job import Job, JobRegistry
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
-from dynafs.ports import Store
+from dynafs.ports import Store, StoredChunk
 
 log = get_logger()
 
+CURSOR_FACT = "scrub_cursor"
+#: The id up to which a version up to 0.3.0 has got. Its pass is finished with the later ids.
 POSITION_FACT = "scrub_position"
-#: Chunks per page of the index.
-PAGE_CHUNKS = 256
+#: Limits of what is read in one go. Clients of the same disk wait for it.
+PAGE_CHUNKS, BATCH_BYTES_MAX = 256, 4 << 20
 #: Slowest pace. A small store is read quickly instead of a little all the time.
 RATE_BYTES_PER_S_MIN = 1 << 20
 #: Slowest pace when an operator started the scrub: fast enough to watch, a fraction of what disks and hashing can do.
 RATE_ASKED_FOR_BYTES_PER_S_MIN = 64 << 20
 #: Bytes read between two saves of the position.
 POSITION_EVERY_BYTES = 256 << 20
+
+
+class _Cursor(NamedTuple):
+    """How far a pass is. last: segment and offset of a chunk. open_ends: {segment that could still grow: its size} when
+    the chunks were listed. Compaction may have moved later chunks there."""
+
+    last: tuple[int, int]
+    open_ends: dict[int, int]
+
+    def is_due(self, chunk: StoredChunk) -> bool:
+        """Return whether the pass may not have read a chunk yet."""
+        end = self.open_ends.get(chunk.segment)
+        return (chunk.segment, chunk.offset) > self.last or (end is not None and chunk.offset >= end)
 
 
 class Scrubber:
@@ -40,23 +62,38 @@ class Scrubber:
 
     async def _scrub(self, job: Job) -> None:
         await self.retry_quarantined(job)
+        usages, cursor, unsaved_bytes = await segment_usage(self._store, job), self._stored_cursor(), 0
         # Plain sizes set the pace: decompressing and hashing take their time, however little is read.
-        total_bytes = sum(one.stored_bytes + one.saved_bytes for one in await segment_usage(self._store, job))
-        after, unsaved_bytes = self._store.fact(POSITION_FACT) or b"", 0
-        while True:
-            page = await self._store.scan_chunks(after, PAGE_CHUNKS)
-            for chunk in page:
-                await job.step(job.pace_s(chunk.size_bytes, self._rate(job, total_bytes)))
-                await self._check(job, chunk.chunk_id)
-                unsaved_bytes += chunk.size_bytes
-            if len(page) < PAGE_CHUNKS:
-                break
-            after = page[-1].chunk_id
-            if unsaved_bytes >= POSITION_EVERY_BYTES:
-                await self._store.put_fact(POSITION_FACT, after)
-                unsaved_bytes = 0
-        if self._store.fact(POSITION_FACT):
-            await self._store.put_fact(POSITION_FACT, b"")
+        total_bytes = sum(one.stored_bytes + one.saved_bytes for one in usages)
+        open_ends = {one.number: one.size_bytes for one in usages if one.is_open}
+        # Segments that begin during the listing are only partly in it, so the cursor stays before them.
+        end = max((one.number for one in usages), default=0) + 1, 0
+        with closing(DiskOrder(job, self._store)) as order:
+            async for page in order.collect(cursor.is_due, self._store.fact(POSITION_FACT) or b""):
+                await self._check_page(job, page, total_bytes)
+            while page := await order.take(PAGE_CHUNKS):
+                await self._check_page(job, page, total_bytes)
+                unsaved_bytes += sum(one.size_bytes for one in page)
+                last = page[-1].segment, page[-1].offset
+                if unsaved_bytes >= POSITION_EVERY_BYTES and cursor.last < last < end:
+                    await self._store.put_fact(CURSOR_FACT, msgspec.msgpack.encode(_Cursor(last, open_ends)))
+                    unsaved_bytes = 0
+        for name in (CURSOR_FACT, POSITION_FACT):
+            if self._store.fact(name):
+                await self._store.put_fact(name, b"")
+
+    def _stored_cursor(self) -> _Cursor:
+        try:
+            return msgspec.msgpack.decode(self._store.fact(CURSOR_FACT) or b"", type=_Cursor)
+        except msgspec.DecodeError:
+            return _Cursor((0, 0), {})
+
+    async def _check_page(self, job: Job, page: Sequence[StoredChunk], total_bytes: int) -> None:
+        for batch in _batches(job, page):
+            await job.step(job.pace_s(sum(one.size_bytes for one in batch), self._rate(job, total_bytes)))
+            for chunk_id in await self._store.check_chunks(batch):
+                await self._check(job, chunk_id)
+            job.status.items += len(batch)
 
     async def retry_quarantined(self, job: Job) -> None:
         """Replace the chunks and fragments that are in quarantine, on behalf of a job."""
@@ -72,7 +109,7 @@ class Scrubber:
         return max(least, int(total_bytes / self._period_s))
 
     async def _check(self, job: Job, chunk_id: bytes) -> None:
-        job.status.items += 1
+        """Read a chunk wherever it is now."""
         try:
             await self._store.read_chunk(chunk_id)
         except ChunkCorrupt:
@@ -84,7 +121,7 @@ class Scrubber:
 
     async def _rebuild(self, job: Job, chunk_id: bytes) -> None:
         """Replace a corrupt chunk by a good copy: that of another owner, or its own if the error was transient."""
-        reference = self._store.reference_of(chunk_id)
+        reference = next(iter(await self._store.references_to([chunk_id], 1)), None)
         if reference is None:
             return
         try:
@@ -98,3 +135,13 @@ class Scrubber:
         job.status.mended += 1
         metrics.chunks_repaired.inc()
         log.info("chunk.repaired", chunk=chunk_id.hex(), node="here")
+
+
+def _batches(job: Job, chunks: Sequence[StoredChunk]) -> Iterator[Sequence[StoredChunk]]:
+    """Yield neighbours to read in one go, about a second's worth at most."""
+    first = size_bytes = 0
+    for after, chunk in enumerate(chunks, 1):
+        size_bytes += chunk.size_bytes
+        if after == len(chunks) or size_bytes >= min(BATCH_BYTES_MAX, job.status.bytes_per_s_max or 0):
+            yield chunks[first:after]
+            first, size_bytes = after, 0

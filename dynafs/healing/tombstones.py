@@ -23,6 +23,7 @@ import msgspec
 from dynafs.coordinator.backdated_delete import written_by_ms
 from dynafs.errors import DynafsError, StoreCorrupt
 from dynafs.files.history.upkeep import is_reapable
+from dynafs.healing.cold_rows import load_rows
 from dynafs.healing.stray_survey import NODES_AT_ONCE, StraySurvey
 from dynafs.jobs.tasks import gather_bounded
 from dynafs.membership import DiskHistory
@@ -119,6 +120,7 @@ class TombstoneReaper:
     async def serve(self, body: bytes) -> Answer[Stored]:
         """Remove tombstones that every owner holds, unless they are too young by this node's clock."""
         rows = checked_rows(body, "key and digest")
+        await load_rows(self._store.load_records, [key for key, _ in rows])
         due = self._due(rows)
         times_ms = [one.stamp.wall_ms for key in due for one in stored_record(self._settled(key)).versions]
         if times_ms and max(times_ms) > (self._disk.reaped_ms or 0):

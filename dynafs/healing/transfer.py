@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import NamedTuple
 
 from dynafs.coordinator.chunk_reads import ChunkBytes
@@ -11,6 +12,7 @@ from dynafs.coordinator.copies import repair_chunk, repair_pieces
 from dynafs.errors import DynafsError, RemoteProtocolError, RequestInvalid, StoreError, StoreFull
 from dynafs.files.manifest import CHUNK_ID_SIZE_BYTES
 from dynafs.files.policy import CHUNK_SIZE_BYTES_MAX
+from dynafs.healing.cold_rows import load_rows
 from dynafs.jobs.job import Job
 from dynafs.jobs.window import Window
 from dynafs.membership.cluster import Cluster
@@ -95,6 +97,7 @@ class Transfers:
         """Copy a chunk and all its references from a node; when they are durable, return the bytes fetched. Raises
         DynafsError."""
         first, size_bytes = offered.references[0], 0
+        await load_rows(self._store.load_chunks, [first.chunk_id])
         if self._store.chunk_state(first.chunk_id) != "present":
             size_bytes = await self._fetch_body(node, first)
             job.status.mended += 1
@@ -150,7 +153,9 @@ async def _later_references(cluster: Cluster, node: str, last: Reference) -> Asy
 
 async def add_references(store: Store, references: Iterable[Reference]) -> None:
     """Store references to local chunks; released ones stay released. Raises StoreError."""
-    writes = []
+    references, writes = list(references), []
+    for one in references:
+        await load_rows(partial(store.load_chunks, upload_id=one.upload_id), [one.chunk_id])
     for one in references:
         if store.reference(one.chunk_id, one.upload_id) is None:
             writes.append(store.confirm_reference(one.chunk_id, one.upload_id, one.key, keeps_release=True))

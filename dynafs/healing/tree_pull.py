@@ -3,14 +3,17 @@
 The leaves that differ are worked on in batches, several at a time, while the comparison goes on. What more than one
 source has is fetched once, and the sources share the load; if one does not deliver, the next is asked. Records are
 merged, chunks are verified when they are stored. A partition is complete for a source when nothing that it listed is
-missing here, durably.
+missing here, durably. Most chunks wait in a `fetch_queue` for the end of the comparison, which is then repeated.
 """
 
+import asyncio
 from collections.abc import Mapping, Sequence
+from contextlib import closing
 from functools import partial
 from typing import NamedTuple
 
 from dynafs.errors import ChunkMissing, DynafsError, Promised, RingChanged
+from dynafs.healing.fetch_queue import FetchQueue, Wanted
 from dynafs.healing.transfer import Merge, OfferedChunk, Transfers, offered_chunks, pull_record
 from dynafs.healing.tree_comparison import Rows, TreeReader, place_of
 from dynafs.healing.tree_descent import Ranges
@@ -38,7 +41,7 @@ class TreePull:
     ) -> None:
         """merge: merges a peer's record into the local one. ring_version: that sources must have, 0 for any."""
         self._job, self._cluster, self._transfers, self._merge = job, cluster, transfers, merge
-        self._view, self._window = cluster.view, transfers.window
+        self._store, self._view, self._window = store, cluster.view, transfers.window
         self._trees = TreeReader(job, cluster, store, transfers.window, ring_version)
         #: {source: partitions in which something could not be copied}
         self._failed: dict[str, set[int]] = {}
@@ -52,17 +55,28 @@ class TreePull:
             asked = {node: partitions for node, partitions in sources.items() if node not in self.errors}
             # The comparison is the start of the phase.
             self._job.progress.begin(kind, sum(map(len, asked.values())))
-            await self._trees.in_batches(kind, asked, self._pull_leaves, self._give_up)
+            if kind == "records" or await self._pull_in_order(asked):
+                await self._trees.in_batches(kind, asked, self._pull_leaves, self._give_up)
         return {
             node: [one for one in partitions if node not in self.errors and one not in self._failed[node]]
             for node, partitions in sources.items()
         }
 
+    async def _pull_in_order(self, sources: Mapping[str, Sequence[int]]) -> bool:
+        """Pull chunks through a queue; return whether it was used, so that some may be missing unnoticed."""
+        with closing(FetchQueue(self._job, self._cluster, self._store, self._window)) as queue:
+            await self._trees.in_batches("chunks", sources, partial(self._pull_leaves, queue=queue), self._give_up)
+            await queue.drain(self._take_run)
+            return queue.count > 0
+
+    async def _take_run(self, node: str, run: Sequence[Wanted], part: float, turn: asyncio.Lock) -> None:
+        await self._take_chunks(node, [_Entry(one.piece_id, b"") for one in run], part, turn)
+
     def _give_up(self, node: str, error: DynafsError) -> None:
         self._job.note(error)
         self.errors[node] = error
 
-    async def _pull_leaves(self, kind: str, batch: Ranges) -> None:
+    async def _pull_leaves(self, kind: str, batch: Ranges, queue: FetchQueue | None = None) -> None:
         if self._cluster.view.version != self._view.version:
             raise RingChanged(self._cluster.view.version)
         holders: dict[_Entry, list[str]] = {}
@@ -73,7 +87,17 @@ class TreePull:
         if not holders:
             self._job.progress.advance(batch.part)
             return
-        failed, part = dict[_Entry, list[str]](), batch.part / len(holders)
+        part = batch.part / len(holders)
+        if queue is not None:
+            later: dict[str, dict[bytes, Wanted]] = {}
+            for entry in list(holders)[queue.split(len(holders), part) :]:
+                for node in holders.pop(entry):
+                    later.setdefault(node, {})[entry.item] = Wanted(entry.item)
+            await queue.add(later)
+        await self._take_all(kind, holders, part)
+
+    async def _take_all(self, kind: str, holders: Mapping[_Entry, list[str]], part: float) -> None:
+        failed: dict[_Entry, list[str]] = {}
         while holders:
             turns = _take_turns(holders)
             take = self._take_records if kind == "records" else self._take_chunks
@@ -113,7 +137,9 @@ class TreePull:
             outcome[entry] = True
         return len(data)
 
-    async def _take_chunks(self, node: str, entries: Sequence[_Entry], part: float) -> dict[_Entry, bool]:
+    async def _take_chunks(
+        self, node: str, entries: Sequence[_Entry], part: float, turn: asyncio.Lock | None = None
+    ) -> dict[_Entry, bool]:
         """Copy chunks and their references from a source; otherwise like `_take_records`."""
         outcome: dict[_Entry, bool] = {}
         for start in range(0, len(entries), PAGE_CHUNKS):
@@ -132,7 +158,7 @@ class TreePull:
                 Move(partial(self._take_chunk, node, entry, one, outcome), one.size_bytes, one.memory_bytes, part)
                 for entry, one in found
             )
-            for number in await self._window.run(self._job, moves):
+            for number in await self._window.run(self._job, moves, turn):
                 outcome[found[number][0]] = False
         return outcome
 

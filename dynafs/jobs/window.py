@@ -19,6 +19,7 @@ import asyncio
 import math
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable
+from contextlib import nullcontext
 from functools import partial
 from typing import NamedTuple, TypeVar
 
@@ -110,15 +111,17 @@ class Window:
     def _shrunk(self, size: int) -> float:
         return size * self._share() ** 2
 
-    async def run(self, job: Job, moves: Iterable[Move]) -> list[int]:
+    async def run(self, job: Job, moves: Iterable[Move], turn: asyncio.Lock | None = None) -> list[int]:
         """Carry out a batch; return when all its moves have ended, with the indexes of those that failed. The job notes
-        their errors. A move must not start others: it could wait for itself."""
+        their errors. A move must not start others: it could wait for itself. turn: shared by batches whose moves
+        must not alternate, because they read different parts of one disk."""
         tasks: list[asyncio.Task[bool]] = []
         try:
-            for move in moves:
-                claim = await self._enter(job, move.size_bytes, move.memory_bytes)
-                tasks.append(asyncio.create_task(self._move(job, move, claim)))
-                tasks[-1].add_done_callback(partial(self._leave, claim))
+            async with turn or nullcontext():
+                for move in moves:
+                    claim = await self._enter(job, move.size_bytes, move.memory_bytes)
+                    tasks.append(asyncio.create_task(self._move(job, move, claim)))
+                    tasks[-1].add_done_callback(partial(self._leave, claim))
             return [number for number, task in enumerate(tasks) if not await task]
         finally:
             for task in tasks:

@@ -17,6 +17,7 @@ from dynafs.ports.rows import (
     StoredChunk,
     Usage,
 )
+from dynafs.ports.sorter import Sorter
 from dynafs.ports.spool import Spool
 from dynafs.wire.messages.listings import PathRange
 from dynafs.wire.messages.ring import ChunkForms, DiskSpace
@@ -272,6 +273,15 @@ class Segments(Protocol):
         """Return all live chunks of a sealed segment, None if only a scan of the index can find them."""
         ...
 
+    async def locate_chunks(self, chunk_ids: Sequence[bytes]) -> list[StoredChunk | None]:
+        """Return where each chunk is, None if it is not stored here. Raises StoreError."""
+        ...
+
+    async def check_chunks(self, chunks: Sequence[StoredChunk]) -> list[bytes]:
+        """Read chunks where they were listed, one after the other and without the index. Return the ids of those that
+        are not intact there: they are damaged, moved or removed."""
+        ...
+
     async def is_segment_shared(self, segment: int) -> bool:
         """Return whether a segment's file has a second name, so that removing it frees nothing."""
         ...
@@ -338,6 +348,10 @@ class Store(Records, Hints, Facts, Chunks, References, Segments, Trees, Protocol
     @property
     def spool(self) -> Spool:
         """Temporary space on this disk."""
+        ...
+
+    def sorter(self, run_rows: int) -> Sorter:
+        """Return an empty sorter that uses this disk for more than `run_rows` rows."""
         ...
 
     def reached_mark(self) -> str:

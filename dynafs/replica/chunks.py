@@ -15,6 +15,7 @@ from dynafs.ring.fragments import is_fragment
 from dynafs.wire.buffers import own_buffer
 from dynafs.wire.messages import ChunkReply, ChunkStates, ReadChunk, StatChunks, StoreChunk
 from dynafs.wire.messages.bulk import checked_ids
+from dynafs.wire.messages.chunks import NOWHERE, ChunkPlaces, LocateChunks
 from dynafs.wire.segments import chunk_id_of
 
 
@@ -31,6 +32,11 @@ class ChunkService:
         dispatcher.register(ReadChunk, self.read)
         dispatcher.register(StoreChunk, self.store)
         dispatcher.register(StatChunks, lambda _, request, _body: self._stat(request))
+        dispatcher.register(LocateChunks, lambda _, request, _body: self._locate(request))
+
+    async def _locate(self, request: LocateChunks) -> Answer[ChunkPlaces]:
+        found = await self._store.locate_chunks(checked_ids(request.chunk_ids))
+        return Answer(ChunkPlaces([(one.segment, one.offset, one.size_bytes) if one else NOWHERE for one in found]))
 
     def read(
         self,

@@ -1,9 +1,10 @@
-"""The reading half of rewriting a segment: finding its live chunks, and preparing their copies. All of it blocks."""
+"""What jobs read in segments: where live chunks are, whether they are intact, and copies to move. All of it blocks."""
 
 from collections.abc import Sequence
 from contextlib import closing
 
-from dynafs.ports import LiveChunks
+from dynafs.errors import StoreError
+from dynafs.ports import LiveChunks, StoredChunk
 from dynafs.storage.chunk_batch import Move
 from dynafs.storage.chunk_checksums import (
     sums_to_store,
@@ -40,11 +41,28 @@ def follow_headers(index: Index, medium: SegmentMedium, segment: int) -> LiveChu
     return LiveChunks(chunks, size_bytes) if offset == end else None
 
 
+def locate(index: Index, chunk_ids: Sequence[bytes]) -> list[StoredChunk | None]:
+    """Return where each chunk is. Raises StoreError."""
+    index.load("chunks", chunk_ids)
+    return [stored_chunk(one, place) if (place := index.chunk(one)) else None for one in chunk_ids]
+
+
+def is_intact_at(files: SegmentFiles, chunk: StoredChunk) -> bool:
+    """Return whether a chunk can be read where it was listed."""
+    plain_size_bytes = None if chunk.size_bytes == chunk.stored_bytes else chunk.size_bytes
+    try:
+        body = files.read_plain(ChunkPlace(chunk.segment, chunk.offset, chunk.stored_bytes, plain_size_bytes))
+    except StoreError:
+        return False
+    return checked_id(chunk.chunk_id, body) == chunk.chunk_id
+
+
 def prepare_moves(
     index: Index, files: SegmentFiles, segment: int, chunk_ids: Sequence[bytes], *, is_compressing: bool
 ) -> tuple[list[Move], Damaged]:
     """Read and verify those of the chunks that are still in a segment. Raises StoreError."""
     moves, damaged = [], []
+    index.load("chunks", chunk_ids)
     for chunk_id in chunk_ids:
         place = index.chunk(chunk_id)
         if place is None or place.segment != segment:

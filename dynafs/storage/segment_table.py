@@ -1,4 +1,4 @@
-"""The segments of one node as compaction uses them: what they hold, and moving chunks out of them."""
+"""The segments of one node as jobs use them: what they hold, and moving chunks out of them."""
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
@@ -6,7 +6,7 @@ from functools import partial
 from typing import TypeVar
 
 from dynafs.errors import ChunkCorrupt, StoreError
-from dynafs.ports import LiveChunks, SegmentUsage
+from dynafs.ports import LiveChunks, SegmentUsage, StoredChunk
 from dynafs.storage.chunk_batch import (
     Chore,
     ChunkWrite,
@@ -20,7 +20,7 @@ from dynafs.storage.directory import COMPRESSED_CHUNKS_FORMAT, FRAME_TABLES_FORM
 from dynafs.storage.disk import ChunkPlace, Disk, decode_quarantined
 from dynafs.storage.progress import DiskProgress
 from dynafs.storage.segment_ledger import NOTHING, Live, PlaceChange, SegmentLedger
-from dynafs.storage.segment_rewrite import follow_headers, prepare_moves
+from dynafs.storage.segment_rewrite import follow_headers, is_intact_at, locate, prepare_moves
 from dynafs.storage.segment_samples import Sample, extend_sample, stored_samples
 from dynafs.storage.segments import SegmentFiles
 from dynafs.wire.compression import has_table
@@ -172,6 +172,15 @@ class SegmentTable:
         """Return the segments to keep because they contain damaged copies without an intact replacement."""
         rows = self._index.scan("quarantine", b"")
         return {decode_quarantined(value).segment for _, value in rows}
+
+    async def locate_chunks(self, chunk_ids: Sequence[bytes]) -> list[StoredChunk | None]:
+        """Return where each chunk is, None if it is not stored here. Raises StoreError."""
+        return await self._disk.read(locate, self._index, chunk_ids)
+
+    async def check_chunks(self, chunks: Sequence[StoredChunk]) -> list[bytes]:
+        """Read chunks where they were listed, one after the other and without the index. Return the ids of those that
+        are not intact there: they are damaged, moved or removed."""
+        return await self._disk.read(lambda: [one.chunk_id for one in chunks if not is_intact_at(self._files, one)])
 
     async def is_segment_shared(self, segment: int) -> bool:
         """Return whether a segment's file has a second name, so that removing it frees nothing. Raises StoreError."""

@@ -16,6 +16,7 @@ from dynafs.storage.record_table import RecordTable
 from dynafs.storage.recovery import drop_lost_entries, recover
 from dynafs.storage.row_loader import RowLoader
 from dynafs.storage.segment_table import SegmentTable
+from dynafs.storage.sorter import DiskSorter
 from dynafs.storage.spool import DiskSpool
 from dynafs.storage.watermarks import Watermarks
 from dynafs.wire.messages.ring import DiskSpace
@@ -115,6 +116,7 @@ class LocalStore:
         self.watch_segments = segments.watch_segments
         self.sample_segment = segments.sample_segment
         self.live_chunks = segments.live_chunks
+        self.locate_chunks, self.check_chunks = segments.locate_chunks, segments.check_chunks
         self.pinned_segments = segments.pinned_segments
         self.is_segment_shared = segments.is_segment_shared
         self.seal_segment = segments.seal_segment
@@ -141,6 +143,10 @@ class LocalStore:
         if (loading := self.load_chunks([chunk_id])) is not None:
             await loading
         return await self._reader.read_range(chunk_id, start, stop)
+
+    def sorter(self, run_rows: int) -> DiskSorter:
+        """Return an empty sorter that uses this disk for more than `run_rows` rows."""
+        return DiskSorter(self._disk, self.marks, run_rows)
 
     def check_room(self, *, is_for_others: bool = False) -> None:
         """Raise StoreFull if there is no room for new contents, or with is_for_others, for hints."""

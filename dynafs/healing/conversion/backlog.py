@@ -8,21 +8,17 @@ from itertools import groupby
 
 import msgspec
 
+from dynafs.errors import StoreFull
+from dynafs.healing.disk_order import DiskOrder
 from dynafs.jobs.job import Job
 from dynafs.ports import Store, StoredChunk
 from dynafs.ring.fragments import is_codable, is_fragment, is_smaller_whole
 from dynafs.ring.view import RingView
 
-#: Rows per page of the index.
-PAGE_CHUNKS = 1024
-#: Pieces that one pass over the index picks.
-BACKLOG_MAX = 50_000
+#: Pieces that are worked on before the run may give up.
+BACKLOG_MAX = 4096
 #: {segment: offset up to which all whole copies compress too well}, so that they are not read in every run.
 EXAMINED_FACT = "conversion_examined"
-
-
-def _position(piece: StoredChunk) -> tuple[int, int]:
-    return piece.segment, piece.offset
 
 
 class Backlog:
@@ -34,7 +30,12 @@ class Backlog:
         self._sizes = store.segment_sizes()
         self._examined = self._stored_marks() if store.is_compressing and not job.is_requested else {}
         self._unsettled: set[int] = set()
+        self._order = DiskOrder(job, store)
         self.size_bytes = 0
+
+    def close(self) -> None:
+        """Free the list."""
+        self._order.close()
 
     def _stored_marks(self) -> dict[int, int]:
         try:
@@ -44,31 +45,21 @@ class Backlog:
         return {segment: offset for segment, offset in marks.items() if segment in self._sizes}
 
     async def by_segment(self, is_up: Callable[[str], bool]) -> AsyncIterator[list[StoredChunk]]:
-        """Yield the pieces of one segment after another; those of a very large one in parts. Raises StoreError."""
-        pieces, self.size_bytes = await self._next_after((0, 0))
+        """Yield the pieces of one segment after another, some in parts. Raises StoreError."""
+        async for left_out in self._order.collect(self._is_due):
+            self._unsettled.update(one.segment for one in left_out)
+            self._job.note(StoreFull("the disk has no space for the whole list of chunks to convert"))
+        self.size_bytes = self._order.size_bytes
         self._job.progress.begin("copies" if self._view.is_coding else "fragments", self.size_bytes)
-        while pieces:
+        while pieces := await self._order.take(BACKLOG_MAX):
             before_bytes = self.size_bytes
             for _, some in groupby(pieces, key=lambda one: one.segment):
                 yield list(some)
             if self.size_bytes == before_bytes and not all(
                 is_up(node) or node in self._view.ring.vacated for node in self._view.nodes
             ):
-                # The rest most likely waits for the same node, and each further pass reads the whole index.
+                # The rest most likely waits for the same node.
                 return
-            pieces = (await self._next_after(_position(pieces[-1])))[0] if len(pieces) == BACKLOG_MAX else []
-
-    async def _next_after(self, position: tuple[int, int]) -> tuple[list[StoredChunk], int]:
-        """Return the first pieces after a position, and the size of all that follow it."""
-        pieces, size_bytes, after = list[StoredChunk](), 0, b""
-        while page := await self._store.scan_chunks(after, PAGE_CHUNKS):
-            await self._job.step()
-            due = [one for one in page if self._is_due(one) and _position(one) > position]
-            pieces += due
-            size_bytes, after = size_bytes + sum(one.size_bytes for one in due), page[-1].chunk_id
-            if len(pieces) > 2 * BACKLOG_MAX:
-                pieces = sorted(pieces, key=_position)[:BACKLOG_MAX]
-        return sorted(pieces, key=_position)[:BACKLOG_MAX], size_bytes
 
     def _is_due(self, piece: StoredChunk) -> bool:
         if not self._view.is_coding:

@@ -4,6 +4,7 @@ import asyncio
 import math
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from contextlib import closing
 from functools import partial
 from itertools import chain
 from weakref import WeakValueDictionary
@@ -92,7 +93,10 @@ class Conversion:
                 if usage.is_open:
                     await self._store.seal_segment(usage.number)
             self._code = view.ring.code
-        backlog = Backlog(job, self._store, view)
+        with closing(Backlog(job, self._store, view)) as backlog:
+            await self._work_through(job, view, backlog)
+
+    async def _work_through(self, job: Job, view: RingView, backlog: Backlog) -> None:
         async for pieces in backlog.by_segment(self._cluster.is_up):
             stored_bytes = Counter[Outcome]()
             moves = self._moves(view, pieces, backlog, stored_bytes)

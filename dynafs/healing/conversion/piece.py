@@ -11,6 +11,7 @@ from dynafs.coordinator.copies import send_copy
 from dynafs.coordinator.stripes.presence import Presence, ask_places
 from dynafs.coordinator.stripes.write import stays_whole
 from dynafs.errors import ChunkUnavailable, PeerError, PeerUnreachable, StoreError, StoreFull
+from dynafs.healing.cold_rows import load_rows
 from dynafs.healing.rescue import RescueGuard
 from dynafs.healing.transfer import Transfers
 from dynafs.healing.verification import verified_hash
@@ -55,6 +56,7 @@ class PieceConverter:
                 # Read only now: a reference that was renewed during a slow supply would not be dropped.
                 async for page in self._used_pages(own_id):
                     await self._hand_over(view, places, page)
+        await load_rows(self._store.load_chunks, [piece.chunk_id])
         return Outcome.CONVERTED if self._store.chunk_state(piece.chunk_id) == "missing" else Outcome.PENDING
 
     async def _live_reference(self, piece_id: bytes) -> Reference | None:
@@ -164,6 +166,7 @@ class PieceConverter:
         await self._pass_on_release(places, reference)
 
     async def _pass_on_release(self, places: Sequence[Place], reference: Reference) -> None:
+        await load_rows(partial(self._store.load_chunks, upload_id=reference.upload_id), [reference.chunk_id])
         left = self._store.reference(reference.chunk_id, reference.upload_id)
         if left is not None and left.is_released:
             # The release may have reached the other form before its reference did.

@@ -1,7 +1,8 @@
 """Messages to store, read and check chunks."""
 
-from typing import ClassVar
+from typing import Annotated, ClassVar
 
+import msgspec
 from crc32c import crc32c
 
 from dynafs.wire.messages.message import ChunkId, Count, Message, Question, Stored, UploadId
@@ -89,3 +90,24 @@ class StatChunks(Question[ChunkStates], frozen=True):
     verify: bool = False
     upload_id: bytes = b""
     wants_hashes: bool = False
+
+
+_Position = Annotated[int, msgspec.Meta(ge=0, le=(1 << 63) - 1)]
+_Size = Annotated[int, msgspec.Meta(ge=0, lt=1 << 32)]
+NOWHERE = (0, 0, 0)
+
+
+class ChunkPlaces(Message, frozen=True):
+    """(segment, offset, plain size) of each chunk, in the order requested; NOWHERE for one that is missing."""
+
+    places: list[tuple[_Position, _Position, _Size]]
+
+
+class LocateChunks(Question[ChunkPlaces], frozen=True):
+    """Return where these chunks are on the disk, so that they can be read in that order. chunk_ids: as in
+    StatChunks."""
+
+    since: ClassVar[int] = 7
+    is_transfer: ClassVar[bool] = True
+
+    chunk_ids: bytes

@@ -5,7 +5,16 @@ from typing import TypeVar
 import msgspec
 
 from dynafs.errors import LocalProtocolError, RemoteProtocolError
-from dynafs.wire.messages.chunks import ChunkReply, ChunkStates, ReadChunk, StatChunks, StoreChunk, StoreHint
+from dynafs.wire.messages.chunks import (
+    ChunkPlaces,
+    ChunkReply,
+    ChunkStates,
+    LocateChunks,
+    ReadChunk,
+    StatChunks,
+    StoreChunk,
+    StoreHint,
+)
 from dynafs.wire.messages.fragments import ListedFragments, ListFragments
 from dynafs.wire.messages.listening import PolledEvents, PollEvents
 from dynafs.wire.messages.listings import (
@@ -81,6 +90,7 @@ Request = (
     | StoreHint
     | ReadChunk
     | StatChunks
+    | LocateChunks
     | ListRecords
     | ListRanges
     | ReadRows
@@ -113,6 +123,7 @@ Reply = (
     | Stored
     | ChunkReply
     | ChunkStates
+    | ChunkPlaces
     | ListReply
     | RangePages
     | RowsReply

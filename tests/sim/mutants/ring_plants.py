@@ -39,7 +39,7 @@ def _accept_any_version(self: Fence, ring_version: int) -> None:
     """Accept requests with an older ring."""
 
 
-async def _pull_no_chunks(self: TreePull, node: str, entries: Sequence[Any], part: float) -> dict[Any, bool]:
+async def _pull_no_chunks(self: TreePull, node: str, entries: Sequence[Any], *_: object) -> dict[Any, bool]:
     """Pull records without their chunks."""
     return {}
 

@@ -6,6 +6,8 @@ from dynafs.coordinator import quorum_write
 from dynafs.errors import Promised
 from dynafs.healing import transfer, tree_pull
 from dynafs.healing.anti_entropy import AntiEntropy
+from dynafs.healing.fetch_queue import FetchQueue
+from dynafs.healing.fill import Fill
 from dynafs.healing.tree_descent import Descent
 from dynafs.jobs.cluster_throttle import ClusterThrottle
 from dynafs.jobs.throttle import Throttle
@@ -14,18 +16,19 @@ from dynafs.replica.fence import Fence
 from dynafs.ring import LEAF_COUNT
 
 _run, _take_turns, _find = Window.run, tree_pull._take_turns, Descent.find
+_pull_in_order, _fill_all = tree_pull.TreePull._pull_in_order, Fill._fill_all
 
 
-async def _run_without_waiting(self, job, moves):
+async def _run_without_waiting(self, job, *batch):
     """Take a batch for done soon after its moves have started."""
-    running = asyncio.ensure_future(_run(self, job, moves))
+    running = asyncio.ensure_future(_run(self, job, *batch))
     await asyncio.wait([running], timeout=0.05)
     return []
 
 
-async def _run_without_failures(self, job, moves):
+async def _run_without_failures(self, job, *batch):
     """Take a move that has failed for done."""
-    await _run(self, job, moves)
+    await _run(self, job, *batch)
     return []
 
 
@@ -73,7 +76,27 @@ def _ignore_the_soft_mark(*_):
     """Take what a ring change brings until the disk is full."""
 
 
+def _queue_nothing(self, count, part):
+    """Fetch all pieces in the order of their hashes."""
+    return count
+
+
+async def _compare_once(self, sources):
+    """Take the end of the queue for the end of the pull."""
+    await _pull_in_order(self, sources)
+    return False
+
+
+async def _list_once(self, partitions, queue):
+    """Take the end of the queue for the end of the fill."""
+    if queue is not None:
+        await _fill_all(self, partitions, queue)
+
+
 TRANSFER_PLANTS = {
+    "refill-in-hash-order": [(FetchQueue, "split", _queue_nothing)],
+    "pull-trusts-its-queue": [(tree_pull.TreePull, "_pull_in_order", _compare_once)],
+    "fill-trusts-its-queue": [(Fill, "_fill_all", _list_once)],
     "pull-to-the-hard-mark": [(transfer, "check_gain", _ignore_the_soft_mark)],
     "repair-to-the-hard-mark": [(Fence, "check_repair", _ignore_the_soft_mark)],
     "batch-done-before-durable": [(Window, "run", _run_without_waiting)],

@@ -1,0 +1,59 @@
+"""The chunks of a node in the order of its disk.
+
+Problem: the index lists chunks by their hashes, so reading them in that order costs a hard disk a seek for each.
+
+Rule: one pass over the index feeds an external sort by segment and offset. The list is as complete as the index,
+whatever the headers in the segments say. A chunk that compaction moves keeps its turn, and is found by its id.
+
+Alternatives: following the headers takes a lookup in the index for each, and ends at a damaged one. A second index by
+position would cost every write, and older versions would not maintain it.
+"""
+
+import struct
+from collections.abc import AsyncIterator, Callable, Iterable
+
+from dynafs.jobs.job import Job
+from dynafs.ports import Store, StoredChunk
+
+#: Rows per page of the index.
+PAGE_CHUNKS = 1024
+#: Rows that are sorted in memory, about 3 MiB.
+BATCH_ROWS = 32_768
+#: segment, offset, id, plain size, stored size
+_ROW = struct.Struct(">QQ32sII")
+
+
+class DiskOrder:
+    """A list of local chunks for one run of a job. size_bytes: the plain size of all that were found."""
+
+    def __init__(self, job: Job, store: Store) -> None:
+        self._job, self._store, self._sorter = job, store, store.sorter(BATCH_ROWS)
+        self.size_bytes = 0
+
+    async def collect(
+        self, is_due: Callable[[StoredChunk], bool], after: bytes = b""
+    ) -> AsyncIterator[list[StoredChunk]]:
+        """List the due chunks after an id. Yield those that a full disk leaves out of the list. Raises StoreError."""
+        while page := await self._store.scan_chunks(after, PAGE_CHUNKS):
+            await self._job.step()
+            due, after = list(filter(is_due, page)), page[-1].chunk_id
+            self.size_bytes += sum(one.size_bytes for one in due)
+            rows = (_ROW.pack(one.segment, one.offset, one.chunk_id, one.size_bytes, one.stored_bytes) for one in due)
+            refused = await self._sorter.add(rows)
+            for first in range(0, len(refused), PAGE_CHUNKS):
+                yield _chunks(refused[first : first + PAGE_CHUNKS])
+
+    async def take(self, limit: int) -> list[StoredChunk]:
+        """Return up to `limit` further chunks of the list. Raises StoreError."""
+        return _chunks(await self._sorter.take(limit))
+
+    def close(self) -> None:
+        """Free the list."""
+        self._sorter.close()
+
+
+def _chunks(rows: Iterable[bytes]) -> list[StoredChunk]:
+    return [
+        StoredChunk(chunk_id, size_bytes, segment, offset, stored_bytes)
+        for segment, offset, chunk_id, size_bytes, stored_bytes in map(_ROW.unpack, rows)
+    ]

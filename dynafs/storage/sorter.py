@@ -1,0 +1,111 @@
+"""An external merge sort: sorted runs go to a temporary file, and are merged as they are read.
+
+Rows that fit into one run never touch the disk. The merge keeps one block of each run in memory.
+"""
+
+import heapq
+import threading
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
+from io import SEEK_END, BytesIO, RawIOBase
+from itertools import islice
+
+from crc32c import crc32c
+
+from dynafs.errors import StoreError, StoreFailed, StoreFull
+from dynafs.storage.disk import Disk
+from dynafs.storage.os_errors import translate
+from dynafs.storage.watermarks import Watermarks
+
+#: Rows that are read together. They have a checksum, because a scrub keeps its file for weeks.
+BLOCK_ROWS = 64
+_CRC_SIZE_BYTES = 4
+
+
+class DiskSorter:
+    """The port Sorter."""
+
+    def __init__(self, disk: Disk, marks: Watermarks, run_rows: int) -> None:
+        self._disk, self._marks, self._run_rows = disk, marks, run_rows
+        self._rows: list[bytes] = []
+        self._runs: list[Iterator[bytes]] = []
+        self._merged: Iterator[bytes] | None = None
+        self._file: RawIOBase | BytesIO | None = None
+        #: guards the file and its position
+        self._lock = threading.Lock()
+        self._is_closed = False
+
+    async def add(self, rows: Iterable[bytes]) -> list[bytes]:
+        """Add rows. If the disk refuses some of these or earlier ones, return them, ascending."""
+        self._rows += rows
+        if len(self._rows) <= self._run_rows:
+            return []
+        run, self._rows = sorted(self._rows), []
+        try:
+            self._marks.check_reserve()
+            self._marks.add(len(run) * len(run[0]))
+            await self._disk.read(self._write, run)
+        except StoreError:
+            return run
+        return []
+
+    def _write(self, run: list[bytes]) -> None:
+        blocks = (b"".join(run[first : first + BLOCK_ROWS]) for first in range(0, len(run), BLOCK_ROWS))
+        data = b"".join(_crc(block) + block for block in blocks)
+        with self._using_file():
+            file = self._file = self._file or self._disk.temporary_file()
+            start = file.seek(0, SEEK_END)
+            if file.write(data) != len(data):
+                raise StoreFull("the disk has no space to sort a list of chunks")
+            self._runs.append(_read_run(file, start, start + len(data), len(run[0])))
+
+    async def take(self, limit: int) -> list[bytes]:
+        """Remove and return up to `limit` of the smallest rows, ascending. Raises StoreError."""
+        if self._merged is None:
+            self._merged, self._rows = iter(heapq.merge(sorted(self._rows), *self._runs)), []
+        if not self._runs:
+            return list(islice(self._merged, limit))
+        return await self._disk.read(self._take, self._merged, limit)
+
+    def _take(self, merged: Iterator[bytes], limit: int) -> list[bytes]:
+        with self._using_file():
+            rows = [] if self._is_closed else list(islice(merged, limit))
+            # Freeing a large file takes too long for the event loop.
+            self._is_closed |= len(rows) < limit
+            return rows
+
+    @contextmanager
+    def _using_file(self) -> Iterator[None]:
+        try:
+            with self._lock:
+                yield
+        except OSError as error:
+            raise translate(error, "sort a list of chunks") from error
+        finally:
+            if self._is_closed:
+                self.close()
+
+    def close(self) -> None:
+        """Free the disk space. If a thread still waits for the disk, that is left to it."""
+        self._is_closed = True
+        if self._lock.acquire(blocking=False):
+            file, self._file = self._file, None
+            self._lock.release()
+            if file is not None:
+                with suppress(OSError):
+                    file.close()
+
+
+def _crc(block: bytes) -> bytes:
+    return int(crc32c(block)).to_bytes(_CRC_SIZE_BYTES)
+
+
+def _read_run(file: RawIOBase | BytesIO, start: int, end: int, row_bytes: int) -> Iterator[bytes]:
+    block_bytes = _CRC_SIZE_BYTES + BLOCK_ROWS * row_bytes
+    for offset in range(start, end, block_bytes):
+        file.seek(offset)
+        data = file.read(min(block_bytes, end - offset)) or b""
+        if data[:_CRC_SIZE_BYTES] != _crc(data[_CRC_SIZE_BYTES:]):
+            raise StoreFailed("a temporary list of chunks is damaged")
+        for first in range(_CRC_SIZE_BYTES, len(data), row_bytes):
+            yield data[first : first + row_bytes]
