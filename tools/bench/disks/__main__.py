@@ -9,7 +9,7 @@ A word chooses a group, or the cases whose names begin with it. The last number 
 Without a word, 4+2 runs only the groups put, cold and idle.
 Garage syncs its writes, and runs put_16m_16 and put_16m_64 only if they are named in full. MinIO stores 2+1 shards.
 Cold means that the disks were mounted again, the nodes restarted, and no file is read twice. Rates need a quiet
-machine; disk time, seeks and flushes depend on it far less. Nodes inherit DYNAFS_* variables.
+machine; disk time, seeks and flushes depend on it far less.
 
 Prints Markdown, and its progress to stderr. Exits with 1 if a case of this checkout failed; the others still run.
 Needs root, cc, ip, mkfs.ext4 1.47, /dev/fuse, loop devices and 10 GiB in TMPDIR. MinIO and Garage are taken from PATH,

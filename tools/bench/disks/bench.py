@@ -8,6 +8,7 @@ import tempfile
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from itertools import product
 from pathlib import Path
 from typing import NamedTuple
 
@@ -26,7 +27,7 @@ FIRST = File("/first", 0, KIB)
 #: Disks are quiet when they have done nothing for this long.
 QUIET_S = 0.15
 #: For what nodes do by themselves after a start.
-AFTER_START_S = 2
+AFTER_START_S = 1.5
 
 
 class Options(NamedTuple):
@@ -101,6 +102,9 @@ class Bench:
         """Start the stopped nodes, and wait until each serves a file."""
         if isinstance(self.store, DynafsStore):
             self.run(self.store.cluster.start(source=self.store.source))
+            # These would read the index a few seconds from now, in whichever case is measured then.
+            for url, job in product(self.store.native_urls, ("anti-entropy", "walk")):
+                ask("POST", f"{url}/v1/jobs/{job}/pause")
         else:
             self.store.cluster.restart()
         for node in NODES:
@@ -138,7 +142,7 @@ class Bench:
         self.set_delays(are_on=False)
         self.wait_for_drives()
         time.sleep(max(0, self._started_s + AFTER_START_S - time.monotonic()))
-        # Jobs of dynafs read its index after a start. The others have an inode per file, which eviction would cache.
+        # Earlier cases have read the index of dynafs. The others have an inode per file, which eviction would cache.
         self.evict() if isinstance(self.store, DynafsStore) else self.settle()
 
     def evict(self) -> None:

@@ -28,9 +28,11 @@ def _list_folders(bench: Bench) -> Sample:
 def _shrink_cache(bench: Bench) -> None:
     """The contents of the files, which cannot be compressed, are the least that the index holds."""
     cluster, cache_bytes = bench.dynafs.cluster, len(small_files(bench)) * SMALL // INDEX_TO_CACHE
-    if not cluster.environment:
-        cluster.environment = {name: {"DYNAFS_STORAGE_CACHE_SIZE_BYTES": str(cache_bytes)} for name in cluster.names}
-        bench.is_cold = False
+    section = f"\n[storage]\ncache_size_bytes = {cache_bytes}\n"
+    for config in cluster.configs.values():
+        if section not in (settings := config.read_text()):
+            config.write_text(settings + section)
+            bench.is_cold = False
     bench.make_cold()
 
 

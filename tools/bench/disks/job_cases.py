@@ -55,11 +55,11 @@ def scrub(bench: Bench) -> Sample:
 
 
 def _run_job(bench: Bench, name: str, limit_s: float) -> Sample:
-    """Run a job at the first node, and pause it if the time is over. The figures are those of that node."""
+    """Run a job at the first node until it ends or the time is over. The figures are those of that node."""
     url, pid, disk = bench.dynafs.native_urls[0], bench.dynafs.cluster.processes["n1"].pid, bench.disks[0]
     before, work, read, began_s = jobs(url)[name], disk.work, read_bytes([pid]), time.monotonic()
     ask("POST", f"{url}/v1/jobs/{name}/start")
-    has_ended = wait_until(lambda: jobs(url)[name].runs > before.runs, limit_s)
+    wait_until(lambda: jobs(url)[name].runs > before.runs, limit_s)
     job = jobs(url)[name]
     sample = {
         "seconds": time.monotonic() - began_s, "items": job.items - before.items,
@@ -67,18 +67,19 @@ def _run_job(bench: Bench, name: str, limit_s: float) -> Sample:
     }  # fmt: skip
     if job.failures > before.failures:
         raise CaseFailed(f"the {name} failed: {job.last_error}")
-    if not has_ended:
-        ask("POST", f"{url}/v1/jobs/{name}/pause")
+    ask("POST", f"{url}/v1/jobs/{name}/pause")
     return sample
 
 
 def refill(bench: Bench, *, is_small: bool, has_load: bool) -> Sample:
     """Start the last node on an emptied disk. Rates count files, of which a node stores only half under a code.
 
-    Progress is the records that it has merged, or the traffic between the nodes: files may be preallocated.
+    Progress is the records that it has merged, or the traffic between the nodes: files may be preallocated. The time
+    ends when the data is back. The node's fixed wait before it serves reads is shorter than the refill of a real disk.
     """
     files, store = small_files(bench) if is_small else large_files(bench), bench.dynafs
     url = store.cluster.url(WIPED)
+    names = ["refill", "fragments"] if store.is_coded and not is_small else ["refill"]
     bench.settle()
     bench.set_delays(are_on=False)
     bench.run(wipe(store))
@@ -88,7 +89,7 @@ def refill(bench: Bench, *, is_small: bool, has_load: bool) -> Sample:
         progress = Progress(
             bench,
             lambda: jobs(url)["refill"].items if is_small else loopback_bytes() - sent,
-            lambda: _is_refilled(bench),
+            lambda: _have_worked(url, *names),
         )
         with bench.real_starts():
             bench.run(store.cluster.launch(WIPED, source=store.source))
@@ -96,6 +97,8 @@ def refill(bench: Bench, *, is_small: bool, has_load: bool) -> Sample:
         sample = with_health(bench, progress.measure)
         work = bench.work.since(before)
     marks = progress.finish()
+    if not wait_until(lambda: b"node.refilled" in store.cluster.log(WIPED).read_bytes(), FINISH_S):
+        raise CaseFailed(f"the node serves no reads {FINISH_S} s after its refill")
     _check_whole(bench, len(files))
     if has_load:
         sample["get_ms"] = max(gets.times_ms)
@@ -105,11 +108,10 @@ def refill(bench: Bench, *, is_small: bool, has_load: bool) -> Sample:
     return _in_mb(marks, total_mb, work) | sample
 
 
-def _is_refilled(bench: Bench) -> bool:
-    cluster = bench.dynafs.cluster
-    job = jobs(cluster.url(WIPED))["refill"]
-    has_copies = job.runs > 0 and job.state == "idle" and b"node.refilled" in cluster.log(WIPED).read_bytes()
-    return has_copies and not gauge(cluster.url(WIPED), "fragments_refilling")
+def _have_worked(url: str, *names: str) -> bool:
+    return all(
+        job.runs and job.items + job.mended and job.state == "idle" for job in jobs(url).values() if job.name in names
+    )
 
 
 def conversion(bench: Bench) -> Sample:
@@ -117,8 +119,7 @@ def conversion(bench: Bench) -> Sample:
     files, urls = large_files(bench), bench.dynafs.native_urls
 
     def is_converted(url: str) -> bool:
-        job = jobs(url)["conversion"]
-        return job.mended > 0 and job.state == "idle" and not gauge(url, "conversion_left_bytes")
+        return _have_worked(url, "conversion") and not gauge(url, "conversion_left_bytes")
 
     bench.evict()
     bench.run(bench.dynafs.turn_code_on())
