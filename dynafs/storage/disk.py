@@ -151,7 +151,7 @@ class Batch(ABC):
 
 
 class ScanTooLong(Exception):
-    """A brief scan met too many removed rows. Never leaves the store."""
+    """A brief scan met too many removed rows, or may need the disk. Never leaves the store."""
 
 
 class NotCached(Exception):

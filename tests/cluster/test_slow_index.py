@@ -71,7 +71,7 @@ async def send(method: str, url: str, **arguments) -> tuple[int, bytes]:
 
 async def test_node_answers_while_a_request_waits_for_its_rows(tmp_path: Path, library: Path, clusters: list) -> None:
     """Whether the node coordinates the request or serves a peer. A read is answered by the other two meanwhile."""
-    # Comparing trees is a scan, which does hold up a node.
+    # A scan relies on the page cache, and reads from there are held too.
     cluster = PatientCluster(tmp_path, healing={"anti_entropy_after_return_s": 600.0})
     clusters.append(cluster)
     disk, small, large = SlowDisk(cluster, "n1", library), os.urandom(INLINE_SIZE_BYTES), os.urandom(200_000)

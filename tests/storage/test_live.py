@@ -10,8 +10,8 @@ from dynafs.errors import StoreCorrupt
 from dynafs.files import Record, Version, VersionKind
 from dynafs.sim.environment.medium import Platter, PlatterIndex
 from dynafs.storage.disk import Batch
+from dynafs.storage.index.family_scanner import BRIEF_MARKS_MAX
 from dynafs.storage.index.listing_rows import add_listing_row, build_listing_rows
-from dynafs.storage.index.rocks_index import BRIEF_MARKS_MAX
 from dynafs.storage.index.scans import list_records
 from dynafs.wire.records import encode_record, listing_row
 

@@ -7,6 +7,7 @@ links, where its own repair is harmless too.
 import tempfile
 from collections.abc import Generator
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -14,8 +15,8 @@ from rocksdict import AccessType, DBRecoveryMode, Options, Rdict
 
 from dynafs.errors import StoreFailed, StoreRefused
 from dynafs.storage.disk import Batch, Index
+from dynafs.storage.index.family_scanner import FamilyScanner
 from dynafs.storage.index.index_files import CURRENT_FILE, current_manifest, current_naming, data_files, manifests
-from dynafs.storage.index.rocks_index import cursor_rows
 from dynafs.storage.os_errors import translate
 
 #: Few, because an export opens many indexes.
@@ -33,6 +34,7 @@ class ReadOnlyIndex(Index):
         Raises OSError."""
         self.path, self._scratch = path.absolute(), tempfile.TemporaryDirectory(prefix="dynafs-", dir=scratch)
         self._tables: dict[str, Any] = {}
+        self._scanners: dict[str, FamilyScanner] = {}
         self.manifest: Path | None = None
         self.damage = ""
         if not data_files(path):
@@ -80,6 +82,10 @@ class ReadOnlyIndex(Index):
             self._tables = {name: database.get_column_family(name) for name in families}
         except Exception as error:  # noqa: BLE001  the library has no class of its own
             return str(error).replace(str(links), str(self.path))
+        self._scanners = {
+            name: FamilyScanner(links, partial(self._tables.__getitem__, name), partial(_damaged, name))
+            for name in families
+        }
         return ""
 
     def get(self, family: str, key: bytes) -> bytes | None:
@@ -92,12 +98,7 @@ class ReadOnlyIndex(Index):
     def scan(self, family: str, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
         """Yield (key, value) from `start` on, in key order. Raises StoreFailed at a damaged block."""
         if family in self._tables:
-            cursor = self._tables[family].iter()
-            yield from cursor_rows(cursor, start)
-            try:
-                cursor.status()
-            except Exception as error:
-                raise StoreFailed(f"the index has a damaged block in its family {family!r}") from error
+            yield from self._scanners[family].scan(start)
 
     def batch(self) -> Batch:
         """Raise StoreRefused."""
@@ -114,6 +115,10 @@ class ReadOnlyIndex(Index):
         """Close the index and remove the links."""
         self._tables.clear()
         self._scratch.cleanup()
+
+
+def _damaged(family: str, _: Exception) -> StoreFailed:
+    return StoreFailed(f"the index has a damaged block in its family {family!r}")
 
 
 def _options() -> Any:

@@ -11,7 +11,7 @@ reopened as well, with a loan from the ballast.
 rocksdict holds the interpreter lock in most calls, so one that waits for the disk stops every thread of the node. Rows
 are therefore read from memory only (RocksDB's cache, or the page cache while that serves every read), or by a
 multi-get, which releases the lock; and a write that RocksDB would stall waits in Python. Iterators have no such form:
-each step holds the lock while it reads its blocks.
+see `read_ahead`.
 """
 
 import os
@@ -23,17 +23,20 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NoReturn, cast
 
-from rocksdict import Checkpoint, Rdict, ReadOptions, WriteBatch, WriteOptions
+from rocksdict import Checkpoint, Rdict, WriteBatch, WriteOptions
 
 from dynafs.errors import StoreError, StoreFailed, StoreFull
 from dynafs.observe.events import get_logger
 from dynafs.observe.supervision import report_failure, reporting
 from dynafs.storage.ballast import Ballast
 from dynafs.storage.directory import BALLAST_FILE
-from dynafs.storage.disk import FAMILIES, Batch, Index, NotCached, ScanTooLong
+from dynafs.storage.disk import FAMILIES, Batch, Index, NotCached
+from dynafs.storage.index.family_scanner import FamilyScanner
 from dynafs.storage.index.index_files import CURRENT_FILE, current_manifest, data_files
 from dynafs.storage.index.log_padding import LogPadding, mark_gaps
 from dynafs.storage.index.page_cache_watch import PageCacheWatch
+from dynafs.storage.index.resident_rows import RESIDENT_FAMILY, ResidentRows, scan_rows
+from dynafs.storage.index.rocks_batch import RocksBatch
 from dynafs.storage.index.rocks_options import index_options
 from dynafs.storage.index.writers import Writers, closed_error
 from dynafs.storage.os_errors import translate
@@ -46,8 +49,6 @@ PROBE_SIZE_BYTES = 64 << 10
 #: RocksDB marks removed rows, and scans step over the marks until compaction removes them. After this many removals
 #: from a family, its newest rows are flushed; files with dense marks are compacted then.
 REMOVALS_MAX = 2000
-#: Marks that a brief scan steps over at once, in a few microseconds.
-BRIEF_MARKS_MAX = 100
 #: Rows of one multi-get, whose values are all in memory at once.
 LOADED_ROWS_MAX = 32
 #: First and longest pause of a write while flushes or compactions are behind.
@@ -80,8 +81,7 @@ class RocksIndex(Index):
         #: {family: rows removed since its last flush}
         self._removals = dict.fromkeys(FAMILIES, 0)
         self._reopener: threading.Thread | None = None
-        self._brief = ReadOptions()
-        self._brief.set_max_skippable_internal_keys(BRIEF_MARKS_MAX)
+        self._resident = ResidentRows()
         self._page_cache = PageCacheWatch()
         self._padding = LogPadding(path)
         self._at_once = WriteOptions()
@@ -109,6 +109,10 @@ class RocksIndex(Index):
             raise self._failure(error, "open the index") from error
         self._tables = {name: self._db.get_column_family(name) for name in FAMILIES}
         self._handles = {name: self._db.get_column_family_handle(name) for name in FAMILIES}
+        failure = partial(self._failure, doing="read the index")
+        self._scanners = {name: FamilyScanner(self._path, partial(self._family, name), failure) for name in FAMILIES}
+        with suppress(StoreError):
+            self._resident.fill(self.scan(RESIDENT_FAMILY, b""))
         self._writers.is_open = True
         self.opening += 1
 
@@ -118,13 +122,9 @@ class RocksIndex(Index):
         return "damaged" if self._is_damaged else "failing" if self._is_broken else ""
 
     def size_bytes(self) -> int:
-        """Return the size of the tables and logs."""
-        total = 0
-        with suppress(OSError):  # a node must report its status even if its disk fails
-            for file in data_files(self._path):
-                with suppress(FileNotFoundError):  # compacted since the listing
-                    total += file.stat().st_size
-        return total
+        """Return the size of the tables and of the rows that are only in the log so far, without asking the disk."""
+        sizes = "rocksdb.total-sst-files-size", "rocksdb.cur-size-all-mem-tables"
+        return sum(table.property_int_value(size) or 0 for table in list(self._tables.values()) for size in sizes)
 
     def _failure(self, error: Exception, doing: str) -> StoreError:
         if not str(error).startswith("Corruption"):
@@ -142,6 +142,8 @@ class RocksIndex(Index):
 
     def get_cached(self, family: str, key: bytes) -> bytes | None:
         """See `Index.get_cached`."""
+        if family == RESIDENT_FAMILY and (rows := self._resident.rows) is not None:
+            return rows.get(key)
         value: bytes | None
         try:
             may_exist, value = self._tables[family].key_may_exist(key, True)  # noqa: FBT003  with its value
@@ -173,32 +175,21 @@ class RocksIndex(Index):
     def scan(self, family: str, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
         """Yield (key, value) from `start` on, in key order. Send a key into the generator to skip to it. Raises
         StoreFailed at a damaged block: without that, it would look like the end of the family."""
-        cursor = self._cursor(family)
-        yield from cursor_rows(cursor, start)
-        try:
-            cursor.status()
-        except Exception as error:
-            # A cursor keeps the database open and locked, and the traceback would keep the cursor.
-            del cursor
-            raise self._failure(error, "read the index") from error
+        if family == RESIDENT_FAMILY and (rows := self._resident.rows) is not None:
+            return scan_rows(rows, start)
+        return self._scanners[family].scan(start)
 
     def scan_briefly(self, family: str, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
-        """Scan like `scan`. Raises ScanTooLong after BRIEF_MARKS_MAX marks of removed rows in a row."""
-        cursor = self._cursor(family, self._brief)
-        yield from cursor_rows(cursor, start)
-        try:
-            cursor.status()
-        except Exception:  # noqa: BLE001  another error is met again by `scan`
-            del cursor
-            raise ScanTooLong from None
+        """Scan like `scan`. Raises ScanTooLong at many marks of removed rows, or if it may need the disk."""
+        return self._scanners[family].scan(start, may_wait=False)
 
-    def _cursor(self, family: str, *options: Any) -> Any:
+    def _family(self, name: str) -> Any:
         try:
-            return self._tables[family].iter(*options)
+            return self._tables[name]
         except KeyError:
             raise closed_error() from None
 
-    def batch(self) -> "RocksBatch":
+    def batch(self) -> RocksBatch:
         """Return an empty batch of writes. Raises StoreError while the disk accepts none."""
         self._reopen_if_broken()
         return RocksBatch(self.opening)
@@ -213,13 +204,19 @@ class RocksIndex(Index):
             if rocks.opening != self.opening:
                 raise StoreFailed("the index was reopened during a write")
             try:
-                if not self._write_at_once(raw):
-                    # A rejected write has used up its batch.
-                    self._wait_until(lambda: self._write_at_once(rocks.encoded(self._handles)))
+                if rocks.resident:
+                    self._resident.follow(rocks.resident, partial(self._write, rocks, raw))
+                else:
+                    self._write(rocks, raw)
                 if rocks.removals:
                     self._clear_marks(rocks.removals)
             except Exception as error:  # noqa: BLE001  it is raised
                 self._fail_write(error, "write the index")
+
+    def _write(self, batch: RocksBatch, raw: Any) -> None:
+        if not self._write_at_once(raw):
+            # A rejected write has used up its batch.
+            self._wait_until(lambda: self._write_at_once(batch.encoded(self._handles)))
 
     def _wait_until(self, is_done: Callable[[], bool]) -> None:
         """Wait for RocksDB's flushes and compactions to catch up. Raises StoreFull if they keep failing."""
@@ -395,7 +392,7 @@ class RocksIndex(Index):
         if not all(map(self._may_flush, FAMILIES)):
             # rocksdict flushes each family that it lets go of, holding the interpreter lock. The rows are in the log.
             self._db.cancel_all_background(False)  # noqa: FBT003  without waiting
-        self._writers.is_open = False
+        self._writers.is_open, self._resident.rows = False, None
         self._tables.clear()
         self._handles.clear()
         try:
@@ -412,50 +409,6 @@ class RocksIndex(Index):
         if self._tables:
             self._close_database()
         self.ballast.close()
-
-
-def cursor_rows(cursor: Any, start: bytes) -> Generator[tuple[bytes, bytes], bytes | None, None]:
-    """Yield the rows of a RocksDB iterator, as `Index.scan` does."""
-    cursor.seek(start)
-    while cursor.valid():
-        jump = yield cursor.key(), cursor.value()
-        if jump is None:
-            cursor.next()
-        else:
-            cursor.seek(jump)
-
-
-class RocksBatch(Batch):
-    """Writes to RocksDB that are applied together."""
-
-    def __init__(self, opening: int) -> None:
-        self.opening = opening
-        #: (family, key, value); without a value for a removal
-        self._rows: list[tuple[str, bytes, bytes | None]] = []
-        #: {family: number of removed rows}
-        self.removals: dict[str, int] = {}
-
-    def put(self, family: str, key: bytes, value: bytes) -> None:
-        """Set a value."""
-        self._rows.append((family, key, value))
-
-    def delete(self, family: str, key: bytes) -> None:
-        """Remove a value."""
-        self._rows.append((family, key, None))
-        self.removals[family] = self.removals.get(family, 0) + 1
-
-    def encoded(self, handles: dict[str, Any]) -> Any:
-        """Return RocksDB's form of the batch. Raises StoreFailed while the index is being reopened."""
-        raw = WriteBatch(raw_mode=True)
-        try:
-            for family, key, value in self._rows:
-                if value is None:
-                    raw.delete(key, handles[family])
-                else:
-                    raw.put(key, value, handles[family])
-        except KeyError:
-            raise closed_error() from None
-        return raw
 
 
 def _probe(path: Path, size_bytes: int) -> None:

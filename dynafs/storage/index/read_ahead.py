@@ -1,0 +1,144 @@
+"""Reads the table files ahead of a scan, so that RocksDB's iterator finds its blocks in the page cache.
+
+Problem: rocksdict holds the interpreter lock in every step of an iterator, so a step that waits for the disk stops the
+whole node.
+
+Rule: before an iterator seeks a key or steps on from it, the scanning thread has read that key's span and the next one
+in every level, with pread, which releases the lock. The distance doubles as a scan goes on. This is only advice:
+RocksDB still reads and verifies every block, and reports every error.
+
+Limit: one step passes any number of removed rows, and waits for those beyond the distance. Compaction removes them.
+
+Alternatives: rocksdict cannot restrict an iterator to the cache. A multi-get releases the lock, but the filters keep it
+from loading a block unless one of its keys is known.
+"""
+
+import re
+import threading
+import time
+from bisect import bisect_left
+from collections.abc import Callable
+from itertools import islice
+from pathlib import Path
+from typing import NamedTuple
+
+from dynafs.storage.disk import ScanTooLong
+from dynafs.storage.index.page_cache_watch import IDLE_S_MAX
+from dynafs.storage.index.table_format import FORMAT_ERRORS
+from dynafs.storage.index.table_spans import Table, by_last_key
+
+#: Spans that a scan reads at once in one level: at its start, and at most.
+SPANS_MIN, SPANS_MAX = 2, 32
+#: Tables of one family that keep their decoded block index.
+RECENT_TABLES_MAX = 32
+#: After any key.
+END = b"\xff" * 256
+#: In the property "rocksdb.sstables": number, size, and the first and last key in hex.
+_TABLE = re.compile(r"^ (\d+):(\d+)\[[^]]*\]\['(\w*)'[^']*'(\w*)'", re.MULTILINE)
+
+#: Tables in key order that do not overlap: a level, or one table of level 0.
+Run = list[Table]
+
+
+class Window(NamedTuple):
+    """The keys from `low` to `high`, at which an iterator can seek or step without the disk."""
+
+    low: bytes
+    high: bytes
+    #: when the oldest of its spans was read
+    read_s: float
+    #: the tables when the scan began, which its iterator keeps
+    runs: list[Run]
+    #: for each run, its own `high` and the spans that were read at once
+    reach: list[tuple[bytes, int]]
+
+
+class ReadAhead:
+    """The tables of one family. Thread-safe."""
+
+    def __init__(self, index: Path, describe: Callable[[], str], load: Callable[[list[bytes]], object]) -> None:
+        """describe: returns the property "rocksdb.sstables". load: a multi-get."""
+        self._index, self._describe, self._load = index, describe, load
+        self._version = -1
+        self._tables: dict[str, Table] = {}
+        self._runs: list[Run] = []
+        self._last = Window(END, b"", 0.0, [], [])
+        #: in the order of their last read
+        self._recent: dict[Table, None] = {}
+        self._lock = threading.Lock()
+
+    def begin(self, version: int, key: bytes, *, may_wait: bool) -> Window:
+        """Return a window with a key. version: changes with the set of tables. Without may_wait, raises ScanTooLong
+        instead of reading."""
+        if version != self._version:
+            with self._lock:
+                self._runs, self._version = self._list_runs(), version
+        last = self._last
+        if last.runs is not self._runs or time.monotonic() - last.read_s >= IDLE_S_MAX:
+            last = Window(END, b"", 0.0, self._runs, [])
+        elif last.low <= key <= last.high:
+            return last
+        self._last = window = self.move(last, key, may_wait=may_wait, is_jump=True)
+        return window
+
+    def move(self, window: Window, key: bytes, *, may_wait: bool, is_jump: bool) -> Window:
+        """Return the window for a key outside a scan's last one. Raises like `begin`."""
+        is_forward = key >= window.low
+        reach = list(window.reach) if is_forward else [(b"", 0)] * len(window.runs)
+        oldest_s = window.read_s if is_forward else time.monotonic()
+        for number, (high, spans) in enumerate(reach):
+            if key > high or not spans:
+                count = SPANS_MIN if is_jump else min(2 * spans, SPANS_MAX)
+                new_high, read_s = self._cover(window.runs[number], key, count, may_wait=may_wait)
+                reach[number], oldest_s = (new_high, count), min(oldest_s, read_s)
+        return Window(key, min(reach)[0] if reach else END, oldest_s, window.runs, reach)
+
+    def _cover(self, run: Run, key: bytes, count: int, *, may_wait: bool) -> tuple[bytes, float]:
+        """Read so many spans from a key on. Return the key before the last of them, and the time of the oldest read."""
+        bounds: list[bytes] = []
+        oldest_s = now_s = time.monotonic()
+        for number in range(bisect_left(run, key, key=by_last_key), len(run)):
+            table, cold = run[number], []
+            try:
+                for span in islice(table.spans_from(key, may_wait=may_wait), count - len(bounds)):
+                    bounds.append(min(span.last_key, table.last_key))
+                    if now_s - span.read_s < IDLE_S_MAX:
+                        oldest_s = min(oldest_s, span.read_s)
+                    else:
+                        cold.append(span)
+                if cold:
+                    if not may_wait:
+                        raise ScanTooLong
+                    table.read(cold)
+                    self._note_read(table)
+            except (OSError, *FORMAT_ERRORS):
+                # Compacted meanwhile, or damaged.
+                return table.last_key, oldest_s
+            if len(bounds) == count:
+                return bounds[-2], oldest_s
+        return END, oldest_s
+
+    def _note_read(self, table: Table) -> None:
+        if table not in self._recent:
+            # RocksDB opens a table at its first use, and reads its filter then.
+            self._load([table.first_key, table.last_key])
+        with self._lock:
+            self._recent.pop(table, None)
+            self._recent[table] = None
+            if len(self._recent) > RECENT_TABLES_MAX:
+                oldest = next(iter(self._recent))
+                del self._recent[oldest]
+                oldest.forget()
+
+    def _list_runs(self) -> list[Run]:
+        runs: list[Run] = []
+        known, self._tables = self._tables, {}
+        for level, text in enumerate(self._describe().split("--- level ")[1:]):
+            tables = {
+                number: known.get(number)
+                or Table(f"{self._index}/{number:0>6}.sst", int(size), bytes.fromhex(first), bytes.fromhex(last))
+                for number, size, first, last in _TABLE.findall(text)
+            }
+            self._tables |= tables
+            runs += [list(tables.values())] if level and tables else [[table] for table in tables.values()]
+        return runs
