@@ -42,7 +42,7 @@ class Ballast:
         #: limit for RocksDB's memtables, so that the ballast can cover them on a small disk too
         self.write_buffer_size_bytes = min(write_buffer_size_bytes, self.disk_bytes // 32)
         #: upper bound for the tables that RocksDB writes when it opens
-        self._unflushed_bytes = 0
+        self.unflushed_bytes = 0
         #: whether the file is smaller than it should be for lack of space
         self.is_short = False
         self._check_at_s = self._grow_at_s = 0.0
@@ -66,7 +66,7 @@ class Ballast:
                 return
             spare_bytes = (0 if was_refused else self._free_bytes()) - size_bytes - self._headroom_bytes
             if spare_bytes < 0:
-                self._shrink_to(max(self._size_bytes() + spare_bytes, self._start_bytes + self._unflushed_bytes))
+                self._shrink_to(max(self._size_bytes() + spare_bytes, self._start_bytes + self.unflushed_bytes))
                 self._grow_at_s = time.monotonic() + HOLD_S
             elif time.monotonic() >= self._grow_at_s:
                 self._grow(spare_bytes)
@@ -99,7 +99,7 @@ class Ballast:
     @contextmanager
     def flushing(self) -> Iterator[None]:
         """Note that RocksDB's log is being emptied. Writes in the meantime still count."""
-        before_bytes, self._unflushed_bytes = self._unflushed_bytes, 0
+        before_bytes, self.unflushed_bytes = self.unflushed_bytes, 0
         try:
             yield
         except BaseException:
@@ -108,12 +108,12 @@ class Ballast:
 
     def _add_unflushed(self, size_bytes: int) -> None:
         # RocksDB fills new memtables while it flushes the full ones.
-        self._unflushed_bytes = min(self._unflushed_bytes + size_bytes, 2 * self.write_buffer_size_bytes)
+        self.unflushed_bytes = min(self.unflushed_bytes + size_bytes, 2 * self.write_buffer_size_bytes)
 
     @property
     def opening_bytes(self) -> int:
         """The most space that RocksDB needs to open now."""
-        return self._unflushed_bytes + self._headroom_bytes
+        return self.unflushed_bytes + self._headroom_bytes
 
     @property
     def _start_bytes(self) -> int:
@@ -127,7 +127,7 @@ class Ballast:
     def _grow(self, spare_bytes: int) -> None:
         """Allocate one step too many and release it again, which proves that a quota leaves headroom as well."""
         step_bytes, before = self._headroom_bytes, self._size_bytes()
-        wanted = self._base_bytes + self._unflushed_bytes // step_bytes * step_bytes
+        wanted = self._base_bytes + self.unflushed_bytes // step_bytes * step_bytes
         self.is_short = self.is_short and before < wanted
         if before >= wanted:
             return

@@ -22,6 +22,7 @@ from dynafs.errors import StoreCorrupt, StoreFailed, StoreFull
 from dynafs.storage.directory import CHECKPOINTS_FOLDER, SNAPSHOT_FOLDER, DataDirectory, make_durably, sync_directory
 from dynafs.storage.disk import FAMILIES
 from dynafs.storage.index.read_only_index import ReadOnlyIndex
+from dynafs.storage.index.table_format import TABLE_END_BYTES, read_end
 from dynafs.storage.os_errors import translate
 
 EARLIER_GENERATION_KEPT_MS = 7 * 86_400_000
@@ -134,6 +135,9 @@ class CheckpointWriter:
         for file in new:
             yield from _copy(file, target / file.name)
         sync_directory(target)
+        for table in target.glob("*.sst"):
+            # RocksDB reads filters and block indexes when it opens the copy, holding the interpreter lock.
+            yield len(read_end(table, TABLE_END_BYTES))
         yield from read_all_rows(target, self._draft)
 
     def _check_room(self, size_bytes: int) -> None:

@@ -39,10 +39,31 @@ def test_checkpoint_flushes_nothing_while_it_holds_the_interpreter_lock(index, t
         return checkpoint(database)
 
     monkeypatch.setattr(rocks_index, "Checkpoint", observed)
+    monkeypatch.setattr(os, "link", run_out_of_space)
     index.checkpoint(tmp_path / "copy")
     assert set(in_memory) == {0}
     with closing(ReadOnlyIndex(tmp_path / "copy")) as copy:
         assert {copy.get(family, b"key") for family in FAMILIES} == {b"value"}
+
+
+@pytest.mark.parametrize("step", ["link", "sendfile"])
+def test_checkpoint_is_whole_if_its_files_are_replaced_meanwhile(index, tmp_path, monkeypatch, step) -> None:
+    """And it does without RocksDB's checkpoint."""
+    write(index)
+    original = getattr(os, step)
+
+    def compact_first(*arguments):
+        monkeypatch.setattr(os, step, original)
+        write(index)
+        for family in FAMILIES:
+            rocks_family(index, family).compact_range(None, None)
+        return original(*arguments)
+
+    monkeypatch.setattr(os, step, compact_first)
+    monkeypatch.delattr(rocks_index, "Checkpoint")
+    index.checkpoint(tmp_path / "copy")
+    with closing(ReadOnlyIndex(tmp_path / "copy")) as copy:
+        assert (copy.damage, {copy.get(family, b"key") for family in FAMILIES}) == ("", {b"value"})
 
 
 def run_out_of_space(*_):

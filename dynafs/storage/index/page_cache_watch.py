@@ -17,6 +17,8 @@ STREAK_ROWS = 512
 IDLE_S_MAX = 1.0
 #: It also ends with a read this slow: not every file system reports its use of the device.
 SLOW_S = 0.05
+#: After a read from the device that took as long as a seek, no streak counts for a while: its end would stop the node.
+SEEK_S, DISTRUST_S = 0.004, 60.0
 #: Linux only.
 _THREAD: int | None = getattr(resource, "RUSAGE_THREAD", None)
 
@@ -26,6 +28,7 @@ class PageCacheWatch:
 
     def __init__(self) -> None:
         self._streak_rows, self._read_s = 0, 0.0
+        self._trusted_from_s = 0.0
 
     @property
     def is_serving(self) -> bool:
@@ -39,8 +42,12 @@ class PageCacheWatch:
         began_s, blocks, is_hit = time.monotonic(), resource.getrusage(_THREAD).ru_inblock, False
         try:
             result = read()
-            is_hit = resource.getrusage(_THREAD).ru_inblock == blocks and time.monotonic() - began_s < SLOW_S
+            took_s = time.monotonic() - began_s
+            if resource.getrusage(_THREAD).ru_inblock == blocks:
+                is_hit = took_s < SLOW_S
+            elif took_s >= SEEK_S:
+                self._trusted_from_s = began_s + DISTRUST_S
             return result
         finally:
-            is_unbroken = is_hit and began_s - self._read_s < IDLE_S_MAX
+            is_unbroken = is_hit and self._trusted_from_s <= began_s < self._read_s + IDLE_S_MAX
             self._streak_rows, self._read_s = self._streak_rows + rows if is_unbroken else 0, time.monotonic()

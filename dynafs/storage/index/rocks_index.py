@@ -33,6 +33,7 @@ from dynafs.storage.directory import BALLAST_FILE
 from dynafs.storage.disk import FAMILIES, Batch, Index, NotCached
 from dynafs.storage.index.family_scanner import FamilyScanner
 from dynafs.storage.index.index_files import CURRENT_FILE, current_manifest, data_files
+from dynafs.storage.index.live_copy import copy_live
 from dynafs.storage.index.log_padding import LogPadding, mark_gaps
 from dynafs.storage.index.page_cache_watch import PageCacheWatch
 from dynafs.storage.index.resident_rows import RESIDENT_FAMILY, ResidentRows, scan_rows
@@ -57,6 +58,8 @@ STALL_PAUSE_S_MIN, STALL_PAUSE_S_MAX = 0.001, 0.064
 STALL_FAILURES_MAX = 6
 #: With this many tables in level 0, a flush waits in Python. From 19 on it would wait in RocksDB, which never gives up.
 NEW_TABLES_MAX = 16
+#: Attempts at a `live_copy`, which a flush or compaction can spoil.
+COPY_ATTEMPTS = 4
 REPAIR_ADVICE = "run `dynafs storage rebuild-index` while the node is stopped"
 
 
@@ -83,7 +86,7 @@ class RocksIndex(Index):
         self._reopener: threading.Thread | None = None
         self._resident = ResidentRows()
         self._page_cache = PageCacheWatch()
-        self._padding = LogPadding(path)
+        self._padding, self._log_lock = LogPadding(path), threading.Lock()
         self._at_once = WriteOptions()
         self._at_once.no_slowdown = True
         try:
@@ -123,8 +126,12 @@ class RocksIndex(Index):
 
     def size_bytes(self) -> int:
         """Return the size of the tables and of the rows that are only in the log so far, without asking the disk."""
-        sizes = "rocksdb.total-sst-files-size", "rocksdb.cur-size-all-mem-tables"
-        return sum(table.property_int_value(size) or 0 for table in list(self._tables.values()) for size in sizes)
+        tables_bytes, memory_bytes = (
+            sum(table.property_int_value(name) or 0 for table in list(self._tables.values()))
+            for name in ("rocksdb.total-sst-files-size", "rocksdb.cur-size-all-mem-tables")
+        )
+        # Both are upper bounds: memtables grow in large steps, and the ballast does not see every flush.
+        return tables_bytes + min(memory_bytes, self.ballast.unflushed_bytes)
 
     def _failure(self, error: Exception, doing: str) -> StoreError:
         if not str(error).startswith("Corruption"):
@@ -241,7 +248,8 @@ class RocksIndex(Index):
     def _write_at_once(self, raw: Any) -> bool:
         """Write a batch, or return False without writing any of it if RocksDB is stalling writes."""
         try:
-            self._db.write(raw, self._at_once)
+            with self._log_lock:
+                self._db.write(raw, self._at_once)
         except Exception as error:
             if str(error).startswith("Result incomplete: Write stall"):
                 return False
@@ -304,10 +312,14 @@ class RocksIndex(Index):
     def checkpoint(self, path: Path) -> None:
         """Write a consistent copy to a new directory; tables are hard links. Raises StoreError."""
         with self._writing("copy the index"):
-            # RocksDB's checkpoint flushes too, but holding the interpreter lock. The second flush takes what was
-            # written during the first.
+            # The second flush takes what was written during the first, so that little of the log is left to copy.
             self._flush()
-            self._flush()
+            for _ in range(COPY_ATTEMPTS):
+                self._flush()
+                tables = {Path(one["name"]).name for one in self._db.live_files()}
+                if copy_live(self._path, path, tables, self._log_lock):
+                    return
+            # This stops the node meanwhile, but also works across file systems and beside any number of compactions.
             Checkpoint(self._db).create_checkpoint(str(path))
 
     @contextmanager

@@ -1,16 +1,19 @@
 """Finds the blocks of a key in a table file of RocksDB (block-based, format versions 2 to 6).
 
-Checksums are not verified, so the results are good for reading ahead and for nothing else.
+Checksums are not verified, so the locations are good for reading ahead and for nothing else.
 """
 
 import os
 from collections.abc import Iterator
+from pathlib import Path
 from typing import NamedTuple
 
 #: What the functions here raise for a damaged table or an unknown format.
 FORMAT_ERRORS = (ValueError, LookupError, OverflowError)
 #: No index block is this large, so a damaged size cannot use up the memory.
 BLOCK_BYTES_MAX = 4 << 20
+#: The filter and the block index are at the end of a table, and seldom larger than this.
+TABLE_END_BYTES = 2 << 20
 _MAGIC = 0x88E241B785F4CFF7.to_bytes(8, "little")
 _FOOTER_BYTES = 53
 #: After each block: its kind of compression and its checksum.
@@ -36,6 +39,18 @@ class Layout(NamedTuple):
     is_partitioned: bool
     has_sequence_numbers: bool
     has_value_sizes: bool
+
+
+def is_complete(table: Path) -> bool:
+    """Return whether a table has been written to its end. Raises OSError."""
+    return read_end(table, len(_MAGIC)) == _MAGIC
+
+
+def read_end(table: Path, size_bytes: int) -> bytes:
+    """Return up to this many of a table's last bytes. Raises OSError."""
+    with table.open("rb") as file:
+        file.seek(max(file.seek(0, os.SEEK_END) - size_bytes, 0))
+        return file.read(size_bytes)
 
 
 def read_layout(fd: int, size_bytes: int) -> Layout:

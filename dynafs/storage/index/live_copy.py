@@ -1,0 +1,52 @@
+"""Copies an open index without RocksDB's checkpoint, which holds the interpreter lock while it syncs several files.
+
+The copy is what a killed process would leave. RocksDB completes a table before the manifest names it, and deletes a
+table or log only after the manifest has dropped it. So while the manifest stays the same, all that it needs is there.
+"""
+
+import os
+import shutil
+from collections.abc import Collection
+from contextlib import AbstractContextManager, suppress
+from pathlib import Path
+
+from dynafs.storage.directory import sync_directory
+from dynafs.storage.index.index_files import CURRENT_FILE, manifest_position, manifests
+from dynafs.storage.index.table_format import is_complete
+
+
+def copy_live(index: Path, target: Path, tables: Collection[str], log_lock: AbstractContextManager[object]) -> bool:
+    """Make a durable copy in a new directory, with hard links for tables. Return False and leave nothing if the
+    manifest has changed meanwhile, or the file system refuses.
+
+    tables: names of some that are known to be complete. log_lock: keeps writers from the log.
+    """
+    draft = target.with_name(f"{target.name}.tmp")
+    try:
+        draft.mkdir()
+        # Synced, or after a power cut the index would look older than its copy.
+        position = manifest_position(index, is_synced=True)
+        for table in index.glob("*.sst"):
+            with suppress(FileNotFoundError):
+                if table.name in tables or is_complete(table):
+                    os.link(table, draft / table.name)
+        copied = [index / CURRENT_FILE, *manifests(index), *index.glob("OPTIONS-*")]
+        for file in copied:
+            shutil.copyfile(file, draft / file.name)
+        with log_lock:
+            for log in index.glob("*.log"):
+                with suppress(FileNotFoundError):
+                    copied.append(shutil.copyfile(log, draft / log.name))
+        if position is None or position != manifest_position(index):
+            return False
+        for file in copied:
+            with (draft / file.name).open("rb") as opened:
+                os.fsync(opened)
+        sync_directory(draft)
+        draft.rename(target)
+    except OSError:
+        return False
+    finally:
+        shutil.rmtree(draft, ignore_errors=True)
+    sync_directory(target.parent)
+    return True
