@@ -25,6 +25,7 @@ from collections.abc import Callable
 from functools import partial
 
 from dynafs.config import HealingSettings
+from dynafs.healing.cold_rows import load_rows
 from dynafs.healing.leaf_exchange import LeafExchange
 from dynafs.healing.rescue import RescueGuard
 from dynafs.healing.transfer import Merge, Transfers
@@ -149,6 +150,9 @@ class AntiEntropy:
         after: bytes | None = b""
         while after is not None:
             page = await self._store.scan_records(after, PAGE_RECORDS)
+            keys = [key for key, _ in page.rows]
+            await load_rows(self._store.load_records, keys)
+            await load_rows(self._store.load_digests, keys)
             for key, data in page.rows:
                 is_settled = self._store.read_record(key) == self._store.latest_record(key) == data
                 if is_settled and self._store.listed_digest(key) != record_digest(data):

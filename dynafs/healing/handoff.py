@@ -164,6 +164,7 @@ class Handoff:
         if not self._is_for_owner(hint):
             await self._readdress(hint)
         else:
+            await self._load(hint)
             is_sent = self._cluster.is_up(hint.target) and await self._send(hint)
             # The move may have waited for long, and the hint of a later write may count for its quorum.
             if not is_sent and not (await self._is_dispensable(hint, peers) and self._hints.is_current(hint)):
@@ -176,6 +177,13 @@ class Handoff:
         del left[hint]
         self._hints.note_removed()
         return size_bytes if is_sent else 0
+
+    async def _load(self, hint: Hint) -> None:
+        """Load the rows that are read when a hint is removed."""
+        if (loading := self._store.load_hints([hint._replace(target=one) for one in self._owners(hint)])) is not None:
+            await loading
+        if hint.chunk_id and (loading := self._store.load_chunks([hint.chunk_id], hint.upload_id)) is not None:
+            await loading
 
     async def _readdress(self, hint: Hint) -> None:
         """Replace a hint whose target is no longer an owner by hints for the new owners."""

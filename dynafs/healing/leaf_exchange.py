@@ -86,6 +86,7 @@ class LeafExchange:
         await self._window.run(self._job, self._record_sends(leaves))
 
     async def _pull_record(self, node: str, key: bytes) -> int:
+        await load_rows(self._store.load_records, [key])
         return len(await pull_record(self._cluster, self._merge, node, key))
 
     def _record_sends(self, leaves: Collection[Leaf]) -> Iterator[Move]:

@@ -24,6 +24,7 @@ The scan restores the missing references of the chunks in question. The first on
 import asyncio
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 
 import msgspec
 
@@ -31,6 +32,7 @@ from dynafs.errors import DynafsError, PeerError, RingOutdated
 from dynafs.files.manifest import split_ids
 from dynafs.files.name import ROWS_PREFIX
 from dynafs.healing.candidates import Candidates
+from dynafs.healing.cold_rows import load_rows
 from dynafs.healing.transfer import add_references
 from dynafs.healing.use_reader import ATTEMPTS_MAX, PAGE_RECORDS, UseReader
 from dynafs.jobs.job import Job
@@ -72,7 +74,7 @@ class ManifestScan:
                         missing += [
                             Reference(one, use.upload_id, use.key, since_ms=0)
                             for one in _piece_ids(view, chunk_id)
-                            if self._lacks_reference(one, use.upload_id)
+                            if await self._lacks_reference(one, use.upload_id)
                         ]
                     if (count := count + 1) % IDS_PER_TURN == 0:
                         await asyncio.sleep(0)
@@ -88,7 +90,8 @@ class ManifestScan:
         me = self._cluster.me
         return {one for one in range(view.partition_count) if me in view.owners_of(one) or me in view.holders_of(one)}
 
-    def _lacks_reference(self, chunk_id: bytes, upload_id: bytes) -> bool:
+    async def _lacks_reference(self, chunk_id: bytes, upload_id: bytes) -> bool:
+        await load_rows(partial(self._store.load_chunks, upload_id=upload_id), [chunk_id])
         return self._store.reference(chunk_id, upload_id) is None and self._store.chunk_state(chunk_id) == "present"
 
     async def _restore(self, missing: Sequence[Reference]) -> None:

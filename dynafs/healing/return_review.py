@@ -47,6 +47,7 @@ from dynafs.files import FileName, Record, Version
 from dynafs.files.history.upkeep import is_reapable
 from dynafs.files.name import SYSTEM_BUCKETS, file_key
 from dynafs.files.version import EMPTY
+from dynafs.healing.cold_rows import load_rows
 from dynafs.healing.transfer import Merge, merge_pulled
 from dynafs.jobs.job import Job
 from dynafs.jobs.tasks import gather_bounded
@@ -113,6 +114,7 @@ class ReturnReview:
         while self._after is not None:
             page = await self._store.scan_records(self._after, PAGE_RECORDS)
             keys = await self._differing(page.rows)
+            await load_rows(self._store.load_records, keys)
             await gather_bounded(map(self._review, keys), min(len(keys), RECORDS_AT_ONCE))
             self._after = page.after
             if job is not None:

@@ -13,6 +13,7 @@ from functools import partial
 from typing import NamedTuple
 
 from dynafs.errors import ChunkMissing, DynafsError, Promised, RingChanged
+from dynafs.healing.cold_rows import load_rows
 from dynafs.healing.fetch_queue import FetchQueue, Wanted
 from dynafs.healing.transfer import Merge, OfferedChunk, Transfers, offered_chunks, pull_record
 from dynafs.healing.tree_comparison import Rows, TreeReader, place_of
@@ -123,6 +124,7 @@ class TreePull:
         return outcome | {entries[number]: False for number in failed}
 
     async def _take_record(self, node: str, entry: _Entry, outcome: dict[_Entry, bool]) -> int:
+        await load_rows(self._store.load_records, [entry.item])
         try:
             data = await pull_record(self._cluster, self._merge, node, entry.item)
         except Promised as error:

@@ -8,6 +8,7 @@ from typing import TypeVar
 from dynafs.coordinator.chunk_reads import HedgedChunkRead
 from dynafs.coordinator.chunks import ReplicatedChunks
 from dynafs.errors import ChunkCorrupt, ChunkUnavailable, DynafsError
+from dynafs.healing.cold_rows import load_rows
 from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
 from dynafs.ports import Store
@@ -32,6 +33,7 @@ class UseReader:
 
     async def uses_after(self, start: Cursor) -> AsyncGenerator[tuple[Cursor, list[Use]]]:
         """Yield ascending cursors, each with all uses since the one before, up to END_KEY. Raises DynafsError."""
+        await load_rows(self._store.load_records, [start.key])
         rows = manifests_in(start.key, self._store.read_record(start.key))
         for page_id, listing in _pages_after(rows, start.page_id):
             yield Cursor(start.key, page_id), await self._uses_in_page(page_id, listing)

@@ -21,6 +21,7 @@ import msgspec
 from dynafs.errors import ReplicaIncomplete, StoreCorrupt
 from dynafs.files.history.upkeep import is_reapable, may_be_deleted
 from dynafs.files.version import Record, Version
+from dynafs.healing.cold_rows import load_rows
 from dynafs.healing.rescue import RescueGuard
 from dynafs.membership import DiskHistory
 from dynafs.membership.cluster import Cluster
@@ -93,6 +94,7 @@ class ZombieSweep:
         self, intact: Mapping[str, NodeStatus], rows: Sequence[tuple[bytes, bytes]], reaped_ms: int
     ) -> None:
         """Remove the versions that the intact peers show to be zombies."""
+        await load_rows(self._store.load_records, [key for key, _ in rows])
         view = self._cluster.view
         copies = {node: await self._read_copies(node, rows, view) for node in intact}
         zombies: dict[bytes, list[Version]] = {}

@@ -81,6 +81,10 @@ class Records(Protocol):
         """Free the space of replaced records from a key on. Return the key to continue at, None at the end."""
         ...
 
+    def load_uploads(self, upload_ids: Sequence[bytes]) -> Future[None] | None:
+        """Like `load_record`, for `row_of_upload`."""
+        ...
+
     def row_of_upload(self, upload_id: bytes) -> bytes | None:
         """Return the key of the local row with the noncurrent version from an upload, None if there is none."""
         ...
@@ -100,6 +104,10 @@ class Hints(Protocol):
 
     def remove_hint(self, hint: Hint) -> Future[None]:
         """Remove a hint."""
+        ...
+
+    def load_hints(self, hints: Sequence[Hint]) -> Future[None] | None:
+        """Like `load_record`, for `stored_hint`."""
         ...
 
     def stored_hint(self, hint: Hint) -> Hint | None:
@@ -326,6 +334,10 @@ class Trees(Protocol):
 
         Entries of the first leaf start after `after`.
         """
+        ...
+
+    def load_digests(self, keys: Sequence[bytes]) -> Future[None] | None:
+        """Like `load_record`, for `listed_digest`."""
         ...
 
     def listed_digest(self, key: bytes) -> bytes:

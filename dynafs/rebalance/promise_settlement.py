@@ -16,6 +16,7 @@ from collections.abc import Awaitable, Callable
 from dynafs.coordinator.decision import Decider, Goal, keep
 from dynafs.errors import NotFound
 from dynafs.files import FileName
+from dynafs.healing.cold_rows import load_rows
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Store
 from dynafs.quorum import QuorumPolicy
@@ -54,6 +55,7 @@ class PromiseSettlement:
             return
         after = b""
         while keys := await self._store.scan_promises(after, PAGE_KEYS):
+            await load_rows(self._store.load_records, keys)
             await asyncio.gather(*(self._decide(key) for key in keys if self._is_open(key, view)))
             after = keys[-1]
         self._promises.note_settled(view.version)

@@ -122,11 +122,17 @@ class ReferenceService:
         for start in range(0, len(rows), TURN_UPLOADS):
             # The records of a mass delete are scattered and no longer cached.
             some = rows[start : start + TURN_UPLOADS]
-            loads = [] if request.in_rows else [self._store.load_record(key) for key, _ in some]
+            keys = await self._row_keys([one for _, one in some]) if request.in_rows else [key for key, _ in some]
+            loads = [self._store.load_record(key) for key in keys]
             await asyncio.gather(asyncio.sleep(0), *(one for one in loads if one is not None))
             standing += [number for number, row in enumerate(some, start) if has(*row)]
         self._fence.check_all_held()
         return Answer(Standing(standing))
+
+    async def _row_keys(self, upload_ids: Sequence[bytes]) -> list[bytes]:
+        if (loading := self._store.load_uploads(upload_ids)) is not None:
+            await loading
+        return [key for key in map(self._store.row_of_upload, upload_ids) if key is not None]
 
     def _has_row(self, key: bytes, upload_id: bytes) -> bool:
         row_key = self._store.row_of_upload(upload_id)

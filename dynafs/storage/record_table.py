@@ -98,6 +98,8 @@ class RecordTable:
         self._promised = promised_buckets(disk.index)
         #: records that no write under way changes, and durable promises
         self._found, self._found_promises = RecentRows(disk.index), RecentRows(disk.index)
+        #: facts are read too seldom to stay in the index's cache
+        self._facts, self._unwritten_facts = RecentRows(disk.index), dict[bytes, _PutValue]()
         self._must_sync = False
         #: the last write that a scan of the index can have seen
         self._last_shown: _PutValue | None = None
@@ -123,11 +125,19 @@ class RecordTable:
 
     def fact(self, name: str) -> bytes | None:
         """Return a fact about the node, such as a state or counter, None if it is not set."""
-        return self._index.get("node", name.encode())
+        if (data := self._facts.get(key := name.encode())) is None:
+            data = self._index.get("node", key) or b""
+            if key not in self._unwritten_facts:
+                self._facts.keep(key, data)
+        return data or None
 
     def put_fact(self, name: str, value: bytes) -> asyncio.Future[None]:
         """Store a fact about the node."""
-        return self._put_value("node", name.encode(), value)
+        write = _PutValue("node", name.encode(), value, self._loop.create_future())
+        self._facts.drop(write.key)
+        self._unwritten_facts[write.key] = write
+        self._values.submit(write)
+        return write.future
 
     def load_record(self, key: bytes) -> asyncio.Future[None] | None:
         """Return a future after which a record and its promise can be read without the disk, None if they can now."""
@@ -222,6 +232,10 @@ class RecordTable:
         if write.family != "records":
             if write.key.startswith(PROMISE):
                 self._on_promise_settled(write.key[len(PROMISE) :], write.data, error)
+            elif self._unwritten_facts.get(write.key) is write:
+                del self._unwritten_facts[write.key]
+                if error is None:
+                    self._facts.keep(write.key, write.data)
             return
         key = write.key
         is_latest = self._unwritten.get(key) is write

@@ -5,12 +5,15 @@ from collections.abc import Callable, Sequence
 
 from dynafs.config import StorageSettings
 from dynafs.observe.events import get_logger
+from dynafs.ports import Hint
 from dynafs.ports.progress import Doubt
 from dynafs.storage.chunk_table import ChunkTable
 from dynafs.storage.disk import Disk
 from dynafs.storage.index.bucket_counts import build_counts
 from dynafs.storage.index.listing_rows import build_listing_rows
-from dynafs.storage.index.merkle import RECORDS, build_trees, leaves_page, listed_digest, tree_sums
+from dynafs.storage.index.merkle import RECORDS, build_trees, digest_row, leaves_page, listed_digest, tree_sums
+from dynafs.storage.index.row_codecs import hint_row
+from dynafs.storage.index.row_uploads import upload_entry
 from dynafs.storage.progress import DiskProgress
 from dynafs.storage.record_table import RecordTable
 from dynafs.storage.recovery import drop_lost_entries, recover
@@ -182,6 +185,18 @@ class LocalStore:
         """Return entries of these leaves, ascending: (key, digest) for records, (chunk id, empty) for chunks. Entries
         of the first leaf start after `after`."""
         return await self._disk.read(leaves_page, self._index, kind, leaves, after, limit)
+
+    def load_digests(self, keys: Sequence[bytes]) -> asyncio.Future[None] | None:
+        """Like `load_record`, for `listed_digest`."""
+        return self._loader.load(map(digest_row, keys))
+
+    def load_uploads(self, upload_ids: Sequence[bytes]) -> asyncio.Future[None] | None:
+        """Like `load_record`, for `row_of_upload`."""
+        return self._loader.load(("node", upload_entry(one)) for one in upload_ids)
+
+    def load_hints(self, hints: Sequence[Hint]) -> asyncio.Future[None] | None:
+        """Like `load_record`, for `stored_hint`."""
+        return self._loader.load(("hints", hint_row(one)) for one in hints)
 
     def listed_digest(self, key: bytes) -> bytes:
         """Return the digest that the record tree has for a key, empty if it has none."""

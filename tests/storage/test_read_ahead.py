@@ -89,11 +89,14 @@ def cold(path, monkeypatch):
 def test_jumps_in_both_directions_read_little_and_nothing_under_the_lock(path, monkeypatch):
     monkeypatch.setattr(read_ahead, "RECENT_TABLES_MAX", 1)
     monkeypatch.setattr(table_spans, "PARTITIONS_MAX", 1)
-    with closing(RocksIndex(path, 256 * KIB, MIB)) as index, cold(path, monkeypatch) as counts:
-        with closing(index.scan("live", KEYS[5000])) as scan:
-            assert next(scan)[0] == KEYS[5000]
-            for number in 9000, 11_990, 1000, 2000:
-                assert [scan.send(KEYS[number])[0], next(scan)[0]] == KEYS[number : number + 2]
+    with (
+        closing(RocksIndex(path, 256 * KIB, MIB)) as index,
+        cold(path, monkeypatch) as counts,
+        closing(index.scan("live", KEYS[5000])) as scan,
+    ):
+        assert next(scan)[0] == KEYS[5000]
+        for number in 9000, 11_990, 1000, 2000:
+            assert [scan.send(KEYS[number])[0], next(scan)[0]] == KEYS[number : number + 2]
     assert counts["iterator"] == 0
     assert counts["ahead"] < 2 * MIB
 

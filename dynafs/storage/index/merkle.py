@@ -161,9 +161,14 @@ def load_digests(index: Index, keys: Sequence[bytes]) -> None:
     index.load("by_partition", [_listing_row(key) for key in keys])
 
 
+def digest_row(key: bytes) -> tuple[str, bytes]:
+    """Return the family and key of the row that `listed_digest` reads."""
+    return "by_partition", _listing_row(key)
+
+
 def listed_digest(index: Index, key: bytes) -> bytes:
     """Return the digest that the record tree has for a key, empty if it has none."""
-    return index.get("by_partition", _listing_row(key)) or b""
+    return index.get(*digest_row(key)) or b""
 
 
 def build_trees(index: Index) -> None:

@@ -25,4 +25,9 @@ def index_upload(batch: Batch, key: bytes, *, has_version: bool) -> None:
 
 def row_of_upload(index: Index, upload_id: bytes) -> bytes | None:
     """Return the key of the row with the version from an upload, None if there is none."""
-    return index.get("node", _PREFIX + upload_id.hex().encode())
+    return index.get("node", upload_entry(upload_id))
+
+
+def upload_entry(upload_id: bytes) -> bytes:
+    """Return the key of an upload's entry."""
+    return _PREFIX + upload_id.hex().encode()
