@@ -15,7 +15,7 @@ from dynafs.errors import ConfigError
 from dynafs.membership.self_status import RestartChecker
 from dynafs.node import Node
 from dynafs.observe.events import get_logger
-from dynafs.observe.service_manager import FOUNDING, SEEKING, UNSTAGED, report_end, report_status
+from dynafs.observe.service_manager import FOUNDING, SEEKING, UNSTAGED, report_end, report_rest, report_status
 from dynafs.observe.supervision import on_loop_failure, supervised
 from dynafs.ring.machines import FirstCopies
 from dynafs.ring.names import NODE_RULE, excerpt, is_node_name
@@ -73,6 +73,7 @@ async def serve(
             waits.append(asyncio.create_task(_finish_start(node, on_started)))
         if alongside is not None:
             waits.append(supervised("work for the machine", lambda: alongside(node.services)))
+        waits.append(asyncio.create_task(report_rest(node.store.is_resting)))
         tame_garbage_collector()
         certificate = node.http.certificate
         with nullcontext() if certificate is None else _on_sighup(certificate.refresh):

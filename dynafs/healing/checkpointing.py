@@ -9,7 +9,7 @@ from dynafs.membership import RingRegister
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.ports import Clock
-from dynafs.ports.progress import Progress
+from dynafs.ports.progress import Position, Progress
 from dynafs.ring.transition import RingState
 from dynafs.storage.checkpoints import CheckpointWriter
 
@@ -26,6 +26,8 @@ class Checkpointer:
     def __init__(self, writer: CheckpointWriter, register: RingRegister, progress: Progress, clock: Clock) -> None:
         self._writer, self._register, self._progress, self._clock = writer, register, progress, clock
         self._interval_s = 0.0
+        #: of the disk when the last checkpoint of this run began
+        self._position: Position | None = None
 
     def schedule(self, jobs: JobRegistry, interval_s: float) -> None:
         """Add the job if the node needs it. interval_s: 0 to run only on request."""
@@ -59,7 +61,11 @@ class Checkpointer:
             return
         try:
             self._progress.check_in_place()
-            await self._take(job)
+            if job.is_requested or not await self._is_current():
+                await self._take(job)
+            else:
+                # An alert on the age of the checkpoint must not fire on an idle node.
+                metrics.index_checkpoint.set(self._clock.wall_ms() / 1000)
         except StoreError as error:
             log.warning("checkpoint.failed", error=error.message)
             raise
@@ -67,8 +73,14 @@ class Checkpointer:
             if self._interval_s:
                 job.run_soon(self._interval_s)
 
+    async def _is_current(self) -> bool:
+        """Return whether the last checkpoint has every change."""
+        is_unchanged = self._position is not None and self._position == self._progress.position
+        return is_unchanged and not self._progress.has_changed and bool(await asyncio.to_thread(self._writer.latest))
+
     async def _take(self, job: Job) -> None:
         loop, now_ms = asyncio.get_running_loop(), self._clock.wall_ms()
+        position, self._position = self._progress.position, None
         steps = self._writer.take(now_ms)
         # One thread, so that the cleanup after a cancellation waits for the running step.
         with ThreadPoolExecutor(1, thread_name_prefix="checkpoint") as thread:
@@ -77,5 +89,6 @@ class Checkpointer:
                     await job.step(job.pace_s(size_bytes, RATE_BYTES_PER_S_MAX))
             finally:
                 await loop.run_in_executor(thread, steps.close)
+        self._position = position
         metrics.index_checkpoint.set(now_ms / 1000)
         log.info("checkpoint.taken")

@@ -15,11 +15,12 @@ recently, and a tree would not show that.
 Tested in the simulator: all owners must agree within a bounded time after every fault, before any read.
 """
 
-from collections.abc import Awaitable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 
 import msgspec
 
+from dynafs.causality.stamp import hybrid_time
 from dynafs.contents.files import FileReader
 from dynafs.contents.references import all_chunk_ids, by_owner, may_be_coded
 from dynafs.coordinator.stripes.presence import ask_holders
@@ -85,6 +86,12 @@ class RecordWalk:
         """Schedule the first walk after a restart. delay_s: time for peers to connect, if a walk is due already."""
         passed_s = (self._clock.wall_ms() - self._progress().finished_ms) / 1000
         self.job.run_soon(max(self._interval_s - passed_s, delay_s))
+
+    def align_while_idle(self, stored_max: Callable[[], int]) -> None:
+        """Walk together with the other nodes while no records are written. Each walk makes all disks write, so in a
+        large cluster none could rest otherwise. stored_max: returns the hybrid time of the newest stored record."""
+        idle_ms = round(1000 * self._interval_s / 2)
+        self.job.align_while(lambda: stored_max() < hybrid_time(self._clock.wall_ms() - idle_ms))
 
     def _progress(self) -> _Progress:
         try:

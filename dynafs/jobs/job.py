@@ -48,6 +48,7 @@ class Job:
         """interval_s: None to run only on request. throttle: slows the job down in favour of clients."""
         self.status = status
         self._work, self._clock, self._interval_s, self._throttle = work, clock, interval_s, throttle
+        self._is_aligned: Callable[[], bool] = lambda: False
         self._next_s = self._due_s()
         self._wakeup = asyncio.Event()
         #: set by a new limit, which ends the pause that follows from the former one
@@ -88,6 +89,11 @@ class Job:
         """Start the next run within some seconds."""
         self._next_s = min(self._next_s, self._clock.monotonic_s() + within_s)
         self._wakeup.set()
+
+    def align_while(self, is_idle: Callable[[], bool]) -> None:
+        """While a condition holds, run at multiples of the interval by the wall clock, and so together with other
+        nodes. Pauses stay within the range of the jitter."""
+        self._is_aligned = is_idle
 
     def run_now(self) -> None:
         """Request a run; resumes a paused job. A run in progress finishes first and another one follows, because the
@@ -203,7 +209,12 @@ class Job:
 
     def _due_s(self) -> float:
         """Return the time of the next scheduled run, infinity without an interval."""
-        return math.inf if self._interval_s is None else self._clock.monotonic_s() + self.jittered(self._interval_s)
+        if (interval_s := self._interval_s) is None:
+            return math.inf
+        pause_s = self.jittered(interval_s)
+        if self._is_aligned():
+            pause_s = 1.5 * interval_s - (self._clock.wall_ms() / 1000 + interval_s / 2) % interval_s
+        return self._clock.monotonic_s() + pause_s
 
     async def _run(self) -> None:
         while True:

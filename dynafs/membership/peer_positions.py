@@ -20,6 +20,8 @@ class PeerPositions:
         self._store = store
         #: positions received since the start, durable or not
         self._received: dict[str, Position] = {}
+        #: peers whose position could not be stored; an idle one will only ever repeat it
+        self._unstored: set[str] = set()
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that report their position."""
@@ -39,13 +41,17 @@ class PeerPositions:
         it in `replaces`, because it may be the only evidence of a rollback."""
         known = self.of(peer)
         if known is not None and not (known < position if known.run == position.run else known == replaces):
-            return None
+            return self._keep(peer) if peer in self._unstored else None
         self._received[peer] = position
+        return self._keep(peer)
+
+    def _keep(self, peer: str) -> "asyncio.Future[None] | None":
+        self._unstored.discard(peer)
         if self._store.progress.failure:
             return None
-        stored = self._store.put_fact(PEER_POSITION_FACT + peer, msgspec.json.encode(position))
+        stored = self._store.put_fact(PEER_POSITION_FACT + peer, msgspec.json.encode(self._received[peer]))
         # The store logs its own failures, and a full disk must still be able to answer.
-        stored.add_done_callback(lambda done: done.exception())
+        stored.add_done_callback(lambda done: self._unstored.add(peer) if done.exception() else None)
         return stored
 
     async def _serve(self, peer: str, request: ReportPosition) -> Answer[KnownPosition]:

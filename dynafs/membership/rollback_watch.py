@@ -3,8 +3,9 @@
 Problem: a directory restored from a snapshot looks intact, but lacks confirmed writes, promises and votes, and holds
 files that were deleted since.
 
-Rule: a node reports the position of its disk to its peers after it has stored changes, at an interval while it is idle,
-and when it stops. Each peer replies with the position that it remembers. If that is not part of the disk's history, the
+Rule: a node reports the position of its disk to its peers after it has stored changes, and when it stops. While it is
+idle it repeats its last report, which only a peer that has forgotten it stores, so that disks can spin down.
+Each peer replies with the position that it remembers. If that is not part of the disk's history, the
 disk counts as lost (`healing.refill`). The same holds if the store itself finds writes missing (`storage.progress`). A
 cold copy may or may not be the latest state, so it answers no reads until every peer has been asked.
 If a peer remembers a run that the disk has never seen, the disk may be a replaced one that is started to rescue files:
@@ -69,7 +70,9 @@ class RollbackWatch:
         self._checks: dict[str, asyncio.Future[None]] = {}
         #: peers that lack the current position, longest waiting first
         self._due: dict[str, None] = {}
-        self._advanced_s = clock.monotonic_s()
+        #: What peers are told. Not the latest position: storing theirs advances that, so reports would never end.
+        self._announced: Position | None = None
+        self._announced_s, self._has_advance_failed = clock.monotonic_s(), False
         doubt = self._progress.doubt
         if doubt in (Doubt.BEHIND, Doubt.CHUNKS_BEHIND) or (doubt is Doubt.LIVE_COPY and cluster.others):
             self.note_loss(doubt.value)
@@ -126,8 +129,12 @@ class RollbackWatch:
         self._progress.check_in_place()
         await self._disk.keep_loss()
         self._clear_doubt()
-        if self._progress.has_changed or self._clock.monotonic_s() - self._advanced_s > IDLE_S:
-            await self._advance()
+        if self._progress.has_changed or self._clock.monotonic_s() - self._announced_s > IDLE_S:
+            self._announced_s = self._clock.monotonic_s()
+            if self._must_advance():
+                await self._advance()
+            self._announce()
+            # Also while idle: the index may have flushed or compacted since.
             await self._progress.sync()
         for node in [one for one in self._due if self._is_up(one) and one not in self._reports][:REPORTS_MAX]:
             self._start_report(node)
@@ -136,11 +143,18 @@ class RollbackWatch:
         if self._disk.is_unchecked_copy and self._disk.checked_by.issuperset(self._cluster.witnesses):
             self._progress.clear_doubt()
 
+    def _must_advance(self) -> bool:
+        # Only a write shows that a failing index works again.
+        return self._progress.has_changed or self._has_advance_failed or self._store.index_state() == "failing"
+
     async def _advance(self) -> None:
         """Commit an empty write. Its position also covers the chunks and references before it, and no earlier snapshot
         contains it."""
-        self._progress.has_changed, self._advanced_s = False, self._clock.monotonic_s()
+        self._progress.has_changed, self._has_advance_failed = False, True
         await self._store.put_fact(PEER_POSITION_FACT, b"")
+        self._announced, self._has_advance_failed = self._progress.position, False
+
+    def _announce(self) -> None:
         self._due |= dict.fromkeys(self._cluster.others)
 
     def _start_report(self, peer: str) -> "asyncio.Task[None]":
@@ -163,7 +177,7 @@ class RollbackWatch:
             self._disk.checked_by.add(peer)
             self._due[peer] = None
             return
-        position = self._progress.position
+        position = self._announced or self._progress.position
         reply = (await self._cluster.call(peer, ReportPosition(position, is_stopping=is_stopping))).message
         if reply.yours is not None and not self._progress.has_reached(Position(*reply.yours)):
             self.note_loss(f"{peer} remembers a later state of the disk")

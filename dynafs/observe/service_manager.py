@@ -15,7 +15,7 @@ from contextlib import suppress
 
 #: Opening the store may have to index a whole disk again.
 START_S_MAX = 7 * 86_400
-STATUS_EVERY_S = 0.25
+STATUS_EVERY_S, REST_EVERY_S = 0.25, 1.0
 OPENING, SEEKING, UNSTAGED = "opening the data directory", "waiting for a seed", "waiting to be staged"
 FOUNDING = "setting up the copies of a new machine"
 #: Set by a supervisor, whose socket is then the node's standard input.
@@ -53,6 +53,13 @@ async def report_status(status: Callable[[], str]) -> None:
     while True:
         reporter.report(status())
         await asyncio.sleep(STATUS_EVERY_S)
+
+
+async def report_rest(is_resting: Callable[[], bool]) -> None:
+    """Keep telling the supervisor whether this node leaves its disk alone, until cancelled."""
+    while is_supervised():
+        _notify(f"RESTING={is_resting():d}")
+        await asyncio.sleep(REST_EVERY_S)
 
 
 def report_end(*, is_restart: bool) -> None:

@@ -104,6 +104,7 @@ class HealingServices(GatewayServices):
             self.cluster, store, self.handoff, self.reaper, self.files, transfers, clock, jobs, healing.walk_interval_s,
             self.histories, self._check_window,
         )  # fmt: skip
+        self.walker.align_while_idle(lambda: self.stamps.stored_max)
         self.scrubber = Scrubber(store, self.chunks, jobs, healing.scrub_period_s)
         reader = UseReader(self.cluster, store, self.chunks)
         schedule = self._scan_schedule = ScanSchedule(self.cluster, store, clock, partial(jobs.run_soon, "collection"))

@@ -148,6 +148,7 @@ class ChunkTable:
             except DynafsError as error:
                 write.error = error
         if changes:
+            self._disk.activity.is_used = True
             self._commit_chunks(changes)
 
     def _commit_chunks(self, writes: Sequence[ChunkWrite]) -> None:

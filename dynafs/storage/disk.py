@@ -14,6 +14,7 @@ import msgspec
 
 from dynafs.errors import StoreRefused
 from dynafs.ports.progress import Doubt, Position
+from dynafs.storage.activity import DiskActivity
 from dynafs.storage.index.stored import decode_stored
 
 T = TypeVar("T")
@@ -369,6 +370,11 @@ class Disk(Protocol):
 
     def make_room(self, size_bytes: int, *, was_refused: bool = False) -> None:
         """Release reserved space if a write needs it. was_refused: the disk is full, whatever it reports."""
+        ...
+
+    @property
+    def activity(self) -> DiskActivity:
+        """Whether the store is using the disk."""
         ...
 
     def file_system(self) -> str:

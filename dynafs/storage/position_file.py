@@ -40,6 +40,8 @@ class PositionFile:
         self.noted: Position | None = None
         self.doubt: Doubt | None = None
         self._written: Position | None = None
+        #: the position at the last sync, and the number and size of the manifest then
+        self._synced: tuple[Position | None, int, int] | None = None
         self._fd, self._file_id = -1, b""
         with suppress(OSError):
             self._fd = os.open(path, (os.O_RDONLY if is_read_only else os.O_CREAT | os.O_RDWR) | os.O_CLOEXEC, 0o600)
@@ -87,10 +89,22 @@ class PositionFile:
         self._write(_LAYOUT.pack(bytes.fromhex(position.run), position.commits, self._file_id, is_closed), 0)
 
     def sync(self) -> None:
-        """Make the position durable."""
+        """Make the position durable. If neither it nor the manifest has changed, the disk is left alone."""
+        if self._is_synced():
+            return
+        written, manifest = self._written, manifest_position(self._index)
         self._note_manifest()
         with suppress(OSError):
             os.fdatasync(self._fd)
+            self._synced = None if manifest is None else (written, *manifest)
+
+    def _is_synced(self) -> bool:
+        if self._synced is not None:
+            written, number, size_bytes = self._synced
+            # Reading CURRENT could wake the disk. The manifest is open, so its inode stays in memory.
+            with suppress(OSError):
+                return written == self._written and (self._index / f"MANIFEST-{number:06}").stat().st_size == size_bytes
+        return False
 
     def close(self) -> None:
         """Record that no commit follows the last position, and close the file."""

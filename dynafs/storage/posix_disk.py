@@ -14,6 +14,7 @@ from typing import TypeVar
 
 from dynafs.config import StorageSettings
 from dynafs.errors import StoreFailed
+from dynafs.storage.activity import DiskActivity
 from dynafs.storage.ballast import Ballast
 from dynafs.storage.cached_read import read_cached
 from dynafs.storage.direct_io import ALIGNMENT_BYTES, DirectWriter, first_bytes
@@ -264,6 +265,7 @@ class PosixDisk:
         self.root = PosixRoot(directory, position, self.index.checkpoint)
         self._loop = asyncio.get_running_loop()
         self._readers = ThreadPoolExecutor(READER_THREADS, thread_name_prefix="store-read")
+        self.activity = DiskActivity(time.monotonic)
 
     def room_bytes(self) -> tuple[int, int]:
         """Return (size of the file system, free space available to the node)."""
@@ -306,7 +308,7 @@ class PosixDisk:
 
     def read(self, function: Callable[..., T], *arguments: object) -> Awaitable[T]:
         """Run a reading function in a thread."""
-        return self._loop.run_in_executor(self._readers, function, *arguments)
+        return self._loop.run_in_executor(self._readers, self.activity.read, function, *arguments)
 
     async def close(self) -> None:
         """Close everything and release the directory."""

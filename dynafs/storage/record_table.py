@@ -318,6 +318,7 @@ class RecordTable:
         return write.future
 
     def _commit_values(self, writes: Sequence[_PutValue]) -> None:
+        self._disk.activity.is_used = True
         if self._must_sync:
             # Write nothing more while syncs fail, so that the amount of unsynced data stays bounded.
             self._sync_index()

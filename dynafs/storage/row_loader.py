@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from dynafs.errors import StoreError, StoreFailed
 from dynafs.observe.supervision import reporting
+from dynafs.storage.activity import DiskActivity
 from dynafs.storage.disk import Index, Worker
 
 #: Rows that may wait for the disk. Further requests for uncached rows fail.
@@ -29,8 +30,8 @@ class RowLoader:
     """A queue of rows and its thread. The reader threads would not do: they may all be waiting for the segments, on a
     slower disk."""
 
-    def __init__(self, index: Index, worker: Worker) -> None:
-        self._index, self._worker = index, worker
+    def __init__(self, index: Index, worker: Worker, activity: DiskActivity) -> None:
+        self._index, self._worker, self._activity = index, worker, activity
         self._loop = asyncio.get_running_loop()
         self._queue: list[_Load] = []
         self._waiting_rows = 0
@@ -64,7 +65,7 @@ class RowLoader:
                     keys_of.setdefault(family, []).append(key)
             for family, keys in keys_of.items():
                 with reporting("loading of rows"), suppress(StoreError):
-                    self._index.load(family, keys)
+                    self._activity.read(self._index.load, family, keys)
             if not self._worker.call_soon(self._resume, loads):
                 return
 

@@ -38,6 +38,7 @@ class LocalStore:
         is_synced = settings.durability == "fsync"
         self._disk, self._index = disk, disk.index
         self.snapshot_index = disk.index.checkpoint
+        self.is_resting = disk.activity.is_resting
         self.marks = Watermarks(disk, settings)
         self.progress = DiskProgress(disk)
         self.spool = DiskSpool(disk, self.marks)
@@ -48,7 +49,7 @@ class LocalStore:
         build_listing_rows(disk.index)
         build_counts(disk.index)
         disk.index.on_reopened = self._on_reopened
-        self._loader = RowLoader(disk.index, disk.worker("rows"))
+        self._loader = RowLoader(disk.index, disk.worker("rows"), disk.activity)
         self.records = RecordTable(disk, self.marks, self.progress, self._loader, is_synced=is_synced)
         self.is_compressing = settings.compression == "zstd" or (
             settings.compression == "auto" and disk.root.compresses_by_default

@@ -135,6 +135,44 @@ async def test_a_mounted_disk_that_rejects_writes_stops_only_its_node_until_it_w
     assert len(box.events("machine.node_exited")) == 1
 
 
+async def test_a_resting_disk_gets_no_write_until_its_node_uses_it_or_falls_silent(box, tmp_path):
+    # A job that finds nothing to do is no use of the disk.
+    await box.start([tmp_path / "a", tmp_path / "b"], "--set=healing.compaction_interval_s=1")
+    await box.settled(2)
+    file = tmp_path / "a/managed/probe"
+
+    async def is_only_opened():
+        file.unlink(missing_ok=True)
+        await until(file.exists)
+        await asyncio.sleep(0.2)
+        return not file.read_bytes()
+
+    await until(is_only_opened, 180)
+    await write_files(box)
+    await until(file.read_bytes)
+    await until(is_only_opened, 180)
+    pid = box.events("node.started", node="box-1")[0]["pid"]
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        await until(file.read_bytes)
+    finally:
+        os.kill(pid, signal.SIGCONT)
+
+
+async def test_a_resting_disk_is_still_checked(tmp_path, monkeypatch):
+    file = tmp_path / "managed/probe"
+    file.parent.mkdir()
+    monkeypatch.setattr(probe, "INTERVAL_S", 0.0)
+    disk = probe.DiskProbe(tmp_path)
+    await until(lambda: not disk.poll(is_resting=True) and file.exists() and file.read_bytes())
+    (tmp_path / "link").symlink_to(tmp_path)
+    (tmp_path / "link").rename(file)
+    assert "rejects writes" in await until(lambda: disk.poll(is_resting=True))
+    file.unlink()
+    await until(lambda: not disk.poll(is_resting=True))
+    assert file.read_bytes(), "only a write shows that the disk works again"
+
+
 async def test_a_write_that_hangs_is_reported_until_it_returns(tmp_path, monkeypatch):
     (tmp_path / "managed").mkdir()
     os.mkfifo(tmp_path / "managed/probe")

@@ -71,7 +71,9 @@ async def test_regular_checkpoints_replace_each_other_and_outlive_the_index_devi
     async with running(tmp_path, storage=storage) as cluster:
         data, seen = cluster.data("n1"), set()
         await store(cluster, FILES)
-        await until(lambda: seen.update(checkpoints(data)) or len(seen) > 3)
+        while len(seen) <= 3:
+            await store(cluster, {"changing": b"%d" % len(seen)})
+            seen.update(await until(lambda: set(checkpoints(data)) - seen))
         await cluster.kill("n1")
         assert len(checkpoints(data)) <= 2
         shutil.rmtree(tmp_path / "ssd")
@@ -81,6 +83,22 @@ async def test_regular_checkpoints_replace_each_other_and_outlive_the_index_devi
         assert (code, "comes back:" in out) == (0, False)
         await cluster.start()
         await read_back(cluster, FILES)
+
+
+async def test_idle_node_keeps_its_checkpoint_and_replaces_a_missing_one(tmp_path) -> None:
+    async with (
+        running(tmp_path, storage={"checkpoint_interval_s": 0.05}) as cluster,
+        DynafsClient(cluster.url("n1")) as client,
+    ):
+        data, first_runs = cluster.data("n1"), {}
+
+        async def has_outlasted_runs():
+            runs, found = (await client.job("checkpoint")).runs, tuple(checkpoints(data))
+            return found and runs > first_runs.setdefault(found, runs) + 15
+
+        await until(has_outlasted_runs)
+        checkpoints(data)[0].rename(tmp_path / "removed")
+        await until(lambda: checkpoints(data))
 
 
 async def test_damage_never_replaces_a_good_checkpoint(make_cluster) -> None:

@@ -10,8 +10,11 @@ from dynafs.sim.run import run_plan
 from dynafs.sim.scenarios import SCENARIOS, run_scenario
 
 REGRESSIONS = sorted((Path(__file__).parent / "regressions").glob("*.json"))
-#: Scenarios that simulate the hours in which much data moves.
-LONG = frozenset({"nearly-full-cluster-grows", "disks-replaced-one-after-the-other"})
+#: Scenarios that simulate the hours in which much data moves, or none.
+LONG = frozenset({
+    "nearly-full-cluster-grows", "disks-replaced-one-after-the-other", "idle-cluster-writes-nothing",
+    "idle-cluster-misses-a-member",
+})  # fmt: skip
 #: Left to `tools/dev test --all`: each takes several times as long as the usual half second.
 SLOW = LONG | {
     "batches-of-deletes", "both-sides-of-a-partition-delete", "both-sides-of-a-partition-write",
@@ -39,6 +42,7 @@ SLOW = LONG | {
     "first-owner-loses-its-disk-during-a-slow-write",
     "patient-gateway-counts-a-disk-that-is-lost", "commit-of-an-intent-takes-minutes", "commit-outlasts-a-short-grace",
     "member-goes-out-and-returns", "holder-goes-out-and-returns", "full-disks-are-emptied-while-a-dead-node-leaves",
+    "idle-node-writes-nothing", "idle-nodes-walk-together",
 }  # fmt: skip
 
 

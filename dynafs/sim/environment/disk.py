@@ -18,6 +18,7 @@ from greenlet import GreenletExit, getcurrent, greenlet
 from dynafs.ports.progress import Position
 from dynafs.sim.environment.loop import Life
 from dynafs.sim.environment.medium import Platter, PlatterFile
+from dynafs.storage.activity import DiskActivity
 from dynafs.storage.disk import Batch, Index, NotCached
 
 T = TypeVar("T")
@@ -58,6 +59,7 @@ class SimDisk:
         self._busy_until_s = 0.0
         #: number of operations by workers, and a callback before each of them
         self.operations = 0
+        self.activity = DiskActivity(lambda: 0.0)  # no supervisor asks
         self.on_operation: Callable[[int], None] | None = None
 
     def file_system(self) -> str:

@@ -27,6 +27,8 @@ def index_options(cache_size_bytes: int, write_buffer_size_bytes: int, disk_byte
     options.set_db_write_buffer_size(write_buffer_size_bytes)
     options.set_max_total_wal_size(8 * write_buffer_size_bytes)
     options.set_keep_log_file_num(4)
+    # By default, statistics go to the LOG file every ten minutes, which keeps an idle disk from spinning down.
+    options.set_stats_dump_period_sec(0)
     options.set_max_open_files(OPEN_TABLES_MAX)
     # Otherwise the last reader of a compacted table deletes it, and holds the interpreter lock meanwhile.
     options.set_avoid_unnecessary_blocking_io(True)

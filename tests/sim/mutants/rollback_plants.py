@@ -1,10 +1,13 @@
 """Bugs in the handling of disks that went back in time, see `membership.rollback_watch`."""
 
 from dynafs.healing.zombies import ZombieSweep
+from dynafs.jobs.job import Job
 from dynafs.membership.peer_positions import PeerPositions
+from dynafs.membership.rollback_watch import RollbackWatch
 from dynafs.storage.progress import DiskProgress
 
 _survey = ZombieSweep._survey
+_announce, _note = RollbackWatch._announce, PeerPositions.note
 
 
 def _remember_until_restart(self, peer):
@@ -28,7 +31,40 @@ async def _judge_by_age(self):
     return intact, self._reapable_ms
 
 
+def _always_advance(self):
+    """Commit before every report, even an idle one."""
+    return True
+
+
+def _announce_latest(self):
+    """Report the commits that only stored the positions of peers."""
+    self._announced = self._progress.position
+    _announce(self)
+
+
+def _announce_once(self):
+    """Repeat no report."""
+    if getattr(self, "told", None) != self._announced:
+        self.told = self._announced
+        _announce(self)
+
+
+def _note_without_retry(self, *report):
+    """Take a peer's position for stored although the write has failed."""
+    self._unstored.clear()
+    return _note(self, *report)
+
+
+def _never_align(self, is_idle):
+    """Let idle nodes walk at different times."""
+
+
 ROLLBACK_PLANTS = {
+    "idle-node-commits": [(RollbackWatch, "_must_advance", _always_advance)],
+    "idle-reports-echo": [(RollbackWatch, "_announce", _announce_latest)],
+    "idle-report-not-repeated": [(RollbackWatch, "_announce", _announce_once)],
+    "position-not-retried": [(PeerPositions, "note", _note_without_retry)],
+    "idle-walks-take-turns": [(Job, "align_while", _never_align)],
     "positions-not-durable": [(PeerPositions, "of", _remember_until_restart)],
     "log-trusted": [(DiskProgress, "confirm", _confirm_without_note)],
     "zombies-kept": [(ZombieSweep, "_survey", _find_no_intact_peer)],

@@ -124,9 +124,14 @@ class Directories:
             return Path(self._calls.run(path, lambda: os.path.realpath(path)))
         return path
 
-    def probe(self) -> list[Path]:
-        """Return the directories whose disks fail or hang; `take_stock` leaves them out. Never blocks."""
-        self._failing = {path: problem for path, probe in self._probes.items() if (problem := probe.poll())}
+    def probe(self, used: Sequence[Path]) -> list[Path]:
+        """Return the directories whose disks fail or hang; `take_stock` leaves them out. Never blocks. used: the
+        directories of the nodes that may be using their disks."""
+        self._failing = {
+            path: problem
+            for path, probe in self._probes.items()
+            if (problem := probe.poll(is_resting=not any(data.is_relative_to(path) for data in used)))
+        }
         return list(self._failing)
 
     def _look(self) -> tuple[dict[Path, Finding], dict[Path, str]]:

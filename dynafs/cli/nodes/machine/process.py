@@ -13,6 +13,8 @@ from dynafs.operations.siblings import Sibling
 
 #: They are meant for the machine, not for each node.
 _WITHHELD = ("NOTIFY_SOCKET", "DYNAFS_JOIN_TOKEN", "DYNAFS_JOIN_TOKEN_FILE", "DYNAFS_NODES_PER_DISK", "DYNAFS_COPIES")
+#: How long a node's word that its disk rests is good for.
+REST_VALID_S = 5.0
 
 
 class NodeProcess:
@@ -24,6 +26,7 @@ class NodeProcess:
         #: its readiness, or what it does instead
         self.status = OPENING
         self._kill_at_s: float | None = None
+        self._rests_until_s = 0.0
         self._lent: list[socket.socket] = []
         environment = {name: value for name, value in own_environment().items() if name not in _WITHHELD}
         self._link, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET | socket.SOCK_NONBLOCK)
@@ -44,6 +47,11 @@ class NodeProcess:
         """Whether it was asked to stop. On a hung disk it may never do so."""
         return self._kill_at_s is not None
 
+    @property
+    def is_resting(self) -> bool:
+        """Whether the node leaves its disk alone. One that has fallen silent may hang with the disk."""
+        return time.monotonic() < self._rests_until_s
+
     def poll(self) -> int | None:
         """Read the node's status; return its exit code once it has ended."""
         with suppress(OSError):
@@ -52,6 +60,8 @@ class NodeProcess:
                 self._lent += [socket.socket(fileno=fd) for fd in fds]
                 fields = dict(line.partition("=")[::2] for line in message.decode().splitlines())
                 self.status = fields.get("STATUS", self.status)
+                if "RESTING" in fields:
+                    self._rests_until_s = time.monotonic() + REST_VALID_S if fields["RESTING"] == "1" else 0.0
         if self._kill_at_s is not None and time.monotonic() > self._kill_at_s:
             self.process.kill()
         if (code := self.process.poll()) is not None:

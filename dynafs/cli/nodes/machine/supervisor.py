@@ -69,7 +69,7 @@ class Supervisor:
                 one.process.send_signal(number)
 
     def _watch(self) -> None:
-        self._failing = self._directories.probe()
+        self._failing = self._directories.probe([data for data, one in self._running.items() if not one.is_resting])
         for data, one in list(self._running.items()):
             if (code := one.poll()) is not None:
                 del self._running[data]

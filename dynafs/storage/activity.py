@@ -1,0 +1,42 @@
+"""Whether a store leaves its disk alone. A machine's supervisor sends no test write to such a disk."""
+
+import threading
+from collections.abc import Callable
+from typing import TypeVar
+
+from dynafs.errors import StoreFailed
+
+T = TypeVar("T")
+
+#: How long a disk counts as used after some work, and how long a read may take before it counts as work.
+LINGER_S = 5.0
+
+
+class DiskActivity:
+    """Follows the threads of one store. A read counts only if it fails or hangs: idle jobs scan cached rows."""
+
+    def __init__(self, monotonic_s: Callable[[], float]) -> None:
+        self._monotonic_s, self._used_s = monotonic_s, monotonic_s()
+        #: {thread: start of its read}
+        self._reads: dict[int, float] = {}
+        #: set before each commit, which may fail or hang
+        self.is_used = False
+
+    def read(self, function: Callable[..., T], *arguments: object) -> T:
+        """Call a reading function."""
+        thread = threading.get_ident()
+        self._reads[thread] = self._monotonic_s()
+        try:
+            return function(*arguments)
+        except (OSError, StoreFailed):
+            self.is_used = True
+            raise
+        finally:
+            self._reads.pop(thread, None)
+
+    def is_resting(self) -> bool:
+        """Return whether the disk has not been used lately. Call it regularly."""
+        now_s = self._monotonic_s()
+        if self.is_used:
+            self.is_used, self._used_s = False, now_s
+        return self._used_s < now_s - LINGER_S < min(self._reads.copy().values(), default=now_s)
