@@ -6,7 +6,7 @@
     tools/dev bench disks idle --idle-seconds 600                   all columns wait at the same time
 
 A word chooses a group, or the cases whose names begin with it. The last number of a name counts its clients.
-Without a word, 4+2 runs only the groups put, cold and idle.
+Without a word, 4+2 runs only the groups put (without put_16m_64), cold and idle.
 Garage syncs its writes, and runs put_16m_16 and put_16m_64 only if they are named in full. MinIO stores 2+1 shards.
 Cold means that the disks were mounted again, the nodes restarted, and no file is read twice. Rates need a quiet
 machine; disk time, seeks and flushes depend on it far less.
@@ -97,7 +97,7 @@ def _arguments() -> argparse.Namespace:
     add("--only", default=",".join(stores), metavar="STORE,...", help=f"of {', '.join(stores)}")
     add("--against", metavar="REV", help="also measure this commit, beside each column of dynafs")
     add("--seconds", type=_positive, default=2, metavar="S", help="how long clients start requests (default: 2)")
-    add("--job-seconds", type=_positive, default=20, metavar="S", help="how long a job is measured (default: 20)")
+    add("--job-seconds", type=_positive, default=12, metavar="S", help="how long a job is measured (default: 12)")
     add("--idle-seconds", type=_positive, default=60, metavar="S", help="how long idle disks are watched (default: 60)")
     add("--scale", type=_positive, default=1, metavar="X", help="multiplies the number of stored files (default: 1)")
     add("--json", type=Path, metavar="FILE", help="write all figures here")

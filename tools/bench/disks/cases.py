@@ -99,7 +99,7 @@ def cases_of(contender: Contender, words: Sequence[str]) -> list[str]:
     if not contender.source:
         chosen &= set(WITH_PEERS)
     if contender.is_coded:
-        chosen = chosen - {"conversion"} if words else {*WITH_PEERS, IDLE}
+        chosen = chosen - {"conversion"} if words else {*WITH_PEERS, IDLE} - {"put_16m_64"}
     if contender.name == GARAGE:
         chosen -= set(SLOW_IN_GARAGE) - set(words)
     return [name for name in CASES if name in chosen]

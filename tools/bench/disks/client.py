@@ -115,24 +115,36 @@ class Requests:
 
 
 def load(store: Store, method: str, files: Iterable[File], clients: int, seconds: float) -> Requests:
-    """Start requests, to all nodes in turn, until the time or the files are used up; wait for all of them."""
+    """Start requests, to all nodes in turn, until the time or the files are used up; wait for all of them.
+
+    The clients begin together, and each makes a request even if it gets the processor late.
+    """
     requests, left, lock, is_over = Requests(), iter(files), threading.Lock(), threading.Event()
+    began_s = 0.0
+
+    def begin() -> None:
+        nonlocal began_s
+        began_s = time.monotonic()
 
     def take() -> File | None:
         with lock:
-            return None if is_over.is_set() or time.monotonic() > began_s + seconds else next(left, None)
+            return next(left, None)
 
     def work(number: int, client: Client) -> None:
+        ready.wait()
         with closing(client):
             for turn, file in enumerate(iter(take, None), number):
                 requests.make(client, method, store.url(method, file.target, turn % len(store.urls)), file)
+                if is_over.is_set() or time.monotonic() > began_s + seconds:
+                    return
 
-    prepared, began_s = [Client() for _ in range(clients)], time.monotonic()
+    ready = threading.Barrier(clients, begin)
     with ThreadPoolExecutor(clients) as pool:
         try:
-            list(pool.map(work, count(), prepared))
+            list(pool.map(work, count(), [Client() for _ in range(clients)]))
         finally:
             is_over.set()
+            ready.abort()
     requests.seconds = time.monotonic() - began_s
     return requests
 

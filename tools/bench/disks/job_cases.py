@@ -25,7 +25,7 @@ MB, LARGE = 1e6, 16 * MIB
 #: The light load: GETs of one cached file.
 GETS_PER_S = 50
 #: A scrub has the same pace throughout, so this share of a job's time is enough.
-SCRUB_SHARE = 0.25
+SCRUB_SHARE = 1 / 3
 
 
 def small_files(bench: Bench) -> list[File]:
@@ -97,7 +97,8 @@ def refill(bench: Bench, *, is_small: bool, has_load: bool) -> Sample:
         sample = with_health(bench, progress.measure)
         work = bench.work.since(before)
     marks = progress.finish()
-    if not wait_until(lambda: b"node.refilled" in store.cluster.log(WIPED).read_bytes(), FINISH_S):
+    log = store.cluster.log(WIPED)
+    if not wait_until(lambda: b"node.refilled" in log.read_bytes() and not gauge(url, "fragments_refilling"), FINISH_S):
         raise CaseFailed(f"the node serves no reads {FINISH_S} s after its refill")
     _check_whole(bench, len(files))
     if has_load:
