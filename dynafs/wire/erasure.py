@@ -12,13 +12,31 @@ from typing import Any, NamedTuple
 from crc32c import crc32c
 
 from dynafs.errors import ChunkMismatch, StoreRefused
-from dynafs.ring.fragments import DATA_SLOTS, PARITY_SLOTS, SLOTS
+from dynafs.ring.fragments import DATA_SLOTS, PARITY_SLOTS, SLOTS, fragment_id
 from dynafs.ring.transition import RingState
-from dynafs.wire.fragments import Buffer, Origin, origin_of, pack_fragment, payload_of, payload_size_bytes
+from dynafs.wire.buffers import uncleared_buffer
+from dynafs.wire.crc import joined_crc
+from dynafs.wire.fragments import (
+    TRAILER_SIZE_BYTES,
+    Buffer,
+    Origin,
+    origin_of,
+    payload_of,
+    payload_size_bytes,
+    trailer_of,
+)
+from dynafs.wire.parity import ParityCoder, find_coder
 from dynafs.wire.segments import chunk_id_of, transfer_checksum
 
 #: A chunk, and the CRC of its six payloads as every release stores them.
 _SAMPLE, _SAMPLE_CRC = bytes(range(251)) * 16, 1735603895
+
+
+class Fragment(NamedTuple):
+    """A new fragment. checksum: its `transfer_checksum`."""
+
+    body: bytearray
+    checksum: int
 
 
 class Decoded(NamedTuple):
@@ -33,6 +51,12 @@ def _driver() -> Any:
     from pyeclib.ec_iface import ECDriver  # noqa: PLC0415  only clusters with a code load the library
 
     return ECDriver(k=DATA_SLOTS, m=PARITY_SLOTS, ec_type="isa_l_rs_cauchy")
+
+
+@cache
+def _coder() -> ParityCoder | None:
+    _driver()  # loads ISA-L
+    return find_coder()
 
 
 def backend_problem() -> str:
@@ -64,19 +88,44 @@ def _headers(payload_bytes: int) -> tuple[bytes, ...]:
 
 
 def encode(chunk_id: bytes, body: Buffer, checksum: int | None = None) -> list[bytes]:
-    """Return the six fragments of a chunk. Raises ChunkMismatch if the body is not the chunk: holders could not tell.
+    """Return the six fragments of a chunk. Raises like `make_stripe`."""
+    return [bytes(one.body) for one in make_stripe(chunk_id, body, checksum)]
+
+
+def make_stripe(chunk_id: bytes, body: Buffer, checksum: int | None = None) -> list[Fragment]:
+    """Return the six fragments of a chunk, to be sent. Raises ChunkMismatch if the body is not the chunk: holders could
+    not tell.
 
     checksum: a `transfer_checksum` of the body, which saves hashing it.
     """
-    origin, payload_bytes = Origin(chunk_id, len(body)), payload_size_bytes(len(body))
-    coded = _driver().encode(bytes(body))
-    fragments = [pack_fragment(origin, slot, memoryview(coded.pop(0))[-payload_bytes:]) for slot in range(SLOTS)]
+    origin, bodies = Origin(chunk_id, len(body)), _without_trailers(body)
     # The fragments are checked instead of the body, so that nothing can change between the check and their CRCs.
-    parts, crc = _unpadded([payload_of(one) for one in fragments], len(body)), 0
-    for part in parts:
-        crc = crc32c(part, crc, gil_release_mode=0)
-    if transfer_checksum(chunk_id, crc) != checksum and (actual := chunk_id_of(b"".join(parts))) != chunk_id:
+    parts = _unpadded([payload_of(one) for one in bodies], len(body))
+    fragments, chunk_crc = [], 0
+    for slot, fragment in enumerate(bodies):
+        part = parts[slot] if slot < DATA_SLOTS else b""
+        crc = crc32c(part, gil_release_mode=0)
+        chunk_crc = joined_crc(chunk_crc, crc, len(part))
+        crc = crc32c(payload_of(fragment)[len(part) :], crc, gil_release_mode=0)
+        fragment[-TRAILER_SIZE_BYTES:] = trailer = trailer_of(origin, slot, crc)
+        fragments.append(Fragment(fragment, transfer_checksum(fragment_id(chunk_id, slot), crc32c(trailer, crc))))
+    if transfer_checksum(chunk_id, chunk_crc) != checksum and (actual := chunk_id_of(b"".join(parts))) != chunk_id:
         raise ChunkMismatch(chunk_id.hex(), actual.hex())
+    return fragments
+
+
+def _without_trailers(body: Buffer) -> list[bytearray]:
+    """Return the six payloads of a chunk, each with room for its trailer."""
+    step = payload_size_bytes(len(body))
+    fragments = [uncleared_buffer(step + TRAILER_SIZE_BYTES) for _ in range(SLOTS)]
+    if (coder := _coder()) is None:
+        for fragment, coded in zip(fragments, _driver().encode(bytes(body)), strict=True):
+            payload_of(fragment)[:] = memoryview(coded)[-step:]
+        return fragments
+    for slot in range(DATA_SLOTS):
+        quarter, payload = memoryview(body)[slot * step : (slot + 1) * step], payload_of(fragments[slot])
+        payload[: len(quarter)], payload[len(quarter) :] = quarter, bytes(step - len(quarter))
+    coder.fill(fragments, step)
     return fragments
 
 

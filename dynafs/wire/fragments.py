@@ -37,9 +37,13 @@ def payload_size_bytes(size_bytes: int) -> int:
 
 def pack_fragment(origin: Origin, slot: int, payload: Buffer) -> bytes:
     """Return the body of a fragment."""
+    return b"".join((payload, trailer_of(origin, slot, crc32c(payload, gil_release_mode=0))))
+
+
+def trailer_of(origin: Origin, slot: int, payload_crc: int) -> bytes:
+    """Return what follows the payload of a fragment."""
     packed = _ORIGIN.pack(*origin)
-    crc = crc32c(packed + fragment_id(origin.chunk_id, slot), crc32c(payload, gil_release_mode=0))
-    return b"".join((payload, packed, _CRC.pack(crc)))
+    return packed + _CRC.pack(crc32c(packed + fragment_id(origin.chunk_id, slot), payload_crc))
 
 
 def origin_of(body: Buffer) -> Origin:

@@ -8,7 +8,8 @@ from crc32c import crc32c
 
 from dynafs.errors import ChunkMismatch
 from dynafs.ring.fragments import fragment_id, is_fragment
-from dynafs.wire.erasure import decode, encode, encode_proven
+from dynafs.wire import erasure
+from dynafs.wire.erasure import decode, encode, encode_proven, make_stripe
 from dynafs.wire.fragments import Origin, checked_id, origin_of, pack_fragment, payload_of, quarters
 from dynafs.wire.segments import chunk_id_of, transfer_checksum
 
@@ -63,3 +64,19 @@ def test_quarters_make_up_every_range():
     for start, stop in combinations(range(len(BODY) + 1), 2):
         parts = quarters(Origin(CHUNK_ID, len(BODY)), start, stop)
         assert b"".join(stored[one][begin:end] for one, begin, end in parts) == BODY[start:stop]
+
+
+@pytest.mark.parametrize("size_bytes", [1, 5, 127, 257, 70_001, (4 << 20) - 1])
+def test_stripe_has_the_bytes_of_pyeclib_and_needs_no_hash(size_bytes, monkeypatch):
+    """Under an id that is not the hash, only the checksum can vouch for the body."""
+    body = random.Random(size_bytes).randbytes(size_bytes)
+    checksum = transfer_checksum(CHUNK_ID, crc32c(body))
+    stripe = make_stripe(CHUNK_ID, body, checksum)
+    for slot, fragment in enumerate(stripe):
+        piece_id = fragment_id(CHUNK_ID, slot)
+        assert checked_id(piece_id, fragment.body) == piece_id
+        assert fragment.checksum == transfer_checksum(piece_id, crc32c(fragment.body))
+    assert erasure._coder() is not None
+    monkeypatch.setattr(erasure, "_coder", lambda: None)
+    is_equal = make_stripe(CHUNK_ID, body, checksum) == stripe
+    assert is_equal

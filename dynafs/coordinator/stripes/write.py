@@ -16,7 +16,7 @@ from dynafs.quorum import WriteFold
 from dynafs.ring.fragments import PARITY_SLOTS, Place, is_smaller_whole, slot_of
 from dynafs.ring.view import RingView
 from dynafs.wire.compression import estimated_size_bytes
-from dynafs.wire.erasure import encode
+from dynafs.wire.erasure import make_stripe
 from dynafs.wire.messages import StoreChunk
 
 #: The last holders are late after this multiple of the others' time. Whole copies double the work, so a cluster that is
@@ -65,12 +65,13 @@ class StripeWriter:
         return True
 
     def _send(self, view: RingView, request: StoreChunk, body: Body) -> "dict[Place, asyncio.Future[Any]]":
-        fragments = encode(request.chunk_id, body, request.checksum)
+        fragments = make_stripe(request.chunk_id, body, request.checksum)
         store = partial(StoreChunk, upload_id=request.upload_id, key=request.key, ring_version=view.version)
-        return {
-            place: send_copy(self._cluster, place.node, store(place.piece_id), fragments[slot_of(place.piece_id)])
-            for place in view.slots(request.chunk_id)
-        }
+        calls = {}
+        for place in view.slots(request.chunk_id):
+            piece, checksum = fragments[slot_of(place.piece_id)]
+            calls[place] = send_copy(self._cluster, place.node, store(place.piece_id, checksum=checksum), piece)
+        return calls
 
     async def _failures(self, calls: "Mapping[Place, asyncio.Future[Any]]") -> dict[str, str]:
         """Return {node: code} as soon as one has failed or is late, and nothing when all have stored their pieces."""
