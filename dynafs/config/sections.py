@@ -280,9 +280,9 @@ class LimitSettings(Section, frozen=True):
     admission_timeout_s: Seconds = 10.0
     """A request that waits for memory gets 503 with Retry-After when slow clients have held all of it for this long.
     Waiting for peers or the disk does not count."""
-    upload_chunks_in_flight: Annotated[int, Meta(ge=1, le=1024)] = 8
-    """Chunks of one upload that can be in flight at the same time. Larger chunks than 1 MiB get the same memory: one
-    of 4 MiB by default, two from 11 on. With distant nodes at least three. Raise it if an upload waits for disks."""
+    upload_chunks_in_flight: Annotated[int, Meta(ge=1, le=1024)] = 20
+    """Chunks of one upload that can be in flight at the same time. Larger chunks than 1 MiB get the same memory: four
+    of 4 MiB by default, which then share a sync. With distant nodes at least three."""
     download_chunks_ahead: Annotated[int, Meta(ge=1, le=1024)] = 2
     """Chunks that a download fetches ahead of the client. Those of 2 or 4 MiB are fetched, and count, by the MiB."""
     listing_rows_max: Count = 1000

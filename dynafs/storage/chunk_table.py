@@ -14,6 +14,7 @@ from dynafs.storage.chunk_batch import (
     Confirm,
     DropReference,
     EditQueue,
+    Entry,
     FreeSegment,
     MoveChunks,
     PutChunk,
@@ -37,7 +38,7 @@ from dynafs.storage.progress import DiskProgress
 from dynafs.storage.recovery import indexed_key
 from dynafs.storage.segment_samples import Sample
 from dynafs.storage.segment_table import SegmentTable
-from dynafs.storage.segment_writer import SegmentWriter
+from dynafs.storage.segment_writer import Entries, SegmentWriter
 from dynafs.storage.segments import SegmentFiles
 from dynafs.storage.watermarks import Watermarks
 from dynafs.wire.segments import encode_entry_header
@@ -212,10 +213,17 @@ class ChunkTable:
         entries = {chunk_id: entry for chunk_id, entry in batch.entries.items() if entry.is_moved == is_moved}
         if not entries:
             return
-        places = writer.append([
-            (encode_entry_header(chunk_id, upload_id, key, len(body), is_compressed=plain_bytes is not None), body)
-            for chunk_id, (upload_id, key, body, _, plain_bytes, _) in entries.items()
-        ])  # fmt: skip
+
+        def latecomers() -> Entries:
+            # The next chunks of an upload arrive while the first is written, and a sync costs a hard disk four seeks.
+            known = len(batch.entries)
+            for write in self._chunks.join_batch(PutChunk):
+                batch.fold(write)
+            added = dict(islice(batch.entries.items(), known, None))
+            entries.update(added)
+            return _with_headers(added)
+
+        places = writer.append(_with_headers(entries), latecomers if is_synced and not is_moved else list)
         if is_synced:
             writer.sync()
         for (chunk_id, entry), place in zip(entries.items(), places, strict=True):
@@ -277,3 +285,10 @@ class ChunkTable:
         await self._duplicates.close()
         self.segments.close()
         self._segments.close()
+
+
+def _with_headers(entries: dict[bytes, Entry]) -> Entries:
+    return [
+        (encode_entry_header(chunk_id, upload_id, key, len(body), is_compressed=plain_bytes is not None), body)
+        for chunk_id, (upload_id, key, body, _, plain_bytes, _) in entries.items()
+    ]

@@ -62,6 +62,9 @@ class CommitLane(Generic[P]):
         self._on_settled, self._take_over = on_settled, take_over
         self._ended_s = float("-inf")
         self._queue: deque[P] = deque()
+        #: the writes that are being committed, and their size
+        self._batch: list[P] = []
+        self._batch_bytes = 0
         #: the error for further writes, once the lane is closed or has failed
         self._refusal: StoreFailed | None = None
         self._commits = metrics.commits.labels(name)
@@ -89,10 +92,11 @@ class CommitLane(Generic[P]):
         try:
             while self._take(batch):
                 failure = self._attempt(batch)
+                self._writes.inc(len(batch))
                 self._ended_s = self._worker.monotonic_s()
                 if not self._worker.call_soon(self._settle_all, batch, failure):
                     return
-                batch = []
+                batch = self._batch = []
         except Exception as error:  # noqa: BLE001  fail the writes that wait for this thread
             self._stop(batch, StoreFailed(f"the {self._name} commit thread failed; restart the node"))
             log_bug("commit.stopped", error, lane=self._name)
@@ -113,15 +117,28 @@ class CommitLane(Generic[P]):
             if (rest_s := self._ended_s + self._interval_s - self._worker.monotonic_s()) > 0:
                 # Wait after a recent sync, so that more writers can share the next one.
                 self._worker.pause(rest_s)
-            size_bytes = 0
-            while self._queue and len(batch) < BATCH_LENGTH_MAX and size_bytes < BATCH_SIZE_BYTES_MAX:
-                batch.append(self._queue.popleft())
-                size_bytes += batch[-1].size_bytes
+            self._batch, self._batch_bytes = batch, 0
+            self._fill(object)
         return bool(batch)
+
+    def join_batch(self, kind: type[P]) -> list[P]:
+        """Add the writes that were queued since the batch began, up to the first of another kind, and return them.
+        Only `commit` calls it, and then commits these too."""
+        length = len(self._batch)
+        with self._worker.lock:
+            self._fill(kind)
+        return self._batch[length:]
+
+    def _fill(self, kind: type) -> None:
+        queue, batch = self._queue, self._batch
+        while queue and len(batch) < BATCH_LENGTH_MAX and self._batch_bytes < BATCH_SIZE_BYTES_MAX:
+            if kind is not object and not isinstance(queue[0], kind):
+                return
+            batch.append(queue.popleft())
+            self._batch_bytes += batch[-1].size_bytes
 
     def _attempt(self, batch: list[P]) -> DynafsError | None:
         self._commits.inc()
-        self._writes.inc(len(batch))
         try:
             self._commit(batch)
         except DynafsError as error:

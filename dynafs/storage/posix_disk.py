@@ -20,6 +20,7 @@ from dynafs.storage.cached_read import read_cached
 from dynafs.storage.direct_io import ALIGNMENT_BYTES, DirectWriter, first_bytes
 from dynafs.storage.directory import BALLAST_FILE, DataDirectory, sync_directory
 from dynafs.storage.index.rocks_index import RocksIndex
+from dynafs.storage.page_cache import start_writeback
 from dynafs.storage.posix_root import PosixRoot, hold_index
 
 T = TypeVar("T")
@@ -84,9 +85,10 @@ class PosixFile:
 
     def evict(self, offset: int, size_bytes: int) -> None:
         """Remove this range from the page cache, except for its last page."""
-        if hasattr(os, "posix_fadvise"):
-            begin = offset & -PAGE_SIZE_BYTES
-            os.posix_fadvise(self._fd, begin, offset + size_bytes - begin, os.POSIX_FADV_DONTNEED)
+        # At the end of a file Linux drops a partial page too, and the next append would have to read it back.
+        begin, end = offset & -PAGE_SIZE_BYTES, (offset + size_bytes) & -PAGE_SIZE_BYTES
+        if begin < end and hasattr(os, "posix_fadvise"):
+            os.posix_fadvise(self._fd, begin, end - begin, os.POSIX_FADV_DONTNEED)
 
     def read_into(self, room: memoryview, offset: int, *, cached_only: bool = False) -> int:
         """Fill `room` from an offset. Raises BlockingIOError if cached_only is set and the data is not in the page
@@ -120,7 +122,10 @@ class DirectFile(PosixFile):
         if self._direct is None or not self._direct.suits(buffers):
             return super().write(buffers, offset)
         if unaligned_bytes := -offset % ALIGNMENT_BYTES:
-            return super().write(list(first_bytes(buffers, unaligned_bytes)), offset)
+            written = super().write(list(first_bytes(buffers, unaligned_bytes)), offset)
+            # Left to the sync, these pages would send the head of a hard disk back, and then forward again.
+            start_writeback(self._fd)
+            return written
         return self._direct.write(buffers, offset) or super().write(buffers, offset)
 
     def close(self) -> None:

@@ -12,6 +12,8 @@ EVICTED_SIZE_BYTES_MIN = 128 << 10
 #: Entries after which a segment is full, however small they are: compaction holds a list of them in memory.
 ENTRIES_MAX = 65_536
 
+Entries = list[tuple[bytes, Body]]
+
 
 class SegmentWriter:
     """An open segment and its successors. number, offset: the latest segment, and where its next entry begins."""
@@ -42,26 +44,31 @@ class SegmentWriter:
         """Whether segment `number` can still grow."""
         return self._file is not None
 
-    def append(self, entries: list[tuple[bytes, Body]]) -> list[ChunkPlace]:
+    def append(self, entries: Entries, more: Callable[[], Entries] = list) -> list[ChunkPlace]:
         """Append (header, body) entries and return the places of the bodies. Durable only after `sync`.
 
-        After a failure, none of the entries count, and the next append starts a new segment.
+        more: asked after each write for entries that have arrived meanwhile. After a failure, none of the entries
+        count, and the next append starts a new segment.
         """
-        file = self._writable()
-        self._preallocate(file, sum(len(header) + len(body) for header, body in entries))
-        places, buffers, offset = [], [], self.offset
-        self._appended = offset
-        for header, body in entries:
-            places.append(ChunkPlace(self.number, offset + len(header), len(body)))
-            buffers += [header, body]
-            offset += len(header) + len(body)
+        file, places = self._writable(), list[ChunkPlace]()
+        self._appended = end = self.offset
         try:
-            self._write_all(file, buffers)
-        except OSError as error:
+            while entries:
+                start, buffers = end, list[Body]()
+                for header, body in entries:
+                    places.append(ChunkPlace(self.number, end + len(header), len(body)))
+                    buffers += [header, body]
+                    end += len(header) + len(body)
+                self._preallocate(file, start, end)
+                _write_all(file, buffers, start)
+                entries = more() if end < self._size_bytes_max else []
+        except Exception as error:
             self._abandon()
-            raise translate(error, "append to a segment") from error
-        self.offset = offset
-        self._entries += len(entries)
+            if isinstance(error, OSError):
+                raise translate(error, "append to a segment") from error
+            raise
+        self.offset = end
+        self._entries += len(places)
         self._is_large |= any(one.size_bytes >= EVICTED_SIZE_BYTES_MIN for one in places)
         return places
 
@@ -116,22 +123,11 @@ class SegmentWriter:
             raise translate(error, "create a segment") from error
         return self._file
 
-    def _preallocate(self, file: SegmentFile, size_bytes: int) -> None:
-        if self._preallocated_size_bytes and self.offset + size_bytes > self._preallocated:
-            self._preallocated = self.offset + size_bytes + self._preallocated_size_bytes
+    def _preallocate(self, file: SegmentFile, start: int, end: int) -> None:
+        if self._preallocated_size_bytes and end > self._preallocated:
+            self._preallocated = end + self._preallocated_size_bytes
             with suppress(OSError):
-                file.preallocate(self.offset, self._preallocated - self.offset)
-
-    def _write_all(self, file: SegmentFile, buffers: list[Body]) -> None:
-        offset = self.offset
-        views = [memoryview(buffer).cast("B") for buffer in buffers if len(buffer)]
-        while views:
-            written = file.write(views, offset)
-            offset += written
-            while views and written >= len(views[0]):
-                written -= len(views.pop(0))
-            if written:
-                views[0] = views[0][written:]
+                file.preallocate(start, self._preallocated - start)
 
     def _abandon(self) -> None:
         """Close the segment after a failure. Remove it if it is empty, or each retry would leave a file behind."""
@@ -140,3 +136,14 @@ class SegmentWriter:
             with suppress(OSError):
                 self._medium.remove(self.number)
             self._on_closed(self.number)
+
+
+def _write_all(file: SegmentFile, buffers: list[Body], offset: int) -> None:
+    views = [memoryview(buffer).cast("B") for buffer in buffers if len(buffer)]
+    while views:
+        written = file.write(views, offset)
+        offset += written
+        while views and written >= len(views[0]):
+            written -= len(views.pop(0))
+        if written:
+            views[0] = views[0][written:]

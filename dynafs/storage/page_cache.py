@@ -1,0 +1,43 @@
+"""Asks what the page cache has, and tells it when to read and write. All of it is advice, and may do nothing."""
+
+import ctypes
+import mmap
+import os
+
+#: Linux cuts the advice to read ahead down to the device's window, which has at least this size by default.
+ADVISED_SIZE_BYTES = 128 << 10
+SYNC_FILE_RANGE_WRITE = 2
+_MAP_FAILED = ctypes.c_void_p(-1).value
+
+_libc = ctypes.CDLL(None)
+#: Keeps the interpreter lock, for calls that never wait.
+_quick = ctypes.PyDLL(None)
+_quick.mmap.restype = ctypes.c_void_p
+_quick.mmap.argtypes = ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int, ctypes.c_int, ctypes.c_int, ctypes.c_int64
+_quick.mincore.argtypes = ctypes.c_void_p, ctypes.c_size_t, ctypes.c_void_p
+_quick.munmap.argtypes = ctypes.c_void_p, ctypes.c_size_t
+
+
+def has_page(fd: int, offset: int) -> bool:
+    """Return whether a byte of a file is cached. A read with RWF_NOWAIT would tell too, but sends the disk there."""
+    address = _quick.mmap(None, 1, mmap.PROT_READ, mmap.MAP_SHARED, fd, offset & -mmap.PAGESIZE)
+    if address == _MAP_FAILED:
+        return False
+    state = ctypes.c_ubyte()
+    _quick.mincore(address, 1, ctypes.byref(state))
+    _quick.munmap(address, 1)
+    return bool(state.value & 1)
+
+
+def start_reading(fd: int, offset: int, size_bytes: int) -> None:
+    """Queue a range at the device in one piece, so that other reads do not come between its parts. Raises OSError."""
+    if hasattr(os, "posix_fadvise"):
+        for skipped in range(0, size_bytes, ADVISED_SIZE_BYTES):
+            step = min(ADVISED_SIZE_BYTES, size_bytes - skipped)
+            os.posix_fadvise(fd, offset + skipped, step, os.POSIX_FADV_WILLNEED)
+
+
+def start_writeback(fd: int) -> None:
+    """Queue the dirty pages of a file at the device. It does not wait, so errors are left for the sync to report."""
+    if hasattr(_libc, "sync_file_range"):
+        _libc.sync_file_range(fd, ctypes.c_int64(0), ctypes.c_int64(0), SYNC_FILE_RANGE_WRITE)
