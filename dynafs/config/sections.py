@@ -311,7 +311,7 @@ class TimeoutSettings(Section, frozen=True):
     """Longest pause before a reconnect."""
     hedge_min_ms: Annotated[float, Meta(ge=0.1, le=DAY_S * 1000)] = 20.0
     """Minimum time before a slow read is also sent to a second owner. Otherwise it is the 95th percentile of recent
-    reads."""
+    reads. A chunk gets at least 250 ms, which a busy hard disk needs, or a sixteenth of request_s if that is less."""
     drain_s: Seconds = 5.0
     """Time that a stopping node has to deliver its hints to nodes that are up."""
     shutdown_s: Seconds = 10.0

@@ -26,6 +26,8 @@ DECIDED_DEADLINES = 3
 SILENT_INTERVALS = 5
 #: Below the round trip of an idle link, flow control would let next to nothing pass.
 QUEUE_S_MIN = 0.5
+#: A few chunks at the rate of a hard disk, or one batch of writes with its sync.
+COLD_READ_S = 0.25
 #: Least allowance for clocks that are apart, where one node judges the age of another one's work.
 CLOCKS_APART_S = 96.0
 #: Least age at which an attempt has ended by any clock.
@@ -78,6 +80,8 @@ class TimeLimits:
         self.straggling_s = queue_s
         #: The last holders of a stripe may take this long in any case, before a write falls back on whole copies.
         self.stripe_write_s = self.request_s / 4
+        #: A healthy hard disk may take this long for a chunk while it serves others, so no hedge is sent sooner.
+        self.cold_read_s = min(COLD_READ_S, self.request_s / 16)
         #: Least and longest pause of a holder after which a read does without its fragment.
         self.stripe_read_s = self.request_s / 16, self.request_s / 2
         #: Longest pause of a distant peer that a read puts down to the link, before it tries another one.

@@ -7,8 +7,10 @@ from collections.abc import AsyncIterator, Iterator, Sequence
 from typing import NamedTuple, Protocol
 
 from dynafs.admission.reservation import Client, Reservation
+from dynafs.contents.lookahead import Lookahead
+from dynafs.coordinator.prefetch import Prefetcher
 from dynafs.files import FileName, Version
-from dynafs.files.layout import Span, read_size_bytes
+from dynafs.files.layout import SLICE_SIZE_BYTES, Span, read_size_bytes
 from dynafs.files.manifest import PAGE_CHUNKS
 
 #: A client that needs longer for one chunk gets no further chunks fetched ahead.
@@ -83,13 +85,18 @@ class Download:
         version: Version,
         ranges: Sequence[tuple[int, int]],
         client: Client | None = None,
+        prefetcher: Prefetcher | None = None,
     ) -> None:
         self._source, self._name, self._version, self._ranges, self._client = source, name, version, ranges, client
         manifest = version.manifest
         self._ahead: Iterator[list[tuple[int, Span]]] = iter(())
+        self._lookahead: Lookahead | None = None
         if manifest:
             keeps_whole = len(ranges) == 1 and source.prefers_whole_reads
-            self._ahead = manifest.layout(version.size_bytes).shared_spans(ranges, keeps_whole=keeps_whole)
+            layout = manifest.layout(version.size_bytes)
+            self._ahead = layout.shared_spans(ranges, keeps_whole=keeps_whole)
+            if prefetcher is not None and len(ranges) == 1 and ranges[0][1] - ranges[0][0] > SLICE_SIZE_BYTES:
+                self._lookahead = Lookahead(prefetcher, layout.spans(*ranges[0]), is_whole=keeps_whole)
         self._next_spans = next(self._ahead, None)
         self._fetches: deque[_Fetch] = deque()
         #: chunk ids of the current manifest page, and the number of its first chunk
@@ -140,6 +147,9 @@ class Download:
         if not self._has_waited:
             await asyncio.sleep(0)  # a read from the page cache ends in its first step
             self._has_waited = not self._fetches[0].body.done()
+        # What is loaded for a slow client may be evicted before it is sent.
+        if self._has_waited and self._lookahead is not None and not self._is_slow:
+            self._lookahead.advance(self._fetches[0].spans[0][1].number, self._ids, self._ids_first)
 
     async def _fetch_ahead(self) -> None:
         while not self._is_slow and self._next_spans is not None and len(self._fetches) <= self._source.chunks_ahead:
@@ -202,6 +212,8 @@ class Download:
         for fetch in self._fetches:
             fetch.drop()
         self._fetches.clear()
+        if self._lookahead is not None:
+            self._lookahead.close()
 
 
 def _cover(spans: list[tuple[int, Span]]) -> Span:

@@ -93,7 +93,7 @@ class FileReader:
         The first chunk is read before this returns, so that a file with missing chunks fails before the response
         starts. Raises ChunkUnavailable, Overloaded.
         """
-        download = Download(self, name, version, ranges, client)
+        download = Download(self, name, version, ranges, client, self._chunks.prefetcher)
         await download.begin()
         return download
 

@@ -20,7 +20,8 @@ class HedgedChunkRead:
     LACKING = ("chunk_missing", "chunk_corrupt", "chunk_mismatch")
 
     def __init__(self, cluster: Cluster, store: Store, chunk_id: bytes, hedge_s: float) -> None:
-        self._cluster, self._store, self._chunk_id, self._hedge_s = cluster, store, chunk_id, hedge_s
+        self._cluster, self._store, self._chunk_id = cluster, store, chunk_id
+        self._hedge_s = max(hedge_s, cluster.limits.cold_read_s)
         # Fallbacks may have copies, too, and any good copy will do.
         spare = [node for node in cluster.fallbacks(chunk_id) if cluster.is_up(node)]
         self._untried = [*cluster.by_read_preference(cluster.owners(chunk_id)), *spare]
@@ -28,6 +29,12 @@ class HedgedChunkRead:
         self._asked_s = 0.0
         #: {node: code}
         self.failures: dict[str, str] = {}
+        #: the node whose copy was returned
+        self.source = ""
+
+    def begin_at(self, node: str) -> None:
+        """Try this node first, if it is one to try."""
+        self._untried.sort(key=node.__ne__)
 
     @property
     def lacking(self) -> list[str]:
@@ -38,6 +45,8 @@ class HedgedChunkRead:
     @property
     def is_moving(self) -> bool:
         """Whether it only waits for the link, which a further request would load even more."""
+        if self._untried[:1] == [self._cluster.me] and self._cluster.me in self._cluster.owners(self._chunk_id):
+            return False
         return any(self._cluster.is_replying(node, self._asked_s) for node in self._running.values())
 
     async def run(self) -> ChunkBytes:
@@ -70,9 +79,12 @@ class HedgedChunkRead:
         for task in [one for one in self._running if one.done()]:
             node = self._running.pop(task)
             try:
-                return task.result()
+                body = task.result()
             except DynafsError as error:
                 self.failures[node] = failure_code(error)
+            else:
+                self.source = node
+                return body
         return None
 
     def _may_hedge(self, due_s: float) -> bool:

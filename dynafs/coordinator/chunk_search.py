@@ -8,6 +8,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from dynafs.coordinator.chunk_reads import ChunkBytes, HedgedChunkRead, HedgedRangeRead
+from dynafs.coordinator.prefetch import Prefetcher
 from dynafs.coordinator.stripes.read import StripeReader
 from dynafs.errors import ChunkUnavailable, DynafsError
 from dynafs.membership.cluster import Cluster
@@ -28,6 +29,7 @@ class Sources(NamedTuple):
     store: Store
     stripes: StripeReader
     latency: HedgeDelay
+    prefetcher: Prefetcher
 
 
 class ChunkSearch:
@@ -35,7 +37,7 @@ class ChunkSearch:
 
     def __init__(self, sources: Sources, chunk_id: bytes, size_bytes: int = 0, *, is_timed: bool = True) -> None:
         """size_bytes: of the chunk, 0 if unknown. is_timed: the read counts for the hedge delay."""
-        self._cluster, self._store, self._stripes, self._latency = sources
+        self._cluster, self._store, self._stripes, self._latency, self._prefetcher = sources
         self._chunk_id, self._size_bytes, self._is_timed = chunk_id, size_bytes, is_timed
         self._range: tuple[int, int] | None = None
         self.lacking: list[Place] = []
@@ -90,8 +92,12 @@ class ChunkSearch:
             read = HedgedChunkRead(cluster, self._store, chunk_id, hedge_s)
         else:
             read = HedgedRangeRead(cluster, self._store, ReadChunk(chunk_id, *self._range), hedge_s)
+        if chosen := self._prefetcher.chosen.get(chunk_id):
+            read.begin_at(chosen)
         started_s = cluster.loop.time()
         body = await read.run()
+        if chosen and read.source != chosen:
+            self._prefetcher.give_up(chunk_id)
         if self._is_timed:
             self._latency.add(cluster.loop.time() - started_s)
         self.lacking = [Place(node, chunk_id) for node in read.lacking]
@@ -107,7 +113,7 @@ class ChunkSearch:
 
 async def make_fragment(sources: Sources, piece_id: bytes) -> ChunkBytes:
     """Return a fragment from a holder, else from the rest of its stripe or a whole copy. Raises ChunkUnavailable."""
-    cluster, store, stripes, latency = sources
+    cluster, store, stripes, latency, _ = sources
     with suppress(ChunkUnavailable):
         return await HedgedChunkRead(cluster, store, piece_id, latency.hedge_s).run()
     try:

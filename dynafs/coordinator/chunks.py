@@ -7,6 +7,7 @@ from functools import partial
 from dynafs.coordinator.chunk_reads import ChunkBytes
 from dynafs.coordinator.chunk_search import ChunkSearch, Sources, make_fragment
 from dynafs.coordinator.copies import repair_pieces
+from dynafs.coordinator.prefetch import Prefetcher
 from dynafs.coordinator.quorum_write import QuorumWriter, StandIns, sloppy_writer
 from dynafs.coordinator.ring_retry import with_current_ring
 from dynafs.coordinator.stragglers import Stragglers
@@ -53,7 +54,8 @@ class ReplicatedChunks:
     def __init__(self, cluster: Cluster, store: Store, stragglers: Stragglers, latency: HedgeDelay) -> None:
         self._cluster, self._store, self._stragglers = cluster, store, stragglers
         self.stripes, self._stripe_writer = StripeReader(cluster, store, latency), StripeWriter(cluster, store)
-        self._sources = Sources(cluster, store, self.stripes, latency)
+        self.prefetcher = Prefetcher(cluster, store, self.stripes)
+        self._sources = Sources(cluster, store, self.stripes, latency, self.prefetcher)
         self.repairs = BoundedTasks("repair of chunks", REPAIRS_MAX)
         #: chunks that are being repaired
         self._repairing: set[bytes] = set()
@@ -159,7 +161,8 @@ class ReplicatedChunks:
     def read_now(self, chunk_id: bytes) -> bytearray | None:
         """Return the verified chunk if this node has it in the page cache, else None: then await `read`."""
         try:
-            return self._store.read_chunk_now(chunk_id)
+            # Trying would make this node's disk load what a peer is loading.
+            return None if chunk_id in self.prefetcher.chosen else self._store.read_chunk_now(chunk_id)
         except DynafsError:
             return None
 
@@ -180,7 +183,7 @@ class ReplicatedChunks:
     ) -> memoryview:
         """Return a chunk's verified bytes from start to stop (exclusive); otherwise like `read`."""
         try:
-            part = self._store.read_range_now(chunk_id, start, stop)
+            part = None if chunk_id in self.prefetcher.chosen else self._store.read_range_now(chunk_id, start, stop)
         except DynafsError:
             part = None  # other owners can stand in for a store that fails
         if part is not None:

@@ -19,6 +19,7 @@ from dynafs.ports.rows import (
 )
 from dynafs.ports.sorter import Sorter
 from dynafs.ports.spool import Spool
+from dynafs.wire.messages.chunks import PieceRange
 from dynafs.wire.messages.listings import PathRange
 from dynafs.wire.messages.ring import ChunkForms, DiskSpace
 
@@ -165,6 +166,18 @@ class Chunks(Protocol):
     def read_range_now(self, chunk_id: bytes, start: int, stop: int) -> memoryview | None:
         """Return a chunk's verified bytes from start to stop (exclusive) without reading all of it. None if that is not
         possible, or if they are damaged: then await `read_range`."""
+        ...
+
+    async def prefetch(self, ranges: Sequence[PieceRange]) -> None:
+        """Load those of these ranges into the page cache that are stored here. Raises StoreError."""
+        ...
+
+    def is_cold(self, wanted: PieceRange) -> bool | None:
+        """Return whether a read of a range would wait for the disk; None if the piece is known not to be here."""
+        ...
+
+    def is_disk_slow(self) -> bool:
+        """Return whether recent prefetches have gone at the pace of a hard disk."""
         ...
 
     async def read_range(self, chunk_id: bytes, start: int, stop: int) -> bytearray:

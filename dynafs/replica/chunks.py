@@ -13,9 +13,9 @@ from dynafs.replica.fence import Fence
 from dynafs.replica.hints import HintBook
 from dynafs.ring.fragments import is_fragment
 from dynafs.wire.buffers import own_buffer
-from dynafs.wire.messages import ChunkReply, ChunkStates, ReadChunk, StatChunks, StoreChunk
+from dynafs.wire.messages import ChunkReply, ChunkStates, ReadChunk, StatChunks, StoreChunk, Stored
 from dynafs.wire.messages.bulk import checked_ids
-from dynafs.wire.messages.chunks import NOWHERE, ChunkPlaces, LocateChunks
+from dynafs.wire.messages.chunks import NOWHERE, ChunkPlaces, LocateChunks, PrefetchChunks
 from dynafs.wire.segments import chunk_id_of
 
 
@@ -30,6 +30,7 @@ class ChunkService:
     def register(self, dispatcher: Dispatcher) -> None:
         """Register the handlers for chunk requests from peers."""
         dispatcher.register(ReadChunk, self.read)
+        dispatcher.register(PrefetchChunks, lambda _, request, _body: self._prefetch(request))
         dispatcher.register(StoreChunk, self.store)
         dispatcher.register(StatChunks, lambda _, request, _body: self._stat(request))
         dispatcher.register(LocateChunks, lambda _, request, _body: self._locate(request))
@@ -59,6 +60,10 @@ class ChunkService:
             if len(part) == request.stop - request.start:
                 return _range_answer(request, part)
         return Answer(ChunkReply(), await self._store.read_chunk(request.chunk_id))
+
+    async def _prefetch(self, request: PrefetchChunks) -> Answer[Stored]:
+        await self._store.prefetch(request.ranges)
+        return Answer(Stored())
 
     def store(self, _: str, request: StoreChunk, body: bytes | bytearray) -> Storing:
         """Store a chunk for a peer. Raises like `put`."""

@@ -1,6 +1,7 @@
 """The kinds of requests that the gates of a node tell apart."""
 
 from dynafs.wire import messages
+from dynafs.wire.messages.chunks import PrefetchChunks
 from dynafs.wire.messages.operations import ReportRequest
 from dynafs.wire.messages.positions import ReportPosition
 from dynafs.wire.messages.ring import AskAbsences, ReportFailedDisk
@@ -9,7 +10,7 @@ from dynafs.wire.messages.ring import AskAbsences, ReportFailedDisk
 UNAFFECTED = (
     ReportPosition | ReportRequest | messages.OperatorRequest | messages.AskStatus | messages.AskIntroduction
     | messages.ReadRing | messages.LearnRing | messages.ReadChunk | messages.StoreChunk | messages.CountHints
-    | AskAbsences | ReportFailedDisk
+    | AskAbsences | ReportFailedDisk | PrefetchChunks
 )  # fmt: skip
 #: Requests whose reply says that this node holds a durable copy.
 CONFIRMING = (

@@ -18,6 +18,7 @@ from dynafs.storage.chunk_checksums import (
     sums_to_store,
 )
 from dynafs.storage.disk import ChunkPlace, Disk, NotCached
+from dynafs.storage.prefetch import ChunkLoader
 from dynafs.storage.segments import SegmentFiles
 from dynafs.storage.watermarks import Watermarks
 from dynafs.wire.buffers import own_buffer
@@ -36,13 +37,14 @@ class ChunkReader:
         self,
         disk: Disk,
         segments: SegmentFiles,
+        loader: ChunkLoader,
         marks: Watermarks,
         submit: Callable[[ChunkWrite], asyncio.Future[None]],
     ) -> None:
         """submit: queues a write in the lane."""
         self._disk, self._index, self._segments, self._marks, self._submit = disk, disk.index, segments, marks, submit
         self._loop = asyncio.get_running_loop()
-        self._checksums = ChunkChecksums()
+        self._loader, self._checksums = loader, ChunkChecksums()
         #: quarantined chunks that are not to be read now
         self._slow: set[bytes] = set()
         #: {chunk id: a lock that is held while it is read whole for a range}
@@ -66,6 +68,9 @@ class ChunkReader:
 
     def read_range_now(self, chunk_id: bytes, start: int, stop: int) -> memoryview | None:
         """Return verified bytes of a chunk without reading all of it; None if that is not possible."""
+        if self._loader.is_pending(chunk_id):
+            # Even a read that does not wait sends the disk there, and for this range alone.
+            return None
         try:
             place = self._index.chunk(chunk_id, cached_only=True)
         except NotCached:
@@ -84,6 +89,7 @@ class ChunkReader:
 
     async def read_range(self, chunk_id: bytes, start: int, stop: int) -> bytearray:
         """Return a chunk's verified bytes from start to stop (exclusive). Raises like `read_chunk`."""
+        await self._loader.load_now(chunk_id)
         place, known = self._index.chunk(chunk_id), self._checksums.find(chunk_id)
         if place is not None and (part := await self._read_blocks(chunk_id, place, start, stop)):
             return part

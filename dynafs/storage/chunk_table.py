@@ -34,8 +34,10 @@ from dynafs.storage.index.reference_queue import scan_queue
 from dynafs.storage.index.row_codecs import decode_reference, encode_reference, reference_in
 from dynafs.storage.index.scans import references_to, scan_chunks, scan_references
 from dynafs.storage.index.stored import decode_stored
+from dynafs.storage.prefetch import ChunkLoader
 from dynafs.storage.progress import DiskProgress
 from dynafs.storage.recovery import indexed_key
+from dynafs.storage.row_loader import RowLoader
 from dynafs.storage.segment_samples import Sample
 from dynafs.storage.segment_table import SegmentTable
 from dynafs.storage.segment_writer import Entries, SegmentWriter
@@ -56,6 +58,7 @@ class ChunkTable:
         disk: Disk,
         marks: Watermarks,
         progress: DiskProgress,
+        rows: RowLoader,
         segment_size_bytes_max: int,
         wall_ms: Callable[[], int],
         *,
@@ -69,7 +72,8 @@ class ChunkTable:
         last_number = decode_stored("last segment", int, disk.index.get("node", LAST_SEGMENT_KEY) or b"0")
         self._segments = SegmentFiles(disk.segments, segment_size_bytes_max, last_number)
         self._sums = CachedRows[int](disk.index, SUMS_MAX)
-        self.reader = ChunkReader(disk, self._segments, marks, self._submit)
+        self.loader = ChunkLoader(disk, self._segments, rows)
+        self.reader = ChunkReader(disk, self._segments, self.loader, marks, self._submit)
         self.segments = SegmentTable(
             disk, self._segments, progress, self._submit, self.reader.quarantine, is_compressing=is_compressing
         )
@@ -281,6 +285,7 @@ class ChunkTable:
 
     async def close(self) -> None:
         """Commit the queued writes and close the segments."""
+        await self.loader.close()
         await self._chunks.close()
         await self._duplicates.close()
         self.segments.close()

@@ -89,6 +89,14 @@ class SegmentFile(Protocol):
         """Remove these written and synced bytes from the page cache; partial pages may stay."""
         ...
 
+    def is_cached(self, offset: int) -> bool:
+        """Return whether a byte is in the page cache, without using the disk."""
+        ...
+
+    def start_reading(self, offset: int, size_bytes: int) -> None:
+        """Start to load a range into the page cache."""
+        ...
+
     def read_into(self, room: memoryview, offset: int, *, cached_only: bool = False) -> int:
         """Fill `room` from an offset and return the number of bytes, 0 at the end. With cached_only, raise
         BlockingIOError if the data is not in the page cache."""

@@ -20,7 +20,7 @@ from dynafs.storage.cached_read import read_cached
 from dynafs.storage.direct_io import ALIGNMENT_BYTES, DirectWriter, first_bytes
 from dynafs.storage.directory import BALLAST_FILE, DataDirectory, sync_directory
 from dynafs.storage.index.rocks_index import RocksIndex
-from dynafs.storage.page_cache import start_writeback
+from dynafs.storage.page_cache import has_page, start_reading, start_writeback
 from dynafs.storage.posix_root import PosixRoot, hold_index
 
 T = TypeVar("T")
@@ -89,6 +89,14 @@ class PosixFile:
         begin, end = offset & -PAGE_SIZE_BYTES, (offset + size_bytes) & -PAGE_SIZE_BYTES
         if begin < end and hasattr(os, "posix_fadvise"):
             os.posix_fadvise(self._fd, begin, end - begin, os.POSIX_FADV_DONTNEED)
+
+    def is_cached(self, offset: int) -> bool:
+        """Return whether a byte is in the page cache."""
+        return has_page(self._fd, offset)
+
+    def start_reading(self, offset: int, size_bytes: int) -> None:
+        """Start to load a range into the page cache."""
+        start_reading(self._fd, offset, size_bytes)
 
     def read_into(self, room: memoryview, offset: int, *, cached_only: bool = False) -> int:
         """Fill `room` from an offset. Raises BlockingIOError if cached_only is set and the data is not in the page

@@ -55,7 +55,7 @@ class LocalStore:
             settings.compression == "auto" and disk.root.compresses_by_default
         )
         self.chunks = ChunkTable(
-            disk, self.marks, self.progress, settings.segment_size_bytes_max, wall_ms,
+            disk, self.marks, self.progress, self._loader, settings.segment_size_bytes_max, wall_ms,
             is_synced=is_synced, is_compressing=self.is_compressing,
         )  # fmt: skip
         self._bind_records(self.records)
@@ -97,6 +97,8 @@ class LocalStore:
         self.put_chunk = chunks.put_chunk
         self.read_chunk_now, self.read_range_now = chunks.reader.read_chunk_now, chunks.reader.read_range_now
         self._reader = chunks.reader
+        self.prefetch, self.is_cold = chunks.loader.prefetch, chunks.loader.is_cold
+        self.is_disk_slow = chunks.loader.is_disk_slow
         self.chunk_state = chunks.chunk_state
         self.chunk_size_bytes = chunks.chunk_size_bytes
         self.scan_chunks = chunks.scan_chunks

@@ -296,6 +296,12 @@ class _TimedFile:
     def evict(self, offset: int, size_bytes: int) -> None:
         """Do nothing: whether a read hits the cache is random."""
 
+    def is_cached(self, offset: int) -> bool:  # noqa: ARG002
+        return self._disk.rng.random() <= self._disk.conditions.cached
+
+    def start_reading(self, offset: int, size_bytes: int) -> None:
+        """Do nothing: whether a read hits the cache is random."""
+
     def read_into(self, room: memoryview, offset: int, *, cached_only: bool = False) -> int:
         if cached_only and self._disk.rng.random() > self._disk.conditions.cached:
             raise BlockingIOError

@@ -1,6 +1,6 @@
 """Messages to store, read and check chunks."""
 
-from typing import Annotated, ClassVar
+from typing import Annotated, ClassVar, NamedTuple
 
 import msgspec
 from crc32c import crc32c
@@ -65,6 +65,22 @@ class ReadChunk(Question[ChunkReply], frozen=True):
     def checksum_of(self, body: bytes | bytearray | memoryview) -> int:
         """Return the checksum of a range, which protects it on its way: the receiver cannot compare it with the id."""
         return int(crc32c(body, crc32c(b"%b %d %d" % (self.chunk_id, self.start, self.stop))))
+
+
+class PieceRange(NamedTuple):
+    """The bytes of a chunk or fragment from start to stop (exclusive)."""
+
+    piece_id: ChunkId
+    start: Count
+    stop: Count
+
+
+class PrefetchChunks(Question[Stored], frozen=True):
+    """Load these ranges into the page cache, as far as you have them: reads follow. The reply promises nothing."""
+
+    since: ClassVar[int] = 7
+
+    ranges: Annotated[list[PieceRange], msgspec.Meta(max_length=1024)]
 
 
 class ChunkStates(Message, frozen=True):

@@ -10,6 +10,7 @@ from dynafs.wire.messages.chunks import (
     ChunkReply,
     ChunkStates,
     LocateChunks,
+    PrefetchChunks,
     ReadChunk,
     StatChunks,
     StoreChunk,
@@ -88,6 +89,7 @@ Request = (
     | StoreRecord
     | StoreChunk
     | StoreHint
+    | PrefetchChunks
     | ReadChunk
     | StatChunks
     | LocateChunks
