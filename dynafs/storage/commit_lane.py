@@ -21,6 +21,8 @@ log = get_logger()
 #: Maximum size of a batch. Larger ones would delay the first writes for the bytes of the others.
 BATCH_SIZE_BYTES_MAX = 16 << 20
 BATCH_LENGTH_MAX = 1024
+#: A write that is in no hurry waits for company for the time of this many commits, up to a limit.
+DEFERRED_COMMITS, DEFERRED_S_MAX = 16, 0.25
 
 
 class Pending(Protocol):
@@ -62,6 +64,9 @@ class CommitLane(Generic[P]):
         self._on_settled, self._take_over = on_settled, take_over
         self._ended_s = float("-inf")
         self._queue: deque[P] = deque()
+        self._deferred: list[P] = []
+        #: the time that the last commit took, and when the last write in a hurry came
+        self._commit_s, self._submitted_s = 0.0, float("-inf")
         #: the writes that are being committed, and their size
         self._batch: list[P] = []
         self._batch_bytes = 0
@@ -73,6 +78,9 @@ class CommitLane(Generic[P]):
 
     def submit(self, write: P) -> None:
         """Queue a write. Its future resolves when the write is durable."""
+        self._submitted_s = self._worker.monotonic_s()
+        if self._deferred:
+            self._submit_deferred()
         with self._worker.lock:
             if self._refusal is not None:
                 self._settle(write, self._refusal)
@@ -80,8 +88,24 @@ class CommitLane(Generic[P]):
             self._queue.append(write)
             self._worker.wake()
 
+    def defer(self, write: P) -> None:
+        """Like `submit`, but while other writes keep coming, share the sync of the next one."""
+        self._deferred.append(write)
+        due_s = self._submitted_s + min(DEFERRED_COMMITS * self._commit_s, DEFERRED_S_MAX)
+        if (wait_s := due_s - self._worker.monotonic_s()) > 0:
+            write.future.get_loop().call_later(wait_s, self._submit_deferred)
+        else:
+            self._submit_deferred()
+
+    def _submit_deferred(self) -> None:
+        writes, self._deferred, submitted_s = self._deferred, [], self._submitted_s
+        for write in writes:
+            self.submit(write)
+        self._submitted_s = submitted_s
+
     async def close(self) -> None:
         """Commit the queued writes, then stop."""
+        self._submit_deferred()
         with self._worker.lock:
             self._refusal = self._refusal or StoreFailed("the store is closing")
             self._worker.wake()
@@ -91,9 +115,11 @@ class CommitLane(Generic[P]):
         batch: list[P] = []
         try:
             while self._take(batch):
+                began_s = self._worker.monotonic_s()
                 failure = self._attempt(batch)
                 self._writes.inc(len(batch))
                 self._ended_s = self._worker.monotonic_s()
+                self._commit_s = self._ended_s - began_s
                 if not self._worker.call_soon(self._settle_all, batch, failure):
                     return
                 batch = self._batch = []

@@ -314,7 +314,11 @@ class RecordTable:
 
     def _put_value(self, family: str, key: bytes, data: bytes) -> asyncio.Future[None]:
         write = _PutValue(family, key, data, self._loop.create_future())
-        self._values.submit(write)
+        if family == "node" and key.startswith(_PEER_POSITION):
+            # Several a second, which would take a fifth of a hard disk's time with syncs of their own.
+            self._values.defer(write)
+        else:
+            self._values.submit(write)
         return write.future
 
     def _commit_values(self, writes: Sequence[_PutValue]) -> None:

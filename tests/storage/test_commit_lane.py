@@ -1,12 +1,16 @@
 """Commit threads after unexpected exceptions: all waiting writers receive an error."""
 
 import asyncio
+import random
 from dataclasses import dataclass
 
 import pytest
 import structlog
 
 from dynafs.errors import DynafsError, StoreError, StoreFailed, StoreFull
+from dynafs.sim.environment.disk import DiskConditions, SimDisk
+from dynafs.sim.environment.loop import Life, run_virtually
+from dynafs.sim.environment.medium import Platter
 from dynafs.storage.commit_lane import CommitLane
 from dynafs.storage.posix_disk import ThreadWorker
 from tests.support.waiting import WAIT_S_MAX
@@ -88,3 +92,31 @@ async def test_bug_in_the_commit_thread_fails_all_writes_from_then_on(events: li
     assert [(one["event"], one["lane"]) for one in events if one["log_level"] == "error"] == [
         ("commit.stopped", "test")
     ]
+
+
+def test_deferred_write_shares_the_next_sync_or_has_its_own_in_time() -> None:
+    async def main() -> None:
+        loop, batches = asyncio.get_running_loop(), []
+        rng = random.Random(1)
+        worker = SimDisk(Life("n1", 1), Platter(rng), DiskConditions(), rng).worker("test")
+
+        def commit(writes) -> None:
+            batches.append([one.size_bytes for one in writes])
+            worker.pause(0.03)
+
+        lane = CommitLane[Write]("test", worker, commit)
+        idle, first, early, second, last = (Write(loop.create_future(), number) for number in range(5))
+        lane.defer(idle)
+        await asyncio.wait_for(idle.future, 0.04)
+        lane.submit(first)
+        await first.future
+        lane.defer(early)
+        await asyncio.sleep(0.1)
+        lane.submit(second)
+        await second.future
+        lane.defer(last)
+        await asyncio.wait_for(last.future, 0.3)
+        await lane.close()
+        assert batches == [[0], [1], [2, 3], [4]]
+
+    run_virtually(main())
