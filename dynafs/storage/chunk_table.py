@@ -71,6 +71,7 @@ class ChunkTable:
         self._loop = asyncio.get_running_loop()
         last_number = decode_stored("last segment", int, disk.index.get("node", LAST_SEGMENT_KEY) or b"0")
         self._segments = SegmentFiles(disk.segments, segment_size_bytes_max, last_number)
+        marks.preallocated_bytes = self._segments.new.unused_bytes
         self._sums = CachedRows[int](disk.index, SUMS_MAX)
         self.loader = ChunkLoader(disk, self._segments, rows)
         self.reader = ChunkReader(disk, self._segments, self.loader, marks, self._submit)

@@ -72,9 +72,8 @@ class SegmentFile(Protocol):
         """Write at an offset, like pwritev. Return the number of bytes written. Durable only after `sync`."""
         ...
 
-    def preallocate(self, offset: int, size_bytes: int) -> None:
-        """Preallocate space after an offset without changing the file's size. Does nothing if the disk does not support
-        it."""
+    def preallocate(self, offset: int, size_bytes: int) -> bool:
+        """Preallocate space after an offset without changing the file's size; return whether the disk has done so."""
         ...
 
     def release_preallocated(self, size_bytes: int) -> None:

@@ -65,14 +65,16 @@ class PosixFile:
         """Write at an offset and return the number of bytes written."""
         return os.pwritev(self._fd, buffers[:VECTOR_LENGTH_MAX], offset)
 
-    def preallocate(self, offset: int, size_bytes: int) -> None:
+    def preallocate(self, offset: int, size_bytes: int) -> bool:
         """Preallocate blocks after the end of the file, unless space is scarce or the file system cannot."""
         status = os.fstatvfs(self._fd)
         if _fallocate is None or size_bytes > status.f_bavail * status.f_frsize * PREALLOCATED_SHARE_MAX:
-            return
+            return False
         if _fallocate(self._fd, FALLOC_FL_KEEP_SIZE, ctypes.c_int64(offset), ctypes.c_int64(size_bytes)):
             # ext4 keeps the blocks of a failed call, which may be all that a quota had left.
             self.release_preallocated(offset)
+            return False
+        return True
 
     def release_preallocated(self, size_bytes: int) -> None:
         """Release the preallocated blocks after the written data."""

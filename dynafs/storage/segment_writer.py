@@ -32,8 +32,8 @@ class SegmentWriter:
         self._preallocated_size_bytes = preallocated_size_bytes
         self._file: SegmentFile | None = None
         self.number = self.offset = self._entries = 0
-        #: end of the preallocated space in the current segment
-        self._preallocated = 0
+        #: end of the preallocated space in the current segment, and whether the disk has granted it
+        self._preallocated, self._is_granted = 0, False
         #: start of the unsynced data in the current segment, and whether to evict that data after its sync
         self._synced, self._is_large = 0, False
         #: start of the entries that were appended last
@@ -43,6 +43,10 @@ class SegmentWriter:
     def is_open(self) -> bool:
         """Whether segment `number` can still grow."""
         return self._file is not None
+
+    def unused_bytes(self) -> int:
+        """Return the preallocated space after the last entry. Any thread may ask."""
+        return max(self._preallocated - self.offset, 0) if self._is_granted else 0
 
     def append(self, entries: Entries, more: Callable[[], Entries] = list) -> list[ChunkPlace]:
         """Append (header, body) entries and return the places of the bodies. Durable only after `sync`.
@@ -96,7 +100,7 @@ class SegmentWriter:
     def release_preallocated(self) -> None:
         """Give back the space after the last entry. The next append preallocates again."""
         if self._file is not None:
-            self._preallocated = self.offset
+            self._is_granted, self._preallocated = False, self.offset
             with suppress(OSError):
                 # Failing to release preallocated space is harmless, because the next start does not depend on it.
                 self._file.release_preallocated(self.offset)
@@ -125,9 +129,9 @@ class SegmentWriter:
 
     def _preallocate(self, file: SegmentFile, start: int, end: int) -> None:
         if self._preallocated_size_bytes and end > self._preallocated:
-            self._preallocated = end + self._preallocated_size_bytes
+            self._is_granted, self._preallocated = False, end + self._preallocated_size_bytes
             with suppress(OSError):
-                file.preallocate(start, self._preallocated - start)
+                self._is_granted = file.preallocate(start, self._preallocated - start)
 
     def _abandon(self) -> None:
         """Close the segment after a failure. Remove it if it is empty, or each retry would leave a file behind."""

@@ -10,6 +10,7 @@ again whenever space is freed, by any program. With a separate index device, the
 """
 
 import asyncio
+from collections.abc import Callable
 
 from dynafs.config import StorageSettings
 from dynafs.errors import StoreFull
@@ -38,6 +39,8 @@ class Watermarks:
         self._level, self._index_used = "", 0.0
         #: the level cannot have changed while more than this is free
         self._enough_bytes = float("inf")
+        #: returns the space that is set aside for the next chunks
+        self.preallocated_bytes: Callable[[], int] = lambda: 0
 
     def add(self, size_bytes: int) -> None:
         """Count written bytes."""
@@ -50,11 +53,16 @@ class Watermarks:
             self._measure()
         return "reserve" if self._disk.is_exhausted else self._level
 
+    def _room_bytes(self) -> tuple[int, int]:
+        total_bytes, free_bytes = self._disk.room_bytes()
+        # Preallocated space is free for chunks, but must not hide that nothing is left for the index.
+        return total_bytes, free_bytes + min(self.preallocated_bytes(), free_bytes)
+
     def _measure(self) -> None:
         now_s = self._loop.time()
         if now_s - self._asked_s > FREE_SPACE_VALID_S:
             self._asked_s = now_s
-            self._total_bytes, self._free_bytes = self._disk.room_bytes()
+            self._total_bytes, self._free_bytes = self._room_bytes()
             metrics.disk_bytes.labels("total").set(self._total_bytes)
             metrics.disk_bytes.labels("free").set(self._free_bytes)
             if (index_room := self._disk.index_room_bytes()) is not None:
@@ -76,7 +84,7 @@ class Watermarks:
     def space(self) -> DiskSpace | None:
         """Measure the file system and what is left below the marks. None if the disk fails."""
         try:
-            total_bytes, free_bytes = self._disk.room_bytes()
+            total_bytes, free_bytes = self._room_bytes()
             # The estimate knows nothing of what compaction has just freed, and would soon pass a mark.
             self._free_bytes = free_bytes
             _, index_free_bytes = self._disk.index_room_bytes() or (None, None)

@@ -2,6 +2,7 @@
 
 import os
 import random
+import shutil
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -14,7 +15,9 @@ from dynafs.storage.direct_io import ALIGNMENT_BYTES, BODY_SIZE_BYTES_MIN, BUFFE
 from dynafs.storage.disk import ChunkPlace
 from dynafs.storage.posix_disk import PosixSegments
 from dynafs.storage.segments import SegmentFiles
+from dynafs.wire.segments import chunk_id_of
 from tests.storage.test_segments import is_cached
+from tests.support.disks import PosixBox
 
 MIB = 1 << 20
 #: Sizes of the bodies of each append: from an aligned offset, with small neighbours, and larger than the buffer.
@@ -30,6 +33,7 @@ def mounted(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Path]:
     path.mkdir()
     commands = {
         "ext4": [["mkfs.ext4", "-q", "-b", "4096", "-m", "0", image, "16m"], ["mount", "-o", "loop", image, path]],
+        "larger ext4": [["mkfs.ext4", "-q", "-b", "4096", image, "512m"], ["mount", "-o", "loop", image, path]],
         "ramfs": [["mount", "-t", "ramfs", "ramfs", path]],
     }
     try:
@@ -105,3 +109,29 @@ def test_full_disk_refuses_an_append_and_keeps_the_earlier_ones(mounted: Path, r
     append(2)
     assert all(segments.read(place) == body for place, body in stored.items())
     segments.close()
+
+
+@pytest.mark.parametrize("mounted", ["ext4"], indirect=True)
+def test_next_append_need_not_read_the_last_page(mounted: Path) -> None:
+    segments = segments_in(mounted)
+    (place,) = segments.new.append([(b"head", bytes(MIB))])
+    segments.new.sync()
+    assert is_cached(mounted, ChunkPlace(place.segment, place.offset + MIB - 1, 1))
+    segments.close()
+
+
+@pytest.mark.parametrize("mounted", ["larger ext4"], indirect=True)
+async def test_preallocated_space_is_free_until_nothing_else_is(mounted: Path) -> None:
+    box = PosixBox(mounted)
+    store = box.open()
+    before = store.space().free_bytes
+    await store.put_chunk(chunk_id_of(b"x"), bytes(16), b"demo\0a", b"x")
+    left = shutil.disk_usage(mounted).free
+    assert left < before - 30 * MIB
+    assert abs(store.space().free_bytes - before) < MIB
+    with (mounted / "other").open("wb") as other:
+        os.posix_fallocate(other.fileno(), 0, left - 2 * MIB)
+    assert store.space().free_bytes < 5 * MIB
+    with pytest.raises(StoreFull):
+        store.check_room()
+    await box.close()

@@ -286,8 +286,9 @@ class _TimedFile:
         self._disk.pass_time(self._disk.conditions.sync_s)
         self._file.sync()
 
-    def preallocate(self, offset: int, size_bytes: int) -> None:
+    def preallocate(self, offset: int, size_bytes: int) -> bool:  # noqa: ARG002
         """Do nothing: a platter has no blocks to allocate."""
+        return False
 
     def release_preallocated(self, size_bytes: int) -> None:
         """Cut off what follows the first bytes. A power cut may bring it back."""
