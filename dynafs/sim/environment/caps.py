@@ -19,6 +19,7 @@ PACKAGES += ("dynafs.storage.commit_lane",)
 PACKAGES += (
     "dynafs.contents.chunker", "dynafs.contents.open_chunk", "dynafs.files.layout", "dynafs.storage.chunk_checksums",
     "dynafs.storage.spool", "dynafs.wire.compression", "dynafs.ring.fragments", "dynafs.coordinator.stripes.",
+    "dynafs.contents.download",
 )  # fmt: skip
 CAPS = (
     "DEAD_MAX", "LEAVES_MAX", "PAGE_BUCKETS", "PAGE_CHUNKS", "PAGE_FILES", "PAGE_HINTS", "PAGE_KEYS", "PAGE_RECORDS",

@@ -56,6 +56,7 @@ from tests.sim.mutants.disk_plants import DISK_PLANTS
 from tests.sim.mutants.event_plants import EVENT_PLANTS
 from tests.sim.mutants.former_plants import FORMER_PLANTS
 from tests.sim.mutants.large_cluster_plants import LARGE_CLUSTER_PLANTS
+from tests.sim.mutants.large_file_plants import LARGE_FILE_PLANTS
 from tests.sim.mutants.link_plants import LINK_PLANTS
 from tests.sim.mutants.move_plants import MOVE_PLANTS
 from tests.sim.mutants.range_plants import RANGE_PLANTS
@@ -323,6 +324,7 @@ PLANTS: dict[str, list[tuple[type, str, Callable[..., Any]]]] = {
     **MOVE_PLANTS,
     **FORMER_PLANTS,
     **RANGE_PLANTS,
+    **LARGE_FILE_PLANTS,
     **REMOVAL_PLANTS,
     **RESTART_PLANTS,
     **RING_PLANTS,

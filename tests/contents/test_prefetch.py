@@ -1,0 +1,88 @@
+"""Cold downloads on real nodes: what their disks load, and when."""
+
+import os
+import time
+
+import pytest
+
+from dynafs.contents import lookahead
+from dynafs.files import FileName
+from dynafs.files.policy import MIB
+from dynafs.storage import prefetch
+from dynafs.storage.posix_disk import PosixFile
+from tests.support.coding import turn_code_on
+from tests.support.file_requests import get, put
+from tests.support.waiting import until
+
+NAME, BODY = FileName("demo", "a"), os.urandom(12 * MIB)
+
+
+@pytest.fixture
+def loads(monkeypatch):
+    """A live list of (node, bytes) that disks were told to load. The page cache has nothing."""
+    found, read_into = [], PosixFile.read_into
+
+    def read_cold(self, room, offset, *, cached_only=False):
+        if cached_only:
+            raise BlockingIOError
+        time.sleep(0.005)
+        return read_into(self, room, offset)
+
+    def note(self, offset, size_bytes):
+        found.append((os.readlink(f"/proc/self/fd/{self._fd}").split("/")[-3], size_bytes))
+
+    monkeypatch.setattr(PosixFile, "read_into", read_cold)
+    monkeypatch.setattr(PosixFile, "is_cached", lambda *_: False)
+    monkeypatch.setattr(PosixFile, "start_reading", note)
+    return found
+
+
+async def with_file(make_cluster, session, *, is_coded=False):
+    cluster = make_cluster(timeouts={"hedge_min_ms": 60_000, "request_s": 60})
+    await cluster.start()
+    if is_coded:
+        await turn_code_on(cluster)
+    for node in cluster.nodes.values():
+        for job in node.services.jobs.by_name.values():
+            job.pause()
+    assert await put(session, cluster.file_url("demo/a?w=3"), BODY) == 201
+    return cluster
+
+
+async def opened(cluster, start=0, stop=12 * MIB):
+    services = cluster.nodes["n1"].services
+    return await services.files.open(NAME, await services.files.newest(NAME, services.own_quorum), [(start, stop)])
+
+
+@pytest.mark.parametrize("is_coded", [False, True])
+async def test_just_the_range_is_loaded_before_the_client_takes_a_byte(make_cluster, session, loads, is_coded):
+    cluster = await with_file(make_cluster, session, is_coded=is_coded)
+    download = await opened(cluster, MIB + 7, 10 * MIB + 7)
+    await until(lambda: sum(size for _, size in loads) >= 9 * MIB)
+    assert cluster.nodes["n1"].services.downloads.held_bytes == MIB
+    is_equal = b"".join([piece.data async for piece in download.pieces()]) == BODY[MIB + 7 : 10 * MIB + 7]
+    assert is_equal
+    assert sum(size for _, size in loads) == 9 * MIB
+
+
+@pytest.mark.parametrize(("seek_s", "nodes"), [(-1, ["n1", "n2", "n3"]), (60, ["n1"] * 3)])
+async def test_other_owners_help_only_a_slow_disk(make_cluster, session, loads, monkeypatch, seek_s, nodes):
+    monkeypatch.setattr(prefetch, "SEEK_S", seek_s)
+    cluster = await with_file(make_cluster, session)
+    for _ in range(2):
+        loads.clear()
+        download = await opened(cluster)
+        await until(lambda: len(loads) == 3)
+        is_equal = b"".join([piece.data async for piece in download.pieces()]) == BODY
+        assert is_equal
+    assert sorted(loads) == [(node, 4 * MIB) for node in nodes]
+
+
+@pytest.mark.parametrize(("waiting_max", "count"), [(1024, 3), (0, 0)])
+async def test_download_beyond_a_step_and_a_full_queue(make_cluster, session, loads, monkeypatch, waiting_max, count):
+    monkeypatch.setattr(lookahead, "STEP_CHUNKS", 2)
+    monkeypatch.setattr(prefetch, "WAITING_MAX", waiting_max)
+    cluster = await with_file(make_cluster, session)
+    is_equal = await get(session, cluster.file_url("demo/a")) == (200, BODY)
+    assert is_equal
+    assert len(loads) == count
