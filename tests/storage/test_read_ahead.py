@@ -111,6 +111,7 @@ def test_whole_scan_is_read_ahead(path, monkeypatch, opened):
 
 def test_brief_scan_is_refused_until_its_blocks_were_read(path, monkeypatch):
     monkeypatch.setattr(read_ahead, "IDLE_S_MAX", math.inf)
+    monkeypatch.setattr(read_ahead, "CHECKED_BYTES_MAX", MIB)
     with closing(RocksIndex(path, MIB, MIB)) as index:
         for key in KEYS[9000], KEYS[100]:
             with pytest.raises(ScanTooLong):
@@ -118,7 +119,16 @@ def test_brief_scan_is_refused_until_its_blocks_were_read(path, monkeypatch):
             assert list(islice(index.scan("live", key), 3)) == list(islice(index.scan_briefly("live", key), 3))
 
 
-def test_damaged_block_index_is_left_to_rocksdb(path, rng):
+def test_cached_family_is_not_read_twice(path, monkeypatch):
+    with closing(RocksIndex(path, MIB, MIB)) as index:
+        for table in path.glob("*.sst"):
+            table.read_bytes()
+        monkeypatch.delattr(table_spans.Table, "read")
+        assert [key for key, _ in index.scan("live", b"")] == KEYS
+
+
+def test_damaged_block_index_is_left_to_rocksdb(path, rng, monkeypatch):
+    monkeypatch.setattr(read_ahead, "CHECKED_BYTES_MAX", 0)
     table = max(path.glob("*.sst"), key=lambda one: one.stat().st_size)
     for _ in range(20):
         with closing(ReadOnlyIndex(path)) as index, table.open("r+b") as file:

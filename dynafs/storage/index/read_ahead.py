@@ -18,6 +18,7 @@ import threading
 import time
 from bisect import bisect_left
 from collections.abc import Callable
+from contextlib import suppress
 from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
@@ -31,6 +32,8 @@ from dynafs.storage.index.table_spans import Table, by_last_key
 SPANS_MIN, SPANS_MAX = 2, 32
 #: Tables of one family that keep their decoded block index.
 RECENT_TABLES_MAX = 32
+#: Up to this size, the kernel is asked whether it has a whole family cached. That takes time for each page.
+CHECKED_BYTES_MAX = 256 << 20
 #: After any key.
 END = b"\xff" * 256
 #: In the property "rocksdb.sstables": number, size, and the first and last key in hex.
@@ -59,7 +62,7 @@ class ReadAhead:
     def __init__(self, index: Path, describe: Callable[[], str], load: Callable[[list[bytes]], object]) -> None:
         """describe: returns the property "rocksdb.sstables". load: a multi-get."""
         self._index, self._describe, self._load = index, describe, load
-        self._version = -1
+        self._version, self._check_at_s = -1, 0.0
         self._tables: dict[str, Table] = {}
         self._runs: list[Run] = []
         self._last = Window(END, b"", 0.0, [], [])
@@ -72,14 +75,29 @@ class ReadAhead:
         instead of reading."""
         if version != self._version:
             with self._lock:
-                self._runs, self._version = self._list_runs(), version
-        last = self._last
+                self._runs, self._version, self._check_at_s = self._list_runs(), version, 0.0
+        last = previous = self._last
         if last.runs is not self._runs or time.monotonic() - last.read_s >= IDLE_S_MAX:
             last = Window(END, b"", 0.0, self._runs, [])
         elif last.low <= key <= last.high:
             return last
-        self._last = window = self.move(last, key, may_wait=may_wait, is_jump=True)
+        now_s = time.monotonic()
+        if may_wait and self._is_all_cached(last.runs, now_s):
+            window = Window(b"", END, now_s, last.runs, [])
+        else:
+            window = self.move(last, key, may_wait=may_wait, is_jump=True)
+        # Another thread may have found all of it cached in the meantime.
+        if self._last is previous or not window.reach:
+            self._last = window
         return window
+
+    def _is_all_cached(self, runs: list[Run], now_s: float) -> bool:
+        """The usual case, in which scans need not follow their spans."""
+        if now_s >= self._check_at_s:
+            self._check_at_s, tables = now_s + IDLE_S_MAX, [table for run in runs for table in run]
+            with suppress(OSError, ValueError):
+                return sum(one.size_bytes for one in tables) <= CHECKED_BYTES_MAX and all(map(Table.is_cached, tables))
+        return False
 
     def move(self, window: Window, key: bytes, *, may_wait: bool, is_jump: bool) -> Window:
         """Return the window for a key outside a scan's last one. Raises like `begin`."""

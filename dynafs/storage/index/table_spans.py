@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from operator import attrgetter
 
 from dynafs.storage.disk import ScanTooLong
+from dynafs.storage.index.cached_files import is_wholly_cached
 from dynafs.storage.index.table_format import Extent, Layout, read_index, read_layout
 
 #: Minimum size of a span. A hard disk transfers it in a twentieth of the time of a seek.
@@ -38,7 +39,7 @@ class Table:
     only repeat a read. Methods raise OSError and FORMAT_ERRORS."""
 
     def __init__(self, path: str, size_bytes: int, first_key: bytes, last_key: bytes) -> None:
-        self._path, self._size_bytes, self.first_key, self.last_key = path, size_bytes, first_key, last_key
+        self._path, self.size_bytes, self.first_key, self.last_key = path, size_bytes, first_key, last_key
         #: the layout, and each partition with an upper bound of its keys
         self._outline: tuple[Layout, list[tuple[bytes, Extent]]] | None = None
         self._spans: dict[Extent, list[Span]] = {}
@@ -46,12 +47,12 @@ class Table:
 
     def spans_from(self, key: bytes, *, may_wait: bool) -> Iterator[Span]:
         """Yield the spans from the one with a key on. Without may_wait, raises ScanTooLong instead of reading."""
-        if self._size_bytes <= SMALL_TABLE_BYTES:
+        if self.size_bytes <= SMALL_TABLE_BYTES:
             yield self._whole
             return
         if (outline := self._outline) is None:
             with self._opened(may_wait=may_wait) as fd:
-                layout = read_layout(fd, self._size_bytes)
+                layout = read_layout(fd, self.size_bytes)
                 listed = read_index(fd, layout, layout.root) if layout.is_partitioned else []
             outline = self._outline = layout, listed or [(self.last_key, layout.root)]
         layout, partitions = outline
@@ -69,11 +70,16 @@ class Table:
         first, last = spans[0], spans[-1]
         with self._opened(may_wait=True) as fd:
             for start, stop in (first.partition.start, last.partition.stop), (first.rows.start, last.rows.stop):
-                for offset in range(start, min(stop, self._size_bytes), READ_BYTES_MAX):
+                for offset in range(start, min(stop, self.size_bytes), READ_BYTES_MAX):
                     os.pread(fd, min(stop - offset, READ_BYTES_MAX), offset)
         now_s = time.monotonic()
         for span in spans:
             span.read_s = now_s
+
+    def is_cached(self) -> bool:
+        """Return whether the whole table is in the page cache."""
+        with self._opened(may_wait=True) as fd:
+            return is_wholly_cached(fd)
 
     def forget(self) -> None:
         """Free the memory of the decoded block index."""
