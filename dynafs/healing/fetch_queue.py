@@ -14,13 +14,14 @@ import asyncio
 import math
 import struct
 from collections import deque
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 from typing import NamedTuple
 
 from dynafs.errors import DynafsError, RingChanged, StoreError
+from dynafs.files.policy import CHUNK_SIZE_BYTES_MAX
 from dynafs.healing.cold_rows import load_rows
 from dynafs.healing.disk_order import BATCH_ROWS
 from dynafs.jobs.job import Job
@@ -30,8 +31,9 @@ from dynafs.membership.cluster import Cluster
 from dynafs.ports import Store
 from dynafs.ports.sorter import Sorter
 from dynafs.replica.references import PAGE_CHUNKS
+from dynafs.ring.fragments import Place
 from dynafs.wire.messages.bulk import ROWS_MAX
-from dynafs.wire.messages.chunks import NOWHERE, LocateChunks
+from dynafs.wire.messages.chunks import NOWHERE, LocateChunks, PieceRange, PrefetchChunks
 
 #: In each such interval, a page of pieces is fetched as they are found.
 DIRECT_INTERVAL_S = 5.0
@@ -50,6 +52,8 @@ class Wanted(NamedTuple):
 
 #: Takes a source, a run of its pieces, the part of the job's progress for each, and the turn for `Window.run`.
 Fetch = Callable[[str, Sequence[Wanted], float, asyncio.Lock], Awaitable[object]]
+#: Takes a source and one of its pieces, and returns what fetching that will read.
+Reads = Callable[[str, Wanted], Iterable[Place]]
 
 
 @dataclass
@@ -103,21 +107,22 @@ class FetchQueue:
             rows = (_ROW.pack(*places.get(one, NOWHERE), pieces[one].piece_id) + pieces[one].note for one in page)
             await self._sources[node].sorter.add(rows)
 
-    async def drain(self, fetch: Fetch) -> None:
+    async def drain(self, fetch: Fetch, reads: Reads) -> None:
         """Try to fetch all pieces. Raises RingChanged."""
         sources = self._sources.values()
         # The references of one run are fetched while another is on its way.
         each = max(BATCHES_MAX // max(len(sources), 1), 2)
-        workers = (self._work(source, fetch) for source in sources for _ in range(each))
+        workers = (self._work(source, fetch, reads) for source in sources for _ in range(each))
         await gather_bounded(workers, each * min(len(sources), BATCHES_MAX))
 
-    async def _work(self, source: _Source, fetch: Fetch) -> None:
+    async def _work(self, source: _Source, fetch: Fetch, reads: Reads) -> None:
         while self._cluster.is_up(source.node):
             if (version := self._cluster.view.version) != self._view.version:
                 raise RingChanged(version)
             try:
                 async with source.choosing:
                     run = await self._next_run(source)
+                    await self._prefetch(place for one in run for place in reads(source.node, one))
             except StoreError as error:
                 self._job.note(error)
                 return
@@ -139,6 +144,21 @@ class FetchQueue:
                 run.append(Wanted(piece_id, row[_ROW.size :]))
                 run_bytes += size_bytes
         return run
+
+    async def _prefetch(self, places: Iterable[Place]) -> None:
+        """Have a run read in one sweep, unless clients are slow. The threads that serve its requests would make the
+        head jump between them."""
+        if self._job.status.share < 1:
+            return
+        ranges: dict[str, list[PieceRange]] = {}
+        for node, piece_id in places:
+            ranges.setdefault(node, []).append(PieceRange(piece_id, 0, CHUNK_SIZE_BYTES_MAX))
+
+        async def ask(node: str) -> None:
+            with suppress(DynafsError):
+                await self._cluster.call(node, PrefetchChunks(ranges[node]))
+
+        await gather_bounded(map(ask, ranges), len(ranges))
 
     async def _read_on(self, source: _Source) -> bool:
         source.rows.extend(await source.sorter.take(4 * PAGE_CHUNKS))

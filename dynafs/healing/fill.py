@@ -53,6 +53,13 @@ class _Gap(NamedTuple):
         """The fragment whose references are copied."""
         return next((one for one in self.listed if one.piece_id in self.wanted), self.listed[0])
 
+    @property
+    def reads(self) -> list[Place]:
+        """The fragments that are copied, or most likely decoded."""
+        copied = [one for one in self.listed if one.piece_id in self.wanted]
+        by_slot = sorted(self.listed, key=lambda one: one.piece_id)
+        return copied if len(copied) >= len(self.wanted) else by_slot[:DATA_SLOTS]
+
     def packed(self, numbers: Mapping[str, int]) -> Wanted:
         """Return the gap for the queue, with the first place of each fragment. numbers: of the nodes."""
         holders = {slot_of(piece_id): numbers[node] for node, piece_id in reversed(self.listed)}
@@ -85,7 +92,7 @@ class Fill:
         """Fill these partitions; return those that are not complete. Raises RingChanged."""
         with closing(FetchQueue(self._job, self._cluster, self._store, self._window)) as queue:
             await self._fill_all(partitions, queue)
-            await queue.drain(self._close_queued)
+            await queue.drain(self._close_queued, lambda _, one: _Gap.unpacked(one, list(self._numbers)).reads)
         await self._fill_all(self._queued, None)
         return self._incomplete
 

@@ -24,6 +24,7 @@ from dynafs.jobs.window import Move
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Store
 from dynafs.replica.references import PAGE_CHUNKS
+from dynafs.ring.fragments import Place
 from dynafs.wire.records import record_digest
 
 
@@ -67,7 +68,7 @@ class TreePull:
         """Pull chunks through a queue; return whether it was used, so that some may be missing unnoticed."""
         with closing(FetchQueue(self._job, self._cluster, self._store, self._window)) as queue:
             await self._trees.in_batches("chunks", sources, partial(self._pull_leaves, queue=queue), self._give_up)
-            await queue.drain(self._take_run)
+            await queue.drain(self._take_run, lambda node, one: [Place(node, one.piece_id)])
             return queue.count > 0
 
     async def _take_run(self, node: str, run: Sequence[Wanted], part: float, turn: asyncio.Lock) -> None:
