@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from functools import partial
-from itertools import chain
+from itertools import chain, islice
 from weakref import WeakValueDictionary
 
 from dynafs.config import HealingSettings
@@ -24,6 +24,7 @@ from dynafs.ports import Store, StoredChunk
 from dynafs.replica.fragments import END
 from dynafs.ring.fragments import DATA_SLOTS, SLOTS, slot_of, stripe_of
 from dynafs.ring.view import RingView
+from dynafs.wire.messages.chunks import PieceRange
 from dynafs.wire.messages.fragments import ListFragments
 
 #: After a run that has converted nothing, the pause grows to this multiple of its duration, up to a limit. It starts
@@ -32,6 +33,8 @@ IDLE_FACTOR, IDLE_S_MAX = 50, 3600.0
 #: Bytes in flight, as a part of the space below the hard mark. A holder says that it has room before the pieces of
 #: all its peers arrive, and on a small disk a full window from each would take what is left to clients.
 FLIGHT_SHARE = 1 / 16
+#: What is read ahead of a segment: all of one of the default size.
+AHEAD_BYTES_MAX = 256 << 20
 
 
 class Conversion:
@@ -100,6 +103,10 @@ class Conversion:
         async for pieces in backlog.by_segment(self._cluster.is_up):
             stored_bytes = Counter[Outcome]()
             moves = self._moves(view, pieces, backlog, stored_bytes)
+            # The first one shows whether the conversion has to wait, and would read the others in vain.
+            await self._window.run(job, islice(moves, 1))
+            if stored_bytes.total() > stored_bytes[Outcome.PENDING]:
+                await self._read_ahead(job, pieces)
             for first in moves:
                 await self._window.run(job, self._fitting(chain([first], moves)))
             if stored_bytes[Outcome.CONVERTED]:
@@ -111,6 +118,13 @@ class Conversion:
             if stored_bytes[Outcome.COMPRESSIBLE]:
                 await backlog.note_examined(pieces[-1])
         self._show(view, backlog)
+
+    async def _read_ahead(self, job: Job, pieces: Sequence[StoredChunk]) -> None:
+        """Load pieces into the page cache in one sweep. Their turns are in another order, with syncs between them."""
+        for piece in pieces:
+            if piece.offset - pieces[0].offset < AHEAD_BYTES_MAX:
+                await job.step()
+                await self._store.prefetch([PieceRange(piece.chunk_id, 0, piece.size_bytes)])
 
     def _fitting(self, moves: Iterator[Move]) -> Iterator[Move]:
         """Yield as many moves as may be in flight together, at least one."""
