@@ -136,7 +136,11 @@ class RecordTable:
         write = _PutValue("node", name.encode(), value, self._loop.create_future())
         self._facts.drop(write.key)
         self._unwritten_facts[write.key] = write
-        self._values.submit(write)
+        if name.startswith(PEER_POSITION_FACT):
+            # Several a second, which would take a fifth of a hard disk's time with syncs of their own.
+            self._values.defer(write)
+        else:
+            self._values.submit(write)
         return write.future
 
     def load_record(self, key: bytes) -> asyncio.Future[None] | None:
@@ -314,11 +318,7 @@ class RecordTable:
 
     def _put_value(self, family: str, key: bytes, data: bytes) -> asyncio.Future[None]:
         write = _PutValue(family, key, data, self._loop.create_future())
-        if family == "node" and key.startswith(_PEER_POSITION):
-            # Several a second, which would take a fifth of a hard disk's time with syncs of their own.
-            self._values.defer(write)
-        else:
-            self._values.submit(write)
+        self._values.submit(write)
         return write.future
 
     def _commit_values(self, writes: Sequence[_PutValue]) -> None:
