@@ -199,12 +199,19 @@ class Chunker:
             await self._store(chunk_id, body, checksum, reservation)
             return
         self._unstarted.add(reservation)
-        self._sends[asyncio.create_task(self._store(chunk_id, body, checksum, reservation))] = None
+        # The last chunk of each window asks for the sync, since the next one has to wait for a reply.
+        is_last = is_final or self._size_bytes == self._plan.body.size_bytes or not len(self._ids) % self._sends_max
+        store = self._store(chunk_id, body, checksum, reservation, is_followed=not is_last)
+        self._sends[asyncio.create_task(store)] = None
 
-    async def _store(self, chunk_id: bytes, body: ChunkBytes, checksum: int, reservation: Reservation) -> None:
+    async def _store(
+        self, chunk_id: bytes, body: ChunkBytes, checksum: int, reservation: Reservation, *, is_followed: bool = False
+    ) -> None:
         chunks, policy = self._services.chunks, self._plan.target.policy
         self._unstarted.discard(reservation)
-        await chunks.store(chunk_id, self._upload_id, self._key, body, policy, reservation.release, checksum)
+        await chunks.store(
+            chunk_id, self._upload_id, self._key, body, policy, reservation.release, checksum, is_followed=is_followed
+        )
 
     async def _reap(self, until: str) -> None:
         """Wait for chunks being stored; the first failure ends the upload."""

@@ -69,16 +69,20 @@ class ReplicatedChunks:
         policy: QuorumPolicy,
         on_settled: Callable[[], None] | None = None,
         checksum: int | None = None,
+        *,
+        is_followed: bool = False,
     ) -> WriteFold:
         """Return when all fragments of a chunk are stored, or else W copies. Raises WriteQuorumLost ("not_written").
 
-        on_settled: called exactly once, when no request uses `body` any more. checksum: see StoreChunk.
+        on_settled: called exactly once, when no request uses `body` any more. checksum, is_followed: see StoreChunk.
         """
         uses = _BodyUses(on_settled)
 
         async def attempt(view: RingView) -> WriteFold:
             version = 0 if policy.is_available else view.version
-            request = StoreChunk(chunk_id, upload_id, key, ring_version=version, checksum=checksum)
+            request = StoreChunk(
+                chunk_id, upload_id, key, ring_version=version, checksum=checksum, is_followed=is_followed
+            )
             for _ in range(SLOW_WRITES_MAX):
                 began_s = self._cluster.loop.time()
                 fold, places = await self._write(view, request, body, policy, uses)

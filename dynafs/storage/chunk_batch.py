@@ -46,7 +46,7 @@ class ChunkWrite:
 @dataclass(slots=True)
 class PutChunk(ChunkWrite):
     """Store a chunk and a reference to it. keeps_release: as in Confirm. duplicate_of: set to the place of the copy
-    that was stored already, unverified; the body was not appended then. checksum: as in StoreChunk."""
+    that was stored already, unverified; the body was not appended then. checksum, is_followed: as in StoreChunk."""
 
     upload_id: bytes
     key: bytes
@@ -55,6 +55,7 @@ class PutChunk(ChunkWrite):
     hint: Hint | None = None
     keeps_release: bool = False
     checksum: int | None = None
+    is_followed: bool = False
     duplicate_of: ChunkPlace | None = field(default=None, init=False)
 
     @property

@@ -48,6 +48,8 @@ from dynafs.wire.segments import encode_entry_header
 #: In `node`: the highest segment number as of the last removal. Numbers are not used twice, because an index that is
 #: restored from before the removal would take the start of the new segment for indexed.
 LAST_SEGMENT_KEY = b"last_segment"
+#: If a sync takes longer than the first, the next chunk of an upload is awaited for as long, up to the second.
+SLOW_SYNC_S, LINGER_S_MAX = 0.01, 0.05
 
 
 class ChunkTable:
@@ -79,9 +81,10 @@ class ChunkTable:
             disk, self._segments, progress, self._submit, self.reader.quarantine, is_compressing=is_compressing
         )
         self._duplicates = DuplicateChecks(disk, self._segments, self._submit, self.reader.quarantine)
-        self._chunks = CommitLane[ChunkWrite](
-            "chunks", disk.worker("chunks"), self._commit, take_over=self._duplicates.take_over
-        )
+        worker = disk.worker("chunks")
+        #: the time that the last sync of a segment took
+        self._sync_s, self._monotonic_s = 0.0, worker.monotonic_s
+        self._chunks = CommitLane[ChunkWrite]("chunks", worker, self._commit, take_over=self._duplicates.take_over)
 
     def _submit(self, write: ChunkWrite) -> asyncio.Future[None]:
         self._chunks.submit(write)
@@ -98,12 +101,14 @@ class ChunkTable:
         hint: Hint | None = None,
         keeps_release: bool = False,
         checksum: int | None = None,
+        is_followed: bool = False,
     ) -> asyncio.Future[None]:
         """Store a chunk unless an intact copy is here, a reference as `confirm_reference` does, and an optional hint.
         Fails with ChunkMismatch if the body matches neither the checksum (see StoreChunk) nor the id."""
         write = PutChunk(
-            chunk_id, self._loop.create_future(), upload_id, key, body, is_verified, hint, keeps_release, checksum
-        )
+            chunk_id, self._loop.create_future(), upload_id, key, body, is_verified, hint, keeps_release, checksum,
+            is_followed,
+        )  # fmt: skip
         try:
             self._marks.check(is_for_others=hint is not None)
         except StoreFull as error:
@@ -222,6 +227,8 @@ class ChunkTable:
         def latecomers() -> Entries:
             # The next chunks of an upload arrive while the first is written, and a sync costs a hard disk four seeks.
             known = len(batch.entries)
+            if self._sync_s > SLOW_SYNC_S:
+                self._chunks.linger(_is_followed, min(self._sync_s, LINGER_S_MAX))
             for write in self._chunks.join_batch(PutChunk):
                 batch.fold(write)
             added = dict(islice(batch.entries.items(), known, None))
@@ -230,7 +237,9 @@ class ChunkTable:
 
         places = writer.append(_with_headers(entries), latecomers if is_synced and not is_moved else list)
         if is_synced:
+            began_s = self._monotonic_s()
             writer.sync()
+            self._sync_s = self._monotonic_s() - began_s
         for (chunk_id, entry), place in zip(entries.items(), places, strict=True):
             # Before the index changes: from then on, the original is dead space.
             if is_moved and self._segments.read(place) != entry.body:
@@ -291,6 +300,10 @@ class ChunkTable:
         await self._duplicates.close()
         self.segments.close()
         self._segments.close()
+
+
+def _is_followed(write: ChunkWrite) -> bool:
+    return isinstance(write, PutChunk) and write.is_followed
 
 
 def _with_headers(entries: dict[bytes, Entry]) -> Entries:

@@ -23,6 +23,7 @@ BATCH_SIZE_BYTES_MAX = 16 << 20
 BATCH_LENGTH_MAX = 1024
 #: A write that is in no hurry waits for company for the time of this many commits, up to a limit.
 DEFERRED_COMMITS, DEFERRED_S_MAX = 16, 0.25
+LINGER_STEP_S = 0.002
 
 
 class Pending(Protocol):
@@ -146,6 +147,14 @@ class CommitLane(Generic[P]):
             self._batch, self._batch_bytes = batch, 0
             self._fill(object)
         return bool(batch)
+
+    def linger(self, can_wait: Callable[[P], bool], patience_s: float) -> None:
+        """Wait for a further write, if the batch has room and all of its writes can wait. Only `commit` calls it."""
+        if self._batch_bytes < BATCH_SIZE_BYTES_MAX and all(map(can_wait, self._batch)):
+            due_s = self._worker.monotonic_s() + patience_s
+            with self._worker.lock:
+                while not self._queue and self._worker.monotonic_s() < due_s:
+                    self._worker.pause(LINGER_STEP_S)
 
     def join_batch(self, kind: type[P]) -> list[P]:
         """Add the writes that were queued since the batch began, up to the first of another kind, and return them.

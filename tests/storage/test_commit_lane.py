@@ -7,12 +7,16 @@ from dataclasses import dataclass
 import pytest
 import structlog
 
+from dynafs.config import StorageSettings
 from dynafs.errors import DynafsError, StoreError, StoreFailed, StoreFull
+from dynafs.ports.progress import PEER_POSITION_FACT
 from dynafs.sim.environment.disk import DiskConditions, SimDisk
 from dynafs.sim.environment.loop import Life, run_virtually
 from dynafs.sim.environment.medium import Platter
+from dynafs.storage import LocalStore
 from dynafs.storage.commit_lane import CommitLane
 from dynafs.storage.posix_disk import ThreadWorker
+from dynafs.wire.segments import chunk_id_of
 from tests.support.waiting import WAIT_S_MAX
 
 
@@ -94,29 +98,43 @@ async def test_bug_in_the_commit_thread_fails_all_writes_from_then_on(events: li
     ]
 
 
-def test_deferred_write_shares_the_next_sync_or_has_its_own_in_time() -> None:
+class EvenDisk(SimDisk):
+    def latency_s(self, mean_s: float) -> float:
+        return mean_s
+
+
+def on_hard_disk() -> LocalStore:
+    rng = random.Random(1)
+    disk = EvenDisk(Life("n1", 1), Platter(rng), DiskConditions(sync_s=0.032), rng)
+    return LocalStore(disk, StorageSettings(), lambda: 0)
+
+
+def test_position_shares_the_next_sync_or_has_its_own_in_time() -> None:
     async def main() -> None:
-        loop, batches = asyncio.get_running_loop(), []
-        rng = random.Random(1)
-        worker = SimDisk(Life("n1", 1), Platter(rng), DiskConditions(), rng).worker("test")
-
-        def commit(writes) -> None:
-            batches.append([one.size_bytes for one in writes])
-            worker.pause(0.03)
-
-        lane = CommitLane[Write]("test", worker, commit)
-        idle, first, early, second, last = (Write(loop.create_future(), number) for number in range(5))
-        lane.defer(idle)
-        await asyncio.wait_for(idle.future, 0.04)
-        lane.submit(first)
-        await first.future
-        lane.defer(early)
+        store = on_hard_disk()
+        await asyncio.wait_for(store.put_fact(PEER_POSITION_FACT + "n2", b"idle"), 0.04)
+        await store.put_fact("first", b"x")
+        early = store.put_fact(PEER_POSITION_FACT + "n2", b"early")
         await asyncio.sleep(0.1)
-        lane.submit(second)
-        await second.future
-        lane.defer(last)
-        await asyncio.wait_for(last.future, 0.3)
-        await lane.close()
-        assert batches == [[0], [1], [2, 3], [4]]
+        await store.put_fact("second", b"x")
+        assert (early.done(), store.progress.position.commits) == (True, 3)
+        await asyncio.wait_for(store.put_fact(PEER_POSITION_FACT + "n2", b"last"), 0.3)
+        await store.close()
+
+    run_virtually(main())
+
+
+@pytest.mark.parametrize(("is_followed", "pause_s", "syncs"), [(True, 0.02, 1), (False, 0.02, 3), (True, 0.1, 4)])
+def test_slow_disk_waits_a_little_for_the_next_chunk_of_an_upload(is_followed, pause_s, syncs) -> None:
+    async def main() -> None:
+        store, acked = on_hard_disk(), set()
+        await store.put_chunk(chunk_id_of(b"x"), bytes(16), b"demo\0a", b"x")
+        for body in (b"a", b"b", b"c", b"d"):
+            stored = store.put_chunk(chunk_id_of(body), bytes(16), b"demo\0a", body, is_followed=is_followed)
+            stored.add_done_callback(lambda done: acked.add(round(done.get_loop().time(), 3)))
+            await asyncio.sleep(pause_s)
+        await stored
+        await store.close()
+        assert len(acked) == syncs
 
     run_virtually(main())

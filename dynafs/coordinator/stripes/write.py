@@ -6,6 +6,8 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from msgspec.structs import replace
+
 from dynafs.coordinator.copies import can_recall, send_copy
 from dynafs.coordinator.stripes.suspects import Suspects
 from dynafs.errors import PeerTimeout, RingOutdated, WriteQuorumLost, failure_code
@@ -66,11 +68,13 @@ class StripeWriter:
 
     def _send(self, view: RingView, request: StoreChunk, body: Body) -> "dict[Place, asyncio.Future[Any]]":
         fragments = make_stripe(request.chunk_id, body, request.checksum)
-        store = partial(StoreChunk, upload_id=request.upload_id, key=request.key, ring_version=view.version)
+        store = partial(replace, request, ring_version=view.version)
         calls = {}
         for place in view.slots(request.chunk_id):
             piece, checksum = fragments[slot_of(place.piece_id)]
-            calls[place] = send_copy(self._cluster, place.node, store(place.piece_id, checksum=checksum), piece)
+            calls[place] = send_copy(
+                self._cluster, place.node, store(chunk_id=place.piece_id, checksum=checksum), piece
+            )
         return calls
 
     async def _failures(self, calls: "Mapping[Place, asyncio.Future[Any]]") -> dict[str, str]:

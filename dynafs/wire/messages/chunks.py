@@ -17,6 +17,8 @@ class StoreChunk(Question[Stored], frozen=True):
 
     checksum: a `transfer_checksum`, which the receiver verifies instead of the hash. Only for a sender that has
     computed the id from this body, after its CRC. Nodes up to 0.2.0 ignore it, and hash the body.
+
+    is_followed: the upload goes on without this reply, so a slow disk may wait a little for its next chunk.
     """
 
     is_transfer: ClassVar[bool] = True
@@ -29,6 +31,7 @@ class StoreChunk(Question[Stored], frozen=True):
     ring_version: int = 0
     keeps_release: bool = False
     checksum: int | None = None
+    is_followed: bool = False
 
 
 class StoreHint(Question[Stored], frozen=True):
