@@ -43,7 +43,9 @@ class Source:
             homes = (path, *index_homes, Path(self.identity.index_dir))
             self.index_home = next((home for home in homes if self._has_own_index(home)), path)
             self._lock(self.index_home)
-        self._index = stack.enter_context(closing(ReadOnlyIndex(self.index_home / "index", is_salvage=is_salvage)))
+        self._index = stack.enter_context(
+            closing(ReadOnlyIndex(self.index_home / "index", is_salvage=is_salvage, data=path))
+        )
         self._segments = PosixSegments(path / "segments")
         self.damage = self._index.damage or ("" if self.identity else f"{IDENTITY_FILE} is missing or damaged")
         self.ring = stored_ring(path, self._index)

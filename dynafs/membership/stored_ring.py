@@ -47,7 +47,7 @@ def ring_on_disk(settings: Settings) -> RingState | None:
     directory, path = Path(settings.node.data_dir), index_home_of(settings) / "index"
     states = [read_ring_file(directory)]
     if data_files(path):
-        with closing(ReadOnlyIndex(path)) as index:
+        with closing(ReadOnlyIndex(path, data=directory)) as index:
             states.append(stored_ring(directory, index))
     return max(filter(None, states), key=lambda state: state.version, default=None)
 

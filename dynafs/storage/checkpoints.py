@@ -70,8 +70,8 @@ def restore_advice(data: Path) -> str:
 def read_all_rows(path: Path, scratch: Path | None = None) -> Iterator[int]:
     """Verify the checksums of a closed index, yielding the bytes of each step. Raises StoreCorrupt."""
     with closing(ReadOnlyIndex(path, scratch=scratch)) as index:
-        if index.damage:
-            raise StoreCorrupt(f"the index is damaged: {index.damage}")
+        if index.damage or index.is_torn:
+            raise StoreCorrupt(f"the index is damaged: {index.damage or 'its log is torn'}")
         size_bytes = 0
         try:
             for family in FAMILIES:

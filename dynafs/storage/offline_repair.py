@@ -20,10 +20,9 @@ from dynafs.storage.directory import (
 from dynafs.storage.disk import FAMILIES
 from dynafs.storage.index.index_files import CURRENT_FILE, current_manifest, current_naming, data_files
 from dynafs.storage.index.listing_rows import build_listing_rows
-from dynafs.storage.index.read_only_index import ReadOnlyIndex
+from dynafs.storage.index.read_only_index import ReadOnlyIndex, confirmed_position
 from dynafs.storage.index.rocks_index import RocksIndex
 from dynafs.storage.index_home import draft_copy, move_aside
-from dynafs.storage.position_file import PositionFile
 from dynafs.storage.posix_disk import PosixSegments
 from dynafs.storage.progress import has_reached
 from dynafs.storage.recovery import forget_places, rebuild
@@ -32,8 +31,8 @@ from dynafs.storage.recovery import forget_places, rebuild
 def is_index_behind(path: Path, index: ReadOnlyIndex) -> bool:
     """Return whether a data directory's index lacks confirmed writes. RocksDB opens a truncated log or manifest without
     an error. Raises StoreError."""
-    with closing(PositionFile(path / POSITION_FILE, index.path, is_read_only=True)) as file:
-        return file.noted is not None and not has_reached(index, file.noted)
+    confirmed = confirmed_position(path, index.path)
+    return confirmed is not None and not has_reached(index, confirmed)
 
 
 def restore_index(directory: DataDirectory) -> bool:
@@ -44,7 +43,7 @@ def restore_index(directory: DataDirectory) -> bool:
     path = directory.index_path.absolute()
     if not data_files(path):
         return False
-    with closing(ReadOnlyIndex(path)) as index:
+    with closing(ReadOnlyIndex(path, data=directory.path)) as index:
         if index.manifest is None:
             raise _beyond_repair(directory, index.damage)
         try:

@@ -3,16 +3,23 @@
 import itertools
 import shutil
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import ExitStack, closing
 
 import pytest
 
+from dynafs.errors import StoreCorrupt
+from dynafs.export.source import Source
+from dynafs.ports.progress import Position
+from dynafs.storage.checkpoints import read_all_rows
 from dynafs.storage.index import log_padding
 from dynafs.storage.index.log_padding import BLOCK_BYTES, PADDING_BYTES
 from dynafs.storage.index.read_only_index import ReadOnlyIndex
 from dynafs.storage.index.rocks_index import RocksIndex
+from dynafs.storage.position_file import PositionFile
+from dynafs.storage.progress import _run_key
 
 MIB = 1 << 20
+RUN = "01" * 8
 
 
 @pytest.fixture
@@ -25,6 +32,7 @@ def index(tmp_path, monkeypatch):
 def put(index, number, size_bytes, *, is_synced=True):
     batch = index.batch()
     batch.put("records", b"%04d" % number, b"x" * size_bytes)
+    batch.put("node", _run_key(RUN), b"%04d" % (number + 1))
     index.apply(batch)
     if is_synced:
         index.sync()
@@ -53,7 +61,7 @@ def test_fast_disk_gets_no_zeros(index, tmp_path, monkeypatch):
     monkeypatch.setattr(log_padding, "SLOW_SYNC_S", 3600)
     for number in range(10):
         put(index, number, 10)
-    assert log_in(tmp_path).read_bytes().endswith(b"x")
+    assert not log_in(tmp_path).read_bytes().endswith(b"\0")
 
 
 def test_padded_log_of_concurrent_writers_is_whole_after_a_crash(index, tmp_path):
@@ -83,3 +91,77 @@ def test_power_cut_leaves_a_prefix_whichever_blocks_reached_the_disk(index, tmp_
                 log.write((written if is_kept else synced)[block * BLOCK_BYTES :][:BLOCK_BYTES])
         with closing(RocksIndex(copy, MIB, MIB)) as opened:
             assert numbers(opened) == list(range(1 + (*kept, False).index(False))), kept
+
+
+def crashed(index, home, lost, confirmed, filler=b"\0"):
+    """Copy an index of four batches, one in each block, without a range of its log."""
+    put(index, 0, 20_000)
+    used_bytes = len(log_in(home).read_bytes().rstrip(b"\0"))
+    overhead_bytes = used_bytes - 20_000
+    index.compact("records", b"")
+    for number in range(4):
+        put(index, number, BLOCK_BYTES - overhead_bytes)
+    copy = shutil.copytree(home / "index", home / "copy/index").parent
+    with log_in(copy).open("r+b") as log:
+        log.seek(BLOCK_BYTES + lost.start)
+        log.write(filler * len(lost))
+    if confirmed:
+        with closing(PositionFile(copy / "position", copy / "index")) as file:
+            file.note(Position(RUN, confirmed))
+    return copy
+
+
+def exported(data):
+    before = log_in(data).read_bytes()
+    with ExitStack() as stack:
+        index = Source(data, stack)._index
+        assert log_in(data).read_bytes() == before
+        return bool(index.damage), numbers(index)
+
+
+TORN = range(4096, 3 * BLOCK_BYTES)
+GAPS = [range(512), range(4096, 8192), range(BLOCK_BYTES)]
+
+
+@pytest.mark.parametrize(("lost", "confirmed"), [(TORN, None), *((one, 1) for one in [TORN, *GAPS])], ids=str)
+def test_power_cut_is_no_damage_and_reads_as_the_node_will(index, tmp_path, lost, confirmed):
+    copy = crashed(index, tmp_path, lost, confirmed)
+    assert exported(copy) == (False, [0])
+    with closing(RocksIndex(copy / "index", MIB, MIB)) as opened:
+        assert numbers(opened) == [0]
+
+
+@pytest.mark.parametrize("confirmed", [4, None])
+@pytest.mark.parametrize("lost", GAPS, ids=str)
+def test_gap_in_what_may_be_confirmed_is_reported_and_salvaged(index, tmp_path, lost, confirmed):
+    assert exported(crashed(index, tmp_path, lost, confirmed)) == (True, [0, 2, 3])
+
+
+def test_torn_confirmed_write_is_reported(index, tmp_path):
+    assert exported(crashed(index, tmp_path, TORN, 2)) == (True, [0])
+
+
+def test_wrong_byte_is_damage_also_beyond_an_outdated_position(index, tmp_path):
+    assert exported(crashed(index, tmp_path, range(100, 101), 1, b"y")) == (True, [0, 2, 3])
+
+
+@pytest.mark.parametrize("count", [1, 2])
+@pytest.mark.parametrize("zeros", [1, 6, 7, "beyond the block"])
+def test_older_log_may_end_in_any_number_of_zeros(index, tmp_path, zeros, count):
+    put(index, 0, 100)
+    older = log_in(tmp_path)
+    index._tables["records"].flush()
+    for number in range(1, count):
+        put(index, number, 100)
+    copy = shutil.copytree(tmp_path / "index", tmp_path / "copy/index")
+    records = older.read_bytes().rstrip(b"\0")
+    size_bytes = len(records) + zeros if isinstance(zeros, int) else BLOCK_BYTES + 3
+    (copy / older.name).write_bytes(records.ljust(size_bytes, b"\0"))
+    assert exported(copy.parent) == (False, list(range(count)))
+    with closing(RocksIndex(copy, MIB, MIB)) as opened:
+        assert numbers(opened) == list(range(count))
+
+
+def test_torn_log_of_a_checkpoint_is_damage(index, tmp_path):
+    with pytest.raises(StoreCorrupt, match="damaged"):
+        list(read_all_rows(crashed(index, tmp_path, TORN, None) / "index"))

@@ -15,14 +15,21 @@ contents of deleted files.
 import os
 import struct
 from contextlib import suppress
+from enum import Enum, auto
+from functools import partial
 from pathlib import Path
 from typing import BinaryIO
+
+from crc32c import crc32c
 
 PADDING_BYTES = 512 << 10
 #: The log is padded after this many syncs in a row that took this long. On a faster disk, it is not worth the wear.
 SLOW_SYNCS, SLOW_SYNC_S = 4, 0.005
 #: RocksDB's log is made of blocks of this size. A record that does not fit is split, and each part has a header.
 BLOCK_BYTES = 32 << 10
+#: The smallest unit that a power cut keeps or loses.
+SECTOR_BYTES = 512
+_CRC_OFFSET = 0xA282EAD8
 #: checksum, length, type
 _HEADER = struct.Struct("<IHB")
 _WRONG_CHECKSUM = _HEADER.pack(0, 0, 1)
@@ -61,32 +68,76 @@ class LogPadding:
                 self._padded = name, log.tell()
 
 
+class Ending(Enum):
+    """What follows the intact records at the start of a log."""
+
+    #: the end of the file, which may be within a record
+    NOTHING = auto()
+    ZEROS = auto()
+    #: the start of a record, then only padding
+    TORN = auto()
+    #: a sector of zeros, then data: from a power cut, or from damage
+    GAP = auto()
+    #: a bad record that no unwritten sector explains
+    DAMAGE = auto()
+
+
 def mark_gaps(index: Path) -> None:
-    """Turn zeros between two records of a closed index's logs into a damaged record. Raises OSError.
+    """Remove the padding of a closed index's logs, and turn zeros before data into a damaged record. Raises OSError.
 
     RocksDB stops at damage, but would skip zeros, and so apply a batch without an earlier one. What follows the gap
-    stays in the file, for a salvage.
+    stays in the file, for a salvage. Padding that is shorter than a header would count as damage.
     """
     for path in index.glob("*.log"):
-        with path.open("rb") as log:
-            gap = _first_gap(log)
-        if gap is not None:
-            with path.open("r+b") as damaged:
-                damaged.seek(gap)
-                damaged.write(_WRONG_CHECKSUM)
+        offset, ending = find_ending(path)
+        if ending is Ending.ZEROS:
+            os.truncate(path, offset)
+        elif ending is not Ending.NOTHING:
+            with path.open("r+b") as log:
+                _, length, kind = _HEADER.unpack(os.pread(log.fileno(), _HEADER.size, offset))
+                if not length and not kind:
+                    os.pwrite(log.fileno(), _WRONG_CHECKSUM, offset)
 
 
-def _first_gap(log: BinaryIO) -> int | None:
-    """Return the offset of the first empty header, if a later block starts with a record."""
-    gap, start = None, 0
-    while block := log.read(BLOCK_BYTES):
-        if gap is not None and any(block[: _HEADER.size]):
-            return gap
-        offset = 0
-        while gap is None and offset + _HEADER.size <= len(block):
-            _, length, kind = _HEADER.unpack_from(block, offset)
-            if not length and not kind:
-                gap = start + offset
-            offset += _HEADER.size + length
-        start += len(block)
-    return None
+def find_ending(path: Path) -> tuple[int, Ending]:
+    """Return the offset at which a log's intact records end, and what follows. Raises OSError."""
+    with path.open("rb") as log:
+        start = 0
+        while block := log.read(BLOCK_BYTES):
+            offset = _intact_bytes(block)
+            # RocksDB itself fills the end of a block where no header fits.
+            if offset < len(block) and offset + _HEADER.size <= BLOCK_BYTES:
+                return start + offset, _classify(block, offset, log)
+            start += len(block)
+    return start, Ending.NOTHING
+
+
+def _intact_bytes(block: bytes) -> int:
+    offset = 0
+    while offset + _HEADER.size <= len(block):
+        checksum, length, _ = _HEADER.unpack_from(block, offset)
+        end = offset + _HEADER.size + length
+        # The checksum covers the type and the data, and is stored rotated and offset.
+        crc = crc32c(block[offset + _HEADER.size - 1 : end])
+        if end > len(block) or checksum != ((crc >> 15 | crc << 17) + _CRC_OFFSET) & 0xFFFFFFFF:
+            break
+        offset = end
+    return offset
+
+
+def _classify(block: bytes, offset: int, rest: BinaryIO) -> Ending:
+    is_last = not any(later.strip(b"\0") for later in iter(partial(rest.read, BLOCK_BYTES), b""))
+    if is_last and not any(block[offset:]):
+        return Ending.ZEROS
+    if offset + _HEADER.size > len(block):
+        return Ending.NOTHING
+    if block.startswith(_WRONG_CHECKSUM, offset):
+        return Ending.GAP
+    end = offset + _HEADER.size + _HEADER.unpack_from(block, offset)[1]
+    if len(block) < end <= BLOCK_BYTES:
+        return Ending.NOTHING
+    for sector in range(offset - offset % SECTOR_BYTES, min(end, len(block)), SECTOR_BYTES):
+        lost = max(sector, offset)
+        if not any(block[lost : sector + SECTOR_BYTES]):
+            return Ending.TORN if is_last and not any(block[lost:]) else Ending.GAP
+    return Ending.DAMAGE

@@ -2,22 +2,31 @@
 
 rocksdict writes into a database's directory even in read-only mode. So RocksDB gets a temporary directory of symbolic
 links, where its own repair is harmless too.
+
+A power cut leaves sectors of zeros in a padded log, and so can damage. If all confirmed writes precede them, the log
+ends there, as it will for the node. Otherwise it is damaged, and what follows them is read too.
 """
 
+import shutil
 import tempfile
 from collections.abc import Generator
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
 
 from rocksdict import AccessType, DBRecoveryMode, Options, Rdict
 
-from dynafs.errors import StoreFailed, StoreRefused
+from dynafs.errors import StoreError, StoreFailed, StoreRefused
+from dynafs.ports.progress import Position
+from dynafs.storage.directory import POSITION_FILE
 from dynafs.storage.disk import Batch, Index
 from dynafs.storage.index.family_scanner import FamilyScanner
 from dynafs.storage.index.index_files import CURRENT_FILE, current_manifest, current_naming, data_files, manifests
+from dynafs.storage.index.log_padding import Ending, find_ending, mark_gaps
 from dynafs.storage.os_errors import translate
+from dynafs.storage.position_file import PositionFile
+from dynafs.storage.progress import has_reached
 
 #: Few, because an export opens many indexes.
 OPEN_TABLES_MAX = 32
@@ -29,14 +38,18 @@ class ReadOnlyIndex(Index):
     manifest: the one that was usable, if any. damage: why rows may be missing or outdated, else empty.
     """
 
-    def __init__(self, path: Path, *, is_salvage: bool = False, scratch: Path | None = None) -> None:
+    def __init__(
+        self, path: Path, *, is_salvage: bool = False, scratch: Path | None = None, data: Path | None = None
+    ) -> None:
         """is_salvage: ignore the manifest, and read whatever tables there are. scratch: replaces $TMPDIR.
-        Raises OSError."""
+        data: the data directory, whose position file tells what was confirmed. Raises OSError."""
         self.path, self._scratch = path.absolute(), tempfile.TemporaryDirectory(prefix="dynafs-", dir=scratch)
         self._tables: dict[str, Any] = {}
         self._scanners: dict[str, FamilyScanner] = {}
         self.manifest: Path | None = None
         self.damage = ""
+        #: whether a log ends as after a power cut, which is no damage unless it was synced whole
+        self.is_torn = False
         if not data_files(path):
             self.damage = "the index is missing"
             return
@@ -46,14 +59,20 @@ class ReadOnlyIndex(Index):
                 Rdict.repair(str(links), _options())
             self._open(links, DBRecoveryMode.skip_any_corrupted_record())
             return
-        current = current_manifest(self.path)
+        current, endings = current_manifest(self.path), _log_endings(self.path)
+        confirmed = None if data is None else confirmed_position(data, self.path)
         for manifest in sorted(manifests(self.path), key=lambda one: one != current):
-            links = self._link([*data_files(self.path), manifest])
-            (links / CURRENT_FILE).write_bytes(current_naming(manifest))
+            if _may_be_power_cut(endings, confirmed) and self._open_prefix(manifest, confirmed):
+                self.manifest, self.damage, self.is_torn = manifest, "", True
+                return
+            links = self._link_with(manifest, data_files(self.path))
             # The first mode rejects a damaged log; the second skips the damage.
             self.damage = self._open(links, DBRecoveryMode.tolerate_corrupted_tail_records())
             if not self.damage or not self._open(links, DBRecoveryMode.skip_any_corrupted_record()):
                 self.manifest = manifest
+                if not self.damage and Ending.GAP in endings:
+                    # RocksDB skips zeros without an error.
+                    self.damage = "the log of the index has a gap"
                 return
         self.damage = self.damage or "the index has no manifest"
 
@@ -63,6 +82,29 @@ class ReadOnlyIndex(Index):
             return bool(data_files(self.path))
         listed = {Path(one["name"]).name for one in self._tables["records"].live_files()}
         return any(table.name not in listed for table in self.path.glob("*.sst"))
+
+    def _open_prefix(self, manifest: Path, confirmed: Position | None) -> bool:
+        """Open the index as its node would. Return False, with nothing open, if it fails or loses confirmed writes."""
+        with suppress(OSError, StoreError):
+            links = self._link_with(manifest, list(self.path.glob("*.sst")))
+            # The copies go as soon as their rows are in memory, or if they do not fit.
+            try:
+                for log in self.path.glob("*.log"):
+                    shutil.copyfile(log, links / log.name)
+                mark_gaps(links)
+                failure = self._open(links, DBRecoveryMode.point_in_time())
+            finally:
+                for copy in links.glob("*.log"):
+                    copy.unlink()
+            if not failure and (confirmed is None or has_reached(self, confirmed)):
+                return True
+        self._tables.clear()
+        return False
+
+    def _link_with(self, manifest: Path, files: list[Path]) -> Path:
+        links = self._link([*files, manifest])
+        (links / CURRENT_FILE).write_bytes(current_naming(manifest))
+        return links
 
     def _link(self, files: list[Path]) -> Path:
         links = Path(tempfile.mkdtemp(dir=self._scratch.name))
@@ -115,6 +157,30 @@ class ReadOnlyIndex(Index):
         """Close the index and remove the links."""
         self._tables.clear()
         self._scratch.cleanup()
+
+
+def confirmed_position(data: Path, index: Path) -> Position | None:
+    """Return the position that a data directory's index must have reached, None if that is unknown."""
+    with closing(PositionFile(data / POSITION_FILE, index, is_read_only=True)) as file:
+        return file.noted
+
+
+def _log_endings(index: Path) -> list[Ending]:
+    """Return how each log with contents ends, the oldest first."""
+    logs = sorted(index.glob("*.log"), key=lambda one: (len(one.name), one.name))
+    try:
+        return [find_ending(log)[1] for log in logs if log.stat().st_size]
+    except OSError:
+        # RocksDB names the cause.
+        return [Ending.DAMAGE]
+
+
+def _may_be_power_cut(endings: list[Ending], confirmed: Position | None) -> bool:
+    faults = [one for one in endings if one not in {Ending.NOTHING, Ending.ZEROS}]
+    if confirmed is None:
+        # Any record after the fault may have been confirmed.
+        return faults == endings[-1:] == [Ending.TORN]
+    return bool(faults) and Ending.DAMAGE not in faults
 
 
 def _damaged(family: str, _: Exception) -> StoreFailed:
