@@ -232,7 +232,10 @@ class Fill:
             self._job.note(error)
             return 0
         _, upload_id, key, _ = offered.references[0]
-        puts = (self._store.put_chunk(one, upload_id, key, body, keeps_release=True) for one, body in bodies.items())
+        puts = (
+            self._store.put_chunk(one, upload_id, key, body, keeps_release=True, is_followed=True)
+            for one, body in bodies.items()
+        )
         await asyncio.gather(*puts)
         for piece_id in bodies:
             await self._transfers.copy_references(gap.source.node, offered, piece_id)

@@ -120,7 +120,9 @@ class Transfers:
         except DynafsError:
             # The source's copy is corrupt or gone; take a good one from any other owner.
             body = await self.chunks.read_without_repair(first.chunk_id)
-        await self._store.put_chunk(first.chunk_id, first.upload_id, first.key, body, keeps_release=True)
+        await self._store.put_chunk(
+            first.chunk_id, first.upload_id, first.key, body, keeps_release=True, is_followed=True
+        )
         return len(body)
 
 
