@@ -12,7 +12,7 @@ from tools.faults.disks.disk import Work
 
 SMALL, PAGE_FILES = 4 * KIB, 1000
 #: {size: how many files there are to read}
-STOCK = {SMALL: 2000, MIB: 192, 16 * MIB: 22, 64 * MIB: 4}
+STOCK = {SMALL: 2000, MIB: 192, 16 * MIB: 60, 64 * MIB: 4}
 #: How long the copies that follow the last acknowledgement still count as the work of the requests.
 LAST_COPIES_S = 2
 
