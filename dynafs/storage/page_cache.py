@@ -41,3 +41,12 @@ def start_writeback(fd: int) -> None:
     """Queue the dirty pages of a file at the device. It does not wait, so errors are left for the sync to report."""
     if hasattr(_libc, "sync_file_range"):
         _libc.sync_file_range(fd, ctypes.c_int64(0), ctypes.c_int64(0), SYNC_FILE_RANGE_WRITE)
+
+
+def is_wholly_cached(fd: int) -> bool:
+    """Return whether all of a file is cached. Raises OSError, and ValueError for an empty file."""
+    # ctypes only gives the address of a writable buffer.
+    with mmap.mmap(fd, 0, access=mmap.ACCESS_COPY) as mapped:
+        pages = ctypes.create_string_buffer(-(-len(mapped) // mmap.PAGESIZE))
+        address = ctypes.c_void_p(ctypes.addressof(ctypes.c_char.from_buffer(mapped)))
+        return not _libc.mincore(address, ctypes.c_size_t(len(mapped)), pages) and 0 not in pages.raw

@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from operator import attrgetter
 
 from dynafs.storage.disk import ScanTooLong
-from dynafs.storage.index.cached_files import is_wholly_cached
 from dynafs.storage.index.table_format import Extent, Layout, read_index, read_layout
+from dynafs.storage.page_cache import is_wholly_cached
 
 #: Minimum size of a span. A hard disk transfers it in a twentieth of the time of a seek.
 SPAN_BYTES = 64 << 10
