@@ -3,13 +3,15 @@
 Problem: a flipped bit in a chunk that is never read goes unnoticed, and the other copies may decay in the meantime.
 
 Rule: all chunks are read in the order of the disk (`disk_order`) and verified against their ids, at the pace that
-finishes one pass in `scrub_period_s`, but at least at `RATE_BYTES_PER_S_MIN`, and faster when an operator started the
-scrub. The store quarantines a corrupt chunk, and a good copy from another owner replaces it at once. The position is
+finishes one pass in a quarter of `scrub_period_s`, but at least at `RATE_BYTES_PER_S_MIN`, and faster when an operator
+started the scrub. It then rests three times as long, so that an idle disk can spin down.
+The store quarantines a corrupt chunk, and a good copy from another owner replaces it at once. The position is
 durable, so a restart continues there. Each run begins with the chunks that are still in quarantine.
 
 Tested in the simulator: bits flip at random, and all copies must be good again before any read.
 """
 
+import asyncio
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from typing import NamedTuple
@@ -33,7 +35,9 @@ POSITION_FACT = "scrub_position"
 #: Limits of what is read in one go. Clients of the same disk wait for it.
 PAGE_CHUNKS, BATCH_BYTES_MAX = 256, 4 << 20
 #: Slowest pace. A small store is read quickly instead of a little all the time.
-RATE_BYTES_PER_S_MIN = 1 << 20
+RATE_BYTES_PER_S_MIN = 4 << 20
+#: The part of the time in which a node scrubs.
+BUSY_SHARE = 0.25
 #: Slowest pace when an operator started the scrub: fast enough to watch, a fraction of what disks and hashing can do.
 RATE_ASKED_FOR_BYTES_PER_S_MIN = 64 << 20
 #: Bytes read between two saves of the position.
@@ -61,6 +65,8 @@ class Scrubber:
         self.job = jobs.add("scrub", self._scrub, period_s / 100, RATE_BYTES_PER_S_MIN)
 
     async def _scrub(self, job: Job) -> None:
+        loop = asyncio.get_running_loop()
+        began_s = loop.time()
         await self.retry_quarantined(job)
         usages, cursor, unsaved_bytes = await segment_usage(self._store, job), self._stored_cursor(), 0
         # Plain sizes set the pace: decompressing and hashing take their time, however little is read.
@@ -81,6 +87,9 @@ class Scrubber:
         for name in (CURSOR_FACT, POSITION_FACT):
             if self._store.fact(name):
                 await self._store.put_fact(name, b"")
+        # A pass that clients have slowed down, or that has left damage behind, must not delay the next one.
+        took_s = loop.time() - began_s
+        job.rest(0.0 if job.has_error else min(took_s / BUSY_SHARE, self._period_s) - took_s)
 
     def _stored_cursor(self) -> _Cursor:
         try:
@@ -106,7 +115,7 @@ class Scrubber:
 
     def _rate(self, job: Job, total_bytes: int) -> int:
         least = RATE_ASKED_FOR_BYTES_PER_S_MIN if job.is_requested else RATE_BYTES_PER_S_MIN
-        return max(least, int(total_bytes / self._period_s))
+        return max(least, int(total_bytes / (BUSY_SHARE * self._period_s)))
 
     async def _check(self, job: Job, chunk_id: bytes) -> None:
         """Read a chunk wherever it is now."""

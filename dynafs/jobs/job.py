@@ -49,6 +49,8 @@ class Job:
         self.status = status
         self._work, self._clock, self._interval_s, self._throttle = work, clock, interval_s, throttle
         self._is_aligned: Callable[[], bool] = lambda: False
+        #: monotonic time before which only a request starts the next run
+        self._rests_until_s = -math.inf
         self._next_s = self._due_s()
         self._wakeup = asyncio.Event()
         #: set by a new limit, which ends the pause that follows from the former one
@@ -89,6 +91,10 @@ class Job:
         """Start the next run within some seconds."""
         self._next_s = min(self._next_s, self._clock.monotonic_s() + within_s)
         self._wakeup.set()
+
+    def rest(self, pause_s: float) -> None:
+        """Keep the schedule from starting another run for some time. Called by the work."""
+        self._rests_until_s = self._clock.monotonic_s() + pause_s
 
     def align_while(self, is_idle: Callable[[], bool]) -> None:
         """While a condition holds, run at multiples of the interval by the wall clock, and so together with other
@@ -214,7 +220,7 @@ class Job:
         pause_s = self.jittered(interval_s)
         if self._is_aligned():
             pause_s = 1.5 * interval_s - (self._clock.wall_ms() / 1000 + interval_s / 2) % interval_s
-        return self._clock.monotonic_s() + pause_s
+        return max(self._clock.monotonic_s() + pause_s, self._rests_until_s)
 
     async def _run(self) -> None:
         while True:

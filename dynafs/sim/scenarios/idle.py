@@ -127,3 +127,16 @@ async def new_disk_learns_idle_positions(stage: Stage) -> None:
     await asyncio.sleep(10.0)
     expect(world.nodes["n3"].services.disk.loss_reason, "the rollback is not noticed")
     await restart_with(stage, quick)
+
+
+@scenario(WorldOptions(nodes=1, n=1, r=1, w=1, caps={"RATE_BYTES_PER_S_MIN": 1}))
+async def large_store_rests_between_scrubs(stage: Stage) -> None:
+    """A store that is too large for the slowest pace is verified in each period, and left alone for most of it."""
+    quick = await _fill(stage, HealingSettings(scrub_period_s=100.0))
+    status, busy_s = stage.world.nodes["n1"].services.jobs["scrub"].status, 0
+    for _ in range(300):
+        await asyncio.sleep(1.0)
+        busy_s += status.state == "busy"
+    expect(status.runs >= 3, f"{status.runs} passes in three periods")
+    expect(busy_s < 100, f"the scrub has used the disk for {busy_s} of 300 s")
+    await restart_with(stage, quick)
