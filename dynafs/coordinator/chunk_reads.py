@@ -12,6 +12,9 @@ from dynafs.wire.messages import ChunkReply, ReadChunk
 
 ChunkBytes = bytes | bytearray
 
+#: A read is not late before this multiple of the time that others have just taken.
+QUEUE_FACTOR = 3
+
 
 class HedgedChunkRead:
     """Reads a chunk from one owner, and from the next when that one fails or stalls. The first good copy wins."""
@@ -44,7 +47,10 @@ class HedgedChunkRead:
 
     @property
     def is_moving(self) -> bool:
-        """Whether it only waits for the link, which a further request would load even more."""
+        """Whether it only waits for busy disks or the link, which a further request would load even more."""
+        queue_s = min(QUEUE_FACTOR * self._cluster.disk_latency.recent_s(), self._cluster.limits.pause_s)
+        if self._cluster.loop.time() - self._asked_s < queue_s:
+            return True
         if self._untried[:1] == [self._cluster.me] and self._cluster.me in self._cluster.owners(self._chunk_id):
             return False
         return any(self._cluster.is_replying(node, self._asked_s) for node in self._running.values())
@@ -62,6 +68,8 @@ class HedgedChunkRead:
                 due_s = self._cluster.loop.time() + self._hedge_s
                 body = await self._wait_one()
                 if body is not None:
+                    if not self._cluster.membership.link(self.source).is_distant:
+                        self._cluster.disk_latency.add(self._cluster.loop.time() - self._asked_s)
                     return body
                 may_send = len(self._running) < running or (not self.is_moving and self._may_hedge(due_s))
         finally:

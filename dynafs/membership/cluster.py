@@ -10,7 +10,7 @@ from dynafs.ring import Ring
 from dynafs.ring.view import RingView
 from dynafs.timing.deadlines import Deadlines
 from dynafs.timing.hedging import Hedges
-from dynafs.timing.latency import PeerLatency
+from dynafs.timing.latency import PeakLatency, PeerLatency
 
 #: How long a read order is cached. Peers go up, down or slow far less often than clients read.
 READ_ORDER_TTL_S = 0.02
@@ -35,6 +35,8 @@ class Cluster:
         self.deadlines = Deadlines(self.loop, calls.timeout_s)
         self.hedges = Hedges(self.loop)
         self.latencies = PeerLatency(self.loop.time)
+        #: of reads of chunks on this node and its LAN
+        self.disk_latency = PeakLatency(self.loop.time)
         #: {nodes: (loop time at which the entry expires, read order)}
         self._read_orders: dict[tuple[str, ...], tuple[float, tuple[str, ...]]] = {}
 

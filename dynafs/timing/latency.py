@@ -1,6 +1,7 @@
 """Latencies of reads and of peers, to decide when a read should try a second owner (Dean, Barroso: "The Tail at Scale",
 2013)."""
 
+import math
 from collections import deque
 from collections.abc import Callable, Sequence
 
@@ -27,6 +28,26 @@ class HedgeDelay:
             self._until_refresh = REFRESH_EVERY
             ordered = sorted(self._samples)
             self.hedge_s = max(self._hedge_min_s, ordered[int(0.95 * (len(ordered) - 1))])
+
+
+#: Time in which a peak fades to half.
+HALF_LIFE_S = 2.0
+
+
+class PeakLatency:
+    """The longest latency of the last moments. It follows the queues of disks as they build up; a percentile follows
+    only after a burst, and is set by the many slices that were cached."""
+
+    def __init__(self, monotonic_s: Callable[[], float]) -> None:
+        self._monotonic_s, self._peak_s, self._added_s = monotonic_s, 0.0, monotonic_s()
+
+    def add(self, latency_s: float) -> None:
+        """Add the latency of one finished read."""
+        self._peak_s, self._added_s = max(latency_s, self.recent_s()), self._monotonic_s()
+
+    def recent_s(self) -> float:
+        """Return the peak, as far as it has not faded."""
+        return self._peak_s * math.exp2((self._added_s - self._monotonic_s()) / HALF_LIFE_S)
 
 
 #: A peer is slow when its mean latency exceeds SLOW_MIN_S and SLOW_FACTOR times that of the fastest candidate.

@@ -5,11 +5,25 @@ import asyncio
 from dynafs.sim.environment.caps import SLICED
 from dynafs.sim.environment.disk import DiskConditions
 from dynafs.sim.environment.options import WorldOptions
+from dynafs.sim.environment.world import CHUNK_SIZE_BYTES
 from dynafs.sim.scenarios.coded_stage import Obstacle
-from dynafs.sim.scenarios.stage import LARGE, Stage, expect, rot_all, scenario
+from dynafs.sim.scenarios.stage import LARGE, MIDDLE, Stage, expect, resume_jobs, rot_all, scenario, stop_jobs
 from dynafs.wire.messages import Message, ReadChunk
 
 HARD_DISK = DiskConditions(write_s=0.03, sync_s=0.03, read_s=0.015, cached=0.0)
+
+
+def _watch_reads(stage: Stage) -> set[str]:
+    """Return a live set of the nodes that others ask for chunks."""
+    asked = set[str]()
+
+    def note(node: str, request: Message) -> bool:
+        if isinstance(request, ReadChunk):
+            asked.add(node)
+        return False
+
+    Obstacle(stage, "holds", note)
+    return asked
 
 
 @scenario(WorldOptions(disk=HARD_DISK))
@@ -28,16 +42,9 @@ async def power_cut_after_shared_syncs(stage: Stage) -> None:
 @scenario(WorldOptions(disk=HARD_DISK, caps=SLICED))
 async def download_outlasts_the_owners_that_share_it(stage: Stage) -> None:
     """Other owners take a share of a download. It still ends when one has rotten copies and the other never replies."""
-    asked = set[str]()
-
-    def note(node: str, request: Message) -> bool:
-        if isinstance(request, ReadChunk):
-            asked.add(node)
-        return False
-
     expect(await stage.put("n1", "f", "v", LARGE), "a write fails")
     await asyncio.sleep(2.0)
-    Obstacle(stage, "holds", note)
+    asked = _watch_reads(stage)
     for _ in range(4):
         expect(await stage.get("n1", "f"), "a read fails")
     expect(asked >= {"n2", "n3"}, "a download leaves the disks of other owners idle")
@@ -45,3 +52,18 @@ async def download_outlasts_the_owners_that_share_it(stage: Stage) -> None:
     silence = Obstacle(stage, "holds", lambda node, request: node == "n3" and isinstance(request, ReadChunk))
     expect(await stage.get("n1", "f"), "a file cannot be read though this node has good copies")
     silence.lift()
+
+
+@scenario(WorldOptions(disk=DiskConditions(cached=0.0)))
+async def queues_at_all_disks_are_not_hedged(stage: Stage) -> None:
+    """Downloads begin together, and queue at every disk. No chunk is read twice."""
+    nodes = stage.world.nodes
+    expect(await stage.put("n1", "f", "v", MIDDLE), "a write fails")
+    await asyncio.sleep(2.0)
+    stop_jobs(stage, *nodes["n1"].services.jobs.by_name)
+    asked = _watch_reads(stage)
+    for node in nodes.values():
+        node.disk_conditions.bytes_per_s = 30 * CHUNK_SIZE_BYTES
+    expect(all(await asyncio.gather(*(stage.get(name, "f") for name in [*nodes] * 6))), "a read fails")
+    expect(not asked, "a read from a healthy disk is hedged")
+    resume_jobs(stage)

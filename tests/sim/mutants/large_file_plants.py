@@ -3,6 +3,7 @@
 from dynafs.coordinator.chunk_reads import HedgedChunkRead
 from dynafs.coordinator.prefetch import Prefetcher
 from dynafs.storage.commit_lane import CommitLane
+from dynafs.timing.latency import PeakLatency
 
 _join_batch = CommitLane.join_batch
 
@@ -23,7 +24,13 @@ def _never_share(self, node):
     return False
 
 
+def _no_peak(self):
+    """Hedge a read although others have just taken as long."""
+    return 0.0
+
+
 LARGE_FILE_PLANTS = {
+    "busy-disk-hedged": [(PeakLatency, "recent_s", _no_peak)],
     "latecomer-acked-unwritten": [(CommitLane, "join_batch", _join_without_writing)],
     "only-the-chosen-owner": [(HedgedChunkRead, "begin_at", _try_no_other)],
     "download-from-one-disk": [(Prefetcher, "_can_share", _never_share)],
