@@ -17,8 +17,10 @@ STREAK_ROWS = 512
 IDLE_S_MAX = 1.0
 #: It also ends with a read this slow: not every file system reports its use of the device.
 SLOW_S = 0.05
-#: After a read from the device that took as long as a seek, no streak counts for a while: its end would stop the node.
+#: If most reads from the device take as long as a seek, no streak counts for a while: its end would stop the node.
 SEEK_S, DISTRUST_S = 0.004, 60.0
+#: Of the newest read in that share. On a busy node, single reads of an SSD take as long.
+NEWEST_WEIGHT = 0.125
 #: Linux only.
 _THREAD: int | None = getattr(resource, "RUSAGE_THREAD", None)
 
@@ -28,7 +30,7 @@ class PageCacheWatch:
 
     def __init__(self) -> None:
         self._streak_rows, self._read_s = 0, 0.0
-        self._trusted_from_s = 0.0
+        self._trusted_from_s, self._seek_share = 0.0, 0.5
 
     @property
     def is_serving(self) -> bool:
@@ -45,8 +47,9 @@ class PageCacheWatch:
             took_s = time.monotonic() - began_s
             if resource.getrusage(_THREAD).ru_inblock == blocks:
                 is_hit = took_s < SLOW_S
-            elif took_s >= SEEK_S:
-                self._trusted_from_s = began_s + DISTRUST_S
+            else:
+                self._seek_share += NEWEST_WEIGHT * ((took_s >= SEEK_S) - self._seek_share)
+                self._trusted_from_s = began_s + DISTRUST_S if self._seek_share > 0.5 else 0.0
             return result
         finally:
             is_unbroken = is_hit and self._trusted_from_s <= began_s < self._read_s + IDLE_S_MAX
