@@ -1,7 +1,7 @@
 """The chunker: cuts the body of an upload into chunks and stores them while the rest arrives."""
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, Self
 
 from dynafs.admission.budget import ByteBudget
@@ -20,6 +20,7 @@ from dynafs.errors import BodyIncomplete, RequestInvalid
 from dynafs.files import Manifest, Version, VersionKind
 from dynafs.files.layout import SLICE_SIZE_BYTES
 from dynafs.files.manifest import FILE_CHUNKS_MAX, plan_pages
+from dynafs.files.sealing import FileKey
 from dynafs.files.version import ETAG_DIGEST, UPLOAD_ID_SIZE_BYTES, etag_of
 from dynafs.ports import Clock
 from dynafs.ports.spool import Spool
@@ -42,12 +43,22 @@ class BodyInfo(NamedTuple):
     has_md5_etag: bool = False
 
 
+class Sealing(NamedTuple):
+    """How a body is encrypted. part: its number in a multipart upload. etag: to keep, if the contents have one."""
+
+    key: FileKey
+    part: int = 1
+    etag: str = ""
+
+
 class UploadPlan(NamedTuple):
-    """Where a body goes, and how it is stored."""
+    """Where a body goes, and how it is stored. describe: turns the draft of the stored bytes into that of the file."""
 
     target: Target
     chunk_size_bytes: int
     body: BodyInfo = BodyInfo()
+    sealing: Sealing | None = None
+    describe: Callable[[Version], Version] | None = None
 
     def digests(self) -> BodyDigests:
         """Return the digests to compute of the body."""
@@ -75,7 +86,7 @@ class UploadPlan(NamedTuple):
         metadata = dict(self.body.metadata)
         if self.body.has_md5_etag:
             metadata[ETAG_DIGEST] = "md5"
-        return Version(
+        draft = Version(
             stamp=UNSTAMPED,
             kind=VersionKind.FILE,
             upload_id=upload_id,
@@ -87,6 +98,7 @@ class UploadPlan(NamedTuple):
             manifest=manifest,
             keeps_both=self.target.keeps_both,
         )
+        return draft if self.describe is None else self.describe(draft)
 
 
 class ChunkerServices(NamedTuple):

@@ -1,11 +1,13 @@
 """Files as clients see them: reads, deletes and downloads."""
 
-from collections.abc import Sequence
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import closing
 from itertools import islice
 
 from dynafs.admission.budget import ByteBudget
 from dynafs.admission.reservation import GROWTH_TIMEOUT_FACTOR, Client, Reservation
 from dynafs.causality import Context
+from dynafs.contents.decryption import DecryptingDownload
 from dynafs.contents.download import Download
 from dynafs.coordinator.chunk_reads import ChunkBytes
 from dynafs.coordinator.chunks import ReplicatedChunks
@@ -20,6 +22,7 @@ from dynafs.files.history.rule import check_is_file, no_file
 from dynafs.files.layout import Span, read_size_bytes
 from dynafs.files.manifest import CHUNK_ID_SIZE_BYTES, PAGE_CHUNKS, split_ids
 from dynafs.files.ranges import ByteRange
+from dynafs.files.sealing import FileKey
 from dynafs.files.write_condition import WriteCondition
 from dynafs.quorum import QuorumPolicy
 
@@ -86,16 +89,33 @@ class FileReader:
         return await self._committer.commit(name.key, tombstone, policy, known, seen=seen)
 
     async def open(
-        self, name: FileName, version: Version, ranges: Sequence[tuple[int, int]], client: Client | None = None
+        self,
+        name: FileName,
+        version: Version,
+        ranges: Sequence[tuple[int, int]],
+        client: Client | None = None,
+        key: FileKey | None = None,
     ) -> Download:
-        """Start a download of ranges, each from start to stop (exclusive). client: the receiver.
+        """Start a download of ranges, each from start to stop (exclusive). client: the receiver. key: of its seal.
 
         The first chunk is read before this returns, so that a file with missing chunks fails before the response
         starts. Raises ChunkUnavailable, Overloaded.
         """
-        download = Download(self, name, version, ranges, client, self._chunks.prefetcher)
+        if version.seal is None:
+            download = Download(self, name, version, ranges, client, self._chunks.prefetcher)
+        else:
+            assert key is not None
+            download = DecryptingDownload(self, name, version, ranges, client, self._chunks.prefetcher, key)
         await download.begin()
         return download
+
+    async def stream(
+        self, name: FileName, version: Version, start: int, stop: int, key: FileKey | None
+    ) -> AsyncGenerator[bytes, None]:
+        """Yield a plain range as the body of an upload. Raises like `open` and `Download.pieces`."""
+        with closing(await self.open(name, version, [(start, stop)], key=key)) as download:
+            async for piece in download.pieces():
+                yield bytes(piece.data)
 
     async def chunk_ids(self, name: FileName, version: Version, first: int, stop: int) -> tuple[bytes, ...]:
         """Return the ids of the chunks from number `first` to `stop` (exclusive), reading manifest pages as needed."""
@@ -127,9 +147,13 @@ class FileReader:
         self, name: FileName, version: Version, client: Client, wanted: ByteRange | None = None
     ) -> tuple[list[memoryview], Reservation] | None:
         """Return the contents of a version, or a range of them, and the memory reserved for them; None when they are
-        longer than a chunk or a slice, or when the memory is not free. Raises ChunkUnavailable."""
+        encrypted, longer than a chunk or a slice, or when the memory is not free. Raises ChunkUnavailable."""
         manifest, (start, stop) = version.manifest, wanted or (0, version.size_bytes)
-        if manifest is None or not 0 < stop - start <= read_size_bytes(manifest.chunk_size_bytes):
+        if (
+            manifest is None
+            or version.seal is not None
+            or not 0 < stop - start <= read_size_bytes(manifest.chunk_size_bytes)
+        ):
             return None
         if stop - start == version.size_bytes and not manifest.runs and not manifest.paged:
             # Fast path: all of a file that is one chunk.

@@ -24,7 +24,7 @@ from dynafs.contents.publish import Target
 from dynafs.contents.references import all_chunk_ids
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.errors import FileChanged, NotFound, PreconditionFailed, RequestInvalid
-from dynafs.files import Record, Version, VersionKind
+from dynafs.files import FileName, Record, Version, VersionKind
 from dynafs.files.acls import PUBLIC_READ, Acl, acl_of
 from dynafs.files.version import (
     ACL_FIELD,
@@ -33,6 +33,7 @@ from dynafs.files.version import (
     HEADER_FIELDS,
     MODIFIED_FIELD,
     PART_CHECKSUMS_FIELD,
+    SEALED_FIELD,
     TAGS_FIELD,
     UNSTAMPED,
 )
@@ -62,9 +63,9 @@ class Attributes(NamedTuple):
         if self.metadata is not None or self.header_fields is not None:
             metadata = version.user_metadata if self.metadata is None else self.metadata
             fields = version.fields_in(HEADER_FIELDS) if self.header_fields is None else self.header_fields
-            found = {**metadata, **fields, **version.fields_in(CONTENT_FIELDS | {TAGS_FIELD, ACL_FIELD})}
+            found = {**metadata, **fields, **version.fields_in(CONTENT_FIELDS | {TAGS_FIELD, ACL_FIELD, SEALED_FIELD})}
         if self.checksum:
-            outdated = CHECKSUM_FIELDS | {PART_CHECKSUMS_FIELD}
+            outdated = CHECKSUM_FIELDS | {PART_CHECKSUMS_FIELD, SEALED_FIELD}
             found = {name: value for name, value in found.items() if name not in outdated} | self.checksum
         found.pop(MODIFIED_FIELD, None)
         if self.keeps_date:
@@ -88,6 +89,7 @@ async def copy_file(
     target: Target,
     read: Callable[[], Awaitable[Record]],
     attributes: CopyAttributes,
+    store: Callable[[Version, Target], Awaitable[Receipt]],
     *,
     is_move: bool = False,
     is_by_id: bool = False,
@@ -95,7 +97,7 @@ async def copy_file(
     """Make the version of one file the newest one of another, or of the same one with other attributes.
 
     source: its request key is that of the delete after a move. read: reads the source. is_by_id: the client has named
-    the version, which need not be the current one.
+    the version, which need not be the current one. store: commits the copy.
     Raises NotFound, RequestInvalid for a file with concurrent versions, FileChanged, QuorumError, ChunkUnavailable, and
     what `Assembly.commit` raises.
     """
@@ -119,7 +121,7 @@ async def copy_file(
         if source.name == target.name:
             is_restored = is_by_id and version.history is not None
             target = target._replace(is_restored=True) if is_restored else _replacing_only(record, target)
-        receipt = await _copy(services, source, await _with_attributes(version, attributes), target)
+        receipt = await store(await _with_attributes(version, attributes), target)
     elif source.request is not None and await services.outcomes.find(source.request) is not None:
         return receipt
     if is_move:
@@ -153,10 +155,11 @@ async def _with_attributes(version: Version, attributes: CopyAttributes) -> Vers
     return (attributes if isinstance(attributes, Attributes) else await attributes(version)).of(version)
 
 
-async def _copy(services: AssemblyServices, source: Target, version: Version, target: Target) -> Receipt:
+async def share_contents(services: AssemblyServices, source: FileName, version: Version, target: Target) -> Receipt:
+    """Commit a version with the chunks that its source has."""
     async with Assembly(services, target, is_copy=True) as assembly:
         if version.manifest is not None:
-            async for ids in all_chunk_ids(services.files, source.name.key, version):
+            async for ids in all_chunk_ids(services.files, source.key, version):
                 await assembly.add(ids, version.manifest.chunk_size_bytes)
         return await assembly.commit(version)
 

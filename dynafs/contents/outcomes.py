@@ -45,7 +45,7 @@ from dynafs.errors import (
 )
 from dynafs.events.announcer import Announcer, Cause, durable, may_be_written
 from dynafs.files import FileName, Version, VersionKind
-from dynafs.files.version import etag_of
+from dynafs.files.version import SEALED_FIELD, etag_of
 from dynafs.files.write_condition import IF_ABSENT, WriteCondition
 from dynafs.jobs.tasks import note_failure
 from dynafs.observe.events import get_logger
@@ -159,7 +159,7 @@ class Outcomes:
         KeyReused, RequestUnderWay, OutcomeUnknown, QuorumError, NotSupported, and what `write` raises.
         """
         lock = () if draft.history is None else (draft.lock,)
-        digest = request.digest or _digest(name.key, *draft.contents, *lock)
+        digest = request.digest or _digest(name.key, *_repeatable(draft).contents, *lock)
         reading = asyncio.create_task(self._newest(name))
         reading.add_done_callback(note_failure)
         condition, earlier = IF_ABSENT, await self._read(request.id)
@@ -280,6 +280,13 @@ def _draft(attempt: Attempt) -> Version:
     return Version(
         UNSTAMPED, VersionKind.FILE, size_bytes=len(data), etag=etag_of([chunk_id_of(data)]), inline=data
     )  # fmt: skip
+
+
+def _repeatable(draft: Version) -> Version:
+    """Return a draft without what each attempt draws anew under a customer's key."""
+    if draft.seal is None or not draft.seal.has_customer_key:
+        return draft
+    return msgspec.structs.replace(draft, etag="", metadata=draft.metadata | {SEALED_FIELD: ""})
 
 
 def _digest(*parts: object) -> bytes:

@@ -215,7 +215,9 @@ class ReferenceNotifier:
 
 def may_be_coded(version: Version) -> bool:
     """Return whether a version may have chunks that are large enough for fragments."""
-    return version.manifest is not None and is_codable(min(version.size_bytes, version.manifest.chunk_size_bytes))
+    return version.manifest is not None and is_codable(
+        min(version.as_stored.size_bytes, version.manifest.chunk_size_bytes)
+    )
 
 
 async def all_chunk_ids(files: FileReader, key: bytes, version: Version) -> AsyncIterator[tuple[bytes, ...]]:

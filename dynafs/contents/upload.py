@@ -7,6 +7,7 @@ from functools import partial
 
 from dynafs.admission.chunk_buffer import ChunkBuffer
 from dynafs.contents.chunker import Chunker, ChunkerServices, UploadPlan, size_mismatch
+from dynafs.contents.encryption import BodyEncryptor
 from dynafs.contents.inline_window import COUNTED_SIZE_BYTES_MIN, InlineWindow
 from dynafs.contents.publish import Held, Publisher
 from dynafs.contents.read_ahead import ReadAhead
@@ -38,10 +39,14 @@ class Uploader:
         Unless this returns, nothing becomes visible; only after WriteQuorumLost with the outcome "unknown" the version
         may appear. Raises BodyIncomplete, DigestMismatch, Overloaded, and what `Publisher.publish` raises.
         """
-        target, size_bytes = plan.target, plan.body.size_bytes
+        target, plain_bytes = plan.target, plan.body.size_bytes
+        if plan.sealing is not None:
+            encryptor = BodyEncryptor(plan, plan.sealing, self._services.clock)
+            plan, source = encryptor.stored_plan(plan), encryptor.blocks(source)
+        size_bytes = plan.body.size_bytes
         if size_bytes is not None and size_bytes <= self._services.inline_limit_bytes:
             return await self._upload_small(plan, size_bytes, source)
-        await self._publisher.precheck(target, size_bytes or 0)
+        await self._publisher.precheck(target, plain_bytes or 0)
         with self._seats.open(plan.buffer_bytes(), plan.body.client) as seat:
             context = None
             if target.condition is None:
@@ -83,6 +88,8 @@ class Uploader:
 
     async def store(self, plan: UploadPlan, body: bytes) -> Receipt:
         """Store a whole body of at most `inline_limit_bytes`, and commit it like `upload`."""
+        if plan.sealing is not None:
+            return await self.upload(plan._replace(body=plan.body._replace(size_bytes=len(body))), _in_one_piece(body))
         upload_id = self._services.clock.random_bytes(UPLOAD_ID_SIZE_BYTES)
         with self._seats.open(max(len(body), 1), plan.body.client) as seat:
             if not seat.try_grow(len(body)):
@@ -98,3 +105,7 @@ class Uploader:
             return await self._publisher.publish(plan.target, draft)
         async with self._windows[plan.target.policy].room_for(len(body)):
             return await self._publisher.publish(plan.target, draft)
+
+
+async def _in_one_piece(body: bytes) -> AsyncIterator[bytes]:
+    yield body

@@ -32,6 +32,13 @@ from dynafs.errors.client import (
 from dynafs.errors.config import (
     ConfigError,
 )
+from dynafs.errors.encryption import (
+    CustomerKeyRequired,
+    CustomerKeyUnexpected,
+    CustomerKeyWrong,
+    DecryptionFailed,
+    MasterKeyUnavailable,
+)
 from dynafs.errors.peers import (
     LocalProtocolError,
     PeerError,
@@ -154,6 +161,10 @@ __all__ = [
     "ClocksDisagree",
     "ConfigError",
     "ContentMismatch",
+    "CustomerKeyRequired",
+    "CustomerKeyUnexpected",
+    "CustomerKeyWrong",
+    "DecryptionFailed",
     "DigestMismatch",
     "DynafsError",
     "ExpectationFailed",
@@ -171,6 +182,7 @@ __all__ = [
     "LockHeld",
     "LockNotEnabled",
     "LoginsLimited",
+    "MasterKeyUnavailable",
     "MethodNotAllowed",
     "NameInvalid",
     "NewcomerHoldsRecords",

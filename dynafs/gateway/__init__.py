@@ -15,6 +15,7 @@ Tested by tests/contract, which holds every way to write to the same rules in ea
 """
 
 from dynafs.contents.chunker import BodyInfo
+from dynafs.contents.file_keys import SSE_S3, Encryption
 from dynafs.contents.moves import UNCHANGED, Attributes
 from dynafs.gateway.authorization import Authorizer
 from dynafs.gateway.files import FileGateway
@@ -22,11 +23,13 @@ from dynafs.gateway.multipart import MultipartGateway
 from dynafs.gateway.requests import CopySource, QuorumOverride, Replaces, Write, Written
 
 __all__ = [
+    "SSE_S3",
     "UNCHANGED",
     "Attributes",
     "Authorizer",
     "BodyInfo",
     "CopySource",
+    "Encryption",
     "FileGateway",
     "MultipartGateway",
     "QuorumOverride",

@@ -10,6 +10,7 @@ from dynafs.catalog.listing import Listing, ListingReader
 from dynafs.contents.assembly import AssemblyServices
 from dynafs.contents.chunker import BodyInfo
 from dynafs.contents.download import Download
+from dynafs.contents.file_keys import Encryption, customer_file_key
 from dynafs.contents.moves import Attributes, CopyAttributes, copy_file
 from dynafs.contents.own_writes import OwnWriteReader, wanted_write
 from dynafs.contents.publish import Recheck
@@ -24,6 +25,7 @@ from dynafs.files.history.locks import NO_LOCK, Lock
 from dynafs.files.history.rule import check_lockable
 from dynafs.files.notifications import COPY, DELETE
 from dynafs.files.ranges import ByteRange
+from dynafs.gateway.copying import Copier
 from dynafs.gateway.planner import Planner
 from dynafs.gateway.requests import NO_OVERRIDE, CopySource, QuorumOverride, Replaces, Write, Written
 
@@ -48,6 +50,7 @@ class FileGateway:
     ) -> None:
         self._buckets, self._planner, self._uploader, self._assembly = buckets, planner, uploader, assembly
         self._files, self._own_writes, self._lister = assembly.files, own_writes, lister
+        self._keys, self._copier = planner.keys, Copier(assembly, uploader, planner.keys)
 
     async def stat(
         self,
@@ -76,10 +79,21 @@ class FileGateway:
         return (await self.stat(name, version_id=version_id)).files[0]
 
     def open(
-        self, name: FileName, version: Version, ranges: Sequence[tuple[int, int]], client: Client | None = None
+        self,
+        name: FileName,
+        version: Version,
+        ranges: Sequence[tuple[int, int]],
+        client: Client | None = None,
+        customer_key: bytes | None = None,
     ) -> Awaitable[Download]:
-        """Start a download; see `FileReader.open`."""
-        return self._files.open(name, version, ranges, client)
+        """Start a download; see `FileReader.open`. Also raises like `FileKeys.of`."""
+        return self._files.open(name, version, ranges, client, self._keys.of(version.seal, customer_key))
+
+    def unlock(self, version: Version, customer_key: bytes | None) -> Version:
+        """Check the key of a request that describes a file; return the version with readable checksums. Raises like
+        `customer_file_key`."""
+        key = customer_file_key(version.seal, customer_key)
+        return version if key is None else key.revealed(version)
 
     def read_whole(
         self, name: FileName, version: Version, client: Client, wanted: ByteRange | None = None
@@ -112,12 +126,13 @@ class FileGateway:
         `Uploader.upload` raise."""
         planner, uploader = self._planner, self._uploader
         async with planner.guard(write) as policy:
-            plan = planner.plan(await planner.target(write, policy), policy, body)
+            key = await planner.key(write) if write.encryption or self._keys.keyring.may_be_on else None
+            plan = planner.plan(await planner.target(write, policy), policy, body, key)
             storing = uploader.store(plan, source) if isinstance(source, bytes) else uploader.upload(plan, source)
             return Written(await storing, policy.is_available)
 
     async def copy(self, source: CopySource, write: Write, attributes: CopyAttributes) -> Written:
-        """Copy or move a file without moving its chunks. Raises what `copy_file` raises."""
+        """Copy or move a file; its chunks stay unless its encryption changes. Raises what `copy_file` raises."""
         is_by_id, source_id = source.version_id is not None, source.version_id or ""
         if is_by_id and source.is_moved:
             raise RequestInvalid("version_id", "a move takes the current version; copy an older one instead")
@@ -134,8 +149,9 @@ class FileGateway:
 
         async with self._planner.guard(write) as policy:
             target = await self._planner.target(write._replace(event=write.event and COPY), policy)
+            store = partial(self._copier.store, source, write.encryption, self._planner.chunk_size_bytes(policy))
             receipt = await copy_file(
-                self._assembly, origin, target, read, attributes, is_move=source.is_moved, is_by_id=is_by_id
+                self._assembly, origin, target, read, attributes, store, is_move=source.is_moved, is_by_id=is_by_id
             )
             return Written(receipt, policy.is_available, source_id)
 
@@ -146,12 +162,18 @@ class FileGateway:
         lock: Lock = NO_LOCK,
         recheck: Recheck | None = None,
         copier: FindActor | None = None,
+        encryption: Encryption | None = None,
+        customer_key: bytes | None = None,
     ) -> Written:
         """Change the attributes of a file, and retry if another client replaces it meanwhile. In a versioned bucket
         this adds a version, with this lock. Raises the last attempt's PreconditionFailed or OutcomeUnknown, and
-        otherwise like `copy`. copier: the client, if it has asked for a copy; only that has an event."""
-        write = Write(name, lock=lock, recheck=recheck, event=COPY if copier else "", actor=copier or Actor)
-        attempt = partial(self.copy, CopySource(name), write, attributes)
+        otherwise like `copy`. copier: the client, if it has asked for a copy; only that has an event, or
+        changes the encryption. customer_key: the file's present one."""
+        write = Write(
+            name, lock=lock, recheck=recheck, event=COPY if copier else "", actor=copier or Actor, encryption=encryption
+        )
+        source = CopySource(name, customer_key=customer_key, keeps_encryption=copier is None)
+        attempt = partial(self.copy, source, write, attributes)
         for _ in range(AMEND_ATTEMPTS_MAX - 1):
             with suppress(PreconditionFailed, OutcomeUnknown):
                 return await attempt()

@@ -28,6 +28,7 @@ class MultipartGateway:
         # A bucket that is being deleted waits for this, and then deletes its listed uploads.
         async with self._planner.guard(write) as policy:
             await self._planner.check_lock(write)
+            key = await self._planner.key(write)
             session = UploadSession(
                 bucket=write.name.bucket,
                 path=write.name.path,
@@ -39,6 +40,7 @@ class MultipartGateway:
                 checksum_algorithm=checksum_algorithm,
                 is_listed=is_listed,
                 lock=None if write.lock == NO_LOCK else write.lock,
+                seal=None if key is None else key.seal,
             )
             return await self._sessions.begin(session), session
 

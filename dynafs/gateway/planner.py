@@ -2,7 +2,8 @@
 
 from dynafs.catalog.bucket_writes import BucketWrite, BucketWrites
 from dynafs.causality import Context
-from dynafs.contents.chunker import BodyInfo, UploadPlan
+from dynafs.contents.chunker import BodyInfo, Sealing, UploadPlan
+from dynafs.contents.file_keys import FileKeys
 from dynafs.contents.files import SEEN_SIZE_BYTES_MAX
 from dynafs.contents.publish import Target
 from dynafs.coordinator.records import ReplicatedRecords
@@ -11,6 +12,8 @@ from dynafs.files import FileName, StoredPolicy
 from dynafs.files.history.locks import NO_LOCK
 from dynafs.files.history.rule import check_lockable
 from dynafs.files.manifest import FILE_CHUNKS_MAX
+from dynafs.files.seal import BLOCK_SIZE_BYTES, PLAIN_SIZE_BYTES
+from dynafs.files.sealing import FileKey
 from dynafs.gateway.requests import Replaces, Write
 from dynafs.ports import Clock
 from dynafs.quorum import QuorumPolicy
@@ -20,11 +23,16 @@ class Planner:
     """Decides how files are stored."""
 
     def __init__(
-        self, writes: BucketWrites, records: ReplicatedRecords, clock: Clock, chunk_size_bytes: int | None
+        self,
+        writes: BucketWrites,
+        records: ReplicatedRecords,
+        clock: Clock,
+        chunk_size_bytes: int | None,
+        keys: FileKeys,
     ) -> None:
         """chunk_size_bytes: overrides that of every bucket."""
         self._writes, self._buckets, self._clock = writes, writes.buckets, clock
-        self._records, self._chunk_size_bytes = records, chunk_size_bytes
+        self._records, self._chunk_size_bytes, self.keys = records, chunk_size_bytes, keys
 
     def guard(self, write: Write) -> BucketWrite:
         """Return a context in which the bucket of a write cannot be deleted. Its value is the bucket's policy."""
@@ -33,8 +41,8 @@ class Planner:
     async def target(self, write: Write, policy: StoredPolicy) -> Target:
         """Return the target of a write in a bucket of this policy. Raises PolicyRefused, ReadQuorumLost, and like
         `check_lock`."""
-        name, condition, request, replaces, (r, w, consistency), _, lock, marks_missing, recheck, event, actor = write
-        quorum = self._buckets.quorum(policy, r, w, consistency, is_write=True)
+        name, condition, request, replaces, override, _, lock, marks_missing, recheck, event, actor, _ = write
+        quorum = self._buckets.quorum(policy, *override, is_write=True)
         if replaces is Replaces.CURRENT:
             replaces = await self._current(name, quorum) if policy.keeps_both else None
         if lock is not NO_LOCK:
@@ -52,14 +60,20 @@ class Planner:
         if write.lock.retention is not None:
             write.lock.retention.check(self._clock.wall_ms())
 
-    def plan(self, target: Target, policy: StoredPolicy, body: BodyInfo) -> UploadPlan:
+    async def key(self, write: Write) -> FileKey | None:
+        """Return the key of a new file, None if it is plain. Raises like `FileKeys.new`."""
+        return await self.keys.new(await self.keys.chosen(write.name.bucket, write.encryption))
+
+    def plan(self, target: Target, policy: StoredPolicy, body: BodyInfo, key: FileKey | None = None) -> UploadPlan:
         """Return the plan of an upload. Raises RequestInvalid, with `size_bytes_max`, if the file is too large."""
         chunk_size_bytes = self.chunk_size_bytes(policy)
         limit = FILE_CHUNKS_MAX * chunk_size_bytes
+        if key is not None:
+            limit = limit // BLOCK_SIZE_BYTES * PLAIN_SIZE_BYTES
         if (body.size_bytes or 0) > limit:
             message = f"a file of {body.size_bytes} bytes is too large; the limit in this bucket is {limit}"
             raise RequestInvalid("Content-Length", message, size_bytes_max=limit)
-        return UploadPlan(target, chunk_size_bytes, body)
+        return UploadPlan(target, chunk_size_bytes, body, None if key is None else Sealing(key))
 
     def chunk_size_bytes(self, policy: StoredPolicy) -> int:
         """Return the chunk size of new files in a bucket of this policy."""

@@ -4,6 +4,7 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from dynafs.causality import Context
+from dynafs.contents.file_keys import Encryption
 from dynafs.contents.outcomes import RequestKey
 from dynafs.contents.publish import Recheck
 from dynafs.coordinator.forwarding import Receipt
@@ -40,6 +41,7 @@ class Write(NamedTuple):
     bucket is created with the default policy, except by a delete or a multipart completion. lock: of the new version;
     without a retention it gets the bucket's default. marks_missing: in a versioned bucket, a delete adds a marker even
     if there is no file. recheck: see `Recheck`. event: see `Target`; a copy or a completion replaces the default.
+    encryption: None for the default of the bucket.
     """
 
     name: FileName
@@ -53,17 +55,21 @@ class Write(NamedTuple):
     recheck: Recheck | None = None
     event: str = PUT
     actor: FindActor = Actor
+    encryption: Encryption | None = None
 
 
 class CopySource(NamedTuple):
     """The file that a copy reads. session: see `FileGateway.stat`. is_moved: it is deleted after the copy. request: the
-    idempotency key of that delete. version_id: None for the current version."""
+    idempotency key of that delete. version_id: None for the current version. customer_key: of an SSE-C file; without
+    it, the copy has the same key. keeps_encryption: the copy is no new file, so the bucket's default does not apply."""
 
     name: FileName
     session: str | None = None
     is_moved: bool = False
     request: RequestKey | None = None
     version_id: str | None = None
+    customer_key: bytes | None = None
+    keeps_encryption: bool = False
 
 
 class Written(NamedTuple):

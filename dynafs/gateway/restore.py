@@ -114,7 +114,7 @@ class Restorer(NamedTuple):
             if file.then is None:
                 written = await self.gateway.delete(write)
             else:
-                source = CopySource(name, version_id=file.then.version.internal_id)
+                source = CopySource(name, version_id=file.then.version.internal_id, keeps_encryption=True)
                 written = await self.gateway.copy(source, write, partial(self._attributes, name))
         except (PreconditionFailed, NotFound):
             # An earlier attempt, or another restore, may have done it.

@@ -23,12 +23,13 @@ class Completion(NamedTuple):
 
     parts: those that make the file, all others are dropped; None for all, which are numbered from 1 without a gap.
     part_size_bytes_min: of all parts but the last. describe: returns metadata for the file, beside that of the upload,
-    from the versions of its parts.
+    from the versions of its parts. customer_key: see `UploadSession.checksum_key`.
     """
 
     parts: Sequence[WantedPart] | None = None
     part_size_bytes_min: int = 0
     describe: Callable[[Sequence[Version]], Mapping[str, str]] = lambda _: {}
+    customer_key: bytes | None = None
 
 
 EVERY_PART = Completion()

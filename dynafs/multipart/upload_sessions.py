@@ -16,14 +16,15 @@ and loses parts that arrive together.
 import asyncio
 import hashlib
 from collections.abc import AsyncIterator, Sequence
-from contextlib import suppress
+from contextlib import aclosing, suppress
 
 import msgspec
 
 from dynafs.catalog.listing import ListingReader
 from dynafs.causality import Context
 from dynafs.contents.assembly import Assembly, AssemblyServices
-from dynafs.contents.chunker import BodyInfo, UploadPlan
+from dynafs.contents.chunker import BodyInfo, Sealing, UploadPlan
+from dynafs.contents.file_keys import FileKeys, customer_file_key
 from dynafs.contents.outcomes import RequestKey
 from dynafs.contents.publish import Recheck, Target
 from dynafs.contents.upload import Uploader
@@ -34,7 +35,9 @@ from dynafs.files.acls import kept_private
 from dynafs.files.history.locks import Lock
 from dynafs.files.layout import RUNS_MAX
 from dynafs.files.name import UPLOADS_BUCKET
-from dynafs.files.version import ETAG_DIGEST
+from dynafs.files.seal import Seal
+from dynafs.files.sealing import FileKey
+from dynafs.files.version import CHECKSUM_FIELDS, ETAG_DIGEST
 from dynafs.jobs.tasks import BoundedTasks, gather_bounded
 from dynafs.membership.cluster import Cluster
 from dynafs.multipart.joining import Joiner
@@ -62,7 +65,7 @@ class UploadSession(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
     metadata: as in `Version`. has_md5_etags: whether the ETags of its parts are their MD5, and that of the file is made
     of them as in S3. checksum_algorithm: that all parts have, in lower case, empty if they may differ. is_listed:
     whether `OpenUploads` lists it. result: the stamp of its version once it is complete. lock: of that version, None
-    if the client asked for none.
+    if the client asked for none. seal: with the key of all parts, if they are encrypted.
     """
 
     bucket: str
@@ -80,6 +83,17 @@ class UploadSession(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
     etag: str = ""
     lock: Lock | None = None
     version_id: str = ""
+    seal: Seal | None = None
+
+    @property
+    def keeps_checksums(self) -> bool:
+        """Whether parts keep theirs. Those under a customer's key do only if the completion will bring that key."""
+        return self.seal is None or not self.seal.has_customer_key or bool(self.checksum_algorithm)
+
+    def checksum_key(self, customer_key: bytes | None) -> FileKey | None:
+        """Check the key of a completion or a listing of parts, which need one only for encrypted checksums; return what
+        reveals these. Raises like `customer_file_key`."""
+        return customer_file_key(self.seal, customer_key) if customer_key or self.checksum_algorithm else None
 
     @property
     def name(self) -> FileName:
@@ -100,9 +114,11 @@ class UploadSessions:
         uploader: Uploader,
         lister: ListingReader,
         policy: QuorumPolicy,
+        keys: FileKeys,
     ) -> None:
         """policy: quorum of the records of uploads."""
         self._services, self._uploader, self._lister, self._policy = assembly, uploader, lister, policy
+        self._keys = keys
         self._reader = PartReader(cluster, assembly.files, policy, assembly.inline_limit_bytes)
         self.cleanups = BoundedTasks("deletion of uploaded parts", CLEANUPS_MAX)
 
@@ -145,14 +161,22 @@ class UploadSessions:
         body: BodyInfo,
         source: AsyncIterator[bytes],
         recheck: Recheck | None = None,
+        customer_key: bytes | None = None,
     ) -> Version:
-        """Store a part, or replace it. Raises like `Uploader.upload`."""
+        """Store a part, or replace it. Raises like `FileKeys.of` and `Uploader.upload`."""
+        key = self._keys.of(session.seal, customer_key)
+        if not session.keeps_checksums:
+            # A copy, so that the checksum that arrives with the end of the body is left out too.
+            body = body._replace(
+                metadata={name: one for name, one in body.metadata.items() if name not in CHECKSUM_FIELDS}
+            )
         # The bucket's quota counts the file once it is complete. A part that alone is too large is rejected now.
         await self._services.quotas.check(session.name, body.size_bytes or 0, self._policy)
         if session.has_md5_etags:
             body = body._replace(has_md5_etag=True)
         target = Target(FileName.of_part(upload_id, number), self._policy, recheck=recheck)
-        return (await self._uploader.upload(UploadPlan(target, session.chunk_size_bytes, body), source)).version
+        plan = UploadPlan(target, session.chunk_size_bytes, body, None if key is None else Sealing(key, number))
+        return (await self._uploader.upload(plan, source)).version
 
     async def copy_part(
         self,
@@ -165,12 +189,20 @@ class UploadSessions:
         stop: int,
         metadata: dict[str, str] | None = None,
         recheck: Recheck | None = None,
+        customer_key: bytes | None = None,
+        source_key: bytes | None = None,
     ) -> Version:
         """Store bytes start to stop (exclusive) of a stored file's version as a part, or replace it.
 
-        Whole chunks do not move. The ETag is no MD5 unless that is known without reading them. Raises QuotaExceeded,
-        QuorumError, ChunkUnavailable, Overloaded.
+        Between plain files, whole chunks do not move, and the ETag is no MD5 unless that is known without reading them.
+        customer_key, source_key: of the upload and of the source. Raises QuotaExceeded, QuorumError, ChunkUnavailable,
+        Overloaded, and like `FileKeys.of`.
         """
+        key, metadata = self._keys.of(version.seal, source_key), (metadata or {}) | kept_private([version])
+        if self._keys.of(session.seal, customer_key) is not None or key is not None:
+            async with aclosing(self._services.files.stream(source, version, start, stop, key)) as pieces:
+                body = BodyInfo(stop - start, metadata=metadata)
+                return await self.put_part(upload_id, number, session, body, pieces, recheck, customer_key)
         await self._services.quotas.check(session.name, stop - start, self._policy)
         target = Target(FileName.of_part(upload_id, number), self._policy, recheck=recheck)
         async with Assembly(self._services, target) as assembly:
@@ -179,7 +211,7 @@ class UploadSessions:
             joiner = Joiner(self._services, assembly, chunk_size_bytes)
             await joiner.add_range(source, version, start, stop, may_add_run=number <= UNALIGNED_PARTS_MAX)
             contents = await joiner.finish()
-            etag, metadata = contents.digest, (metadata or {}) | kept_private([version])
+            etag = contents.digest
             if contents.inline is not None and session.has_md5_etags:
                 etag = hashlib.md5(contents.inline, usedforsecurity=False).hexdigest()
                 metadata[ETAG_DIGEST] = "md5"
@@ -210,6 +242,7 @@ class UploadSessions:
         replaced meanwhile, NotFound when the upload was aborted, RequestUnderWay, QuorumError, ChunkUnavailable, and
         what `Assembly.commit` raises.
         """
+        key = session.checksum_key(wanted.customer_key)
         if session.result:
             return session
         try:
@@ -217,8 +250,9 @@ class UploadSessions:
             chosen = choose_parts(stored, wanted)
             async with Assembly(self._services, self._once(upload_id, target)) as assembly:
                 draft = await self._draft(assembly, upload_id, session, chosen)
-                described = wanted.describe([version for _, version in chosen])
+                described = wanted.describe([part if key is None else key.revealed(part) for _, part in chosen])
                 draft = msgspec.structs.replace(draft, metadata={**draft.metadata, **described})
+                draft = draft if key is None else key.concealed(draft, self._services.clock.random_bytes)
                 # Parts are deleted after the upload's record has changed: while it has not, the list was complete.
                 current, context = await self._read(upload_id)
                 if current.result:
@@ -291,19 +325,21 @@ class UploadSessions:
         for start in range(0, len(chosen), PARTS_AT_ONCE):
             for name, version in await self._reader.read(upload_id, chosen[start : start + PARTS_AT_ONCE]):
                 if version.manifest is not None:
-                    await joiner.add_chunks(name, version, version.manifest.layout(version.size_bytes))
+                    await joiner.add_chunks(name, version, version.manifest.layout(version.as_stored.size_bytes))
                 elif version.inline:
                     await joiner.add_bytes(version.inline)
         contents = await joiner.finish()
         # S3 clients copy and rename large files in parts.
         metadata, etag = kept_private(part for _, part in chosen) | session.metadata, contents.digest
+        seal = None if session.seal is None else session.seal.with_parts((n, part.size_bytes) for n, part in chosen)
         if session.has_md5_etags:
-            metadata, etag = {**metadata, ETAG_DIGEST: "md5"}, etag_of_parts([version for _, version in chosen])
-        elif not contents.is_even:
+            digest = "none" if seal is not None and seal.has_customer_key else "md5"
+            metadata, etag = {**metadata, ETAG_DIGEST: digest}, etag_of_parts([version for _, version in chosen])
+        elif not contents.is_even or seal is not None:
             # Clients cannot compute it: they do not see the sizes of the chunks.
             etag = f"{etag}-{len(chosen)}"
-        draft = Version(UNSTAMPED, VersionKind.FILE, content_type=session.content_type, metadata=metadata)
-        return contents.added_to(draft, etag)
+        draft = Version(UNSTAMPED, VersionKind.FILE, content_type=session.content_type, metadata=metadata, seal=seal)
+        return contents._replace(size_bytes=sum(part.size_bytes for _, part in chosen)).added_to(draft, etag)
 
     async def _store(self, upload_id: str, session: UploadSession, context: Context | None = None) -> None:
         inline = msgspec.msgpack.encode(session)

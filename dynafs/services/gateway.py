@@ -18,7 +18,7 @@ class GatewayServices(RequestServices):
 
     def __init__(self, settings: Settings, ground: Ground) -> None:
         super().__init__(settings, ground)
-        planner = Planner(self.bucket_writes, self.records, self.clock, self._ground.chunk_size_bytes)
+        planner = Planner(self.bucket_writes, self.records, self.clock, self._ground.chunk_size_bytes, self.file_keys)
         own_writes = OwnWriteReader(self.cluster, self.records)
         self.gateway = FileGateway(self.buckets, planner, self.uploader, self.assembly, own_writes, self.lister)
         self.deletion = DeletionGateway(self.buckets, self.gateway, self.committer.batch_deleter, self.announcer)

@@ -13,6 +13,7 @@ from dynafs.catalog.bucket_writes import BucketWrites
 from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.commit_modes import CommitModes
 from dynafs.catalog.file_acls import FileAclSwitch
+from dynafs.catalog.keyring import Keyring
 from dynafs.catalog.listing import ListingReader
 from dynafs.catalog.notifications import BucketNotifications
 from dynafs.catalog.policies import BucketPolicies
@@ -30,6 +31,7 @@ from dynafs.config import Settings
 from dynafs.contents.assembly import AssemblyServices
 from dynafs.contents.chunker import ChunkerServices
 from dynafs.contents.claims import Claims
+from dynafs.contents.file_keys import FileKeys
 from dynafs.contents.files import FileReader
 from dynafs.contents.lease import LeaseTerms
 from dynafs.contents.outcomes import Outcomes
@@ -122,7 +124,11 @@ class RequestServices(GroundServices):
             self.files, self.chunks, self.references, self.committer, BackdatedDeleter(self.cluster, clock), publisher,
             self.outcomes, self.quotas, clock, cluster.inline_limit_bytes, lease_terms, claims,
         )  # fmt: skip
-        self.uploads = UploadSessions(self.cluster, self.assembly, self.uploader, self.lister, self.own_quorum)
+        self.keyring = Keyring(self.cluster, self.bucket_settings, settings)
+        self.file_keys = FileKeys(self.keyring, self.upgrade_7, clock)
+        self.uploads = UploadSessions(
+            self.cluster, self.assembly, self.uploader, self.lister, self.own_quorum, self.file_keys
+        )
         self.open_uploads = OpenUploads(self.lister, self.own_quorum)
         self.bucket_deleter = BucketDeleter(
             self.cluster, self.buckets, self.committer, self.lister, self.public_access, clock, self.own_quorum,

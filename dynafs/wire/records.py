@@ -60,6 +60,8 @@ _change_decoder: msgspec.msgpack.Decoder[Add | Change] = msgspec.msgpack.Decoder
 #: Positions of the fields that listing rows leave out, their replacement, and the kind of versions with a file.
 _CONTENTS = tuple(Version.__struct_fields__.index(name) for name in ("inline", "manifest"))
 _INLINE, _MANIFEST = _CONTENTS
+_SEAL = Version.__struct_fields__.index("seal")
+_fields_decoder = msgspec.msgpack.Decoder(list[msgspec.Raw] | None)
 _kind_of, _FILE = itemgetter(Version.__struct_fields__.index("kind")), _encoder.encode(VersionKind.FILE)
 _NIL = msgspec.Raw(_encoder.encode(None))
 
@@ -71,16 +73,14 @@ def encode_record(record: Record) -> bytes:
     return wrap(RECORD_FORMAT, _encoder.encode((record.context, [_fields_of(one) for one in record.versions])))
 
 
-def _fields_of(version: Version) -> Version | tuple[object, ...]:
-    """Return what to encode. A version without a lineage or a history, and a manifest without runs, have the same
+def _fields_of(version: Version) -> tuple[object, ...]:
+    """Return what to encode. A version without lineage, history or seal, and a manifest without runs, have the same
     bytes as before these existed, so that the digests of stored records stay equal."""
     manifest = version.manifest
     is_short = manifest is not None and not manifest.runs
-    if version.history is not None and not is_short:
-        return version
     fields = msgspec.structs.astuple(version)
-    if version.history is None:
-        fields = fields[: -2 if version.lineage is None else -1]
+    if version.seal is None:
+        fields = fields[: -1 if version.history is not None else -2 if version.lineage is not None else -3]
     if manifest is not None and is_short:
         short = msgspec.structs.astuple(manifest)[:-1]
         fields = (*fields[:_MANIFEST], short, *fields[_MANIFEST + 1 :])
@@ -106,8 +106,8 @@ def decode_context(data: bytes | bytearray | memoryview) -> dict[str, int]:
 
 
 def listing_row(data: bytes) -> bytes:
-    """Return the record without inline bytes and chunk lists, empty if no version is a file. The other fields are
-    copied without decoding.
+    """Return the record without inline bytes, chunk lists and wrapped keys, empty if no version is a file. The other
+    fields are copied without decoding.
 
     The checksum is not verified. Bytes that are not a record are returned unchanged, so that readers detect the damage.
     """
@@ -115,6 +115,9 @@ def listing_row(data: bytes) -> bytes:
         context, versions = _raw_decoder.decode(memoryview(data)[PREFIX_SIZE_BYTES:])
         if _FILE not in map(bytes, map(_kind_of, versions)):
             return b""
+        for version in versions:
+            if version[_SEAL:] and (seal := _fields_decoder.decode(version[_SEAL])):
+                version[_SEAL] = msgspec.Raw(_encoder.encode(seal[:2]))
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError, IndexError):
         return data
     for version in versions:

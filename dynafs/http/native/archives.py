@@ -157,7 +157,7 @@ class _Source:
         return version
 
     async def _contents(self, name: FileName, version: Version) -> AsyncIterator[Data]:
-        if version.inline is not None:
+        if version.inline is not None and version.seal is None:
             yield version.inline
             return
         everything = [ByteRange(0, version.size_bytes)]

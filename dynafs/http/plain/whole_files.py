@@ -135,7 +135,7 @@ class WholeFiles:
         fields["Content-Length"] = str(wanted.stop - wanted.start)
         if read.method == "HEAD":
             return status, fields, b""
-        if version.inline is not None:
+        if version.inline is not None and version.seal is None:
             return status, fields, version.inline[wanted.start : wanted.stop]
         client = Outflow(connection, caller.share(connection.address), self._settings, name)
         loaded = await self._files.read_whole(name, version, client, wanted)

@@ -42,7 +42,7 @@ class InspectionRoutes:
         retention, legal_hold = await visible_lock(call.access, name, version)
         shows_tags = await call.access.allows(reading_tags(version_id), name.bucket, name.path, file=version)
         manifest, shown = version.manifest, file_version(version)
-        layout = manifest.layout(version.size_bytes) if manifest else Layout(1, ())
+        layout = manifest.layout(version.as_stored.size_bytes) if manifest else Layout(1, ())
         total = layout.chunk_count
         first = min(query.first, total)
         stop = min(total, first + query.limit)

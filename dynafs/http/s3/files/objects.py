@@ -108,7 +108,7 @@ class ObjectOperations:
             fields = checksums_of(version) | fields
         if request.method == "HEAD":
             return ReadyResponse(status, {**fields, "Content-Length": str(chosen.stop - chosen.start)})
-        if version.inline is not None:
+        if version.inline is not None and version.seal is None:
             return ReadyResponse(status, fields, version.inline[chosen.start : chosen.stop])
         response = web.StreamResponse(status=status, headers=fields)
         return await self._sender.send(request, name, version, [chosen], response)

@@ -1,0 +1,41 @@
+"""Downloads of encrypted files: each range is widened to whole blocks, decrypted and trimmed."""
+
+from collections.abc import AsyncIterator, Sequence
+
+from dynafs.admission.reservation import Client
+from dynafs.contents.download import ChunkSource, Download, Piece
+from dynafs.coordinator.prefetch import Prefetcher
+from dynafs.files import FileName, Version
+from dynafs.files.layout import SLICE_SIZE_BYTES
+from dynafs.files.sealing import FileKey, RangeDecryptor
+from dynafs.wire.buffers import uncleared_buffer
+
+
+class DecryptingDownload(Download):
+    """Yields only bytes of blocks that were authenticated. It holds one plain slice beside what it has reserved."""
+
+    def __init__(
+        self,
+        source: ChunkSource,
+        name: FileName,
+        version: Version,
+        ranges: Sequence[tuple[int, int]],
+        client: Client | None,
+        prefetcher: Prefetcher,
+        key: FileKey,
+    ) -> None:
+        stored = [key.seal.stored_range(*one) for one in ranges]
+        super().__init__(source, name, version.as_stored, stored, client, prefetcher)
+        self._decryptors = [RangeDecryptor(key, start, stop, uncleared_buffer) for start, stop in ranges]
+
+    async def pieces(self) -> AsyncIterator[Piece]:
+        """See `Download.pieces`. Also raises DecryptionFailed."""
+        try:
+            async for number, stored in super().pieces():
+                for start in range(0, len(stored), SLICE_SIZE_BYTES):
+                    if plain := self._decryptors[number].feed(stored[start : start + SLICE_SIZE_BYTES]):
+                        yield Piece(number, plain)
+            for decryptor in self._decryptors:
+                decryptor.finish()
+        finally:
+            self.close()

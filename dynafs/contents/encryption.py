@@ -1,0 +1,108 @@
+"""Encrypts the body of an upload as it arrives, so that chunks, records and the spool only ever see blocks."""
+
+from collections.abc import AsyncIterator, Iterator, Sequence
+from typing import cast
+
+import msgspec
+from blake3 import blake3
+
+from dynafs.admission.chunk_buffer import ChunkBuffer, Piece
+from dynafs.contents.chunker import Sealing, UploadPlan, size_mismatch
+from dynafs.contents.digests import DIRECT_SIZE_BYTES_MAX, BodyDigests
+from dynafs.files import Version
+from dynafs.files.seal import NONCE_SIZE_BYTES, OVERHEAD_BYTES, PLAIN_SIZE_BYTES, stored_size_bytes
+from dynafs.files.version import ETAG_DIGEST, etag_of
+from dynafs.ports import Clock
+from dynafs.wire.buffers import uncleared_buffer
+
+ETAG_SIZE_BYTES = 16
+
+
+class _PlainEtag:
+    """The ETag of the native API, which its clients compute from the chunks that the plain body would have."""
+
+    def __init__(self, chunk_size_bytes: int) -> None:
+        self._chunk_size_bytes = self._room_bytes = chunk_size_bytes
+        self._ids, self._hasher = list[bytes](), blake3()
+
+    def add(self, piece: Piece) -> None:
+        view = memoryview(piece)
+        while len(view) > self._room_bytes:
+            self._ids.append(self._hasher.update(view[: self._room_bytes]).digest())
+            view, self._hasher, self._room_bytes = view[self._room_bytes :], blake3(), self._chunk_size_bytes
+        self._hasher.update(view)
+        self._room_bytes -= len(view)
+
+    def result(self) -> str:
+        return etag_of([*self._ids, self._hasher.digest()])
+
+
+class BodyEncryptor:
+    """Encrypts one body."""
+
+    def __init__(self, plan: UploadPlan, sealing: Sealing, clock: Clock) -> None:
+        self._body, self._sealing, self._clock = plan.body, sealing, clock
+        self._etag, self._fields = sealing.etag, dict[str, str]()
+        if sealing.key.seal.has_customer_key:
+            self._etag, self._fields = clock.random_bytes(ETAG_SIZE_BYTES).hex(), {ETAG_DIGEST: "none"}
+        elif plan.body.has_md5_etag:
+            self._fields = {ETAG_DIGEST: "md5"}
+        self._digests = BodyDigests(plan.body.expected, has_md5=plan.body.has_md5_etag and not self._etag)
+        self._plain_etag = None if self._etag or plan.body.has_md5_etag else _PlainEtag(plan.chunk_size_bytes)
+        self._size_bytes, self._block_count, self._rest = 0, 0, bytearray()
+
+    def stored_plan(self, plan: UploadPlan) -> UploadPlan:
+        """Return the plan for storing the blocks."""
+        size_bytes = self._body.size_bytes and stored_size_bytes(self._body.size_bytes)
+        body = self._body._replace(size_bytes=size_bytes, expected=(), has_md5_etag=False)
+        return plan._replace(body=body, describe=self._described)
+
+    async def blocks(self, source: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+        """Yield the blocks of a body, several at a time. Raises BodyIncomplete, DigestMismatch."""
+        # Enough to be hashed in a thread. No budget covers it, like the buffers of the connection.
+        batch, announced_bytes = ChunkBuffer(), self._body.size_bytes
+        async for piece in source:
+            batch.add(piece)
+            self._size_bytes += len(piece)
+            if announced_bytes is not None and self._size_bytes > announced_bytes:
+                break
+            if batch.size_bytes > DIRECT_SIZE_BYTES_MAX:
+                yield await self._encrypted(batch.take_pieces())
+        if announced_bytes not in (None, self._size_bytes):
+            raise size_mismatch(self._size_bytes, announced_bytes or 0)
+        yield await self._encrypted(batch.take_pieces(), is_last=True)
+        await self._digests.check()
+
+    async def _encrypted(self, pieces: Sequence[Piece], *, is_last: bool = False) -> bytes:
+        await self._digests.add(*pieces)
+        plain = [block for piece in pieces for block in self._cut(piece)]
+        if is_last and self._rest:
+            plain.append(self._rest)
+        stored = uncleared_buffer(sum(map(len, plain)) + OVERHEAD_BYTES * len(plain))
+        room, (key, part, _) = memoryview(stored), self._sealing
+        for block in plain:
+            size_bytes, nonce = len(block) + OVERHEAD_BYTES, self._clock.random_bytes(NONCE_SIZE_BYTES)
+            key.encrypt_block(part, self._block_count, nonce, block, room[:size_bytes])
+            room, self._block_count = room[size_bytes:], self._block_count + 1
+        # Nothing changes the buffer any more, so it can stand in for a copy.
+        return cast("bytes", stored)
+
+    def _cut(self, piece: Piece) -> Iterator[Piece]:
+        """Yield the plain blocks that a piece completes."""
+        if self._plain_etag is not None:
+            self._plain_etag.add(piece)
+        view = memoryview(piece)
+        while len(view) >= (lacking_bytes := PLAIN_SIZE_BYTES - len(self._rest)):
+            yield self._rest + view[:lacking_bytes] if self._rest else view[:lacking_bytes]
+            view, self._rest = view[lacking_bytes:], bytearray()
+        self._rest += view
+
+    def _described(self, stored: Version) -> Version:
+        """Return the draft of the file from that of its blocks."""
+        key, part, _ = self._sealing
+        etag = self._etag or (self._digests.md5.hex() if self._plain_etag is None else self._plain_etag.result())
+        draft = msgspec.structs.replace(
+            stored, size_bytes=self._size_bytes, etag=etag, metadata=stored.metadata | self._fields,
+            seal=key.seal.with_parts([(part, self._size_bytes)]),
+        )  # fmt: skip
+        return key.concealed(draft, self._clock.random_bytes)

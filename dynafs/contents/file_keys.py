@@ -1,0 +1,60 @@
+"""Which key encrypts a new file, and which opens a stored one."""
+
+from dataclasses import dataclass, field
+
+from dynafs.catalog.keyring import Keyring
+from dynafs.catalog.upgrade_gate import UpgradeGate
+from dynafs.errors import CustomerKeyRequired, CustomerKeyUnexpected
+from dynafs.files.seal import CUSTOMER_KEY_ID, Seal
+from dynafs.files.sealing import FileKey
+from dynafs.ports import Clock
+
+
+@dataclass(frozen=True)
+class Encryption:
+    """What a client asks for: its own key of 32 bytes (SSE-C), or without one that of the store (SSE-S3)."""
+
+    customer_key: bytes | None = field(default=None, repr=False)
+
+
+SSE_S3 = Encryption()
+
+
+class FileKeys:
+    """Makes and unwraps the keys of files."""
+
+    def __init__(self, keyring: Keyring, upgrade: UpgradeGate, clock: Clock) -> None:
+        self.keyring, self._upgrade, self._clock = keyring, upgrade, clock
+
+    async def chosen(self, bucket: str, asked: Encryption | None) -> Encryption | None:
+        """Return how a new file is encrypted, None if it is plain. Raises QuorumError."""
+        return asked or (SSE_S3 if self.keyring.may_be_on and await self.keyring.is_default(bucket) else None)
+
+    async def new(self, encryption: Encryption | None) -> FileKey | None:
+        """Return the key of a new file. Raises NotSafe while a member is too old, and like `Keyring.current`."""
+        if encryption is None:
+            return None
+        if encryption.customer_key is None:
+            return FileKey.new(*self.keyring.current(), self._clock.random_bytes)
+        # An older node would take the blocks for contents.
+        await self._upgrade.require("encryption")
+        return FileKey.new(CUSTOMER_KEY_ID, encryption.customer_key, self._clock.random_bytes)
+
+    def of(self, seal: Seal | None, customer_key: bytes | None) -> FileKey | None:
+        """Return the key of a file or upload, None if it is plain. Raises MasterKeyUnavailable, and like
+        `customer_file_key`."""
+        if (key := customer_file_key(seal, customer_key)) is not None or seal is None:
+            return key
+        return FileKey.of(seal, self.keyring.find(seal.key_id))
+
+
+def customer_file_key(seal: Seal | None, customer_key: bytes | None) -> FileKey | None:
+    """Return the key of an SSE-C file or upload, None for any other. Raises CustomerKeyRequired, CustomerKeyUnexpected,
+    CustomerKeyWrong."""
+    if seal is None or not seal.has_customer_key:
+        if customer_key is not None:
+            raise CustomerKeyUnexpected("the request has a customer key, but the file is not encrypted with one")
+        return None
+    if customer_key is None:
+        raise CustomerKeyRequired("the file is encrypted with a customer key (SSE-C); send that key, through S3")
+    return FileKey.of(seal, customer_key)

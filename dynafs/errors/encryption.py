@@ -1,0 +1,34 @@
+"""Errors of encrypted files. No message contains a key."""
+
+from dynafs.errors.root import DynafsError
+
+
+class CustomerKeyRequired(DynafsError):
+    """The file is encrypted with a key of its client (SSE-C), and the request has none."""
+
+    code = "customer_key_required"
+
+
+class CustomerKeyUnexpected(DynafsError):
+    """The request has a key (SSE-C), but the file or upload is not encrypted with one."""
+
+    code = "customer_key_unexpected"
+
+
+class CustomerKeyWrong(DynafsError):
+    """The file or upload is encrypted with another key (SSE-C)."""
+
+    code = "customer_key_wrong"
+
+
+class MasterKeyUnavailable(DynafsError):
+    """This node has no master key, or a wrong one, so it can neither read nor write SSE-S3 files; use another node."""
+
+    code = "master_key_unavailable"
+    retryable = True
+
+
+class DecryptionFailed(DynafsError):
+    """The key is right, but a block of the file or its wrapped key was changed, moved or lost."""
+
+    code = "decryption_failed"
