@@ -5,6 +5,7 @@ They are in the metadata of the bucket's record, a JSON text under a name for ea
 that it has read: of two clients that change different settings at the same time, neither undoes what the other one did.
 """
 
+import asyncio
 import hashlib
 from collections import OrderedDict
 from collections.abc import Callable, Mapping
@@ -154,6 +155,10 @@ class BucketSettings:
     async def swap(self, bucket: str, name: str, old: str, new: str) -> None:
         """Replace a setting only if it still has the old value. Raises what `change` raises."""
         await self.change(bucket, name, new, WriteCondition(if_match=f'"{setting_etag({name: old}, name)}"'))
+
+    async def wait_out_caches(self) -> None:
+        """Return when no node uses settings from before this call, not even one that is cut off."""
+        await asyncio.sleep(LIFETIME_S)
 
     async def _version(self, bucket: str) -> Version:
         version = (await self._records.read(FileName.of_bucket(bucket).key, self._policy)).newest

@@ -11,6 +11,7 @@ from dynafs.config.loading import load_settings
 from dynafs.config.sections import (
     AuditSettings,
     ClusterSettings,
+    EncryptionSettings,
     HealingSettings,
     HttpSettings,
     LimitSettings,
@@ -30,6 +31,7 @@ __all__ = [
     "SECRET_SIZE_BYTES_MIN",
     "AuditSettings",
     "ClusterSettings",
+    "EncryptionSettings",
     "HealingSettings",
     "HttpSettings",
     "LimitSettings",

@@ -10,6 +10,7 @@ from msgspec import Meta
 
 from dynafs.config.addresses import is_loopback, is_unspecified, split_address
 from dynafs.config.defaults import gossip_port_for
+from dynafs.config.master_key import check_encryption
 from dynafs.config.problems import Problems
 from dynafs.config.sections import Section, Settings
 from dynafs.errors import PolicyRefused, RequestInvalid
@@ -42,7 +43,7 @@ def check_sections(settings: Settings, problems: Problems) -> None:
             problems.add(field, f"use {limits.ge:.15g} to {limits.le:.15g}, not {value:.15g}")
     for check in (
         _check_names, _check_secrets, _check_addresses, _check_public_url, _check_cluster, _check_access, _check_seal,
-        _check_limits, _check_outbound,
+        _check_limits, _check_outbound, check_encryption,
     ):  # fmt: skip
         check(settings, problems)
 

@@ -13,6 +13,7 @@ from dynafs.api.durations import parse_duration
 from dynafs.api.sizes import parse_bytes_per_s, parse_size_bytes
 from dynafs.config.checks import check_sections
 from dynafs.config.defaults import with_defaults
+from dynafs.config.master_key import fill_master_keys
 from dynafs.config.overrides import Tables, merged
 from dynafs.config.paths import with_expanded_paths
 from dynafs.config.problems import Problems
@@ -44,6 +45,7 @@ def settings_from(tables: Tables, source: Path, environment: Mapping[str, str], 
     """
     raw = with_expanded_paths(merged(tables), problems)
     fill_secrets(raw, user_path(source), environment, problems)
+    fill_master_keys(raw, user_path(source), environment, problems)
     return _parsed(raw, problems)
 
 

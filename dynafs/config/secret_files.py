@@ -32,7 +32,7 @@ def fill_secrets(raw: dict[str, Any], source: Path, environment: Mapping[str, st
             continue
         name, file = f"{section}.{field}", table.get(f"{field}_file")
         if table.get(field):
-            _check_private(name, source, problems)
+            check_private(name, source, problems)
             if file:
                 problems.add(name, f"set either this or {field}_file")
         if environment.get(variable):
@@ -41,7 +41,7 @@ def fill_secrets(raw: dict[str, Any], source: Path, environment: Mapping[str, st
             table[field] = read_secret(f"{name}_file", Path(file), problems)
     http = raw.get("http")
     if isinstance(http, dict) and http.get("tls_key") and isinstance(http["tls_key"], str):
-        _check_private("http.tls_key", Path(http["tls_key"]), problems)
+        check_private("http.tls_key", Path(http["tls_key"]), problems)
 
 
 def secret_in(environment: Mapping[str, str], variable: str, problems: Problems) -> str:
@@ -54,7 +54,7 @@ def secret_in(environment: Mapping[str, str], variable: str, problems: Problems)
 
 def read_secret(field: str, path: Path, problems: Problems) -> str:
     """Return the secret in a file, without the newline at its end; "" after a problem."""
-    _check_private(field, path, problems)
+    check_private(field, path, problems)
     try:
         with path.open("rb") as file:
             data = file.read(SIZE_BYTES_MAX + 1)
@@ -68,7 +68,7 @@ def read_secret(field: str, path: Path, problems: Problems) -> str:
     return ""
 
 
-def _check_private(field: str, path: Path, problems: Problems) -> None:
+def check_private(field: str, path: Path, problems: Problems) -> None:
     """Add a problem if others can read a file, and need not."""
     try:
         status = path.stat()

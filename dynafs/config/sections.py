@@ -15,7 +15,7 @@ from dynafs.ring.names import PORT_MAX, WEIGHT_MAX, WEIGHT_MIN
 
 DAY_S = 86_400
 #: Fields that logs, errors and prompts never show.
-SECRET_FIELDS = ("secret", "secret_previous", "token", "proxy_secret")
+SECRET_FIELDS = ("secret", "secret_previous", "token", "proxy_secret", "master_key", "master_key_previous")
 
 Copies = Annotated[int, Meta(ge=1, le=255)]
 Weight = Annotated[float, Meta(ge=WEIGHT_MIN, le=WEIGHT_MAX)]
@@ -382,6 +382,21 @@ class OutboundSettings(Section, frozen=True):
     """How long a problem lasts before the targets of the status are told. Its end is told after five times as long."""
 
 
+class EncryptionSettings(Section, frozen=True):
+    """The master key of server-side encryption (SSE-S3), which `dynafs encryption on` turns on."""
+
+    master_key: str = ""
+    """32 random bytes in base64 or hex, the same on all nodes. Or DYNAFS_MASTER_KEY in the environment."""
+    master_key_file: str = ""
+    """File that has the key, outside the data and index directories. Or DYNAFS_MASTER_KEY_FILE."""
+    master_key_previous: str = ""
+    """The key before, until `dynafs encryption rotate` has finished. Or DYNAFS_MASTER_KEY_PREVIOUS."""
+    master_key_previous_file: str = ""
+    """File that has the key before. Or DYNAFS_MASTER_KEY_PREVIOUS_FILE."""
+    is_keyless: bool = False
+    """This node gets no master key on purpose: it stores and repairs encrypted files, but cannot read them."""
+
+
 class LogSettings(Section, frozen=True):
     """Logs."""
 
@@ -406,6 +421,7 @@ class Settings(Section, frozen=True):
     audit: AuditSettings = AuditSettings()
     log: LogSettings = LogSettings()
     outbound: OutboundSettings = OutboundSettings()
+    encryption: EncryptionSettings = EncryptionSettings()
 
     @property
     def me(self) -> MemberSettings:

@@ -5,6 +5,7 @@ from collections.abc import Awaitable, Callable, Collection
 from dynafs.api.operating.nodes import RestartCheck
 from dynafs.observe.events import get_logger
 from dynafs.ring.machines import FirstCopies, Location
+from dynafs.wire.messages.ring import MasterKeyStatus
 
 log = get_logger()
 
@@ -29,6 +30,7 @@ class SelfStatus:
         #: the node listens, but is still creating its first key and buckets
         self.is_starting = False
         self.first_copies = FirstCopies()
+        self.master_key = MasterKeyStatus()
 
     @property
     def http(self) -> str:

@@ -20,7 +20,7 @@ from dynafs.ports import Answer, Clock, Store
 from dynafs.ring.machines import Location
 from dynafs.wire.erasure import backend_problem
 from dynafs.wire.messages import AskStatus, LearnRing, NodeStatus
-from dynafs.wire.messages.ring import ChunkForms, CodingStatus, DiskStatus, TransferStatus
+from dynafs.wire.messages.ring import ChunkForms, CodingStatus, DiskStatus, MasterKeyStatus, TransferStatus
 from dynafs.wire.ring import encode_ring_state
 
 #: Most nodes in one request, and how long newcomers and members may take to reach each other.
@@ -61,6 +61,7 @@ class NodeReport(NamedTuple):
     backend_problem: str = ""
     waits_for_room: bool = False
     is_returning: bool = False
+    master_key: MasterKeyStatus = MasterKeyStatus()
 
     def transfer_of(self, job: str) -> RunningTransfer | None:
         """Return how far a job is, None unless it copies data now."""
@@ -139,6 +140,7 @@ class StatusSurvey:
             is_full=self._store.reached_mark() in ("hard", "reserve"), transfers=self._transfers(),
             location=status.location, coding=self._coding(),
             backend_problem=backend_problem() if request.needs_forms else "", waits_for_room=self._waits_for_room(),
+            master_key=status.master_key,
         ))  # fmt: skip
 
     async def _count_chunks(self) -> None:
@@ -244,5 +246,5 @@ class StatusSurvey:
             disk_problem=status.disk_problem, location=Location(*status.location), coding=status.coding,
             transfers=tuple(RunningTransfer(*msgspec.structs.astuple(one)) for one in status.transfers),
             is_full=status.is_full, backend_problem=status.backend_problem, waits_for_room=status.waits_for_room,
-            is_returning=node in self._cluster.view.away,
+            is_returning=node in self._cluster.view.away, master_key=status.master_key,
         )  # fmt: skip

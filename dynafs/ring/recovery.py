@@ -45,7 +45,7 @@ def recovered(
         state.version + VERSION_JUMP, ring, Step.MOVING, after, after.epoch, keys=keys, is_recovery=True,
         has_raised_n=state.has_raised_n, has_history=state.has_history, has_policies=state.has_policies,
         has_used_code=state.has_used_code, has_wire_6=state.has_wire_6, has_wire_7=state.has_wire_7,
-        is_healing=state.is_healing,
+        is_healing=state.is_healing, store_keys=state.store_keys,
     )  # fmt: skip
     return recovery.with_wire_for(after)
 

@@ -39,6 +39,7 @@ from dynafs.ring.change import Change, changed, copies_after
 from dynafs.ring.holders import check_code, has_few_zones
 from dynafs.ring.node_keys import NO_KEY, NodeKeys
 from dynafs.ring.ring import Ring
+from dynafs.ring.store_keys import StoreKeys
 
 #: Maximum number of staged changes.
 STAGED_MAX = 1000
@@ -76,6 +77,7 @@ class RingState:
     is_forced: the pulls of this moving ring may fill disks beyond the soft mark.
     away: the members that are out or returning. home: the ring before the first of `Ring.vacated` was vacated.
     is_healing: an operator's choice whether absent members go out and are vacated by themselves, None without one.
+    store_keys: of server-side encryption.
 
     Invariant: `next_ring` is set exactly if the step is not STABLE.
     """
@@ -98,6 +100,7 @@ class RingState:
     away: Mapping[str, Absence] = field(default_factory=dict)
     home: Ring | None = None
     is_healing: bool | None = None
+    store_keys: StoreKeys = field(default_factory=StoreKeys)
 
     def __post_init__(self) -> None:
         if (self.next_ring is None) != (self.step is Step.STABLE):
@@ -175,6 +178,10 @@ class RingState:
     def with_wire_7(self) -> "RingState":
         """Return the state in which the features of wire version 7 may be turned on."""
         return replace(self, version=self.version + 1, has_wire_6=True, has_wire_7=True)
+
+    def with_store_keys(self, store_keys: StoreKeys) -> "RingState":
+        """Return the state with other store keys, which nodes before wire version 7 would drop."""
+        return replace(self.with_wire_7(), store_keys=store_keys)
 
     def with_wire_for(self, ring: Ring) -> "RingState":
         """Return the same version of this state, closed to nodes that could not change this ring safely."""
@@ -283,7 +290,7 @@ class RingState:
             self.version + 1, self.ring, Step.MOVING, ring, ring.epoch, keys=keys, has_raised_n=is_raised,
             has_history=self.has_history, has_policies=self.has_policies,
             has_used_code=self.has_used_code or bool(ring.holders), has_wire_6=self.has_wire_6,
-            has_wire_7=self.has_wire_7, away=self.away, is_healing=self.is_healing,
+            has_wire_7=self.has_wire_7, away=self.away, is_healing=self.is_healing, store_keys=self.store_keys,
         ).with_wire_for(ring)  # fmt: skip
 
     def expelling(self, node: str, presented: Mapping[str, bytes], gossip_salt: bytes) -> "RingState":

@@ -20,6 +20,7 @@ from dynafs.operations.absences import AbsenceKeeper
 from dynafs.operations.census import Census
 from dynafs.operations.changes import Changes
 from dynafs.operations.copies import CopyInspector
+from dynafs.operations.encryption import EncryptionControl, encryption_problems, master_key_status
 from dynafs.operations.explain import Explainer
 from dynafs.operations.health_metrics import HealthMetrics
 from dynafs.operations.join_tokens import JoinTokens
@@ -54,6 +55,8 @@ class OperationServices(HealingServices):
     def __init__(self, settings: Settings, ground: Ground) -> None:
         super().__init__(settings, ground)
         self._compose_operations()
+        self.status.master_key = master_key_status(self.keyring, settings.encryption)
+        self.encryption = EncryptionControl(self.cluster, self.consensus, self.keyring, self.surveyor, self.clock)
         self.listeners = Listeners(self.cluster, self.clock)
         self.herald = Herald(settings, self.cluster, self._store, self.clock, self.targets, self.courier, self.verdict)
         self.target_control = TargetControl(self.notifications, self.event_queues, self.herald.ledger.backlog)
@@ -160,6 +163,7 @@ class OperationServices(HealingServices):
         """Survey all nodes, and return whether the data is safe."""
         survey, refusal = await self.health.take(), self.register.refusal
         more = await self.access_problems(with_roles=True) if has_quorum(survey, self.own_quorum) else []
+        more += encryption_problems(survey.reports, self.keyring.stored)
         if survey.view.out:
             with suppress(QuorumError):
                 more += hidden_problems(survey.view, await self.policies.by_bucket(), self.own_quorum)

@@ -124,7 +124,7 @@ class RequestServices(GroundServices):
             self.files, self.chunks, self.references, self.committer, BackdatedDeleter(self.cluster, clock), publisher,
             self.outcomes, self.quotas, clock, cluster.inline_limit_bytes, lease_terms, claims,
         )  # fmt: skip
-        self.keyring = Keyring(self.cluster, self.bucket_settings, settings)
+        self.keyring = Keyring(self.cluster, self.register, self.bucket_settings, settings)
         self.file_keys = FileKeys(self.keyring, self.upgrade_7, clock)
         self.uploads = UploadSessions(
             self.cluster, self.assembly, self.uploader, self.lister, self.own_quorum, self.file_keys

@@ -19,6 +19,7 @@ from dynafs.ring.change import Change, Kind
 from dynafs.ring.fragments import SLOTS
 from dynafs.ring.node_keys import NodeKeys
 from dynafs.ring.ring import Table
+from dynafs.ring.store_keys import StoreKeys
 from dynafs.ring.transition import Absence, RingState, Step
 from dynafs.wire.checksummed import unwrap, wrap
 
@@ -89,6 +90,7 @@ class _PackedState(msgspec.Struct, array_like=True):
     away: dict[str, tuple[int, int]] = {}
     home: _PackedRing | None = None
     is_healing: bool | None = None
+    store_keys: tuple[tuple[tuple[bytes, bytes], ...], str, int, bool] = ((), "", 0, False)
 
 
 _decoder = msgspec.msgpack.Decoder(_PackedState)
@@ -110,7 +112,7 @@ def encode_ring_state(state: RingState) -> bytes:
         sorted(state.keys.expelled), state.keys.gossip_salt, state.is_recovery, state.has_raised_n, state.has_history,
         state.has_policies, state.has_used_code, state.has_wire_6, state.has_wire_7, state.is_forced,
         {node: (one.since_ms, one.returning_at) for node, one in state.away.items()},
-        _pack(state.home) if state.home else None, state.is_healing,
+        _pack(state.home) if state.home else None, state.is_healing, astuple(state.store_keys),
     )  # fmt: skip
     if state.has_wire_7:
         return wrap(WIRE_7_FORMAT, msgspec.msgpack.encode(packed))
@@ -132,7 +134,7 @@ def decode_ring_state(data: bytes | bytearray | memoryview) -> RingState:
             packed.version, rings[0], packed.step, next_ring, packed.epoch_max, staged, keys, packed.is_recovery,
             packed.has_raised_n, packed.has_history, packed.has_policies, packed.has_used_code, packed.has_wire_6,
             packed.has_wire_7, packed.is_forced, {node: Absence(*one) for node, one in packed.away.items()},
-            _unpack(packed.home) if packed.home else None, packed.is_healing,
+            _unpack(packed.home) if packed.home else None, packed.is_healing, StoreKeys(*packed.store_keys),
         )  # fmt: skip
     except (msgspec.DecodeError, UnicodeDecodeError, IndexError, RingError) as error:
         raise RemoteProtocolError(f"a ring state cannot be decoded: {error}") from None

@@ -129,6 +129,14 @@ class TransferStatus(msgspec.Struct, frozen=True, array_like=True):
     is_paused: bool
 
 
+class MasterKeyStatus(msgspec.Struct, frozen=True, array_like=True):
+    """present, previous: fingerprints of a node's master keys, empty for none. is_keyless: by its settings."""
+
+    present: str = ""
+    previous: str = ""
+    is_keyless: bool = False
+
+
 class NodeStatus(Message, frozen=True):
     """version, epoch: of the node's ring state. stored_bytes: of segments and, since wire version 5, the index.
 
@@ -165,6 +173,7 @@ class NodeStatus(Message, frozen=True):
     coding: CodingStatus = CodingStatus()
     backend_problem: str = ""
     waits_for_room: bool = False
+    master_key: MasterKeyStatus = MasterKeyStatus()
 
 
 class AskStatus(Question[NodeStatus], frozen=True):

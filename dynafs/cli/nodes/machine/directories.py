@@ -23,6 +23,8 @@ from dynafs.cli.nodes.managed import KEPT_FILE, MACHINE_FILE, ManagedDirectory
 from dynafs.cli.nodes.seat import Roster, Seat, Volume
 from dynafs.cli.output import message_of
 from dynafs.config.defaults import MACHINE_NODES_MAX, own_address
+from dynafs.config.master_key import check_apart
+from dynafs.config.problems import Problems
 from dynafs.errors import ConfigError, DynafsError, StoreRefused
 from dynafs.observe.service_manager import is_supervised
 from dynafs.operations.siblings import Sibling
@@ -76,6 +78,9 @@ class Directories:
         #: a node whose settings are valid, and these settings
         self.first = self._first_usable(found)
         self.settings = self.first.settings()
+        problems = Problems()
+        check_apart(self.settings.encryption, [*found, self._given.storage.index_dir], problems)
+        problems.raise_if_any()
         #: whether this start makes a new cluster of the machine, or goes on with that
         self.is_founder = False
         self.warnings = self._plan_copies()
