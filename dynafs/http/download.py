@@ -36,6 +36,7 @@ class Sender:
         version: Version,
         ranges: Sequence[ByteRange],
         response: web.StreamResponse,
+        customer_key: bytes | None = None,
     ) -> web.StreamResponse:
         """Send one range as the body of the response, or several as multipart/byteranges. Every chunk is read once."""
         frame = _frame(version, ranges, part_headers(response.headers)) if len(ranges) > 1 else None
@@ -45,7 +46,7 @@ class Sender:
             size_bytes += sum(map(len, frame.heads)) + len(frame.tail)
         response.content_length = size_bytes
         outflow = Outflow.of(request, self._settings, name)
-        download = await self._files.open(name, version, ranges, outflow)
+        download = await self._files.open(name, version, ranges, outflow, customer_key)
         try:
             return await outflow.send(request, response, _framed(download, frame), download)
         finally:

@@ -37,6 +37,8 @@ class Heartbeat:
         self._request, self._token = request, on_delay.set(self._start)
         #: returns what to send instead of interim responses, if anything
         self.choose: Callable[[], Awaitable[EarlyResponse | None]] | None = None
+        #: further headers of an early response, as far as the handler knows them yet
+        self.fields: Mapping[str, str] = {}
         self._task: asyncio.Task[None] | None = None
         self._begun: tuple[web.StreamResponse, bytes] | None = None
         self._has_sent_interim = self._is_stopped = False
@@ -62,7 +64,7 @@ class Heartbeat:
 
     async def _send_spaces(self, early: EarlyResponse) -> None:
         await asyncio.sleep(SILENCE_S_MAX if early.is_last_resort else SPACE_INTERVAL_S)
-        response = web.StreamResponse(headers={**early.fields, "X-Accel-Buffering": "no"})
+        response = web.StreamResponse(headers={**early.fields, **self.fields, "X-Accel-Buffering": "no"})
         self._begun = response, early.prolog
         await response.prepare(self._request)
         await response.write(early.prolog)

@@ -4,6 +4,7 @@ import itertools
 import logging
 import re
 import time
+from urllib.parse import unquote
 
 from dynafs.errors import DynafsError
 from dynafs.observe import metrics
@@ -12,10 +13,12 @@ from dynafs.observe.events import get_logger
 log = get_logger()
 
 PATH_SIZE_MAX = 500
-#: Readers of the log must not be able to use signed URLs, nor see tokens, passwords or the codes of logins.
+#: Readers of the log must not be able to use signed URLs, nor see tokens, passwords, keys or the codes of logins.
 _SIGNATURE = re.compile(
-    r"((?:signature|token|password|secret|code|customer-key)=|TMP(?:~|%7E)\w+\.)[^&]+", re.IGNORECASE
+    r"((?:signature|token|password|secret|code|customer-key(?:-md5)?)=|TMP(?:~|%7E)\w+\.)[^&]+", re.IGNORECASE
 )
+#: A name means the same with percent-encoded letters, digits or dashes.
+_NEEDLESS_ESCAPE = re.compile("%(2D|3[0-9]|[46][1-9A-F]|[57][0-9A])", re.IGNORECASE)
 
 
 class RequestLog:
@@ -46,15 +49,18 @@ class RequestLog:
         metrics.http.add(method, status, seconds, received_bytes, sent_bytes)
         if self._logs_responses:
             log.debug(
-                "http.answered", method=method, path=_shown(path), status=status, duration_ms=round(1000 * seconds, 2),
-                request=request_id,
+                "http.answered", method=method, path=redacted(path), status=status,
+                duration_ms=round(1000 * seconds, 2), request=request_id,
             )  # fmt: skip
 
     def add_failure(self, error: Exception, method: str, path: str, request_id: str) -> DynafsError:
         """Record an unexpected exception; return the error to respond with."""
-        log.error("http.failed", method=method, path=_shown(path)[:PATH_SIZE_MAX], request=request_id, exc_info=error)
+        log.error("http.failed", method=method, path=redacted(path)[:PATH_SIZE_MAX], request=request_id, exc_info=error)
         return DynafsError("internal error; see the node's log")
 
 
-def _shown(path: str) -> str:
-    return _SIGNATURE.sub(r"\1...", path) if "?" in path else path
+def redacted(path: str) -> str:
+    """Return a request target without the secrets in its query."""
+    if "?" not in path:
+        return path
+    return _SIGNATURE.sub(r"\1...", _NEEDLESS_ESCAPE.sub(lambda escape: unquote(escape[0]), path))

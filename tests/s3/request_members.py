@@ -132,6 +132,12 @@ CHECKED = {
     **dict.fromkeys(("Tag.Key", "And.Tags.Key"), (None, "InvalidRequest")),
     **dict.fromkeys(("ObjectSizeGreaterThan", "ObjectSizeLessThan"), (None, "InvalidRequest")),
     **dict.fromkeys(("Tag.Value", "And.Tags.Value"), (None, "MalformedXML")),
+    # One of them alone is incomplete; see test_customer_keys.py.
+    **{
+        f"{side}SSECustomer{name}": (None, "InvalidArgument|400")
+        for side in ("", "CopySource")
+        for name in ("Algorithm", "Key", "KeyMD5")
+    },
     "Bucket": ("missing", "NoSuchBucket|NoSuchUpload|404"),
     "ChecksumAlgorithm": ("SHA1", "BadDigest"),  # the test's client damages this checksum
     "ChecksumType": ("FULL_OBJECT", "BadDigest"),
@@ -164,8 +170,7 @@ ALTERNATIVES = {
 #: Refused with 501, and so is everything nested in them. {member: a value, None for any}
 REFUSED = {
     **dict.fromkeys((
-        "SSECustomerAlgorithm", "SSECustomerKey", "SSECustomerKeyMD5", "CopySourceSSECustomerAlgorithm",
-        "CopySourceSSECustomerKey", "CopySourceSSECustomerKeyMD5", "SSEKMSKeyId", "SSEKMSEncryptionContext",
+        "SSEKMSKeyId", "SSEKMSEncryptionContext",
         "KMSMasterKeyID", "BucketKeyEnabled", "BlockedEncryptionTypes",
         "EventHold", "EventHoldDuration", "DefaultEventHold",
         "ObjectLockEventHold", "ObjectLockEventHoldDurationDays", "ObjectLockEventHoldDurationYears",

@@ -2,7 +2,6 @@
 
 from multidict import CIMultiDict
 
-from dynafs.config import S3Settings
 from dynafs.http.s3.call import attributes_of
 from dynafs.http.s3.header_names import ROUTINE
 from dynafs.http.s3.parsing import parse_request
@@ -16,7 +15,7 @@ def test_routine_headers_are_neither_refused_nor_stored() -> None:
     as_options = request._replace(names=request.names._replace(options=tuple(ROUTINE)))
     for operation in OPERATIONS.values():
         check_supported(as_options, operation.name, "")
-    check_write(request.headers, S3Settings())
+    check_write(request.headers)
     attributes = attributes_of(request.headers)
     assert attributes.metadata == attributes.header_fields == {}
 

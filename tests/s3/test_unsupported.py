@@ -77,18 +77,6 @@ async def test_what_clients_add_keeps_working(two_buckets):
         assert (await request.send(server.url)).status == 200, request
 
 
-async def test_encryption_keys_of_clients_are_refused_everywhere(two_buckets):
-    _, s3 = two_buckets
-    file, key = {"Bucket": "aaa", "Key": "k"}, {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
-    part = {**file, "UploadId": (await s3.create_multipart_upload(**file))["UploadId"], "PartNumber": 1}
-    source = {"CopySource": "bbb/k", **{f"CopySource{name}": value for name, value in key.items()}}
-    for operation, wanted in (
-        (s3.get_object, file | key), (s3.upload_part, part | key), (s3.copy_object, file | source),
-        (s3.upload_part_copy, part | source),
-    ):  # fmt: skip
-        assert await refusal(operation(**wanted)) == ("NotImplemented", 501)
-
-
 async def test_mfa_delete_and_directory_buckets_are_refused(own):
     _, s3 = own
     mfa = s3.put_bucket_versioning(

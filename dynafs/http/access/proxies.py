@@ -13,6 +13,7 @@ from dynafs.http.fields import Headers, items_of
 _WITH_PORT = re.compile(r"\[(.+)\](?::[0-9]+)?|([0-9.]+):[0-9]+")
 _TLS_VERSION = re.compile(r"(?:TLSv)?(1\.[0-9])")
 _OLDEST_TLS = "1.0"
+_PROXY_HEADERS = ("forwarded", "via", "x-forwarded-", "x-real-ip")
 
 
 class Peer(Protocol):
@@ -38,6 +39,14 @@ def is_secure(settings: HttpSettings, peer: str, headers: Headers) -> bool:
         # A proxy may append to what its client has sent.
         return {one.lower() for one in items_of(headers, "X-Forwarded-Proto")} == {"https"}
     return settings.has_tls
+
+
+def is_confidential(settings: HttpSettings, peer: str, headers: Headers) -> bool:
+    """Return whether no network has seen a request in clear: it came with TLS, or from loopback without a proxy."""
+    if is_secure(settings, peer, headers):
+        return True
+    is_proxied = any(name.lower().startswith(_PROXY_HEADERS) for name in headers)
+    return not is_proxied and ip_address(_hop(peer, ())[0]).is_loopback
 
 
 def tls_version(settings: HttpSettings, peer: Peer, headers: Headers) -> str | None:

@@ -23,6 +23,7 @@ from dynafs.http.common_fields import COMMON_HEADERS, DEFAULT_CONTENT_SECURITY_P
 from dynafs.http.connections.connection_events import ConnectionEvents
 from dynafs.http.connections.connection_limits import ConnectionLimits
 from dynafs.http.errors import error_parts
+from dynafs.http.request_log import redacted
 from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 
@@ -358,7 +359,7 @@ class ClientConnection(web.RequestHandler):
             self._events.malformed(type(exc).__name__, self.address)
             response = self._error_response(self._refusal_of(exc))
         else:
-            log.error("http.failed", method=request.method, path=request.raw_path[:500], exc_info=exc)
+            log.error("http.failed", method=request.method, path=redacted(request.raw_path)[:500], exc_info=exc)
             response = self._error_response(DynafsError("internal error; see the node's log"))
         if request.writer.output_size > 0:
             raise ConnectionError("a part of another response was sent")

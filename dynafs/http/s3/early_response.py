@@ -3,11 +3,12 @@
 The id of a new version is decided by its commit, so an early response cannot have it, nor the 412 of a condition.
 """
 
+from collections.abc import Mapping
+
 from dynafs.errors import DynafsError
-from dynafs.http.heartbeat import EarlyResponse
+from dynafs.http.heartbeat import HEARTBEAT, EarlyResponse
 from dynafs.http.s3.call import S3Call, copy_source_in
 from dynafs.http.s3.documents import PROLOG
-from dynafs.http.s3.unsupported import encryption_field
 from dynafs.services import Services
 
 #: Only for these do clients look for an error in the body of a 200.
@@ -20,8 +21,13 @@ async def early_response(services: Services, call: S3Call) -> EarlyResponse | No
     # Interim responses restart botocore's read timeout, but not the header timeout of Go's clients.
     if needs_head and "botocore/" in call.headers.get("User-Agent", "").lower():
         return None
-    fields = {"Content-Type": "application/xml", **encryption_field(services.settings.s3)}
-    return EarlyResponse(fields, PROLOG.encode(), is_last_resort=needs_head)
+    return EarlyResponse({"Content-Type": "application/xml"}, PROLOG.encode(), is_last_resort=needs_head)
+
+
+def report_early(call: S3Call, encryption: Mapping[str, str]) -> None:
+    """Set the headers by which an early response reports the encryption of the result."""
+    if (heartbeat := call.request.get(HEARTBEAT)) is not None:
+        heartbeat.fields = encryption
 
 
 async def _has_versions(services: Services, call: S3Call) -> bool:

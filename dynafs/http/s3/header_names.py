@@ -23,6 +23,24 @@ ROUTINE = frozenset({
 CACHED_MAX = 64
 
 
+class KeyHeaders(NamedTuple):
+    """The names of the headers that carry a customer key (SSE-C)."""
+
+    algorithm: str
+    key: str
+    md5: str
+
+
+ENCRYPTION = "x-amz-server-side-encryption"
+CUSTOMER, SOURCE_CUSTOMER = (
+    KeyHeaders(f"{prefix}-customer-algorithm", f"{prefix}-customer-key", f"{prefix}-customer-key-md5")
+    for prefix in (ENCRYPTION, "x-amz-copy-source-server-side-encryption")
+)
+KEY_HEADERS = frozenset(CUSTOMER + SOURCE_CUSTOMER)
+#: A presigned URL that signs the algorithm may leave these to its holder.
+HOLDERS_KEY = (CUSTOMER.key, CUSTOMER.md5)
+
+
 class HeaderNames(NamedTuple):
     """Names in lower case, each once. amazon: those that begin with x-amz-. total: number of distinct names."""
 

@@ -11,7 +11,8 @@ from typing import NamedTuple
 
 from dynafs.http.fields import Headers
 from dynafs.http.s3.errors import S3Error
-from dynafs.http.s3.parsing import V2_PREFIX, S3Request
+from dynafs.http.s3.header_names import CUSTOMER, HOLDERS_KEY
+from dynafs.http.s3.parsing import V2_PREFIX, S3Request, Scheme
 from dynafs.http.s3.signature import SKEW_S_MAX, read_date
 from dynafs.wire.hashing import mac_of
 
@@ -64,11 +65,17 @@ class OldClaim(NamedTuple):
         chosen = sorted((name, value) for name, value in request.pairs if name in _SUBRESOURCES)
         if any(_NEXT_FIELD.search(value) for _, value in chosen):
             return False
-        right = b64encode(mac_of(secret.encode(), self._text(request, chosen), "sha1"))
-        return hmac.compare_digest(right, self.signature.encode("utf-8", "replace"))
+        may_add_key = request.scheme is Scheme.V2_QUERY and CUSTOMER.algorithm in request.names.amazon
+        for unsigned in ((), HOLDERS_KEY) if may_add_key else ((),):
+            right = b64encode(mac_of(secret.encode(), self._text(request, chosen, unsigned), "sha1"))
+            if hmac.compare_digest(right, self.signature.encode("utf-8", "replace")):
+                return True
+        return False
 
-    def _text(self, request: S3Request, chosen: Sequence[tuple[str, str]]) -> bytes:
+    def _text(self, request: S3Request, chosen: Sequence[tuple[str, str]], unsigned: Sequence[str]) -> bytes:
         fields = {name.lower(): value.strip(" \t") for name, value in request.headers.items()}
+        for name in unsigned:
+            fields.pop(name, None)
         amazon = "".join(f"{name}:{fields[name]}\n" for name in sorted(fields) if name.startswith("x-amz-"))
         resource = f"/{request.bucket}{request.path}" if request.is_virtual_hosted else request.path
         if "/" not in resource[1:] and resource != "/":

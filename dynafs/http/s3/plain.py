@@ -16,6 +16,7 @@ from dynafs.http.s3.call import checksums_of, wants_checksum
 from dynafs.http.s3.errors import error_parts
 from dynafs.http.s3.exact_attributes import exact_values
 from dynafs.http.s3.files.objects import ObjectOperations
+from dynafs.http.s3.header_names import KEY_HEADERS
 from dynafs.http.s3.minio import API_BUCKET
 from dynafs.http.s3.parsing import OVERRIDES, parse_request
 from dynafs.http.s3.permissions import access_of
@@ -51,6 +52,8 @@ class S3Reads:
         DynafsError."""
         parsed = parse_request(read.method, read.path, read.headers, self._domains)
         if not parsed.key or not parsed.query.keys() <= _PLAIN_QUERY or self._exchange.rates.is_on:
+            return None
+        if parsed.hoisted & KEY_HEADERS:
             return None
         if parsed.bucket == API_BUCKET:
             return None  # perhaps a probe or a call of MinIO's APIs, which the server tells apart

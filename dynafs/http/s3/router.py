@@ -20,10 +20,12 @@ from dynafs.http.s3.files.attributes import AttributeOperations
 from dynafs.http.s3.files.deletion import DeletionOperations
 from dynafs.http.s3.files.multipart import MultipartOperations
 from dynafs.http.s3.files.objects import ObjectOperations
+from dynafs.http.s3.header_names import KEY_HEADERS
 from dynafs.http.s3.listing import ListingOperations
 from dynafs.http.s3.old_signature import check_link_covers
 from dynafs.http.s3.parsing import PARAMETERS, S3Request, Scheme
 from dynafs.http.s3.permissions import CHECKED_ELSEWHERE, sets_tags
+from dynafs.http.s3.sse import customer_key_in, encryption_fields
 from dynafs.http.s3.subresources.acl import AclOperations
 from dynafs.http.s3.subresources.cors import CorsOperations
 from dynafs.http.s3.subresources.encryption import EncryptionOperations
@@ -87,7 +89,7 @@ OPERATIONS: Mapping[tuple[str, str, str], Operation] = {
         "PutBucketEncryption", Action.PUT_ENCRYPTION, EncryptionOperations.replace
     ),
     ("DELETE", "bucket", "encryption"): Operation(
-        "DeleteBucketEncryption", Action.PUT_ENCRYPTION, BucketOperations.remove_configuration
+        "DeleteBucketEncryption", Action.PUT_ENCRYPTION, EncryptionOperations.remove
     ),
     ("GET", "bucket", "acl"): Operation("GetBucketAcl", Action.GET_BUCKET_ACL, AclOperations.show_of_bucket),
     ("PUT", "bucket", "acl"): Operation("PutBucketAcl", Action.PUT_BUCKET_ACL, AclOperations.replace_of_bucket),
@@ -182,7 +184,7 @@ _ON_CONFIGURATIONS: Mapping[str, Operation] = {
 INSTEAD: Mapping[str, str] = {
     "accelerate": "send requests to any node of the cluster",
     "analytics": "use the metrics of the nodes at /metrics",
-    "encryption": "encrypt the disks of the nodes, or the files before they are sent",
+    "encryption": "to change the encryption of a file, copy it onto itself",
     "events": "listen with a GET of one bucket",
     "intelligent-tiering": "all files are on the disks of the nodes",
     "inventory": "use ListObjectsV2",
@@ -290,8 +292,12 @@ class S3Router:
             call = call._replace(version_id=version_id, access=call.access.on_version(version_id))
         try:
             operation = await check_request(call.access, route, call.parsed, call.version_id)
+            settings = self._services.settings
+            if call.parsed.names.amazon & KEY_HEADERS:
+                call = call._replace(customer_key=customer_key_in(call.headers, call.request, settings.http))
             if operation.name in EARLY_OPERATIONS and (heartbeat := call.request.get(HEARTBEAT)) is not None:
                 heartbeat.choose = partial(early_response, self._services, call)
+                heartbeat.fields = encryption_fields(settings.s3, None, call.customer_key)
             return await self._handlers[operation.handler](call)
         except DynafsError as error:
             await call.access.check_absence(error, action_on(action, call.version_id), call.bucket, call.parsed.key)

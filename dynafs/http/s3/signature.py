@@ -21,6 +21,7 @@ import msgspec
 
 from dynafs.http.fields import Headers
 from dynafs.http.s3.errors import S3Error
+from dynafs.http.s3.header_names import CUSTOMER, HOLDERS_KEY
 from dynafs.http.s3.parsing import QUERY_FIELDS_CACHED_MAX, V4_QUERY_FIELDS, S3Request
 from dynafs.wire.hashing import mac_of
 
@@ -176,7 +177,8 @@ def check_signed_headers(claim: Claim, request: S3Request) -> None:
     way, and change what the request does."""
     if "host" not in claim.signed:
         raise S3Error("AccessDenied", "the signature must cover the header host")
-    if added := request.names.amazon.difference(claim.signed, request.hoisted, _HARMLESS):
+    free = HOLDERS_KEY if claim.lifetime_s is not None and CUSTOMER.algorithm in request.names.amazon else ()
+    if added := request.names.amazon.difference(claim.signed, request.hoisted, _HARMLESS, free):
         raise S3Error("AccessDenied", f"There were headers present in the request which were not signed: {min(added)}")
 
 

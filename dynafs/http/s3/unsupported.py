@@ -9,19 +9,17 @@ import re
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from dynafs.config import S3Settings
 from dynafs.errors import NotSupported
 from dynafs.http.fields import WRITE_METHODS, Headers
 from dynafs.http.s3.errors import S3Error
+from dynafs.http.s3.header_names import CUSTOMER, ENCRYPTION
 from dynafs.http.s3.parsing import S3Request
 
-ENCRYPTION = "X-Amz-Server-Side-Encryption"
-#: In responses of nodes with encrypted disks.
-ENCRYPTED = {ENCRYPTION: "AES256"}
 LOCK_HEADERS = ("x-amz-object-lock-mode", "x-amz-object-lock-retain-until-date", "x-amz-object-lock-legal-hold")
+_ACCEPTED = frozenset({*LOCK_HEADERS, ENCRYPTION, *CUSTOMER})
 #: {beginning of header names that change what a write means: what to do instead}
 _REFUSED = {
-    "x-amz-server-side-encryption": "encrypt the disks of the nodes; s3.has_encrypted_disks then allows AES256",
+    ENCRYPTION: "use AES256 alone, or a customer key",
     "x-amz-object-lock-": f"use {', '.join(LOCK_HEADERS)}",
     "x-amz-website-redirect-location": "redirect in a proxy",
     "x-amz-write-offset-bytes": "use a multipart upload",
@@ -55,7 +53,7 @@ class _Rule(NamedTuple):
 _STORES = ("PutObject", "CopyObject", "CompleteMultipartUpload")
 _UNCONDITIONAL = ("DeleteObjects", "DeleteBucket", *_AMENDMENTS)
 _RULES = (
-    _Rule("x-amz-(copy-source-)?server-side-encryption-customer-.*", (), "encrypt files before they are sent"),
+    _Rule("x-amz-(copy-source-)?server-side-encryption-customer-(?!(algorithm|key|key-md5)$).*", (), "check its name"),
     # Version 2 signs this header but not the subresource, without which a link would yield the contents.
     _Rule("x-amz-object-attributes", ("GetObject",), "add ?attributes"),
     _Rule("x-amz-rename-source", (), "use CopyObject, then DeleteObject"),
@@ -121,17 +119,10 @@ def _is_redundant(name: str, request: S3Request) -> bool:
     return "method" in name and headers[name] == request.method
 
 
-def encryption_field(settings: S3Settings) -> Mapping[str, str]:
-    """Return the response header that reports how a file or part is encrypted, if it is."""
-    return ENCRYPTED if settings.has_encrypted_disks else {}
-
-
-def check_write(headers: Headers, settings: S3Settings) -> None:
+def check_write(headers: Headers) -> None:
     """Raise NotSupported for header fields that change what a write means."""
     for name in headers:
         lower = name.lower()
-        if lower == ENCRYPTION.lower() and settings.has_encrypted_disks and headers[name] == ENCRYPTED[ENCRYPTION]:
-            continue
         for beginning, instead in _REFUSED.items():
-            if lower.startswith(beginning) and lower not in LOCK_HEADERS:
+            if lower.startswith(beginning) and lower not in _ACCEPTED:
                 raise NotSupported(f"{lower} is not supported; {instead}", field=lower)

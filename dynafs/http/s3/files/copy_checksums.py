@@ -4,9 +4,10 @@ import asyncio
 from base64 import b64encode
 from contextlib import closing
 
-from dynafs.files import FileName, Version
+from dynafs.files import Version
 from dynafs.files.ranges import ByteRange
 from dynafs.files.version import CHECKSUM_TYPE_FIELD, checksum_field
+from dynafs.gateway import CopySource
 from dynafs.http.access.callers import share_of
 from dynafs.http.connections.pace import Pace
 from dynafs.http.s3.call import S3Call
@@ -24,11 +25,12 @@ def may_checksum_parts(services: Services) -> bool:
 
 
 async def copied_checksum(
-    call: S3Call, services: Services, source: FileName, version: Version, span: ByteRange, algorithm: str
+    call: S3Call, services: Services, source: CopySource, version: Version, span: ByteRange, algorithm: str
 ) -> dict[str, str]:
     """Return the metadata with the checksum of a range of a version. algorithm: in lower case. Raises S3Error,
     ChunkUnavailable, Overloaded."""
-    checksum, field, stored = new_checksum(algorithm), checksum_field(algorithm), version.metadata
+    checksum, field = new_checksum(algorithm), checksum_field(algorithm)
+    stored = services.gateway.unlock(version, source.customer_key).metadata
     if (
         span == ByteRange(0, version.size_bytes)
         and field in stored
@@ -36,7 +38,7 @@ async def copied_checksum(
     ):
         return {field: stored[field]}
     client = Pace(share_of(call.request), services.settings.http)
-    with closing(await services.gateway.open(source, version, [span], client)) as download:
+    with closing(await services.gateway.open(source.name, version, [span], client, source.customer_key)) as download:
         async for piece in download.pieces():
             checksum.update(bytes(piece.data))
             await asyncio.sleep(0)  # cached chunks arrive without a wait, and a large file must not block the node

@@ -3,6 +3,7 @@
 import re
 import time
 from collections.abc import Mapping, Sequence
+from functools import partial
 
 from aiohttp import web
 
@@ -20,7 +21,6 @@ from dynafs.http.s3.call import (
     attributes_of,
     check_source,
     checksum_elements,
-    checksums_of,
     iso_time,
     location_of,
     source_of,
@@ -30,6 +30,7 @@ from dynafs.http.s3.call import (
 )
 from dynafs.http.s3.checksums import SIZES_BYTES, check_type, default_type, new_checksum
 from dynafs.http.s3.documents import Element
+from dynafs.http.s3.early_response import report_early
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.etags import marked_etag, shown_etag, stored_etag
 from dynafs.http.s3.exact_attributes import attributes_in_body
@@ -37,11 +38,12 @@ from dynafs.http.s3.files.copy_checksums import copied_checksum, may_checksum_pa
 from dynafs.http.s3.files.parts import described
 from dynafs.http.s3.listing import ListingQuery
 from dynafs.http.s3.permissions import CHECKED_ELSEWHERE
+from dynafs.http.s3.sse import asked_encryption, encryption_fields
 from dynafs.http.s3.subresources.acl import acl_field, given_acl
 from dynafs.http.s3.subresources.lifecycle import abortion_of
 from dynafs.http.s3.subresources.locks import given_lock
 from dynafs.http.s3.subresources.tags import given_field
-from dynafs.http.s3.unsupported import check_write, encryption_field
+from dynafs.http.s3.unsupported import check_write
 from dynafs.http.s3.versions import SOURCE_VERSION_HEADER, new_version_field, reading_copy_source, version_field
 from dynafs.multipart.open_uploads import OpenUpload
 from dynafs.multipart.part_choice import Completion, WantedPart
@@ -60,7 +62,7 @@ class MultipartOperations:
 
     def __init__(self, services: Services) -> None:
         self._services, self._uploads = services, services.multipart
-        self._encrypted = encryption_field(services.settings.s3)
+        self._encrypted = partial(encryption_fields, services.settings.s3)
 
     async def create(self, call: S3Call) -> web.StreamResponse:
         """Begin an upload."""
@@ -72,7 +74,8 @@ class MultipartOperations:
             attributes, tags = attributes_of(call.headers), given_field(call.headers)
         early = call.access.deferring(*CHECKED_ELSEWHERE["CreateMultipartUpload"])
         await early.check_completion(name)
-        check_write(call.headers, self._services.settings.s3)
+        check_write(call.headers)
+        encryption = await asked_encryption(self._services, name.bucket, call.headers, call.customer_key)
         acl = acl_field(await given_acl(early, name, call.headers))
         kind, checksum_fields = _checksum_type(call.headers), _checksum_fields(call.headers)
         metadata = {
@@ -85,11 +88,12 @@ class MultipartOperations:
         info = BodyInfo(None, attributes.content_type or "", metadata, has_md5_etag=True)
         algorithm = checksum_fields.get("X-Amz-Checksum-Algorithm", "").lower()
         lock = await given_lock(call.access, name, call.headers)
-        upload_id, session = await self._uploads.begin(Write(name, lock=lock), info, algorithm, is_listed=True)
+        write = Write(name, lock=lock, encryption=encryption)
+        upload_id, session = await self._uploads.begin(write, info, algorithm, is_listed=True)
         return xml_response(
             "InitiateMultipartUploadResult", {"Bucket": name.bucket, "Key": name.path, "UploadId": upload_id},
             headers={
-                **checksum_fields, **self._encrypted, **confirmed,
+                **checksum_fields, **self._encrypted(session.seal, call.customer_key), **confirmed,
                 **await abortion_of(self._services, name, session.began_unix_ms),
             },
         )  # fmt: skip
@@ -97,41 +101,42 @@ class MultipartOperations:
     async def put_part(self, call: S3Call) -> web.StreamResponse:
         """Store a part, or replace it."""
         upload_id, session, number = await self._find_for_part(call)
-        metadata: dict[str, str] = {}
-        body, pace = call.body(self._services, metadata, declared=session.checksum_algorithm)
-        info = BodyInfo(body.size_bytes, metadata=metadata, expected=body.expected, client=pace, has_md5_etag=True)
+        checksum: dict[str, str] = {}
+        body, pace = call.body(self._services, checksum, declared=session.checksum_algorithm)
+        info = BodyInfo(body.size_bytes, metadata=checksum, expected=body.expected, client=pace, has_md5_etag=True)
         version = await self._uploads.put_part(
-            upload_id, number, session, info, body.pieces(), call.access.permit.recheck
+            upload_id, number, session, info, body.pieces(), call.access.permit.recheck, call.customer_key
         )
-        return web.Response(
-            headers={"ETag": shown_etag(self._services, version), **checksums_of(version), **self._encrypted}
-        )
+        encrypted = self._encrypted(session.seal, call.customer_key)
+        return web.Response(headers={"ETag": shown_etag(self._services, version), **checksum, **encrypted})
 
     async def copy_part(self, call: S3Call) -> web.StreamResponse:
-        """Make a part of a range of another file; whole chunks do not move."""
+        """Make a part of a range of another file; between plain files, whole chunks do not move."""
         services, source = self._services, await source_of(call, self._services)
         upload_id, session, number = await self._find_for_part(call)
+        report_early(call, encrypted := self._encrypted(session.seal, call.customer_key))
         async with reading_copy_source(call.access, source):
             version = await services.gateway.newest(source.name, source.version_id)
         await check_source(call, source, version)
         chosen = _copied_range(call.headers.get("X-Amz-Copy-Source-Range"), version.size_bytes)
         algorithm = session.checksum_algorithm if may_checksum_parts(services) else ""
-        checksum = await copied_checksum(call, services, source.name, version, chosen, algorithm) if algorithm else {}
+        checksum = await copied_checksum(call, services, source, version, chosen, algorithm) if algorithm else {}
         part = await self._uploads.copy_part(
             upload_id, number, session, source.name, version, chosen.start, chosen.stop, checksum,
-            call.access.permit.recheck,
+            call.access.permit.recheck, call.customer_key, source.customer_key,
         )  # fmt: skip
         fields = await version_field(services, source.name.bucket, version.version_id, SOURCE_VERSION_HEADER)
         return xml_response("CopyPartResult", {
             "LastModified": iso_time(part.stamp.wall_ms), "ETag": shown_etag(services, part),
             **checksum_elements(checksum),
-        }, headers={**fields, **self._encrypted})  # fmt: skip
+        }, headers={**fields, **encrypted})  # fmt: skip
 
     async def complete(self, call: S3Call) -> web.StreamResponse:
         """Make the file out of the parts that the client names. Asked again, return the same result."""
         services, name = self._services, call.name
         upload_id, session = await self._find(call)
         await call.access.check_preconditions(session)
+        report_early(call, encrypted := self._encrypted(session.seal, call.customer_key))
         listed = (await call.document(services, "CompleteMultipartUpload", has_checksum=False)).all("Part")
         wanted = _listed_parts(listed)
         _check_same_type(call.headers, session)
@@ -139,26 +144,29 @@ class MultipartOperations:
 
         def describe(parts: Sequence[Version]) -> dict[str, str]:
             metadata.update(described(parts, session.metadata.get(CHECKSUM_TYPE_FIELD, "")))
-            _check_parts(listed, parts, _checksum_kind(session))
+            if session.keeps_checksums:  # else the random ETag names the very request whose checksum was verified
+                _check_parts(listed, parts, _checksum_kind(session))
             _check_whole(call.headers, parts, metadata)
             return metadata
 
-        completion = Completion(wanted, PART_SIZE_BYTES_MIN, describe)
+        completion = Completion(wanted, PART_SIZE_BYTES_MIN, describe, call.customer_key)
         done, _ = await written(self._uploads.complete(upload_id, session, write_of(call), completion), name)
         if not metadata:
-            metadata = await self._stored(done)
+            metadata = await self._stored(done, call.customer_key)
         return xml_response("CompleteMultipartUploadResult", {
             "Location": location_of(call.request, call.parsed, name.path), "Bucket": name.bucket, "Key": name.path,
             "ETag": marked_etag(services, done.etag, is_md5=session.has_md5_etags), **checksum_elements(metadata),
-        }, headers={**new_version_field(done.version_id), **self._encrypted})  # fmt: skip
+        }, headers={**new_version_field(done.version_id), **encrypted})  # fmt: skip
 
-    async def _stored(self, done: UploadSession) -> dict[str, str]:
+    async def _stored(self, done: UploadSession, customer_key: bytes | None) -> dict[str, str]:
         """Return the metadata of a file that was completed before, none if another client has replaced it."""
         try:
             version = await self._services.gateway.newest(done.name, done.version_id or None)
         except (NotFound, VersionIsMarker):
             return {}
-        return version.metadata if version.etag == done.etag else {}
+        if version.etag != done.etag:
+            return {}
+        return (version if customer_key is None else self._services.gateway.unlock(version, customer_key)).metadata
 
     async def abort(self, call: S3Call) -> web.StreamResponse:
         """Delete an upload and its parts."""
@@ -179,6 +187,8 @@ class MultipartOperations:
         most = call.number("max-parts", PARTS_SHOWN_MAX, PARTS_SHOWN_MAX)
         after = call.number("part-number-marker", 0, PARTS_MAX)
         parts = await self._uploads.parts(upload_id, after, most + 1)
+        if (key := session.checksum_key(call.customer_key)) is not None:
+            parts = [(number, key.revealed(part)) for number, part in parts]
         shown, is_truncated = parts[:most], len(parts) > most
         return xml_response("ListPartsResult", {
             "Bucket": session.bucket, "Key": session.path, "UploadId": upload_id, "Initiator": OWNER, "Owner": OWNER,
@@ -328,6 +338,6 @@ def _check_whole(headers: Headers, parts: Sequence[Version], metadata: Mapping[s
         if given is None:
             continue
         if actual is None:
-            raise S3Error("InvalidRequest", f"the {algorithm} cannot be checked: send it with every part, too")
+            raise S3Error("InvalidRequest", f"the {algorithm} cannot be checked: create the upload with this algorithm")
         if given.partition("-")[0] != actual.partition("-")[0]:
             raise S3Error("BadDigest", f"The {algorithm} you specified did not match the calculated checksum.")

@@ -14,7 +14,7 @@ from dynafs.files.encoded_words import encoded
 from dynafs.files.ranges import ByteRange
 from dynafs.files.tags import tags_of
 from dynafs.files.version import CHECKSUM_TYPE_FIELD, HEADER_FIELDS
-from dynafs.gateway import UNCHANGED, Attributes, BodyInfo, CopySource
+from dynafs.gateway import SSE_S3, UNCHANGED, Attributes, BodyInfo, CopySource
 from dynafs.http.access.permissions import Access
 from dynafs.http.acls import acl_of_copy
 from dynafs.http.download import Sender
@@ -38,18 +38,21 @@ from dynafs.http.s3.call import (
     written,
     xml_response,
 )
+from dynafs.http.s3.early_response import report_early
 from dynafs.http.s3.errors import S3Error
 from dynafs.http.s3.etags import shown_etag
 from dynafs.http.s3.exact_attributes import exact_values
 from dynafs.http.s3.files.copy_checksums import copied_checksum
 from dynafs.http.s3.files.parts import is_multipart, part_checksum, parts_of
 from dynafs.http.s3.files.write_options import put_options
+from dynafs.http.s3.header_names import ENCRYPTION, KEY_HEADERS
 from dynafs.http.s3.parsing import CONTROL, OVERRIDES
+from dynafs.http.s3.sse import ENCRYPTED, asked_encryption, encryption_fields
 from dynafs.http.s3.subresources.acl import given_acl
 from dynafs.http.s3.subresources.lifecycle import expiration_of
 from dynafs.http.s3.subresources.locks import given_lock, lock_fields
 from dynafs.http.s3.subresources.tags import COUNT_HEADER, HEADER, given_tags
-from dynafs.http.s3.unsupported import ENCRYPTION, check_write, encryption_field
+from dynafs.http.s3.unsupported import check_write
 from dynafs.http.s3.versions import (
     SOURCE_VERSION_HEADER,
     action_on,
@@ -61,7 +64,7 @@ from dynafs.multipart.upload_sessions import PARTS_MAX
 from dynafs.services import Services
 
 #: Header fields that let a client copy a file onto itself: it asks for another storage class, checksum or encryption.
-_CHANGES = frozenset({"x-amz-storage-class", "x-amz-checksum-algorithm", ENCRYPTION.lower()})
+_CHANGES = frozenset({"x-amz-storage-class", "x-amz-checksum-algorithm", ENCRYPTION, *KEY_HEADERS})
 
 
 class ObjectOperations:
@@ -70,27 +73,37 @@ class ObjectOperations:
     def __init__(self, services: Services) -> None:
         self._services = services
         self._sender = Sender(services.gateway, services.settings.http)
-        self._encrypted = encryption_field(services.settings.s3)
+        self._encrypted = partial(encryption_fields, services.settings.s3)
+        self._of_plain_files = self._encrypted()
 
     async def put(self, call: S3Call) -> web.StreamResponse:
         """Store the body."""
         services, name, headers = self._services, call.name, call.headers
-        metadata, lock = await put_options(services, call, name)
-        content_type, write = content_type_of(headers), write_of(call, lock=lock)
+        metadata, lock, encryption = await put_options(services, call, name)
+        content_type, write = content_type_of(headers), write_of(call, lock=lock, encryption=encryption)
         body, pace = call.body(services, metadata)
         if body.size_bytes is None and "Transfer-Encoding" not in headers:
             raise S3Error("MissingContentLength", "You must provide the Content-Length HTTP header.")
         info = BodyInfo(body.size_bytes, content_type, metadata, body.expected, pace, has_md5_etag=True)
         version = (await written(services.gateway.put(write, info, body.pieces()), name)).receipt.version
         fields = new_version_field(version.version_id) | await expiration_of(services, name, version)
+        encrypted = self._of_plain_files
+        if version.seal is not None:
+            version, encrypted = self._unlocked(version, call.customer_key)
         return ReadyResponse(
-            200, {"ETag": shown_etag(services, version), **checksums_of(version), **self._encrypted, **fields}
+            200, {"ETag": shown_etag(services, version), **checksums_of(version), **encrypted, **fields}
         )
+
+    def _unlocked(self, version: Version, customer_key: bytes | None) -> tuple[Version, Mapping[str, str]]:
+        """Check the key of a request; return the version with readable checksums, and the headers of its encryption."""
+        return self._services.gateway.unlock(version, customer_key), self._encrypted(version.seal, customer_key)
 
     async def get(self, call: S3Call) -> web.StreamResponse:
         """Send a file, or a range of it, or only its header fields."""
         request, name, now_s = call.request, call.name, time.time()
-        version, fields = await self.find(call.access, name, call.sender, call.parsed.query, call.version_id)
+        version, fields = await self.find(
+            call.access, name, call.sender, call.parsed.query, call.version_id, call.customer_key
+        )
         fields |= exact_values(call.headers, version)
         current, conditions = Validators(version.etag, version.modified_ms // 1000), read_conditions_of(call)
         if conditions is not None and not needs_contents(conditions, current, now_s):
@@ -111,7 +124,7 @@ class ObjectOperations:
         if version.inline is not None and version.seal is None:
             return ReadyResponse(status, fields, version.inline[chosen.start : chosen.stop])
         response = web.StreamResponse(status=status, headers=fields)
-        return await self._sender.send(request, name, version, [chosen], response)
+        return await self._sender.send(request, name, version, [chosen], response, call.customer_key)
 
     async def find(
         self,
@@ -120,13 +133,18 @@ class ObjectOperations:
         sender: authentication.Sender,
         query: Mapping[str, str],
         version_id: str | None = None,
+        customer_key: bytes | None = None,
     ) -> tuple[Version, dict[str, str]]:
         """Return a version of a file, and the fields of a response with all of it but its length and checksum."""
         services = self._services
         version = (await services.gateway.stat(name, version_id=version_id)).files[0]
         reading = action_on(Action.GET_FILE, version_id)
         await access.confirm(reading, name, version)
+        encrypted = self._of_plain_files
+        if version.seal is not None or customer_key is not None:
+            version, encrypted = self._unlocked(version, customer_key)
         fields = self._fields(version, sender, query)
+        fields |= encrypted
         if sender.caller.is_known and (tags := tags_of(version)):
             counting = action_on(Action.GET_FILE_TAGS, version_id)
             if await access.includes(reading, counting, name.bucket, name.path, file=version):
@@ -144,7 +162,6 @@ class ObjectOperations:
             "ETag": shown_etag(self._services, version),
             "Last-Modified": http_date(min(version.modified_ms // 1000, int(time.time()))),
             "Accept-Ranges": "bytes",
-            **self._encrypted,
             **version.fields_in(HEADER_FIELDS),
         }
         for name, text in version.user_metadata.items():
@@ -161,34 +178,42 @@ class ObjectOperations:
         return fields
 
     async def copy(self, call: S3Call) -> web.StreamResponse:
-        """Copy a file, without moving its contents; onto itself, to change its metadata or restore a version."""
+        """Copy a file; onto itself, to change its metadata or its encryption, or to restore a version."""
         services, name, headers = self._services, call.name, call.headers
-        check_write(headers, services.settings.s3)
+        check_write(headers)
+        encryption = await asked_encryption(services, name.bucket, headers, call.customer_key)
+        is_by_store = await services.file_keys.chosen(name.bucket, encryption) == SSE_S3
+        if is_by_store:
+            report_early(call, ENCRYPTED)
         acl = await given_acl(call.access, name, headers)
         source = await source_of(call, services)
         directive = headers.get("X-Amz-Metadata-Directive", "COPY").upper()
         if directive not in ("COPY", "REPLACE"):
             raise S3Error("InvalidArgument", "Unknown metadata directive.")
         has_new_tags = _tagging_directive(headers) == "REPLACE"
-        is_in_place = source == CopySource(name)
-        if is_in_place and directive == "COPY" and not has_new_tags and _CHANGES.isdisjoint(map(str.lower, headers)):
+        is_in_place = source.name == name and source.version_id is None
+        has_changes = directive == "REPLACE" or has_new_tags or is_by_store
+        if is_in_place and not has_changes and _CHANGES.isdisjoint(map(str.lower, headers)):
             raise S3Error(
                 "InvalidRequest",
                 "This copy request is illegal because it is trying to copy an object to itself without changing the "
                 "object's metadata, storage class, website redirect location or encryption attributes.",
             )
         lock = await given_lock(call.access, name, headers)
-        write = write_of(call, headers["X-Amz-Copy-Source"], lock=lock)
+        write = write_of(call, headers["X-Amz-Copy-Source"], lock=lock, encryption=encryption)
         given = (attributes_of(headers) if directive == "REPLACE" else UNCHANGED)._replace(acl=acl or None)
         if has_new_tags:
             given = given._replace(tags=given_tags(headers))
         attributes = partial(self._copy_attributes, call, source, given)
         async with reading_copy_source(call.access, source):
             if is_in_place and write.condition is None:
-                copied = await written(services.gateway.amend(name, attributes, lock, write.recheck, write.actor), name)
+                copying = services.gateway.amend(
+                    name, attributes, lock, write.recheck, write.actor, encryption, source.customer_key
+                )
             else:
-                copied = await written(services.gateway.copy(source, write, attributes), name)
-        version = copied.receipt.version
+                copying = services.gateway.copy(source, write, attributes)
+            copied = await written(copying, name)
+        version, encrypted = self._unlocked(copied.receipt.version, call.customer_key)
         fields = await version_field(services, source.name.bucket, copied.source_version_id, SOURCE_VERSION_HEADER)
         fields |= new_version_field(version.version_id) | await expiration_of(services, name, version)
         return xml_response(
@@ -196,7 +221,7 @@ class ObjectOperations:
                 "LastModified": iso_time(version.modified_ms), "ETag": shown_etag(services, version),
                 **checksum_elements(version.metadata),
             },
-            headers={**fields, **self._encrypted},
+            headers={**fields, **encrypted},
         )  # fmt: skip
 
     async def _copy_attributes(
@@ -204,6 +229,8 @@ class ObjectOperations:
     ) -> Attributes:
         """Return the attributes of a copy of this version. Raises PreconditionFailed if it is not to be copied."""
         await check_source(call, source, version)
+        if version.seal is not None and source.customer_key is None and call.customer_key is None:
+            report_early(call, ENCRYPTED)  # the copy of an SSE-S3 file stays encrypted
         if given.acl is None:
             given = given._replace(acl=await acl_of_copy(call.access, source, call.name, version))
         if given.tags is None:
@@ -212,7 +239,7 @@ class ObjectOperations:
         if not algorithm:
             return given
         whole = ByteRange(0, version.size_bytes)
-        checksum = await copied_checksum(call, self._services, source.name, version, whole, algorithm)
+        checksum = await copied_checksum(call, self._services, source, version, whole, algorithm)
         return given._replace(checksum={**checksum, CHECKSUM_TYPE_FIELD: "FULL_OBJECT"})
 
 

@@ -2,7 +2,9 @@
 
 from dynafs.files import FileName
 from dynafs.files.history.locks import NO_LOCK, Lock
+from dynafs.gateway import Encryption
 from dynafs.http.s3.call import S3Call, attributes_of
+from dynafs.http.s3.sse import asked_encryption
 from dynafs.http.s3.subresources.acl import acl_field, given_acl
 from dynafs.http.s3.subresources.locks import given_lock
 from dynafs.http.s3.subresources.tags import given_field
@@ -10,12 +12,16 @@ from dynafs.http.s3.unsupported import check_write
 from dynafs.services import Services
 
 
-async def put_options(services: Services, call: S3Call, name: FileName) -> tuple[dict[str, str], Lock]:
-    """Return the metadata and the lock of the new file. Raises DynafsError for an invalid or forbidden option."""
+async def put_options(
+    services: Services, call: S3Call, name: FileName
+) -> tuple[dict[str, str], Lock, Encryption | None]:
+    """Return the metadata, lock and encryption of the new file. Raises DynafsError for an invalid or forbidden one."""
     if not call.parsed.names.options:
-        return {}, NO_LOCK
+        return {}, NO_LOCK, None
     options = call.parsed.options
-    check_write(options, services.settings.s3)
+    check_write(options)
+    encryption = await asked_encryption(services, name.bucket, options, call.customer_key)
     acl = acl_field(await given_acl(call.access, name, options))
     lock, attributes = await given_lock(call.access, name, options), attributes_of(options)
-    return {**(attributes.metadata or {}), **(attributes.header_fields or {}), **given_field(options), **acl}, lock
+    metadata = {**(attributes.metadata or {}), **(attributes.header_fields or {}), **given_field(options), **acl}
+    return metadata, lock, encryption

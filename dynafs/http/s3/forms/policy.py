@@ -10,6 +10,7 @@ import msgspec
 
 from dynafs.config.user_files import without_bom
 from dynafs.http.s3.errors import S3Error
+from dynafs.http.s3.header_names import CUSTOMER
 
 #: Fields that need no condition: the signature, what is signed, and what is sent.
 _FREE = frozenset({"awsaccesskeyid", "file", "policy", "signature", "x-amz-signature"})
@@ -33,7 +34,8 @@ class Condition(NamedTuple):
 
     def __str__(self) -> str:
         """Return the condition as errors name it."""
-        return f'["{"starts-with" if self.is_prefix else "eq"}", "${self.field}", "{self.value}"]'
+        value = "..." if self.field == CUSTOMER.key else self.value
+        return f'["{"starts-with" if self.is_prefix else "eq"}", "${self.field}", "{value}"]'
 
     def is_met(self, value: str | None) -> bool:
         """Return whether a field may have this value. value: None for a field that the form lacks."""

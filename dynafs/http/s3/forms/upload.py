@@ -40,11 +40,12 @@ from dynafs.http.s3.forms.fields import FormClaim, SentForm
 from dynafs.http.s3.forms.policy import Policy
 from dynafs.http.s3.parsing import S3Request
 from dynafs.http.s3.permissions import AGELESS, access_of, signature_facts
+from dynafs.http.s3.sse import asked_encryption, customer_key_in, encryption_fields
 from dynafs.http.s3.subresources.acl import HEADER as ACL_HEADER
 from dynafs.http.s3.subresources.acl import acl_field, given_acl
 from dynafs.http.s3.subresources.locks import given_lock
 from dynafs.http.s3.subresources.tags import tags_in
-from dynafs.http.s3.unsupported import check_write, encryption_field
+from dynafs.http.s3.unsupported import check_write
 from dynafs.http.s3.versions import new_version_field
 from dynafs.services import Services
 
@@ -100,9 +101,11 @@ class FormUploads:
         if not fields.get("key"):
             raise S3Error("InvalidArgument", "Bucket POST must contain a field named 'key', before the file")
         name = FileName.parse(parsed.bucket, fields["key"])
-        receipt = await self._store(access, name, headers, sized(form.pieces(), policy), pace)
+        customer_key = customer_key_in(headers, request, self._services.settings.http)
+        receipt = await self._store(access, name, headers, sized(form.pieces(), policy), pace, customer_key)
         request[DETAILS] = [stored_file(name, receipt)]
-        return _response(request, parsed, fields, receipt.version, encryption_field(self._services.settings.s3))
+        encrypted = encryption_fields(self._services.settings.s3, receipt.version.seal, customer_key)
+        return _response(request, parsed, fields, receipt.version, encrypted)
 
     async def _caller_of(self, claim: FormClaim | None, token: str) -> Caller:
         """Return the caller whose key signed a form, or everyone. Raises SignatureRefused."""
@@ -114,7 +117,13 @@ class FormUploads:
         return caller
 
     async def _store(
-        self, access: Access, name: FileName, headers: Headers, contents: AsyncIterator[bytes], pace: Pace
+        self,
+        access: Access,
+        name: FileName,
+        headers: Headers,
+        contents: AsyncIterator[bytes],
+        pace: Pace,
+        customer_key: bytes | None,
     ) -> Receipt:
         services = self._services
         for field in headers:
@@ -124,7 +133,7 @@ class FormUploads:
         access = access.given(tag_facts(tags.get(TAGS_FIELD, "")))
         for action in (Action.PUT_FILE, Action.PUT_FILE_TAGS) if tags else (Action.PUT_FILE,):
             await access.require(action, name.bucket, name.path)
-        check_write(headers, services.settings.s3)
+        check_write(headers)
         acl = acl_field(await given_acl(access, name, headers))
         attributes, condition = attributes_of(headers), write_condition_of(headers)
         metadata = {**(attributes.metadata or {}), **(attributes.header_fields or {}), **tags, **acl}
@@ -137,6 +146,7 @@ class FormUploads:
             recheck=access.permit.recheck,
             event=POST,
             actor=access.actor,
+            encryption=await asked_encryption(services, name.bucket, headers, customer_key),
         )
         info = BodyInfo(None, attributes.content_type or "", metadata, client=pace, has_md5_etag=True)
         return (await written(services.gateway.put(write, info, checked(contents, headers, metadata)), name)).receipt
