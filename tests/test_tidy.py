@@ -101,6 +101,7 @@ def test_every_event_is_in_the_catalogue_and_every_listed_one_is_used() -> None:
 
 #: Settings that nothing outside of config reads, each with why. One that is read by now must leave this list.
 UNREAD = {
+    "master_key_file": "config sets encryption.master_key from it",
     "master_key_previous_file": "config sets encryption.master_key_previous from it",
     "proxy_secret_file": "config sets outbound.proxy_secret from it",
     "secret_previous_file": "config sets cluster.secret_previous from it",

@@ -9,11 +9,12 @@ their caches when the ring changes: available buckets take files even where the 
 """
 
 import asyncio
+from collections.abc import Awaitable, Callable
 from types import TracebackType
 
 from dynafs.catalog.buckets import Buckets
 from dynafs.coordinator.commit_gate import CommitGate
-from dynafs.errors import BucketInUse, DynafsError, OutcomeUnknown
+from dynafs.errors import BucketInUse, DynafsError, MasterKeyUnavailable, OutcomeUnknown
 from dynafs.files import StoredPolicy
 from dynafs.membership.cluster import Cluster
 from dynafs.peers.dispatcher import Dispatcher
@@ -33,6 +34,8 @@ class BucketWrites:
         self._ends: dict[str, asyncio.Event] = {}
         #: differs after this node was out, and so was not asked for a while
         self.term = 0
+        #: changes of encryption that did not wait for this node
+        self.missed_switches = 0
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that delete a bucket."""
@@ -66,6 +69,8 @@ class BucketWrites:
         me = self._cluster.me
         was_away = me in before.away or me in after.away
         self.term += was_away
+        is_late = was_away or me not in before.nodes or me not in after.nodes
+        self.missed_switches += is_late and before.store_keys != after.store_keys
         if was_away or me not in before.nodes or me not in after.nodes or after.version > before.version + 1:
             self.buckets.drop_all()
 
@@ -91,7 +96,7 @@ class BucketWrites:
 class BucketWrite:
     """A request that writes files of one bucket, as a context. Its value is the bucket's policy."""
 
-    __slots__ = ("_bucket", "_is_new", "_term", "_was_asked", "_writes")
+    __slots__ = ("_bucket", "_is_new", "_missed", "_term", "_was_asked", "_writes")
 
     def __init__(self, writes: BucketWrites, bucket: str, *, is_new: bool) -> None:
         self._writes, self._bucket, self._is_new, self._was_asked = writes, bucket, is_new, writes.is_asked
@@ -102,19 +107,29 @@ class BucketWrite:
         buckets, bucket = self._writes.buckets, self._bucket
         self._writes.begin(bucket)
         try:
-            return await (buckets.find_or_make(bucket) if self._is_new else buckets.find_open(bucket))
+            policy = await (buckets.find_or_make(bucket) if self._is_new else buckets.find_open(bucket))
         except BaseException:
             self._writes.end(bucket)
             raise
+        self._missed = self._writes.missed_switches
+        return policy
+
+    async def recheck(self, further: Callable[[], Awaitable[None]] | None = None) -> None:
+        """Raise MasterKeyUnavailable if the request may have chosen a plain file by an outdated ring state."""
+        if self._missed != self._writes.missed_switches:
+            raise MasterKeyUnavailable("this node has only now learned that encryption has changed; repeat the request")
+        if further is not None:
+            await further()
 
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        """End the request. Raises OutcomeUnknown if the bucket may have been deleted meanwhile."""
+        """End the request. Raises OutcomeUnknown if the bucket may have been deleted meanwhile, or `recheck` fails."""
         try:
             if kind is None and not (self._was_asked and self._writes.is_asked and self._term == self._writes.term):
                 self._writes.buckets.drop(self._bucket)
                 await self._writes.buckets.find_open(self._bucket)
+                await self.recheck()
         except DynafsError as failure:
             raise OutcomeUnknown from failure
         finally:

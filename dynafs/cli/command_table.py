@@ -71,6 +71,7 @@ TASKS = {
     "Running nodes": (
         Entry("join-token", "operating.join_token:join_token", "Print a single-use token for `dynafs serve --join`."),
         Entry("config", "nodes.commands:config_app", "Check the settings of a node."),
+        Entry("encryption", "operating.encryption:encryption_app", "Encrypt files at rest, and rotate the master key."),
         Entry("ring", "operating.ring:ring_app", "Show and change which nodes own which data."),
         Entry("node", "operating.maintenance:node_app", "Take a node out of service, and back."),
         Entry("machine", "operating.machines:machine_app", "Drain or restart a machine, or replace a disk."),

@@ -3,6 +3,13 @@
 from collections.abc import Mapping
 
 from dynafs.api.older_clients import CURRENT_FORMAT
+from dynafs.api.operating.encryption import (
+    BucketEncryption,
+    BucketEncryptionChoice,
+    EncryptionChoice,
+    EncryptionStatus,
+    SavedKey,
+)
 from dynafs.api.operating.healing import Healing, HealingChoice, OutNode
 from dynafs.api.operating.jobs import Census, Hints, Jobs, JobStatus
 from dynafs.api.operating.join_tokens import LIFETIME_S, IssuedJoinToken, NewJoinToken
@@ -84,6 +91,29 @@ class OperatorCalls(Connection):
     async def put_node_out(self, node: str) -> Healing:
         """Stop waiting for a node or a machine that is down. It returns by itself."""
         return await self.json("POST", "/v1/ring/out", Healing, data=encoded(OutNode(node)))
+
+    async def encryption(self) -> EncryptionStatus:
+        """Return whether server-side encryption is on, and which members have the master key."""
+        return await self.json("GET", "/v1/encryption", EncryptionStatus)
+
+    async def turn_on_encryption(self, fingerprint: str, *, for_all: bool | None = None) -> EncryptionStatus:
+        """Turn it on for good. fingerprint: of the master key, to confirm that a copy is saved. for_all: whether every
+        bucket encrypts new files; None leaves that as it is."""
+        choice = EncryptionChoice(fingerprint, for_all)
+        return await self.json("PUT", "/v1/encryption", EncryptionStatus, data=encoded(choice))
+
+    async def rotate_encryption(self, fingerprint: str) -> EncryptionStatus:
+        """Move to the master key with this fingerprint, which the nodes have beside the previous one."""
+        return await self.json("POST", "/v1/encryption/rotate", EncryptionStatus, data=encoded(SavedKey(fingerprint)))
+
+    async def bucket_encryption(self, bucket: str) -> BucketEncryption:
+        """Return whether a bucket encrypts all new files."""
+        return await self.json("GET", f"/v1/buckets/{quoted(bucket, 'bucket')}/encryption", BucketEncryption)
+
+    async def set_bucket_encryption(self, bucket: str, *, is_on: bool) -> BucketEncryption:
+        """Choose that. It takes five seconds, after which every node follows the choice."""
+        path = f"/v1/buckets/{quoted(bucket, 'bucket')}/encryption"
+        return await self.json("PUT", path, BucketEncryption, data=encoded(BucketEncryptionChoice(is_on)))
 
     async def expel_node(self, node: str) -> RingKeys:
         """Make the cluster refuse a node, though it has the secret; return the keys of the others."""

@@ -125,7 +125,9 @@ class FileGateway:
         """Store a file. source: its contents; as bytes only up to the inline limit. Raises what `Planner.plan` and
         `Uploader.upload` raise."""
         planner, uploader = self._planner, self._uploader
-        async with planner.guard(write) as policy:
+        async with (guard := planner.guard(write)) as policy:
+            if type(source) is not bytes:  # a body can take longer than the return of this node
+                write = write._replace(recheck=partial(guard.recheck, write.recheck))
             key = await planner.key(write) if write.encryption or self._keys.keyring.may_be_on else None
             plan = planner.plan(await planner.target(write, policy), policy, body, key)
             storing = uploader.store(plan, source) if isinstance(source, bytes) else uploader.upload(plan, source)

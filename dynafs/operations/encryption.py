@@ -11,7 +11,7 @@ from functools import partial
 
 from dynafs.api.operating.encryption import EncryptionStatus, NodeMasterKey
 from dynafs.api.operating.status import Problem
-from dynafs.catalog.all_members import check_all_upgraded, drain_all_members
+from dynafs.catalog.all_members import BRING_BACK, check_all_upgraded, drain_all_members
 from dynafs.catalog.keyring import Keyring
 from dynafs.config import EncryptionSettings
 from dynafs.config.master_key import key_fingerprint
@@ -21,6 +21,7 @@ from dynafs.membership import RingConsensus
 from dynafs.membership.cluster import Cluster
 from dynafs.operations.node_status import NodeReport, StatusSurvey
 from dynafs.ports import Clock
+from dynafs.rebalance.policy_survey import PolicySurvey
 from dynafs.ring.store_keys import StoreKeys
 from dynafs.ring.transition import RingState
 from dynafs.wire.messages.ring import MasterKeyStatus
@@ -35,10 +36,16 @@ class EncryptionControl:
     """What `dynafs encryption` does. Changes raise NotSafe, RequestInvalid, ChangeRefused and RingUndecided."""
 
     def __init__(
-        self, cluster: Cluster, consensus: RingConsensus, keyring: Keyring, surveyor: StatusSurvey, clock: Clock
+        self,
+        cluster: Cluster,
+        consensus: RingConsensus,
+        keyring: Keyring,
+        surveyor: StatusSurvey,
+        policies: PolicySurvey,
+        clock: Clock,
     ) -> None:
         self._cluster, self._consensus, self._keyring = cluster, consensus, keyring
-        self._surveyor, self._clock = surveyor, clock
+        self._surveyor, self._policies, self._clock = surveyor, policies, clock
 
     async def status(self) -> EncryptionStatus:
         """Return the state of the cluster's keys, and of each member's."""
@@ -52,7 +59,13 @@ class EncryptionControl:
         """Allow encrypted files. saved: fingerprint of the operator's copy. for_all: None leaves that as it is."""
         doing = "turning on encryption"
         await self._check_members(doing)
-        await self._use(0 if self._keyring.is_on else await self._add_key(saved, doing), doing, for_all=for_all)
+        key_id, in_use = self._keyring.stored.current_id, self._keyring.stored.fingerprint
+        if not key_id:
+            await self._check_absent(doing)
+            key_id = await self._add_key(saved, doing)
+        elif saved != in_use:
+            raise RequestInvalid("fingerprint", f"the saved key is not {in_use}, the master key in use")
+        await self._use(key_id, doing, for_all=for_all)
 
     async def rotate(self, saved: str) -> None:
         """Wrap all store keys with the present master key, and use a new one for new files. Raises NotSupported."""
@@ -65,6 +78,14 @@ class EncryptionControl:
         check_all_upgraded(self._cluster, doing, "encryption", WIRE_7_SINCE)
         # A member counts as up for some seconds after it fails. This also fetches the newest ring state.
         await drain_all_members(self._cluster, doing, "")
+
+    async def _check_absent(self, doing: str) -> None:
+        """A member that is out may only be cut off, and confirm plain writes for which it needs no majority."""
+        view = self._cluster.view
+        for bucket, quorum in (await self._policies.by_bucket()).items() if view.out else ():
+            if quorum.is_available or quorum.at(view.n).w <= min(len(view.out), view.n // 2):
+                out = ", ".join(sorted(view.out))
+                raise NotSafe(doing, [f"{out} is out, and could store plain files in bucket {bucket}; {BRING_BACK}"])
 
     async def _add_key(self, saved: str, doing: str) -> int:
         """Return the id of a new key that all members have stored."""

@@ -56,7 +56,9 @@ class OperationServices(HealingServices):
         super().__init__(settings, ground)
         self._compose_operations()
         self.status.master_key = master_key_status(self.keyring, settings.encryption)
-        self.encryption = EncryptionControl(self.cluster, self.consensus, self.keyring, self.surveyor, self.clock)
+        self.encryption = EncryptionControl(
+            self.cluster, self.consensus, self.keyring, self.surveyor, self.policies, self.clock
+        )
         self.listeners = Listeners(self.cluster, self.clock)
         self.herald = Herald(settings, self.cluster, self._store, self.clock, self.targets, self.courier, self.verdict)
         self.target_control = TargetControl(self.notifications, self.event_queues, self.herald.ledger.backlog)

@@ -32,6 +32,13 @@ from dynafs.api.notifications import NewTarget, Notifications, TargetList, Targe
 from dynafs.api.oidc import LoginChoices, LoginCode, LoginUrl, Providers, RevokedUser
 from dynafs.api.operating.activity import Activity
 from dynafs.api.operating.audit import AuditEntries
+from dynafs.api.operating.encryption import (
+    BucketEncryption,
+    BucketEncryptionChoice,
+    EncryptionChoice,
+    EncryptionStatus,
+    SavedKey,
+)
 from dynafs.api.operating.healing import Healing, HealingChoice, OutNode
 from dynafs.api.operating.jobs import Census, Hints, Jobs, JobStatus
 from dynafs.api.operating.join_tokens import IssuedJoinToken, NewJoinToken
@@ -76,6 +83,7 @@ from dynafs.http.native.history.versioning import VersioningRoutes
 from dynafs.http.native.history.versions import VersionRoutes
 from dynafs.http.native.notifications import NotificationRoutes
 from dynafs.http.native.openapi import DocumentRoutes
+from dynafs.http.native.operating.encryption import EncryptionRoutes
 from dynafs.http.native.operating.events import EventRoutes
 from dynafs.http.native.operating.healing import HealingRoutes
 from dynafs.http.native.operating.inspection import InspectionRoutes
@@ -276,6 +284,23 @@ RING = Resource(RingRoutes, (
     Route("POST", "/v1/ring/commit", Action.OPERATE, RingRoutes.commit, "Begin to move to a plan's ring", RingTransfers,
           takes=JsonBody(RingCommit, '{"hash": "0123456789abcdef"}')),
     Route("POST", "/v1/ring/cancel", Action.OPERATE, RingRoutes.cancel, "Cancel a change that moves", RingTransfers),
+))  # fmt: skip
+
+_BUCKET_ENCRYPTION, _SAVED_KEY = "/v1/buckets/{bucket}/encryption", '{"fingerprint": "3f9c0a71d2e45b68"}'
+_NOT_ALL_READY = {409: ("a member is down, too old, or lacks the master key", None)}
+_ENCRYPTION_OFF = {501: ("encryption is off", None)}
+ENCRYPTION = Resource(EncryptionRoutes, (
+    Route("GET", "/v1/encryption", Action.INSPECT, EncryptionRoutes.show, "Show encryption and its master keys",
+          EncryptionStatus),
+    Route("PUT", "/v1/encryption", Action.OPERATE, EncryptionRoutes.turn_on, "Turn encryption on", EncryptionStatus,
+          takes=JsonBody(EncryptionChoice, _SAVED_KEY), others=_NOT_ALL_READY),
+    Route("POST", "/v1/encryption/rotate", Action.OPERATE, EncryptionRoutes.rotate, "Rotate the keys", EncryptionStatus,
+          takes=JsonBody(SavedKey, _SAVED_KEY), others={**_NOT_ALL_READY, **_ENCRYPTION_OFF}),
+    Route("GET", _BUCKET_ENCRYPTION, Action.GET_ENCRYPTION, EncryptionRoutes.show_default,
+          "Show whether a bucket encrypts new files", BucketEncryption, 200, bucket_name),
+    Route("PUT", _BUCKET_ENCRYPTION, Action.PUT_ENCRYPTION, EncryptionRoutes.set_default,
+          "Choose whether a bucket encrypts new files", BucketEncryption, 200, bucket_name,
+          takes=JsonBody(BucketEncryptionChoice, '{"is_on": true}'), others=_ENCRYPTION_OFF),
 ))  # fmt: skip
 
 HEALING = Resource(HealingRoutes, (
@@ -527,7 +552,7 @@ DOCUMENT = Resource(lambda services: DocumentRoutes(ROUTES, limits_of(services))
 
 RESOURCES: tuple[Resource[Any], ...] = (
     FILES, DELETES, FORMS, BUCKETS, ARCHIVES, INSPECTION, CHUNKS, OWNERS, STATUS, RING, HEALING, TRUST, RECOVERY, NODES,
-    JOBS,
+    JOBS, ENCRYPTION,
     EVENTS, KEYS, POLICIES, CHECKS, PUBLIC, JOINING, MACHINES, SPEC, UPLOADS, VERSIONING, VERSIONS, RESTORES, LOCKS,
     TAGS, ACLS, NOTIFICATIONS, TARGETS, OUTCOMES, SESSIONS, PROVIDERS, LOGINS, DOCUMENT,
 )  # fmt: skip
