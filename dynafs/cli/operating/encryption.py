@@ -12,9 +12,9 @@ import typer
 from dynafs.api.operating.encryption import BucketEncryption, EncryptionStatus
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.healing import Switch
-from dynafs.cli.operating.keys import BucketArgument
 from dynafs.cli.options import shared_options
 from dynafs.cli.output import EXIT_USAGE, fail, message_of
+from dynafs.cli.targets import BucketArgument
 from dynafs.cli.terminal import err, out
 from dynafs.config.master_key import key_fingerprint, parse_master_key, read_master_key
 from dynafs.config.user_files import user_path
