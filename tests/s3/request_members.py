@@ -132,7 +132,7 @@ CHECKED = {
     **dict.fromkeys(("Tag.Key", "And.Tags.Key"), (None, "InvalidRequest")),
     **dict.fromkeys(("ObjectSizeGreaterThan", "ObjectSizeLessThan"), (None, "InvalidRequest")),
     **dict.fromkeys(("Tag.Value", "And.Tags.Value"), (None, "MalformedXML")),
-    # One of them alone is incomplete; see test_customer_keys.py.
+    # One of them alone is incomplete; see encryption/test_customer_keys.py.
     **{
         f"{side}SSECustomer{name}": (None, "InvalidArgument|400")
         for side in ("", "CopySource")
