@@ -44,7 +44,7 @@ class Signer(NamedTuple):
             digest = UNSIGNED
             query += [
                 ("X-Amz-Algorithm", ALGORITHM), ("X-Amz-Credential", credential), ("X-Amz-Date", time),
-                ("X-Amz-Expires", "3600"), ("X-Amz-SignedHeaders", "host"),
+                ("X-Amz-Expires", "3600"), ("X-Amz-SignedHeaders", ";".join(sorted(signed))),
             ]  # fmt: skip
             query += token.items()
         else:

@@ -12,7 +12,7 @@ class Client(NamedTuple):
     test: uses the client in every way that it has. endure: repeated while a node is killed and restarted; None:
     `test` is. is_patient: whether the client waits for a node that refuses connections while it restarts.
     pypi, npm, conda: requirements, installed for the test. programs: {command: Debian package}, only looked for.
-    device: a file that must exist. parts: those of the test that apply to the client; empty for all.
+    device: a file that must exist. parts: those of the test that apply to the client.
     """
 
     name: str
@@ -24,4 +24,4 @@ class Client(NamedTuple):
     conda: tuple[str, ...] = ()
     programs: Mapping[str, str] = {}
     device: str = ""
-    parts: tuple[str, ...] = ()
+    parts: tuple[str, ...] = ("http", "https", "other", "own")

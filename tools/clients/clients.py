@@ -1,10 +1,11 @@
 """`tools/dev stress clients`: real S3 clients against a local cluster.
 
-    tools/dev stress clients [NAME ...] [--only http|https|other|own]
+    tools/dev stress clients [NAME ...] [--only http|https|other|own|encrypted]
 
 http, https     each client stores, lists, reads, copies and deletes the same files, and runs the commands of its page
                 in dynafs/docs/clients, with the key that the page makes
 other, own      each client goes on while a node is killed and restarted: one that it does not use, and its own
+encrypted       the clients NAME-sse use SSE-C and SSE-S3, over HTTPS
 
 Clients are modules in tools/clients/programs, listed in PROGRAMS. Those from PyPI, npm and conda-forge are installed
 for the test; those of the operating system are left out if they are missing, unless they are named.
@@ -31,6 +32,7 @@ from tools.clients.programs import (
     command_lines,
     data_tools,
     docker_registry,
+    encryption,
     file_systems,
     libraries,
     mc,
@@ -46,7 +48,7 @@ from tools.clients.shell import PAGES, ClientFailed, Shell, blocks
 #: Each has a tuple CLIENTS.
 PROGRAMS = (
     command_lines, mc, restic, pgbackrest, libraries, data_tools, docker_registry, terraform, terraform_aws,
-    file_systems, proxy, versions,
+    file_systems, proxy, versions, encryption,
 )  # fmt: skip
 CLIENTS: Mapping[str, Client] = {client.name: client for module in PROGRAMS for client in module.CLIENTS}
 #: The node that clients use.
@@ -54,7 +56,7 @@ OWN_NODE = 1
 #: The node of the command `dynafs`, which makes buckets and keys. It never restarts.
 OPERATED_NODE = 2
 #: {part: the node that restarts meanwhile, 0 for none}
-PARTS: Mapping[str, int] = {"http": 0, "https": 0, "other": 3, "own": OWN_NODE}
+PARTS: Mapping[str, int] = {"http": 0, "https": 0, "other": 3, "own": OWN_NODE, encryption.PART: 0}
 RESTARTS = 2
 #: The example in dynafs/docs/clients/README.md for nodes that restart.
 RETRIES = 0
@@ -148,7 +150,8 @@ def repeat(place: Place, restarted: int) -> int:
 
 def run(part: str, paths: Mapping[str, str], folder: Path) -> int:
     """Test clients against a new cluster; return how many failed. paths: {client: search path of its commands}."""
-    cluster, failed = DevCluster(folder / "cluster", has_tls=part == "https"), 0
+    is_encrypting, failed = part == encryption.PART, 0
+    cluster = DevCluster(folder / "cluster", has_tls=part == "https" or is_encrypting, is_encrypting=is_encrypting)
     try:
         for name, path in paths.items():
             began_s = time.monotonic()
@@ -156,7 +159,7 @@ def run(part: str, paths: Mapping[str, str], folder: Path) -> int:
                 result = test(Place(CLIENTS[name], cluster, folder, path), PARTS[part])
             except ClientFailed as error:
                 failed, result = failed + 1, f"FAILED {error}"
-            print(f"{name:16}{part:6} {time.monotonic() - began_s:5.1f} s  {result}", flush=True)
+            print(f"{name:16}{part:9} {time.monotonic() - began_s:5.1f} s  {result}", flush=True)
     finally:
         cluster.stop()
     return failed
@@ -183,7 +186,7 @@ def main() -> int:
                 failed += bool(chosen.names)
                 print(f"{name:16}left out: {error}", flush=True)
         for part in chosen.only or PARTS:
-            if taking_part := {name: path for name, path in paths.items() if part in (CLIENTS[name].parts or PARTS)}:
+            if taking_part := {name: path for name, path in paths.items() if part in CLIENTS[name].parts}:
                 failed += run(part, taking_part, Path(work) / f"part-{part}")
             elif chosen.only:
                 print(f"none of these clients has the part {part}", flush=True)

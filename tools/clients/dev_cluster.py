@@ -54,14 +54,21 @@ class DevCluster:
     """Nodes n1, n2 and n3 with S3. exports: the environment variables that `dynafs dev` prints for clients of n1.
     urls: {number of a node: URL of its native API}"""
 
-    def __init__(self, data: Path, *, has_tls: bool) -> None:
+    def __init__(self, data: Path, *, has_tls: bool, is_encrypting: bool = False) -> None:
         above = [offset + number for offset in (PEER_PORT_OFFSET, S3_PORT_OFFSET - 1) for number in range(1, NODES + 1)]
         self._data, port = data, free_port(NODES, above)
         command = [sys.executable, "-m", "dynafs", "dev", "--data", str(data), "--port", str(port)]
         if has_tls:
             command.append("--tls")
+        key_file, self._environment = data.with_name("master.key"), dict(os.environ)
+        if is_encrypting:
+            data.parent.mkdir(parents=True, exist_ok=True)
+            _encryption({}, "new-key", key_file)
+            self._environment["DYNAFS_MASTER_KEY"] = key_file.read_text().strip()
         # It reports every node that is killed.
-        self._launcher = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
+        self._launcher = subprocess.Popen(
+            command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True, env=self._environment
+        )
         shown = "".join(_until_ready(self._launcher))
         self.exports: Mapping[str, str] = dict(
             word.split("=", 1) for words in re.findall(r"export (.+)", shown) for word in words.split()
@@ -69,6 +76,13 @@ class DevCluster:
         self.urls = {int(number): url for number, url in re.findall(r"^n(\d)\s+(\S+)", shown, re.MULTILINE)}
         self._pids = {int(number): int(pid) for number, pid in re.findall(r"^n(\d).+pid (\d+)", shown, re.MULTILINE)}
         self._restarted: dict[int, subprocess.Popen[bytes]] = {}
+        if is_encrypting:
+            node = {"DYNAFS_URL": self.urls[1], "DYNAFS_CA": self.exports.get("AWS_CA_BUNDLE", "")}
+            try:
+                _encryption({**self.exports, **node}, "on", "--saved-key", key_file)
+            except BaseException:
+                self.stop()
+                raise
 
     def kill(self, number: int) -> None:
         """Kill a node."""
@@ -83,7 +97,7 @@ class DevCluster:
         """Start a node that was killed, and wait until it is ready."""
         command = [sys.executable, "-m", "dynafs", "serve", "--config", str(self._data / f"n{number}.toml")]
         with (self._data / f"n{number}.log").open("ab") as log:
-            self._restarted[number] = subprocess.Popen(command, stdout=log, stderr=log)
+            self._restarted[number] = subprocess.Popen(command, stdout=log, stderr=log, env=self._environment)
         deadline = time.monotonic() + START_S_MAX
         while not self._is_ready(number):
             if time.monotonic() > deadline:
@@ -117,6 +131,11 @@ class DevCluster:
             process.terminate()
         for process in (self._launcher, *self._restarted.values()):
             process.wait()
+
+
+def _encryption(variables: Mapping[str, str], *arguments: str | Path) -> None:
+    command = [sys.executable, "-m", "dynafs", "encryption", *arguments]
+    subprocess.run(command, env={**os.environ, **variables}, stdout=subprocess.DEVNULL, check=True)
 
 
 def _until_ready(launcher: subprocess.Popen[str]) -> Iterator[str]:

@@ -128,6 +128,13 @@ class Shell:
         pages = self._s3().get_paginator("list_objects_v2").paginate(Bucket=bucket)
         return [one["Key"] for page in pages for one in page.get("Contents", [])]
 
+    def head(self, bucket: str, key: str, **arguments: object) -> dict[str, Any]:
+        """Describe a file by boto3. Raises ClientFailed."""
+        try:
+            return dict(self._s3().head_object(Bucket=bucket, Key=key, **arguments))
+        except ClientError as error:
+            raise ClientFailed(f"{key}: {error}") from None
+
     def make_bucket(self, bucket: str) -> None:
         """Make a bucket by boto3."""
         self._s3().create_bucket(Bucket=bucket)

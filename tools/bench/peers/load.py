@@ -25,7 +25,7 @@ class Load(NamedTuple):
     size_bytes: int
     connections: int
     range_bytes: int = 0
-    #: lines that each GET has
+    #: lines that each request has
     headers: tuple[str, ...] = ()
 
 

@@ -5,6 +5,7 @@
 local MIB, STAMP_BYTES, POOL_BYTES = 2 ^ 20, 32, 2 ^ 24
 local method, size, range, salt
 local targets, pieces, count = {}, {}, 0
+local header_lines = ""
 
 local function report(requests, duration_us, p99_us, failed, bytes)
   io.write(string.format('RESULT {"requests": %d, "duration_us": %d, "p99_us": %d, "failed": %d, "bytes": %d}\n',
@@ -32,6 +33,7 @@ function init(args)
   for line in io.lines(args[2]) do targets[#targets + 1] = line end
   math.randomseed(salt)
   if method == "PUT" then
+    for name, value in pairs(wrk.headers) do header_lines = header_lines .. name .. ": " .. value .. "\r\n" end
     -- Neighbouring bodies differ throughout, or a store that compresses several together would gain from it.
     local random, piece_bytes = io.open("/dev/urandom", "rb"), math.min(size, MIB)
     for i = 1, math.min(POOL_BYTES / piece_bytes, #targets * size / piece_bytes) do
@@ -42,8 +44,8 @@ function init(args)
 end
 
 local function put(target)
-  local head = "PUT %s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n"
-  local parts, mibs = { string.format(head, target, wrk.headers["Host"], size) }, math.ceil(size / MIB)
+  local head = "PUT %s HTTP/1.1\r\n%sContent-Length: %d\r\n\r\n"
+  local parts, mibs = { string.format(head, target, header_lines, size) }, math.ceil(size / MIB)
   for mib = 1, mibs do
     parts[#parts + 1] = string.format("%16.0f%12d%4d", salt, count, mib)
     parts[#parts + 1] = pieces[(count * mibs + mib) % #pieces + 1]
