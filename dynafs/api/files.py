@@ -9,6 +9,9 @@ from dynafs.api.result import Result
 from dynafs.api.scalars import Count, UnixMs
 from dynafs.files.acls import Acl
 
+#: The values of X-Dynafs-Encryption.
+BY_MASTER_KEY, BY_CUSTOMER_KEY = "SSE-S3", "SSE-C"
+
 
 class StoredFile(Result, frozen=True):
     """A file after its PUT. stored_on: nodes that have confirmed it. version_id: empty without versioning."""
@@ -32,7 +35,7 @@ class FileVersion(Result, frozen=True):
     """One version of a file.
 
     version: its stamp. kind: "file" or "tombstone". metadata: X-Meta-* fields without the prefix. headers: other fields
-    that the file was stored with and is served with, such as Content-Encoding.
+    that the file was stored with and is served with, such as Content-Encoding and X-Dynafs-Encryption.
     """
 
     version: str
@@ -112,8 +115,9 @@ class Fragment(Result, frozen=True):
 
 class ChunkCopies(Result, frozen=True):
     """One chunk of a file. copies: {owner: "present", "missing", "quarantined", or the code of an error}.
-    size_bytes: null from nodes of earlier releases. fragments: empty unless it is erasure-coded; `copies` then has
-    their holders, each with the state of its worse fragment."""
+    size_bytes: null from nodes of earlier releases, and in an encrypted file, whose chunks are no pieces of its
+    contents. fragments: empty unless it is erasure-coded; `copies` then has their holders, each with the state of its
+    worse fragment."""
 
     index: Count
     id: str

@@ -11,6 +11,10 @@ VERSION = "X-Dynafs-Version"
 VERSION_ID = "X-Dynafs-Version-Id"
 #: Size of the file's chunks in bytes. With it a client can compute the ETag.
 CHUNK_SIZE = "X-Dynafs-Chunk-Size"
+#: How a file is encrypted; absent if it is plain. A write may ask for SSE-S3.
+ENCRYPTION = "X-Dynafs-Encryption"
+#: In errors of a node that lacks the master key, so that a client can turn to another one: `unavailable`.
+MASTER_KEY = "X-Dynafs-Master-Key"
 #: Live owners of the file, in order of preference, when the node that answers is none of them.
 OWNERS = "X-Dynafs-Owners"
 #: In errors of the S3 API for paths of the native one: the port of the native API.

@@ -19,7 +19,7 @@ class RemoteFile:
     """An open file: its headers have arrived, its bytes stream.
 
     version: its stamp. context: for the `context` of a `put` that replaces what was read; empty in buckets that keep
-    one version. version_id: empty without versioning.
+    one version. version_id: empty without versioning. encryption: "SSE-S3", "SSE-C", or empty.
     """
 
     def __init__(self, response: aiohttp.ClientResponse, name: str = "the file") -> None:
@@ -32,6 +32,7 @@ class RemoteFile:
         self.version_id = headers.get(fields.VERSION_ID, "")
         self.content_type = headers.get("Content-Type", "")
         self.context = headers.get(fields.CONTEXT, "")
+        self.encryption = headers.get(fields.ENCRYPTION, "")
         is_whole = response.status == 200 and _ETAG.fullmatch(self.etag)
         self._digest = _digest_for(headers, self.size_bytes) if is_whole else None
 

@@ -6,6 +6,7 @@ import msgspec
 from aiohttp import web
 
 from dynafs import errors
+from dynafs.api.headers import MASTER_KEY
 
 STATUS: dict[type[errors.DynafsError], int] = {
     errors.RequestInvalid: 400,
@@ -99,6 +100,8 @@ def error_parts(error: errors.DynafsError) -> tuple[int, dict[str, str], bytes]:
         headers["WWW-Authenticate"] = "Bearer"
     elif status in (429, 503) or isinstance(error, errors.RequestUnderWay):
         headers["Retry-After"] = str(getattr(error, "retry_after_s", 1))
+    if isinstance(error, errors.MasterKeyUnavailable):
+        headers[MASTER_KEY] = "unavailable"
     return status, headers, error_body(error)
 
 

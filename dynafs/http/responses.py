@@ -8,12 +8,13 @@ from urllib.parse import quote
 import msgspec
 from aiohttp import web
 
-from dynafs.api.files import FileVersion, ListedFile, Sibling, Siblings, StoredFile
-from dynafs.api.headers import CHUNK_SIZE, CONTEXT, METADATA_PREFIX, VERSION, VERSION_ID
+from dynafs.api.files import BY_CUSTOMER_KEY, BY_MASTER_KEY, FileVersion, ListedFile, Sibling, Siblings, StoredFile
+from dynafs.api.headers import CHUNK_SIZE, CONTEXT, ENCRYPTION, METADATA_PREFIX, VERSION, VERSION_ID
 from dynafs.api.older_clients import narrowed
 from dynafs.coordinator.forwarding import Receipt
 from dynafs.files import FileName, Record, Version
 from dynafs.files.name import quote_path
+from dynafs.files.seal import Seal
 from dynafs.files.version import HIDDEN_FIELDS, RESPONSE_FIELDS
 
 EVENT_STREAM = "text/event-stream"
@@ -57,10 +58,22 @@ def version_headers(version: Version, now_s: float) -> dict[str, str]:
     if version.manifest is not None and not version.manifest.runs:
         # With it a reader can compute the ETag.
         headers[CHUNK_SIZE] = str(version.manifest.chunk_size_bytes)
+    if version.seal is not None:
+        headers[ENCRYPTION] = _encryption(version.seal)
     for name, value in version.metadata.items():
         if name not in HIDDEN_FIELDS:
             headers[name if name in RESPONSE_FIELDS else METADATA_PREFIX + name] = value
     return headers
+
+
+def _encryption(seal: Seal) -> str:
+    return BY_CUSTOMER_KEY if seal.has_customer_key else BY_MASTER_KEY
+
+
+def shown_headers(version: Version) -> dict[str, str]:
+    """Return the `headers` of a version's JSON form."""
+    fields = version.header_fields
+    return fields if version.seal is None else fields | {ENCRYPTION: _encryption(version.seal)}
 
 
 def version_id_field(version: Version) -> dict[str, str]:
@@ -85,7 +98,7 @@ def file_version(version: Version) -> FileVersion:
     """Return the JSON form of a version."""
     return FileVersion(
         version.client_stamp, version.kind.value, version.size_bytes, version.etag, version.content_type,
-        version.modified_ms, version.user_metadata, version.header_fields,
+        version.modified_ms, version.user_metadata, shown_headers(version),
     )  # fmt: skip
 
 
@@ -99,7 +112,7 @@ def listed_file(path: str, version: Version, siblings: int) -> ListedFile:
         path, version.client_stamp, version.kind.value, version.size_bytes, version.etag, version.content_type,
         version.modified_ms,
         version.user_metadata if has_metadata else _NO_METADATA,
-        version.header_fields if has_metadata else _NO_METADATA,
+        shown_headers(version) if version.seal is not None else version.header_fields if has_metadata else _NO_METADATA,
         siblings, version.version_id,
     )  # fmt: skip
 

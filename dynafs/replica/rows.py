@@ -6,6 +6,7 @@ import msgspec
 
 from dynafs.errors import RequestInvalid
 from dynafs.files import FileName, Record
+from dynafs.files.seal import Seal
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, RecordPage, Store
 from dynafs.replica.fence import Fence
@@ -112,6 +113,11 @@ def _items(what: str, decoder: msgspec.msgpack.Decoder[list[T]], body: bytes) ->
 
 
 def _without_contents(record: Record) -> Record:
-    """Return a record without inline bytes and chunk lists."""
-    slim = [msgspec.structs.replace(version, inline=None, manifest=None) for version in record.versions]
+    """Return a record without inline bytes, chunk lists and wrapped keys."""
+    slim = [
+        msgspec.structs.replace(
+            one, inline=None, manifest=None, seal=one.seal and Seal(one.seal.format, one.seal.key_id)
+        )
+        for one in record.versions
+    ]
     return Record(record.context, tuple(slim))

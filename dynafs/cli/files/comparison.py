@@ -7,7 +7,8 @@ from typing import IO, NamedTuple
 
 from blake3 import blake3
 
-from dynafs.api.files import FilePage, ListedFile
+from dynafs.api.files import BY_CUSTOMER_KEY, FilePage, ListedFile
+from dynafs.api.headers import ENCRYPTION
 from dynafs.cli.files.checksums import Checksums
 from dynafs.cli.files.local_tree import LocalFile
 from dynafs.client import DynafsClient
@@ -100,6 +101,8 @@ class Comparison:
         return equal
 
     async def _is_equal(self, file: LocalFile, other: ListedFile) -> bool:
+        if other.headers.get(ENCRYPTION) == BY_CUSTOMER_KEY:
+            return False  # its ETag is random, and it cannot be read
         etag = other.etag
         if "-" in etag:  # of a multipart upload: it depends on part sizes that we do not know
             with await asyncio.to_thread(Path(file.path).open, "rb") as opened:
@@ -126,7 +129,7 @@ class Comparison:
             )
             if page.version != other.version:
                 return False
-            if not page.chunks or page.chunks[0].size_bytes is None:  # an inline file, or a node of an earlier release
+            if not page.chunks or page.chunks[0].size_bytes is None:  # inline, encrypted, or from an earlier release
                 return await self._has_bytes_of(opened, other)
             for chunk in page.chunks:
                 if blake3(await asyncio.to_thread(opened.read, chunk.size_bytes or 0)).hexdigest() != chunk.id:

@@ -9,6 +9,7 @@ from rich.table import Table
 
 from dynafs.api.buckets import Bucket
 from dynafs.api.files import FileMetadata, ListedFile
+from dynafs.api.headers import ENCRYPTION
 from dynafs.api.outcomes import Outcome
 from dynafs.api.times import iso_time, local_time
 from dynafs.api.versions import VersionEntry
@@ -159,6 +160,8 @@ def _print_stat(found: FileMetadata) -> None:
     if found.version_id or sys.stdout.isatty():
         rows["written"] = iso_time(found.modified_unix_ms)
     rows |= {} if found.acl is None else {"acl": found.acl or "none"}
+    if ENCRYPTION in found.headers:
+        rows["encryption"] = found.headers[ENCRYPTION]
     if locks := locks_of(found):
         rows["lock"] = ", ".join(locks)
     for field, value in rows.items():

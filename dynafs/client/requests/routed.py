@@ -87,7 +87,8 @@ class RoutedConnection(Connection):
                 if is_write and _may_be_sent(error):
                     raise
             else:
-                if is_write or address.node is None or response.status not in REFUSED_ACCESS:
+                is_final = is_write or (address.node is None and response.status in REFUSED_ACCESS)
+                if is_final or not _is_unfit(response):
                     return response
                 response.release()
         return await self._send_to(last, request)
@@ -109,7 +110,7 @@ class RoutedConnection(Connection):
             doubt.cancel()
         if headers.OWNERS in response.headers:
             routing.note_moved()
-        if response.status in REFUSED_ACCESS:
+        if _is_unfit(response):
             routing.note_failed(node)
         return response
 
@@ -151,6 +152,11 @@ def _patience(address: Address, *, is_write: bool) -> Patience:
     if address.node is None:
         return Patience(GIVEN_CONNECT_TIMEOUT_S)
     return Patience(OWNER_CONNECT_TIMEOUT_S, None if is_write else OWNER_READ_TIMEOUT_S)
+
+
+def _is_unfit(response: aiohttp.ClientResponse) -> bool:
+    """Return whether a node has refused a request for a reason that another node need not have."""
+    return response.status in REFUSED_ACCESS or (response.status == 503 and headers.MASTER_KEY in response.headers)
 
 
 def _may_be_sent(error: DynafsError) -> bool:

@@ -1,17 +1,18 @@
 """Several files at once, as a zip archive."""
 
 from collections.abc import AsyncGenerator, AsyncIterator
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from urllib.parse import quote
 
 import msgspec
 from aiohttp import web
 
 from dynafs.access import Action
-from dynafs.errors import NotFound, RequestInvalid
+from dynafs.errors import CustomerKeyRequired, NotFound, RequestInvalid
 from dynafs.files import FileName, Version
 from dynafs.files.name import folders_of
 from dynafs.files.ranges import ByteRange
+from dynafs.files.seal import Seal
 from dynafs.http.access.conditions import (
     VERSION_ID,
 )
@@ -43,7 +44,7 @@ class ArchiveRoutes:
         at_ms = None if query.at is None else time_of(services, query.at)
         source = _Source(services, bucket, call.access, outflow, at_ms)
         names = _names_of(query.names)
-        await source.authorize(query.prefix, names)
+        await source.check(query.prefix, names)
         async with aclosing(source.archive(query.prefix, names)) as pieces:
             first = await anext(pieces, None)
             if first is None:
@@ -70,17 +71,31 @@ class _Source:
         self._services, self._bucket, self._access, self._outflow = services, bucket, access, outflow
         self._at_ms, self._action = at_ms, Action.GET_FILE if at_ms is None else Action.GET_VERSION
 
-    async def authorize(self, prefix: str, names: list[str]) -> None:
-        """Refuse an archive with a forbidden file before it begins, while the client can still be told why."""
-        access, count = self._access, 0
-        if not await access.differs_by_file(self._bucket) and await access.allows(
+    async def check(self, prefix: str, names: list[str]) -> None:
+        """Refuse an archive with a file that is forbidden or cannot be decrypted before it begins, while the client
+        can still be told why."""
+        access, count, may_be_sealed = self._access, 0, self._services.upgrade_7.may_be_enabled
+        reads_all = not await access.differs_by_file(self._bucket) and await access.allows(
             Action.READ_BUCKET, self._bucket, prefix
-        ):
+        )
+        if reads_all and not may_be_sealed:
             return
-        async for path in self._paths(prefix, names):
+        async for path, listed in self._paths(prefix, names):
             if (count := count + 1) > FILES_MAX:
                 return
-            await self._admit(path)
+            if not reads_all:
+                await self._admit(path)
+            if may_be_sealed and (listed is None or listed.seal is not None):
+                name = FileName(self._bucket, path)
+                with suppress(NotFound):
+                    self._check_key(name, (listed or await self._version(await self._admit(path), name)).seal)
+
+    def _check_key(self, name: FileName, seal: Seal | None) -> None:
+        if seal is None:
+            return
+        if seal.has_customer_key:
+            raise CustomerKeyRequired(f"{name} is encrypted with a customer key (SSE-C); leave it out of the archive")
+        self._services.keyring.find(seal.key_id)
 
     async def _admit(self, path: str) -> Access:
         """Authorize a file, and return the permissions for reading it."""
@@ -93,7 +108,7 @@ class _Source:
         """Yield an archive of these names below a prefix, nothing when none of them exists. Raises DynafsError."""
         archive, count = ZipStream(), 0
         chosen: set[str] = set()
-        async for path in self._paths(prefix, names):
+        async for path, _ in self._paths(prefix, names):
             if path in chosen:
                 continue
             chosen.add(path)
@@ -118,34 +133,34 @@ class _Source:
             for piece in archive.take():
                 yield piece
 
-    async def _paths(self, prefix: str, names: list[str]) -> AsyncIterator[str]:
-        """Yield the paths of files, and of all files in folders."""
+    async def _paths(self, prefix: str, names: list[str]) -> AsyncIterator[tuple[str, Version | None]]:
+        """Yield the paths of files, and of all files in folders with their listing rows."""
         for name in names or [""]:
             if name and not name.endswith("/"):
-                yield prefix + name
+                yield prefix + name, None
                 continue
             folder, at_ms = prefix + name, self._at_ms
-            async for path in self._listed(folder) if at_ms is None else self._listed_at(folder, at_ms):
+            async for path, listed in self._listed(folder) if at_ms is None else self._listed_at(folder, at_ms):
                 # A name that ends with "/" keeps an empty folder.
                 if not path.endswith("/"):
-                    yield path
+                    yield path, listed
 
-    async def _listed(self, folder: str) -> AsyncIterator[str]:
+    async def _listed(self, folder: str) -> AsyncIterator[tuple[str, Version]]:
         await self._access.require(Action.LIST_FILES, self._bucket, folder)
         position: bytes | None = b""
         while position is not None:
             page = await self._services.gateway.list(self._bucket, folder, "", position, LISTED_AT_ONCE)
-            for path, _ in page.files:
-                yield path
+            for path, version in page.files:
+                yield path, version
             position = page.after
 
-    async def _listed_at(self, folder: str, at_ms: int) -> AsyncIterator[str]:
+    async def _listed_at(self, folder: str, at_ms: int) -> AsyncIterator[tuple[str, Version]]:
         await self._access.require(Action.LIST_VERSIONS, self._bucket, folder)
         position: str | None = ""
         while position is not None:
             page = await self._services.history.list_at(self._bucket, folder, "", position, LISTED_AT_ONCE, at_ms)
             for one in page.versions:
-                yield one.path
+                yield one.path, one.version
             position = page.after
 
     async def _version(self, access: Access, name: FileName) -> Version:

@@ -6,7 +6,7 @@ from aiohttp import web
 
 from dynafs.access import Action
 from dynafs.api.files import StoredFile, StoredFiles
-from dynafs.api.headers import CONTEXT, METADATA_PREFIX, SESSION
+from dynafs.api.headers import CONTEXT, ENCRYPTION, METADATA_PREFIX, SESSION
 from dynafs.errors import DynafsError, NameInvalid, RequestInvalid
 from dynafs.files import FileName
 from dynafs.files.name import check_bucket
@@ -38,7 +38,7 @@ _OF_ONE_FILE = {
     name.lower(): name
     for name in (
         "Content-MD5", "Repr-Digest", "Content-Digest", "Digest", "X-Content-Blake3", "Content-Range", CONTEXT,
-        "Content-Disposition", "Content-Language", "Expires",
+        "Content-Disposition", "Content-Language", "Expires", ENCRYPTION,
     )
 }  # fmt: skip
 #: Transfer encodings that leave the bytes as they are; others have no place in HTTP (RFC 7578 section 4.7).

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from dynafs.access import Action
 from dynafs.api.files import StoredFile
-from dynafs.api.headers import SESSION
+from dynafs.api.headers import ENCRYPTION, SESSION
 from dynafs.api.uploads import Copy, NewUpload, Upload, UploadPart
 from dynafs.causality import Stamp
 from dynafs.errors import NotFound, RequestInvalid
@@ -28,7 +28,7 @@ from dynafs.http.access.conditions import (
 from dynafs.http.acls import acl_field_of_merge, acl_of_copy
 from dynafs.http.bodies import body_of
 from dynafs.http.connections.pace import Pace
-from dynafs.http.native.writes import write_of
+from dynafs.http.native.writes import encryption_of, write_of
 from dynafs.http.own_writes import sent_token, session_field
 from dynafs.http.request_keys import request_key
 from dynafs.http.responses import json_response, stored_file
@@ -81,7 +81,8 @@ class UploadRoutes:
         await access.require(Action.PUT_FILE, name.bucket, name.path)
         await access.check_completion(name)
         info = BodyInfo(content_type=check_content_type(content_type), metadata=check_user_metadata(new.metadata))
-        write = Write(name, creates_bucket=await access.may_create_bucket(name))
+        encryption = encryption_of(call.request.headers)
+        write = Write(name, creates_bucket=await access.may_create_bucket(name), encryption=encryption)
         new_id, session = await self._uploads.begin(write, info)
         return json_response(_shown(new_id, session, []), 201)
 
@@ -110,6 +111,8 @@ class UploadRoutes:
         session = await self._find(call, call.target, Action.PUT_FILE)
         await call.access.check_preconditions(session)
         write = await write_of(call.access, session.name, call.request.headers, request_key(call.request))
+        if write.encryption and session.seal is None:
+            raise RequestInvalid(ENCRYPTION, "the parts are not encrypted; send it when the upload begins")
         if write.replaces:
             session = replace(session, metadata=await acl_field_of_merge(call.access, write) | session.metadata)
         done, is_available = await self._uploads.complete(call.target, session, write)

@@ -1,9 +1,12 @@
 """What the header fields of a native request say about a write."""
 
 from dynafs.admission.reservation import Client
+from dynafs.api.files import BY_MASTER_KEY
+from dynafs.api.headers import ENCRYPTION
 from dynafs.contents.outcomes import RequestKey
+from dynafs.errors import RequestInvalid
 from dynafs.files import FileName
-from dynafs.gateway import BodyInfo, QuorumOverride, Write
+from dynafs.gateway import SSE_S3, BodyInfo, Encryption, QuorumOverride, Write
 from dynafs.gateway.requests import NO_OVERRIDE
 from dynafs.http.access.permissions import Access
 from dynafs.http.acls import acl_field_of_merge
@@ -21,8 +24,17 @@ async def write_of(
     seen = context_of(headers, access.services.context_tokens, name)
     condition, creates_bucket = write_condition_of(headers), await access.may_create_bucket(name)
     return Write(
-        name, condition, request, seen, quorum, creates_bucket, recheck=access.permit.recheck, actor=access.actor
-    )
+        name, condition, request, seen, quorum, creates_bucket, recheck=access.permit.recheck, actor=access.actor,
+        encryption=encryption_of(headers) if ENCRYPTION in headers else None,
+    )  # fmt: skip
+
+
+def encryption_of(headers: Headers) -> Encryption | None:
+    """Return the encryption that a write asks for, None for the bucket's default. Raises RequestInvalid."""
+    asked = headers.getall(ENCRYPTION, [])
+    if any(one != BY_MASTER_KEY for one in asked):
+        raise RequestInvalid(ENCRYPTION, f"use {BY_MASTER_KEY}; a customer key (SSE-C) can only be sent through S3")
+    return SSE_S3 if asked else None
 
 
 async def body_info_of(

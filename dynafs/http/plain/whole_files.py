@@ -92,7 +92,7 @@ class WholeFiles:
 
     async def respond(self, read: PlainRead, connection: ClientConnection) -> WholeResponse | None:
         """Return the response; None when the request's headers matter for it, when it is refused, and when its body is
-        longer than a chunk."""
+        longer than a chunk or in encrypted chunks."""
         requests, (method, path, _) = self._requests, read
         began_s, request_id, is_head = time.monotonic(), requests.next_id(), method == "HEAD"
         try:
@@ -137,6 +137,9 @@ class WholeFiles:
             return status, fields, b""
         if version.inline is not None and version.seal is None:
             return status, fields, version.inline[wanted.start : wanted.stop]
+        if version.inline is not None:
+            download = await self._files.open(name, version, [wanted])
+            return status, fields, b"".join([piece.data async for piece in download.pieces()])
         client = Outflow(connection, caller.share(connection.address), self._settings, name)
         loaded = await self._files.read_whole(name, version, client, wanted)
         return None if loaded is None else (status, fields, Chunk(*loaded, client))

@@ -14,7 +14,7 @@ from dynafs.http.native.cursors import cursor_of, resumed
 from dynafs.http.native.history.locks import visible_lock
 from dynafs.http.native.permissions import as_listed
 from dynafs.http.native.queries import HistoryQuery, VersionsQuery
-from dynafs.http.responses import json_response
+from dynafs.http.responses import json_response, shown_headers
 from dynafs.http.routing.route import Call
 from dynafs.services import Services
 
@@ -53,6 +53,6 @@ class VersionRoutes:
             lock = await visible_lock(access, FileName(bucket, one.path), version)
             entries.append(VersionEntry(
                 one.path, one.version_id, one.is_latest, one.is_marker, version.size_bytes, version.etag,
-                version.content_type, version.modified_ms, version.user_metadata, version.header_fields, *lock,
+                version.content_type, version.modified_ms, version.user_metadata, shown_headers(version), *lock,
             ))  # fmt: skip
         return json_response(VersionPage(bucket, entries, page.prefixes, cursor_of(page.after)))

@@ -8,6 +8,7 @@ import { counted, moment, size, survivalInWords } from "../format.js";
 import { icon } from "../icons.js";
 import { noteFailure } from "../notes.js";
 import { editAttributes } from "./attributes.js";
+import { encryptionNote, needsKey } from "./encryption.js";
 import { readOnly, versionUrl } from "./history/requests.js";
 import { mayRestore, restoreVersion } from "./history/version_actions.js";
 import { preview } from "./preview.js";
@@ -31,10 +32,12 @@ export function details(scope, entry, mayInspect) {
   if (mayRead && entry.siblings) versionsSection(bucket, entry, mayWrite, onchanged, signal).then((section) => fill(versions, section), noteFailure);
   const copies = h("section", { class: "copies" }, h("h3", {}, "Copies"), h("p", { class: "soft" }, "…"));
   if (mayRead) void showCopies(copies, bucket, entry, mayInspect, signal);
+  const isReadable = mayRead && !needsKey(entry);
   return [
-    entry.siblings ? versions : mayRead && preview(address, entry, signal),
-    mayRead && readActions(address, entry, () => shareFile(bucket, entry)),
+    entry.siblings ? versions : isReadable && preview(address, entry, signal),
+    isReadable && readActions(address, entry, () => shareFile(bucket, entry)),
     facts(entry),
+    encryptionNote(entry),
     mayWrite && !entry.siblings && h("div", { class: "actions" }, h("button", { onclick: () => editAttributes(bucket, entry, onchanged) }, icon("edit"), "Edit type and metadata")),
     tagsSection(scope, entry),
     aclSection(scope, entry),
@@ -45,12 +48,13 @@ export function details(scope, entry, mayInspect) {
 /** The details of a file at a point in time. @param {Scope} scope @param {Entry} entry */
 export function pastDetails(scope, entry) {
   const { bucket, may, signal } = scope;
-  if (!may("s3:GetObjectVersion")) return [facts(entry)];
+  if (!may("s3:GetObjectVersion")) return [facts(entry), encryptionNote(entry)];
   const address = versionUrl(bucket, entry);
   return [
-    preview(address, entry, signal),
-    readActions(address, entry, () => shareFile(bucket, entry, entry.version_id)),
+    !needsKey(entry) && preview(address, entry, signal),
+    !needsKey(entry) && readActions(address, entry, () => shareFile(bucket, entry, entry.version_id)),
     facts(entry),
+    encryptionNote(entry),
     tagsSection(readOnly(scope), entry, entry.version_id),
     mayRestore(scope) && h("div", { class: "actions" }, actionButton("Restore this version", () => restoreVersion(scope, entry))),
   ];

@@ -16,6 +16,7 @@ import { mayUse } from "../session.js";
 import { dropZone, pickFiles, pickFolder } from "../transfers/picking.js";
 import { hasSettings } from "./bucket_settings.js";
 import { finishDeletions, isBeingDeleted, newFolder, removeEntries } from "./changes.js";
+import { needsKey } from "./encryption.js";
 import { breadcrumb, cells, downloadLink, entryUrl, noSuchBucket, nothingAllowed, nothingFound, nothingHere, nothingSeen, nothingThen } from "./folder_parts.js";
 import { HistoryControls } from "./history/controls.js";
 import { UNVERSIONED, readVersioning } from "./history/requests.js";
@@ -268,7 +269,7 @@ class Folder {
   /** @param {Entry} entry */
   open(entry) {
     if (entry.isFolder) go(folderAddress(this.bucket, entry.path, this.mode));
-    else if (entry.is_delete_marker) this.panel.focus();
+    else if (entry.is_delete_marker || needsKey(entry)) this.panel.focus();
     else window.open(entryUrl(this.bucket, entry, this.mode), "_blank", "noopener");
   }
 

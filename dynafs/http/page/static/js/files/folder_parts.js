@@ -8,6 +8,7 @@ import { icon, typeIcon } from "../icons.js";
 import { note } from "../notes.js";
 import { folderAddress } from "../router.js";
 import { makeBucket } from "./buckets.js";
+import { encryptionMark, NEEDS_KEY, needsKey } from "./encryption.js";
 import { versionUrl } from "./history/requests.js";
 
 /** @typedef {import("./listing.js").Entry} Entry */
@@ -21,7 +22,7 @@ const NO_NAME = "(no name)";
 
 /** @param {Entry} entry @returns {HTMLElement[]} */
 export function cells(entry) {
-  const name = h("span", { class: entry.is_delete_marker ? "name deleted" : "name", role: "gridcell" }, entry.isFolder ? icon("files") : typeIcon(entry.content_type), h("span", {}, entry.name || NO_NAME));
+  const name = h("span", { class: entry.is_delete_marker ? "name deleted" : "name", role: "gridcell" }, entry.isFolder ? icon("files") : typeIcon(entry.content_type), h("span", {}, entry.name || NO_NAME), encryptionMark(entry));
   if (entry.isFolder) return [name];
   return [
     name,
@@ -58,8 +59,10 @@ export function downloadLink(bucket, prefix, chosen, isAll, mode) {
   const names = isAll ? null : JSON.stringify(chosen.map((entry) => entry.path.slice(prefix.length)));
   const address = isFile ? entryUrl(bucket, one, mode) : url(`/v1/archives/${encodeURIComponent(bucket)}`, { prefix, names, at: mode.at });
   const content = [icon("download"), "Download"];
-  if (address.length <= ADDRESS_LENGTH_MAX) return h("a", { class: "button plain", href: address, download: isFile ? one.name : "" }, content);
-  const explain = () => note("These are too many names for one archive. Select fewer, or the whole folder.", { isFailure: true });
+  const unreadable = chosen.find(needsKey);
+  if (!unreadable && address.length <= ADDRESS_LENGTH_MAX) return h("a", { class: "button plain", href: address, download: isFile ? one.name : "" }, content);
+  const reason = unreadable ? `“${unreadable.name}”: ${NEEDS_KEY}` : "These are too many names for one archive. Select fewer, or the whole folder.";
+  const explain = () => note(reason, { isFailure: true });
   return h("button", { class: "plain", onclick: explain }, content);
 }
 

@@ -12,6 +12,7 @@ import { call } from "../api.js";
  * @property {string} content_type
  * @property {string} etag
  * @property {Record<string, string>} metadata the client's own, names in lower case
+ * @property {Record<string, string>} [headers] others that it is served with
  * @property {number} siblings versions that stand beside this one
  * @property {string} [version_id]
  * @property {boolean} [is_delete_marker]

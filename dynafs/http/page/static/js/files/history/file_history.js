@@ -8,6 +8,7 @@ import { moment, size } from "../../format.js";
 import { icon } from "../../icons.js";
 import { noteFailure } from "../../notes.js";
 import { folderAddress } from "../../router.js";
+import { encryptionNote, needsKey } from "../encryption.js";
 import { preview } from "../preview.js";
 import { tagsSection } from "../tags.js";
 import { locksInWords } from "./locks.js";
@@ -90,13 +91,14 @@ export class FileHistory {
   unfolded(version) {
     const { bucket, prefix, may, signal } = this.scope;
     const address = versionUrl(bucket, version);
-    const isReadable = !version.is_delete_marker && may("s3:GetObjectVersion");
+    const isReadable = !version.is_delete_marker && !needsKey(version) && may("s3:GetObjectVersion");
     const buttons = Object.entries(actionsFor(this.scope, version)).map(([label, act]) =>
       actionButton(label, async () => (await act(this.scope, version)) && this.reload(version)),
     );
     const at = new Date(version.modified_unix_ms - (version.is_delete_marker ? 1 : 0)).toISOString();
     return [
       isReadable && preview(address, version, signal),
+      encryptionNote(version),
       ...locksInWords(version).map((text) => h("p", { class: "lock" }, icon("lock"), text)),
       h("div", { class: "actions" }, isReadable && h("a", { class: "button", href: address, download: version.name }, icon("download"), "Download"), buttons),
       h("dl", { class: "facts" }, h("dt", {}, "ID"), h("dd", { class: "cut", title: version.version_id }, version.version_id === "null" ? "null (written without versioning)" : version.version_id)),
