@@ -11,6 +11,7 @@ import msgspec
 
 from dynafs.errors import DynafsError
 from dynafs.export.coverage import check_coverage
+from dynafs.export.keys import ExportKeys, decrypted
 from dynafs.export.merged import MergedSources
 from dynafs.export.noncurrent import local_name, noncurrent_in
 from dynafs.export.report import Entry
@@ -22,7 +23,13 @@ from dynafs.storage.directory import FORMER_PREFIX
 
 
 def export_files(
-    directories: Sequence[Path], to: Path, copies: int = 1, *, all_versions: bool = False
+    directories: Sequence[Path],
+    to: Path,
+    copies: int = 1,
+    *,
+    all_versions: bool = False,
+    master_keys: Sequence[bytes] = (),
+    customer_keys: Sequence[bytes] = (),
 ) -> Iterator[Entry]:
     """Export all files, and yield each line of the report as it is written. Raises StoreRefused, OSError.
 
@@ -36,7 +43,8 @@ def export_files(
         damaged = [one for one in (*sources, *former) if one.needs_salvage()]
         salvaged = [Source(one.path, stack, is_salvage=True, index_homes=directories) for one in damaged]
         merged = MergedSources([*sources, *former, *salvaged])
-        export = _Export(merged, Target(to, [*directories, *paired]), all_versions=all_versions)
+        keys = ExportKeys([*sources, *former, *salvaged], master_keys, customer_keys)
+        export = _Export(merged, keys, Target(to, [*directories, *paired]), all_versions=all_versions)
         report = stack.enter_context((to / REPORT_FILE).open("xb"))
         for entry in chain(export.run(), map(_warning, former), check_coverage(sources, copies), [Entry("finished")]):
             report.write(msgspec.json.encode(entry) + b"\n")
@@ -51,8 +59,8 @@ def _warning(former: Source) -> Entry:
 
 
 class _Export:
-    def __init__(self, merged: MergedSources, target: Target, *, all_versions: bool) -> None:
-        self._merged, self._target, self._all_versions = merged, target, all_versions
+    def __init__(self, merged: MergedSources, keys: ExportKeys, target: Target, *, all_versions: bool) -> None:
+        self._merged, self._keys, self._target, self._all_versions = merged, keys, target, all_versions
 
     def run(self) -> Iterator[Entry]:
         for bucket, records in groupby(self._merged.records(), key=lambda one: one[0].bucket):
@@ -99,7 +107,11 @@ class _Export:
 
     def _write(self, name: FileName, version: Version, local: FileName, obstacle: str) -> Entry:
         try:
-            file, obstacle = self._target.write(local, self._merged.contents(version), version.modified_ms, obstacle)
+            key = None if version.seal is None else self._keys.of(version.seal)
+            stored = self._merged.contents(version.as_stored)
+            pieces = stored if key is None else decrypted(key, version.size_bytes, stored)
+            version = version if key is None else key.revealed(version)
+            file, obstacle = self._target.write(local, pieces, version.modified_ms, obstacle)
         except DynafsError as error:
             return Entry("incomplete", str(name), error.message)
         except OSError as error:

@@ -39,7 +39,9 @@ class Target:
         """Create a folder and its parents. Return why the name is unusable, empty on success."""
         return self._create(name, None)
 
-    def write(self, name: FileName, pieces: Iterable[bytes], modified_ms: int, obstacle: str) -> tuple[str, str]:
+    def write(
+        self, name: FileName, pieces: Iterable[bytes | memoryview], modified_ms: int, obstacle: str
+    ) -> tuple[str, str]:
         """Write a file. Return its relative path, and the reason if that is a substitute.
 
         obstacle: a reason for a substitute name that the caller knows already, or empty.

@@ -133,18 +133,38 @@ def export(
     versions: Annotated[
         bool, typer.Option("--versions", help="Also write noncurrent versions, to FOLDER/_versions/BUCKET/PATH/.")
     ] = False,
+    master_key_files: Annotated[
+        list[Path] | None,
+        typer.Option(
+            "--master-key-file",
+            metavar="FILE",
+            parser=user_path,
+            help="Decrypts SSE-S3 files; may be repeated. Default: DYNAFS_MASTER_KEY.",
+        ),
+    ] = None,
+    customer_key_files: Annotated[
+        list[Path] | None,
+        typer.Option(
+            "--customer-key-file", metavar="FILE", parser=user_path, help="Decrypts SSE-C files; may be repeated."
+        ),
+    ] = None,
 ) -> None:
     """Write all files of stopped nodes to FOLDER/BUCKET/PATH. The data directories are only read.
 
     Exit code 0: complete; 1: files are or may be missing; 2: the export was refused or did not finish.
     """
+    from dynafs.export.keys import master_keys_in, read_key  # noqa: PLC0415
     from dynafs.export.run import export_files  # noqa: PLC0415
     from dynafs.export.target import REPORT_FILE  # noqa: PLC0415
 
     counts, size_bytes = Counter[str](), 0
     try:
+        master_keys = [*map(read_key, master_key_files or ())] or [*master_keys_in(os.environ)]
+        customer_keys = [*map(read_key, customer_key_files or ())]
         with err.waiting("opening the directories") as show_progress:
-            for entry in export_files(directories, to, copies, all_versions=versions):
+            for entry in export_files(
+                directories, to, copies, all_versions=versions, master_keys=master_keys, customer_keys=customer_keys
+            ):
                 counts[entry.outcome] += 1
                 size_bytes += entry.size_bytes
                 show_progress(f"{human_size(size_bytes)} exported")

@@ -1,0 +1,69 @@
+"""The keys with which an export decrypts files."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from dynafs.catalog.keyring import open_store_keys
+from dynafs.config.master_key import MASTER_KEYS, parse_master_key
+from dynafs.config.secret_files import SIZE_BYTES_MAX
+from dynafs.config.user_files import decode_text, user_path
+from dynafs.errors import CustomerKeyRequired, CustomerKeyWrong, MasterKeyUnavailable, RequestInvalid
+from dynafs.export.source import Source
+from dynafs.files.seal import Seal
+from dynafs.files.sealing import KEY_SIZE_BYTES, FileKey, RangeDecryptor
+
+
+def read_key(path: Path) -> bytes:
+    """Return the key in a file. Unlike a master key, a customer's is often text. Raises RequestInvalid, OSError."""
+    with path.open("rb") as file:
+        data = file.read(SIZE_BYTES_MAX)
+    if len(data) >= KEY_SIZE_BYTES and not data[KEY_SIZE_BYTES:].strip():
+        return data[:KEY_SIZE_BYTES]
+    return _parsed(decode_text(data, path, "replace"), str(path))
+
+
+def master_keys_in(environment: Mapping[str, str]) -> Iterator[bytes]:
+    """Yield the master keys that a node would take from its variables. Raises like `read_key`."""
+    for variable in MASTER_KEYS.values():
+        if text := environment.get(variable):
+            yield _parsed(text, variable)
+        if file := environment.get(f"{variable}_FILE"):
+            yield read_key(user_path(file))
+
+
+def _parsed(text: str, origin: str) -> bytes:
+    try:
+        return parse_master_key(text)
+    except ValueError:
+        raise RequestInvalid(origin, f"holds no key of {KEY_SIZE_BYTES} bytes, raw, in base64 or in hex") from None
+
+
+class ExportKeys:
+    """Finds the key of each file among those that the operator has given."""
+
+    def __init__(self, sources: Sequence[Source], master_keys: Sequence[bytes], customer_keys: Sequence[bytes]) -> None:
+        # From every ring: a directory from before a rotation opens with the master key of its time.
+        rings = sorted((one.ring for one in sources if one.ring), key=lambda one: one.version)
+        self._stored, self._customer_keys = [one.store_keys for one in rings], customer_keys
+        self._store_keys = dict(pair for one in self._stored for pair in open_store_keys(one, master_keys).items())
+
+    def of(self, seal: Seal) -> FileKey:
+        """Return the key of a file. Raises CustomerKeyRequired, MasterKeyUnavailable, DecryptionFailed."""
+        if seal.has_customer_key:
+            for key in self._customer_keys:
+                with suppress(CustomerKeyWrong):
+                    return FileKey.of(seal, key)
+            raise CustomerKeyRequired("encrypted with a customer key (SSE-C) that no --customer-key-file holds")
+        if seal.key_id in self._store_keys:
+            return FileKey.of(seal, self._store_keys[seal.key_id])
+        if fitting := [one.fingerprint for one in self._stored if seal.key_id <= len(one.wrapped)]:
+            raise MasterKeyUnavailable(f"encrypted (SSE-S3); pass master key {fitting[-1]} with --master-key-file")
+        raise MasterKeyUnavailable(f"encrypted with store key {seal.key_id}; add a directory whose ring is intact")
+
+
+def decrypted(key: FileKey, size_bytes: int, stored: Iterable[bytes]) -> Iterator[memoryview]:
+    """Yield the contents of a file from all of its stored bytes. Raises DecryptionFailed."""
+    decryptor = RangeDecryptor(key, 0, size_bytes)
+    yield from map(decryptor.feed, stored)
+    decryptor.finish()
