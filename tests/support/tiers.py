@@ -9,6 +9,7 @@ SLOW_PATHS = (
     "tests/page/", "tests/recovery/", "tests/upgrade/", "tests/http/test_connection_limits.py",
     "tests/repository/test_checks.py", "tests/repository/test_dependencies.py", "tests/repository/test_wheel.py",
     "tests/sim/test_planting.py", "tests/sim/test_sweep.py", "tests/machine/", "tests/oidc/",
+    "tests/client/test_encrypted_files.py::test_earlier_release",
     # Real nodes that wait for jobs, gossip or timeouts. Scenarios cover these packages every day.
     "tests/healing/", "tests/membership/", "tests/operations/", "tests/rebalance/", "tests/http/test_maintenance.py",
     "tests/http/test_slow_clients.py",

@@ -160,8 +160,7 @@ def _print_stat(found: FileMetadata) -> None:
     if found.version_id or sys.stdout.isatty():
         rows["written"] = iso_time(found.modified_unix_ms)
     rows |= {} if found.acl is None else {"acl": found.acl or "none"}
-    if ENCRYPTION in found.headers:
-        rows["encryption"] = found.headers[ENCRYPTION]
+    rows |= {"encryption": found.headers[ENCRYPTION]} if ENCRYPTION in found.headers else {}
     if locks := locks_of(found):
         rows["lock"] = ", ".join(locks)
     for field, value in rows.items():
