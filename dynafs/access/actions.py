@@ -93,7 +93,10 @@ class Action(Enum):
     PUT_NOTIFICATIONS = "s3:PutBucketNotification", Right.ADMIN, _OWN_KEY
     GET_BUCKET_TAGS = "s3:GetBucketTagging", Right.READ, _OWN_KEY
     PUT_BUCKET_TAGS = "s3:PutBucketTagging", Right.ADMIN
-    #: Of S3 features that are always off, such as websites.
+    GET_WEBSITE = "s3:GetBucketWebsite", Right.READ, _OWN_KEY
+    PUT_WEBSITE = "s3:PutBucketWebsite", Right.ADMIN
+    DELETE_WEBSITE = "s3:DeleteBucketWebsite", Right.ADMIN
+    #: Of S3 features that are always off, such as replication.
     GET_CONFIGURATION = "dynafs:GetBucketConfiguration", Right.READ, _OWN_KEY
     PUT_CONFIGURATION = "dynafs:PutBucketConfiguration", Right.ADMIN
 

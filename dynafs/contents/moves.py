@@ -33,6 +33,7 @@ from dynafs.files.version import (
     HEADER_FIELDS,
     MODIFIED_FIELD,
     PART_CHECKSUMS_FIELD,
+    REDIRECT_FIELD,
     SEALED_FIELD,
     TAGS_FIELD,
     UNSTAMPED,
@@ -54,6 +55,7 @@ class Attributes(NamedTuple):
     keeps_date: bool = False
     checksum: dict[str, str] | None = None
     acl: Acl | None = None
+    redirect: str | None = None
 
     def of(self, version: Version) -> Version:
         """Return a version with these attributes."""
@@ -63,14 +65,15 @@ class Attributes(NamedTuple):
         if self.metadata is not None or self.header_fields is not None:
             metadata = version.user_metadata if self.metadata is None else self.metadata
             fields = version.fields_in(HEADER_FIELDS) if self.header_fields is None else self.header_fields
-            found = {**metadata, **fields, **version.fields_in(CONTENT_FIELDS | {TAGS_FIELD, ACL_FIELD, SEALED_FIELD})}
+            kept = CONTENT_FIELDS | {TAGS_FIELD, ACL_FIELD, SEALED_FIELD, REDIRECT_FIELD}
+            found = {**metadata, **fields, **version.fields_in(kept)}
         if self.checksum:
             outdated = CHECKSUM_FIELDS | {PART_CHECKSUMS_FIELD, SEALED_FIELD}
             found = {name: value for name, value in found.items() if name not in outdated} | self.checksum
         found.pop(MODIFIED_FIELD, None)
         if self.keeps_date:
             found[MODIFIED_FIELD] = str(version.modified_ms)
-        for field, value in (TAGS_FIELD, self.tags), (ACL_FIELD, self.acl):
+        for field, value in (TAGS_FIELD, self.tags), (ACL_FIELD, self.acl), (REDIRECT_FIELD, self.redirect):
             if value is not None:
                 found.pop(field, None)
             if value:
@@ -104,7 +107,7 @@ async def copy_file(
     moved, receipt = None, None
     is_renamed = is_move and source.name.bucket == target.name.bucket
     if not is_renamed and source.name != target.name:
-        attributes = partial(_of_new_file, attributes)
+        attributes = partial(_of_new_file, attributes, is_move=is_move)
     if target.request is not None:
         receipt = await services.outcomes.find(target.request)
     if receipt is None:
@@ -145,9 +148,11 @@ def _replacing_only(record: Record, target: Target) -> Target:
     return target._replace(condition=condition)
 
 
-async def _of_new_file(attributes: CopyAttributes, version: Version) -> Attributes:
-    """A new file inherits `private`, but is public only if its writer says so, and may."""
+async def _of_new_file(attributes: CopyAttributes, version: Version, *, is_move: bool) -> Attributes:
+    """A new file inherits `private`, but is public only if its writer says so, and may. It inherits a website
+    redirect only by a move."""
     given = attributes if isinstance(attributes, Attributes) else await attributes(version)
+    given = given if is_move else given._replace(redirect=given.redirect or "")
     return given._replace(acl="") if given.acl is None and acl_of(version) == PUBLIC_READ else given
 
 

@@ -10,8 +10,8 @@ def _names(verbs: str, *nouns: str) -> list[str]:
     return [f"s3:{verb}{noun}" for verb in verbs.split() for noun in nouns]
 
 
-#: Features that are always off. One action reads all of them, and one removes them. Notifications were among
-#: them in 0.2.0, and its policies keep their meaning.
+#: Features that are always off. One action reads all of them, and one removes them. Notifications and websites
+#: were among them in earlier releases, whose policies keep their meaning.
 _CONFIGURATIONS = (
     "AccelerateConfiguration", "AnalyticsConfiguration", "BucketLogging", "BucketNotification", "BucketRequestPayment",
     "BucketWebsite", "IntelligentTieringConfiguration", "InventoryConfiguration", "MetricsConfiguration",

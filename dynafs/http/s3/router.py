@@ -9,6 +9,7 @@ from aiohttp import web
 from dynafs.access import Action
 from dynafs.api.headers import ATTRIBUTES_IN_BODY
 from dynafs.errors import DynafsError, MethodNotAllowed
+from dynafs.files import notifications, website
 from dynafs.http.access.conditions import METADATA, REQUEST_TAG
 from dynafs.http.access.permissions import Access
 from dynafs.http.heartbeat import HEARTBEAT
@@ -37,6 +38,7 @@ from dynafs.http.s3.subresources.policy import PolicyOperations
 from dynafs.http.s3.subresources.public_access_block import BlockOperations
 from dynafs.http.s3.subresources.tagging import TaggingOperations
 from dynafs.http.s3.subresources.versioning import VersioningOperations
+from dynafs.http.s3.subresources.website import WebsiteOperations
 from dynafs.http.s3.unsupported import check_supported, is_ignored
 from dynafs.http.s3.version_listing import VersionListingOperations
 from dynafs.http.s3.versions import action_on, named_version
@@ -149,6 +151,9 @@ OPERATIONS: Mapping[tuple[str, str, str], Operation] = {
     ("GET", "bucket", "cors"): Operation("GetBucketCors", Action.GET_CORS, CorsOperations.show),
     ("PUT", "bucket", "cors"): Operation("PutBucketCors", Action.PUT_CORS, CorsOperations.replace),
     ("DELETE", "bucket", "cors"): Operation("DeleteBucketCors", Action.PUT_CORS, CorsOperations.remove),
+    ("GET", "bucket", "website"): Operation("GetBucketWebsite", Action.GET_WEBSITE, WebsiteOperations.show),
+    ("PUT", "bucket", "website"): Operation("PutBucketWebsite", Action.PUT_WEBSITE, WebsiteOperations.replace),
+    ("DELETE", "bucket", "website"): Operation("DeleteBucketWebsite", Action.DELETE_WEBSITE, WebsiteOperations.remove),
     ("GET", "bucket", "notification"): Operation(
         "GetBucketNotificationConfiguration", Action.GET_NOTIFICATIONS, NotificationOperations.show
     ),
@@ -180,6 +185,8 @@ _ON_CONFIGURATIONS: Mapping[str, Operation] = {
     "GET": Operation("GetBucket", Action.GET_CONFIGURATION, BucketOperations.configuration),
     "DELETE": Operation("DeleteBucket", Action.PUT_CONFIGURATION, BucketOperations.remove_configuration),
 }
+#: {subresource that was always off in an earlier release: its setting}
+_ONCE_OFF = {"notification": notifications.SETTING, "website": website.SETTING}
 #: {subresource that is not supported: what to use instead}
 INSTEAD: Mapping[str, str] = {
     "accelerate": "send requests to any node of the cluster",
@@ -195,7 +202,6 @@ INSTEAD: Mapping[str, str] = {
     "restore": "all files are on the disks of the nodes",
     "select": "read the file, or use DuckDB, which reads parts of Parquet files",
     "torrent": "use a presigned URL",
-    "website": "give anonymous requests the right to read, and name the page in the URL",
 }
 _OWN = frozenset(subresource for _, _, subresource in OPERATIONS if subresource)
 _SUBRESOURCES = _OWN | INSTEAD.keys()
@@ -233,8 +239,8 @@ async def check_request(access: Access, route: Route, request: S3Request, versio
     kind, subresource, operation = route
     if operation is None and kind == "service":
         _refuse(request.method, kind, subresource)
-    if subresource == "notification" and operation is not None:
-        operation = await _on_notifications(access, operation, request)
+    if subresource in _ONCE_OFF and operation is not None:
+        operation = await _as_if_off(access, operation, request, _ONCE_OFF[subresource])
     # The right comes first: nothing shows whether a file or a bucket exists to callers without it.
     action = action_on(_action_of(request.method, operation), version_id)
     if operation is not None and operation.name in CHECKED_ELSEWHERE:
@@ -256,13 +262,13 @@ async def check_request(access: Access, route: Route, request: S3Request, versio
     return operation
 
 
-async def _on_notifications(access: Access, own: Operation, request: S3Request) -> Operation:
-    """In 0.2.0 notifications were always off, and the permission for any such feature covered them. It still does in a
-    bucket without rules, where there is nothing to reveal or remove."""
+async def _as_if_off(access: Access, own: Operation, request: S3Request, setting: str) -> Operation:
+    """While a feature was always off, the permission for any such feature covered it. It still does in a bucket
+    without the setting, where there is nothing to reveal or remove."""
     general, bucket = _ON_CONFIGURATIONS.get(request.method), request.bucket
     if general is None or await access.allows(own.action, bucket) or not await access.allows(general.action, bucket):
         return own
-    return own if await access.services.notifications.read(bucket) else general._replace(name=own.name)
+    return own if setting in await access.services.bucket_settings.read(bucket) else general._replace(name=own.name)
 
 
 class S3Router:
@@ -273,7 +279,7 @@ class S3Router:
             BucketOperations, ListingOperations, ObjectOperations, AttributeOperations, DeletionOperations,
             MultipartOperations, TaggingOperations, CorsOperations, AclOperations, PolicyOperations,
             BlockOperations, OwnershipOperations, LifecycleOperations, VersioningOperations, EncryptionOperations,
-            VersionListingOperations, LockOperations, NotificationOperations,
+            VersionListingOperations, LockOperations, NotificationOperations, WebsiteOperations,
         )  # fmt: skip
         self._services = services
         owners = {kind.__name__: kind(services) for kind in parts}

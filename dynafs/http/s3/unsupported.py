@@ -21,7 +21,6 @@ _ACCEPTED = frozenset({*LOCK_HEADERS, ENCRYPTION, *CUSTOMER})
 _REFUSED = {
     ENCRYPTION: "use AES256 alone, or a customer key",
     "x-amz-object-lock-": f"use {', '.join(LOCK_HEADERS)}",
-    "x-amz-website-redirect-location": "redirect in a proxy",
     "x-amz-write-offset-bytes": "use a multipart upload",
 }
 #: Query fields that never change what is done.

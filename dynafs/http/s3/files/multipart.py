@@ -43,6 +43,7 @@ from dynafs.http.s3.subresources.acl import acl_field, given_acl
 from dynafs.http.s3.subresources.lifecycle import abortion_of
 from dynafs.http.s3.subresources.locks import given_lock
 from dynafs.http.s3.subresources.tags import given_field
+from dynafs.http.s3.subresources.website import redirect_field
 from dynafs.http.s3.unsupported import check_write
 from dynafs.http.s3.versions import SOURCE_VERSION_HEADER, new_version_field, reading_copy_source, version_field
 from dynafs.multipart.open_uploads import OpenUpload
@@ -84,6 +85,7 @@ class MultipartOperations:
             **kind,
             **tags,
             **acl,
+            **await redirect_field(self._services, call.headers),
         }
         info = BodyInfo(None, attributes.content_type or "", metadata, has_md5_etag=True)
         algorithm = checksum_fields.get("X-Amz-Checksum-Algorithm", "").lower()

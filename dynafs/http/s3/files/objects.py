@@ -13,7 +13,7 @@ from dynafs.files.conditions import Validators, needs_contents, select_ranges
 from dynafs.files.encoded_words import encoded
 from dynafs.files.ranges import ByteRange
 from dynafs.files.tags import tags_of
-from dynafs.files.version import CHECKSUM_TYPE_FIELD, HEADER_FIELDS
+from dynafs.files.version import CHECKSUM_TYPE_FIELD, REDIRECT_FIELD, S3_HEADER_FIELDS
 from dynafs.gateway import SSE_S3, UNCHANGED, Attributes, BodyInfo, CopySource
 from dynafs.http.access.permissions import Access
 from dynafs.http.acls import acl_of_copy
@@ -52,6 +52,7 @@ from dynafs.http.s3.subresources.acl import given_acl
 from dynafs.http.s3.subresources.lifecycle import expiration_of
 from dynafs.http.s3.subresources.locks import given_lock, lock_fields
 from dynafs.http.s3.subresources.tags import COUNT_HEADER, HEADER, given_tags
+from dynafs.http.s3.subresources.website import redirect_field
 from dynafs.http.s3.unsupported import check_write
 from dynafs.http.s3.versions import (
     SOURCE_VERSION_HEADER,
@@ -64,7 +65,9 @@ from dynafs.multipart.upload_sessions import PARTS_MAX
 from dynafs.services import Services
 
 #: Header fields that let a client copy a file onto itself: it asks for another storage class, checksum or encryption.
-_CHANGES = frozenset({"x-amz-storage-class", "x-amz-checksum-algorithm", ENCRYPTION, *KEY_HEADERS})
+_CHANGES = frozenset(
+    {"x-amz-storage-class", "x-amz-checksum-algorithm", REDIRECT_FIELD.lower(), ENCRYPTION, *KEY_HEADERS}
+)
 
 
 class ObjectOperations:
@@ -162,7 +165,7 @@ class ObjectOperations:
             "ETag": shown_etag(self._services, version),
             "Last-Modified": http_date(min(version.modified_ms // 1000, int(time.time()))),
             "Accept-Ranges": "bytes",
-            **version.fields_in(HEADER_FIELDS),
+            **version.fields_in(S3_HEADER_FIELDS),
         }
         for name, text in version.user_metadata.items():
             fields[META_PREFIX + name] = encoded(text)
@@ -231,6 +234,7 @@ class ObjectOperations:
         await check_source(call, source, version)
         if version.seal is not None and source.customer_key is None and call.customer_key is None:
             report_early(call, ENCRYPTED)  # the copy of an SSE-S3 file stays encrypted
+        given = given._replace(redirect=(await redirect_field(self._services, call.headers)).get(REDIRECT_FIELD, ""))
         if given.acl is None:
             given = given._replace(acl=await acl_of_copy(call.access, source, call.name, version))
         if given.tags is None:

@@ -8,6 +8,7 @@ from dynafs.http.s3.sse import asked_encryption
 from dynafs.http.s3.subresources.acl import acl_field, given_acl
 from dynafs.http.s3.subresources.locks import given_lock
 from dynafs.http.s3.subresources.tags import given_field
+from dynafs.http.s3.subresources.website import redirect_field
 from dynafs.http.s3.unsupported import check_write
 from dynafs.services import Services
 
@@ -24,4 +25,4 @@ async def put_options(
     acl = acl_field(await given_acl(call.access, name, options))
     lock, attributes = await given_lock(call.access, name, options), attributes_of(options)
     metadata = {**(attributes.metadata or {}), **(attributes.header_fields or {}), **given_field(options), **acl}
-    return metadata, lock, encryption
+    return metadata | await redirect_field(services, options), lock, encryption

@@ -45,6 +45,7 @@ from dynafs.http.s3.subresources.acl import HEADER as ACL_HEADER
 from dynafs.http.s3.subresources.acl import acl_field, given_acl
 from dynafs.http.s3.subresources.locks import given_lock
 from dynafs.http.s3.subresources.tags import tags_in
+from dynafs.http.s3.subresources.website import redirect_field
 from dynafs.http.s3.unsupported import check_write
 from dynafs.http.s3.versions import new_version_field
 from dynafs.services import Services
@@ -137,6 +138,7 @@ class FormUploads:
         acl = acl_field(await given_acl(access, name, headers))
         attributes, condition = attributes_of(headers), write_condition_of(headers)
         metadata = {**(attributes.metadata or {}), **(attributes.header_fields or {}), **tags, **acl}
+        metadata |= await redirect_field(services, headers)
         lock = await given_lock(access, name, headers)
         write = Write(
             name,
