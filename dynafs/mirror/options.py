@@ -21,6 +21,7 @@ class SettingName(StrEnum):
     POLICY = "policy"
     NOTIFICATIONS = "notifications"
     FILE_ACLS = "file-acls"
+    WEBSITE = "website"
 
 
 class Options(NamedTuple):

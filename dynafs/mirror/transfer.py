@@ -18,7 +18,7 @@ from typing import Any
 from dynafs.mirror.acls import wanted_acl
 from dynafs.mirror.context import Context
 from dynafs.mirror.report import MirrorFailed
-from dynafs.mirror.s3.attributes import Attributes, Headers, headers_of, left_behind, md5_in, read_attributes
+from dynafs.mirror.s3.attributes import REDIRECT, Attributes, Headers, headers_of, left_behind, md5_in, read_attributes
 from dynafs.mirror.s3.checksums import PREFIX, Checksum, checksum_in, compute
 from dynafs.mirror.s3.download import WITH_CHECKSUM, Download
 from dynafs.mirror.s3.endpoint import RequestFailed, Response
@@ -106,7 +106,8 @@ class Transfer:
                 if not _may_lack_feature(error):
                     raise
             else:
-                self._target.unsupported.update(set(dropped) - {TAGS, _NON_ASCII})  # it may take those of other files
+                # It may take those of other files.
+                self._target.unsupported.update(set(dropped) - {TAGS, _NON_ASCII, REDIRECT})
                 return written
         raise refusal
 
@@ -144,6 +145,9 @@ class Transfer:
             headers["x-amz-acl"] = acl
         self._lost, self._checksum = list(left_behind(found)), None
         self._used |= {TAGS} if attributes.tags else set()
+        self._used |= headers.keys() & {REDIRECT}
+        if REDIRECT in self._dropped:
+            headers.pop(REDIRECT, None)
         if not all(value.isascii() for value in headers.values()):
             self._used.add(_NON_ASCII)
             if _NON_ASCII in self._dropped:

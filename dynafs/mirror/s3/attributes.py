@@ -15,7 +15,11 @@ from dynafs.mirror.s3.folder import NULL_ID, Entry, Folder
 Headers = Mapping[str, str]
 
 META = "x-amz-meta-"
-_STANDARD = ("cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires")
+REDIRECT = "x-amz-website-redirect-location"
+_STANDARD = (
+    "cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires",
+    REDIRECT,
+)  # fmt: skip
 _MODE, _UNTIL, _HOLD = (f"x-amz-object-lock-{name}" for name in ("mode", "retain-until-date", "legal-hold"))
 _ENCRYPTION = "x-amz-server-side-encryption"
 #: A retention that ends this soon would be in the past when the request arrives.
@@ -125,7 +129,5 @@ def left_behind(headers: Headers) -> Iterator[str]:
         yield "storage class"
     if headers.get(_ENCRYPTION):
         yield "encryption of single files; the target's default applies"
-    if headers.get("x-amz-website-redirect-location"):
-        yield "website redirect"
     if headers.get("x-amz-missing-meta"):
         yield "metadata that the source cannot send as headers"

@@ -15,7 +15,6 @@ _PUBLIC_ACLS = {("READ",): "public-read", ("READ", "WRITE"): "public-read-write"
 #: {setting that refers to things outside the bucket: the operation that reads it}
 UNPORTABLE = {
     "replication": "get_bucket_replication",
-    "website": "get_bucket_website",
     "access logging": "get_bucket_logging",
     "requester pays": "get_bucket_request_payment",
     "transfer acceleration": "get_bucket_accelerate_configuration",
@@ -157,8 +156,8 @@ class _Lifecycle(Setting):
         return {"Rule": lifecycle.joined([part.value for part in parts])}
 
 
-class _Notifications(Setting):
-    """They are not divided: while some rules were on trial, the events of the others would be lost."""
+class _Optional(Setting):
+    """No file depends on it, so a refusal is no error."""
 
     def read(self, folder: Folder) -> Any:
         try:
@@ -170,11 +169,28 @@ class _Notifications(Setting):
 
     def write(self, folder: Folder, value: Any) -> None:
         try:
-            super().write(folder, value or {})
+            super().write(folder, value)
         except RequestFailed as error:
             if error.status in (400, 403):
                 raise Unsupported(str(error)) from None
             raise
+
+
+class _Website(_Optional):
+    def is_same(self, one: Any, other: Any) -> bool:
+        """The first rule that matches decides, so their order counts."""
+        ours, theirs = ([*map(normalized, each(at(value, "RoutingRules", "RoutingRule")))] for value in (one, other))
+        return ours == theirs and super().is_same(one, other)
+
+    def _meaning(self, value: Any) -> Any:
+        return {name: one for name, one in value.items() if one}
+
+
+class _Notifications(_Optional):
+    """They are not divided: while some rules were on trial, the events of the others would be lost."""
+
+    def write(self, folder: Folder, value: Any) -> None:
+        super().write(folder, value or {})
 
     def _meaning(self, value: Any) -> Any:
         return notifications.meaning(value)
@@ -236,6 +252,7 @@ SETTINGS = {
     SettingName.NOTIFICATIONS: _Notifications(
         "bucket_notification_configuration", "NotificationConfiguration", "put_bucket_notification_configuration"
     ),
+    SettingName.WEBSITE: _Website("bucket_website", "WebsiteConfiguration", "delete_bucket_website"),
     SettingName.PUBLIC_ACCESS_BLOCK: Setting("public_access_block", "PublicAccessBlockConfiguration"),
     SettingName.OWNERSHIP: Setting("bucket_ownership_controls", "OwnershipControls"),
     SettingName.ACL: _Acl("bucket_acl", delete="put_bucket_acl"),

@@ -7,7 +7,7 @@ from hashlib import md5
 from dynafs.api.headers import ATTRIBUTES_IN_BODY, EXACT_VALUES
 from dynafs.files.encoded_words import decoded
 from dynafs.mirror.report import MirrorFailed
-from dynafs.mirror.s3.attributes import META, Headers, headers_of
+from dynafs.mirror.s3.attributes import META, REDIRECT, Headers, headers_of
 from dynafs.mirror.s3.endpoint import RequestFailed
 from dynafs.mirror.s3.folder import Folder
 from dynafs.mirror.s3.uploads import abort_upload
@@ -16,7 +16,7 @@ from dynafs.mirror.s3.uploads import abort_upload
 METADATA_BYTES_MAX, HEADERS_BYTES_MAX, HEADERS_MAX = 2048, 16_000, 110
 #: MinIO obeys such metadata in a PUT, and dynafs refuses it.
 _COMMAND = f"{META}snowball-auto-extract"
-_NEVER_IN_BODY = ("x-amz-object-lock", "x-amz-checksum", "x-amz-acl")
+_NEVER_IN_BODY = ("x-amz-object-lock", "x-amz-checksum", "x-amz-acl", REDIRECT)
 
 
 def has_exact_values(original: Headers) -> bool:

@@ -10,7 +10,7 @@ from dynafs.mirror.s3 import lifecycle, notifications, policies
 from dynafs.mirror.s3.configuration import SETTINGS, UNPORTABLE, Hidden, Unsupported, read_document
 from dynafs.mirror.s3.documents import normalized
 from dynafs.mirror.s3.endpoint import RequestFailed
-from dynafs.mirror.settings.exposure import may_rely_on_unseen_acls
+from dynafs.mirror.settings.exposure import may_rely_on_unseen_acls, website_opens_all
 from dynafs.mirror.settings.protection import at_least, disables_acls, is_amazons_default, switches
 from dynafs.mirror.settings.writing import Outcome, Writer
 
@@ -70,8 +70,8 @@ class Carrier:
             return True
         if name not in self._settled:
             try:
-                is_events = name is SettingName.NOTIFICATIONS
-                self._settled[name] = self._settle_notifications() if is_events else self._settle(name)
+                own = {SettingName.NOTIFICATIONS: self._settle_notifications, SettingName.WEBSITE: self._settle_website}
+                self._settled[name] = own[name]() if name in own else self._settle(name)
             except MirrorFailed as error:
                 self._settled[name] = False
                 self._context.report.error(self._target.name(), f"{error}; to leave this out: --skip-setting {name}")
@@ -109,7 +109,6 @@ class Carrier:
         return self._write(name, wanted, theirs)
 
     def _settle_notifications(self) -> bool:
-        """Applications depend on the target's own rules, so no flag replaces those."""
         name, setting = SettingName.NOTIFICATIONS, SETTINGS[SettingName.NOTIFICATIONS]
         try:
             ours = notifications.for_webhooks(found := setting.read(self._source))
@@ -121,13 +120,28 @@ class Carrier:
             self._note("not carried: the bucket's notifications to anything but webhooks")
         if ours is not None and notifications.has_question_mark(ours):
             self._note("check the bucket's notifications: ? in a filter is a wildcard on MinIO, but not on dynafs")
+        return self._follow_unless_own(name, ours)
+
+    def _settle_website(self) -> bool:
+        try:
+            ours = SETTINGS[SettingName.WEBSITE].read(self._source)
+        except (Hidden, RequestFailed):
+            return self._note_losses(["the bucket's website, if any; the source does not show it"])
+        except Unsupported:
+            return True
+        if ours is not None and self._has_target and website_opens_all(self._target):
+            return self._note_losses(["the bucket's website, which could make all files public on the target"])
+        return self._follow_unless_own(SettingName.WEBSITE, ours)
+
+    def _follow_unless_own(self, name: SettingName, ours: Any) -> bool:
+        """Applications and visitors depend on the target's own setting, so no flag replaces that."""
         if ours is None and self._ledger.setting(self._target.bucket, name) is None:
             return True
         try:
             theirs = self._theirs(name)
         except Unsupported as error:
             return self._note_losses([f"the setting {name} ({error})"])
-        if theirs is None or self._is_copy(name, theirs) or setting.is_same(ours, theirs):
+        if theirs is None or self._is_copy(name, theirs) or SETTINGS[name].is_same(ours, theirs):
             return self._follow(name, ours, theirs)
         self._note(f"kept: the target's own {name}")
         return False

@@ -83,8 +83,21 @@ def _may_be_public(folder: Folder) -> bool:
     with suppress(Unsupported):
         if (response := response_of(folder, "get_bucket_acl")) and PUBLIC_GRANTS.lower() in headers_of(response):
             return True
-    with suppress(Unsupported):  # Garage has no other kind of public access
-        return bool(read_document(folder, "get_bucket_website"))
+    with suppress(Unsupported):
+        return website_opens_all(folder) and bool(read_document(folder, "get_bucket_website"))
+    return False
+
+
+def website_opens_all(folder: Folder) -> bool:
+    """Return whether a website alone may make all files public: in a store without policies, such as Garage."""
+    try:
+        SETTINGS[SettingName.POLICY].read(folder)
+    except Unsupported:
+        return True
+    except RequestFailed as error:
+        if error.status != 403:
+            raise
+        return True
     return False
 
 
