@@ -16,13 +16,14 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from dynafs.api.buckets import Bucket, Buckets
-from dynafs.api.headers import FORMAT
+from dynafs.api.headers import FORMAT, SPEC_FORMAT
 from dynafs.api.keys import Key, Keys, MadeKey, Session
 from dynafs.files.lifecycle import Lifecycle
 
 T = TypeVar("T")
 
 CURRENT_FORMAT: Mapping[str, str] = {FORMAT: "2"}
+CURRENT_SPEC_FORMAT: Mapping[str, str] = {**CURRENT_FORMAT, SPEC_FORMAT: "3"}
 
 
 class _Narrowing(NamedTuple):

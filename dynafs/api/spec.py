@@ -20,6 +20,7 @@ from dynafs.files.lifecycle import LifecycleRules
 from dynafs.files.notifications import Rules
 from dynafs.files.quota import Quota
 from dynafs.files.versioning import DefaultRetention, VersioningMode
+from dynafs.files.website import Website
 
 SPEC_SIZE_BYTES_MAX = 8 << 20
 #: The path to a value, such as ("buckets", "photos", "cors", 0).
@@ -32,7 +33,8 @@ class BucketSpec(NewBucket, frozen=True, kw_only=True):
     for_copies: r and w apply only if the cluster has this many copies. owner: the key that may do everything in it, as
     if it had created it. public: the rights of everyone. ownership: S3's object ownership, empty for none.
     object_lock: also enables versioning; it cannot be turned off. default_retention: null for none.
-    policy: JSON text, empty for none.
+    policy: JSON text, empty for none. encryption: the default for new files, empty for none. Pruning removes neither
+    it nor the website.
     """
 
     for_copies: Copies | UnsetType = UNSET
@@ -50,6 +52,8 @@ class BucketSpec(NewBucket, frozen=True, kw_only=True):
     file_acls: AclMode | UnsetType = UNSET
     ownership: Literal[Ownership, ""] | UnsetType = UNSET
     policy: str | UnsetType = UNSET
+    encryption: Literal["AES256", ""] | UnsetType = UNSET
+    website: Website | UnsetType = UNSET
 
 
 class KeySpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

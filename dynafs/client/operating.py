@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from dynafs.api.older_clients import CURRENT_FORMAT
+from dynafs.api.older_clients import CURRENT_SPEC_FORMAT
 from dynafs.api.operating.encryption import (
     BucketEncryption,
     BucketEncryptionChoice,
@@ -32,8 +32,8 @@ class OperatorCalls(Connection):
     async def export_spec(self, *, with_secrets: bool = False) -> Spec:
         """Return all buckets and access keys. with_secrets: needs the node's http.token."""
         if with_secrets:
-            return await self.json("POST", "/v1/spec/secrets", Spec, headers=CURRENT_FORMAT)
-        return await self.json("GET", "/v1/spec", Spec, headers=CURRENT_FORMAT)
+            return await self.json("POST", "/v1/spec/secrets", Spec, headers=CURRENT_SPEC_FORMAT)
+        return await self.json("GET", "/v1/spec", Spec, headers=CURRENT_SPEC_FORMAT)
 
     async def apply_spec(self, spec: Spec, *, dry_run: bool = False, prune: bool = False) -> SpecOutcome:
         """Make buckets and access keys match a spec. prune: remove what it omits, but see `Spec.format`.

@@ -13,9 +13,10 @@ from dynafs.api.spec import BucketSpec, SpecChange
 from dynafs.catalog.acls import IGNORED_ACL
 from dynafs.catalog.bucket_settings import stored_setting
 from dynafs.catalog.buckets import MAKER
+from dynafs.catalog.keyring import SETTING as ENCRYPTION
 from dynafs.catalog.version_clauses import A_FILTER, check_rules_readable
 from dynafs.errors import RequestInvalid
-from dynafs.files import BucketPolicy
+from dynafs.files import BucketPolicy, website
 from dynafs.files.acl_controls import SWITCHES
 from dynafs.files.lifecycle import Lifecycle
 from dynafs.files.name import NOT_FOR_S3, S3_BUCKET_PATTERN, check_bucket
@@ -84,15 +85,9 @@ def _plan_bucket(plan: Plan, name: str, spec: BucketSpec) -> None:
     plan_versioning(plan, name, spec, policy, versioning_of(settings))
     with plan.checking(*at, "lifecycle"):
         spec = with_filtered_rules(plan, (*at, "lifecycle"), spec, Lifecycle.of(settings))
-    for field, setting in SETTINGS.items():
+    for field in SETTINGS:
         with plan.checking(*at, field):
-            given = getattr(spec, field)
-            stored = "" if given is UNSET else stored_setting(field, setting.encode(given, policy))
-            wanted = UNSET if given is UNSET else value_of(field, {field: stored})
-            if change := plan.difference((*at, field), value_of(field, settings), wanted):
-                store = partial(_store, plan.catalog, name, field, stored)
-                plan.steps.append(Step([change], store, setting.action, name))
-                settings = {**settings, field: stored}
+            settings = {**settings, **_plan_setting(plan, name, field, getattr(spec, field), policy, settings)}
     with plan.checking(*at, "lifecycle"):
         rules = Lifecycle(spec.lifecycle or ())
         check_rules_readable(plan.catalog.cluster, rules)
@@ -102,6 +97,27 @@ def _plan_bucket(plan: Plan, name: str, spec: BucketSpec) -> None:
         _plan_public(plan, name, spec, settings)
     with plan.checking(*at, "file_acls"):
         plan_file_acls(plan, name, spec, before, first)
+
+
+def _plan_setting(
+    plan: Plan, name: str, field: str, given: object, policy: BucketPolicy, settings: Mapping[str, str]
+) -> dict[str, str]:
+    """Add the step for one of `SETTINGS` if it differs, and return what that stores."""
+    at, setting, current = ("buckets", name, field), SETTINGS[field], value_of(field, settings)
+    if plan.prune and given is UNSET and current and setting.off:
+        plan.warn(at, f"is kept; to remove it, set it to {setting.off}")
+        return {}
+    stored = "" if given is UNSET else stored_setting(field, setting.encode(given, policy))
+    change = plan.difference(at, current, UNSET if given is UNSET else value_of(field, {field: stored}))
+    if change is None:
+        return {}
+    if field == ENCRYPTION:
+        plan.catalog.keyring.check_on()
+    elif field == website.SETTING:
+        plan.catalog.upgrade_7.check(website.FEATURE)
+    action = Action.DELETE_WEBSITE if field == website.SETTING and not stored else setting.action
+    plan.steps.append(Step([change], partial(_store, plan.catalog, name, field, stored), action, name))
+    return {field: stored}
 
 
 def _fixed_fields(plan: Plan, name: str, spec: BucketSpec) -> dict[str, object]:
@@ -152,6 +168,11 @@ def _plan_public(plan: Plan, name: str, spec: BucketSpec, settings: Mapping[str,
 
 
 async def _store(catalog: Catalog, bucket: str, setting: str, stored: str) -> None:
+    if setting == ENCRYPTION:
+        await catalog.keyring.set_default(bucket, is_on=bool(stored))
+        return
+    if setting == website.SETTING:
+        await catalog.upgrade_7.require(website.FEATURE)
     if setting == SWITCHES and "IgnorePublicAcls" not in stored:
         # Only `public` makes a bucket public here. A suspended ACL would return with the next change of the block.
         await catalog.settings.change(bucket, IGNORED_ACL, "")

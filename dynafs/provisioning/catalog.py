@@ -13,6 +13,7 @@ from dynafs.catalog.bucket_deletion import BucketDeleter
 from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.file_acls import FileAclSwitch
+from dynafs.catalog.keyring import Keyring
 from dynafs.catalog.notifications import BucketNotifications
 from dynafs.catalog.policies import BucketPolicies
 from dynafs.catalog.public_access import PublicAccess
@@ -66,6 +67,7 @@ class Catalog(NamedTuple):
     upgrade: UpgradeGate
     notifications: BucketNotifications
     upgrade_7: UpgradeGate
+    keyring: Keyring
 
     async def read(self) -> State:
         """Return the current state, past all caches. Raises ReadQuorumLost."""

@@ -10,10 +10,16 @@ from dynafs.provisioning.plan import Plan
 _ADVICE = "needs format = 2 in a table [spec], and a client of 0.3.0 or later"
 
 
+def in_second_format(spec: Spec) -> Spec:
+    """Return the part of an export that 0.3.0 can decode."""
+    buckets = {name: replace(one, encryption=UNSET, website=UNSET) for name, one in spec.buckets.items()}
+    return replace(spec, buckets=buckets)
+
+
 def in_first_format(spec: Spec) -> Spec:
     """Return the part of an export that 0.2.0 can decode."""
     buckets = {}
-    for name, one in spec.buckets.items():
+    for name, one in in_second_format(spec).buckets.items():
         rules = Lifecycle(one.lifecycle or ()).by_prefix.rules
         buckets[name] = replace(one, lifecycle=rules or UNSET, notifications=UNSET, file_acls=UNSET)
     return Spec(buckets, spec.access_keys)

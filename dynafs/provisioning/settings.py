@@ -6,16 +6,19 @@ from typing import Any, NamedTuple
 import msgspec
 
 from dynafs.access import Action
-from dynafs.files import BucketPolicy, acl_controls, cors, lifecycle, quota, tags
+from dynafs.catalog import keyring
+from dynafs.files import BucketPolicy, acl_controls, cors, lifecycle, quota, tags, website
 
 
 class Setting(NamedTuple):
     """action: what changing it takes. decode: returns its value, given all stored settings of the bucket. encode:
-    validates a value for a bucket and returns its stored form, empty for none."""
+    validates a value for a bucket and returns its stored form, empty for none. off: if pruning keeps the setting, the
+    value that removes it."""
 
     action: Action
     decode: Callable[[Mapping[str, str]], object]
     encode: Callable[[Any, BucketPolicy], str]
+    off: str = ""
 
 
 def _encode_lifecycle(rules: lifecycle.LifecycleRules, policy: BucketPolicy) -> str:
@@ -35,6 +38,19 @@ def _json(value: object) -> str:
 
 
 SETTINGS = {
+    # Specs of 0.3.0 cannot name these two, and an omission must not end encryption.
+    keyring.SETTING: Setting(
+        Action.PUT_ENCRYPTION,
+        lambda stored: msgspec.json.decode(stored[keyring.SETTING]),
+        lambda value, _: _json(value),
+        off='""',
+    ),
+    website.SETTING: Setting(
+        Action.PUT_WEBSITE,
+        website.website_of,
+        lambda value, _: "" if value == website.Website() else value.checked(),
+        off="{}",
+    ),
     quota.SETTING: Setting(Action.OPERATE, quota.Quota.of, lambda value, _: value.stored),
     tags.SETTING: Setting(
         Action.PUT_BUCKET_TAGS,

@@ -1,6 +1,6 @@
 """Header fields that routes of files and chunks read, for the OpenAPI document."""
 
-from dynafs.api.headers import FORMAT
+from dynafs.api.headers import FORMAT, SPEC_FORMAT
 from dynafs.files.ranges import RANGE_COUNT_MAX
 from dynafs.files.version import HEADER_FIELDS
 from dynafs.http.request_keys import FIELD, KEY_LENGTH_MAX
@@ -27,6 +27,7 @@ WRITE_CONDITIONS = (
 )
 RULES_CONDITION = (HeaderField("If-Match", "412 unless the setting still has the ETag that a GET returned", _TAGS),)
 FORMATS = (HeaderField(FORMAT, "`2` includes what clients of 0.2.0 cannot decode; else it is hidden and kept", _TEXT),)
+SPEC_FORMATS = (*FORMATS, HeaderField(SPEC_FORMAT, "`3` also includes websites and default encryption", _TEXT))
 #: Of writes that may be repeated.
 REPEATABLE = (
     HeaderField(

@@ -74,6 +74,7 @@ from dynafs.http.native.header_parameters import (
     RANGE,
     REPEATABLE,
     RULES_CONDITION,
+    SPEC_FORMATS,
     STORED,
     WRITE_CONDITIONS,
 )
@@ -488,9 +489,10 @@ PUBLIC = Resource(PublicRoutes, (
 ))  # fmt: skip
 
 SPEC = Resource(SpecRoutes, (
-    Route("GET", "/v1/spec", Action.OPERATE, SpecRoutes.export, "Export all buckets and keys", Spec, headers=FORMATS),
+    Route("GET", "/v1/spec", Action.OPERATE, SpecRoutes.export, "Export all buckets and keys", Spec,
+          headers=SPEC_FORMATS),
     Route("POST", "/v1/spec/secrets", Action.EXPORT_SECRETS, SpecRoutes.export_secrets,
-          "Export all buckets and keys, with secrets", Spec, headers=FORMATS),
+          "Export all buckets and keys, with secrets", Spec, headers=SPEC_FORMATS),
     Route("POST", "/v1/spec", Action.MANAGE_KEYS, SpecRoutes.apply, "Make buckets and keys match a spec", SpecOutcome,
           query=queries.SpecQuery,
           takes=JsonBody(Spec, '{"buckets": {"photos": {"public": ["get"]}}}', size_bytes_max=SPEC_SIZE_BYTES_MAX)),

@@ -2,13 +2,14 @@
 
 from aiohttp import web
 
+from dynafs.api.headers import SPEC_FORMAT
 from dynafs.api.older_clients import is_older_client
 from dynafs.api.spec import Spec, SpecChange, SpecOutcome
 from dynafs.http.access.audit import DETAILS
 from dynafs.http.native.queries import SpecQuery
 from dynafs.http.responses import json_response
 from dynafs.http.routing.route import Call, PlainCall
-from dynafs.provisioning.first_format import in_first_format
+from dynafs.provisioning.first_format import in_first_format, in_second_format
 from dynafs.services import Services
 
 
@@ -41,4 +42,5 @@ class SpecRoutes:
 
 
 def _exported(call: PlainCall, spec: Spec) -> web.StreamResponse:
+    spec = spec if SPEC_FORMAT in call.request.headers else in_second_format(spec)
     return json_response(in_first_format(spec) if is_older_client(call.request.headers) else spec)
