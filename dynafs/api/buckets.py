@@ -50,6 +50,7 @@ class Bucket(Result, frozen=True):
     has_public_folders: some folder has a grant for everyone. has_public_policy: its access policy has a public
     statement in effect that needs no key. has_deny: that policy has a Deny, which may restrict public access.
     has_public_files: everyone may read those of its files that have the ACL public-read, if there are any.
+    website_urls: present if it is a website; empty if this node does not serve it.
     """
 
     bucket: str
@@ -67,6 +68,7 @@ class Bucket(Result, frozen=True):
     has_deny: bool = False
     lifecycle_with_filters: Lifecycle | UnsetType = UNSET
     has_public_files: bool = False
+    website_urls: tuple[str, ...] | UnsetType = UNSET
 
 
 class Buckets(Result, frozen=True):

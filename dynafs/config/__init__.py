@@ -25,6 +25,7 @@ from dynafs.config.sections import (
     Settings,
     StorageSettings,
     TimeoutSettings,
+    WebsiteSettings,
 )
 
 __all__ = [
@@ -45,6 +46,7 @@ __all__ = [
     "Settings",
     "StorageSettings",
     "TimeoutSettings",
+    "WebsiteSettings",
     "check_settings",
     "is_loopback",
     "joined",

@@ -43,7 +43,7 @@ def check_sections(settings: Settings, problems: Problems) -> None:
             problems.add(field, f"use {limits.ge:.15g} to {limits.le:.15g}, not {value:.15g}")
     for check in (
         _check_names, _check_secrets, _check_addresses, _check_public_url, _check_cluster, _check_access, _check_seal,
-        _check_limits, _check_outbound, check_encryption,
+        _check_limits, _check_outbound, _check_website, check_encryption,
     ):  # fmt: skip
         check(settings, problems)
 
@@ -82,6 +82,7 @@ def _check_names(settings: Settings, problems: Problems) -> None:
     named = (
         ("http.allowed_hosts", settings.http.allowed_hosts),
         ("s3.domains", settings.s3.domains),
+        ("website.domains", settings.website.domains),
         ("http.tls_names", settings.http.tls_names),
     )
     for field, hosts in named:
@@ -170,10 +171,26 @@ def _check_addresses(settings: Settings, problems: Problems) -> None:
 
 
 def _check_public_url(settings: Settings, problems: Problems) -> None:
-    url = settings.s3.public_url
-    scheme, _, rest = url.removesuffix("/").partition("://")
-    if url and not (scheme in ("https", "http") and (is_host(rest) or is_address(rest))):
-        problems.add("s3.public_url", f"{excerpt(url)}: use https://HOST or http://HOST, with :PORT if it has one")
+    for field, url in (("s3.public_url", settings.s3.public_url), ("website.public_url", settings.website.public_url)):
+        scheme, _, rest = url.removesuffix("/").partition("://")
+        if url and not (scheme in ("https", "http") and (is_host(rest) or is_address(rest))):
+            problems.add(field, f"{excerpt(url)}: use https://HOST or http://HOST, with :PORT if it has one")
+
+
+def _check_website(settings: Settings, problems: Problems) -> None:
+    website, http, s3 = settings.website, settings.http, settings.s3
+    # On a machine with several nodes no bind would fail, because these ports are shared.
+    others = filter(is_address, (http.listen, http.shared_listen, s3.listen, s3.shared_listen))
+    if is_address(website.listen) and any(_overlap(website.listen, other) for other in others):
+        problems.add("website.listen", "must differ from the addresses of http and s3")
+    host = _host_in(website.public_url.removesuffix("/")).lower()
+    if host and website.domains and host not in map(str.lower, website.domains):
+        problems.add("website.public_url", f"its host {excerpt(host)} must be one of website.domains")
+
+
+def _overlap(one: str, other: str) -> bool:
+    is_same_port = split_address(one)[1] == split_address(other)[1]
+    return one == other or (is_same_port and (is_unspecified(one) or is_unspecified(other)))
 
 
 def _check_outbound(settings: Settings, problems: Problems) -> None:
@@ -210,7 +227,7 @@ def _optional_addresses(settings: Settings) -> tuple[tuple[str, str], ...]:
     return (
         ("node.advertise", node.advertise),
         ("node.listen", node.listen), ("http.shared_listen", http.shared_listen), ("http.advertise", http.advertise),
-        *_s3_addresses(settings),
+        *_s3_addresses(settings), ("website.listen", settings.website.listen),
     )  # fmt: skip
 
 

@@ -235,6 +235,19 @@ class S3Settings(Section, frozen=True):
     buckets serve web sites."""
 
 
+class WebsiteSettings(Section, frozen=True):
+    """Buckets as websites, for anonymous visitors. It has the limits of [http]."""
+
+    listen: str = ""
+    """HOST:PORT, for plain HTTP; a proxy adds TLS. The nodes of a machine share it. Empty: off."""
+    domains: tuple[str, ...] = ()
+    """Host names whose subdomains are buckets: with "sites.example.net", blog.sites.example.net is bucket blog. Any
+    other host is the whole name of a bucket. Use another registered domain than that of the console."""
+    public_url: str = ""
+    """URL of one of the domains behind a proxy, such as "https://sites.example.net". The console derives the addresses
+    of sites from it. Default: HTTP with the port of `listen`."""
+
+
 class StorageSettings(Section, frozen=True):
     """The disk."""
 
@@ -422,6 +435,7 @@ class Settings(Section, frozen=True):
     log: LogSettings = LogSettings()
     outbound: OutboundSettings = OutboundSettings()
     encryption: EncryptionSettings = EncryptionSettings()
+    website: WebsiteSettings = WebsiteSettings()
 
     @property
     def me(self) -> MemberSettings:

@@ -25,7 +25,7 @@ START_S = 60
 
 
 def dev_port(nodes: int) -> int:
-    above = [offset + number for offset in (PEER_PORT_OFFSET, S3_PORT_OFFSET - 1) for number in range(1, nodes + 1)]
+    above = [offset + number for offset in (PEER_PORT_OFFSET, S3_PORT_OFFSET - 1) for number in range(nodes + 1)]
     return free_port(nodes, above)
 
 

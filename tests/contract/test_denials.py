@@ -166,7 +166,7 @@ S3 = {
     "PutBucketAcl", "GetBucketPolicy", "PutBucketPolicy", "DeleteBucketPolicy", "GetBucketPolicyStatus",
     "GetBucketOwnershipControls", "GetBucketTagging", "GetObjectAcl", "PutObjectAcl", "GetObjectTagging",
     "PutObjectTagging", "DeleteObjectTagging", "GetObjectRetention", "PutObjectRetention", "GetObjectLegalHold",
-    "PutObjectLegalHold", "AbortMultipartUpload",
+    "PutObjectLegalHold", "AbortMultipartUpload", "GetBucketWebsite", "PutBucketWebsite", "DeleteBucketWebsite",
 )}  # fmt: skip
 #: With a version id, these become ...ObjectVersion...
 WITH_VERSIONS = (

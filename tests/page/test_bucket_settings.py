@@ -21,7 +21,7 @@ SUMMARIES = {
     "File ACLs": "Follow private only", "Versioning": "locked in governance mode for 30 days",
     "Lifecycle": "logs: Deletes files that begin with “logs/” 7 days after their last write. Aborts uploads after 1",
     "CORS": "GET from https://3.testand 3 more", "Events": "No rules", "Quota": "At most 1.0 GiB", "Tags": "team=web",
-    "Consistency": "Strong consistency",
+    "Consistency": "Strong consistency", "Website": "Off",
 }  # fmt: skip
 
 

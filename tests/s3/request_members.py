@@ -57,6 +57,7 @@ PLAIN = {
         "Rules": [{"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}]
     },
     "VersioningConfiguration": {"Status": "Suspended"},
+    "WebsiteConfiguration": {"IndexDocument": {"Suffix": "a"}, "RoutingRules": [{"Redirect": {"HostName": "a"}}]},
 }
 PLAIN_BY_OPERATION = {
     "CopyObject": {"MetadataDirective": "REPLACE", "TaggingDirective": "REPLACE"},
@@ -84,6 +85,11 @@ EFFECTIVE = {
     **dict.fromkeys(("MetadataDirective", "TaggingDirective"), "COPY"),
     **dict.fromkeys(("Range", "CopySourceRange"), "bytes=0-1"),
     **{f"NoncurrentVersionExpiration.{name}": 2 for name in ("NoncurrentDays", "NewerNoncurrentVersions")},
+    **dict.fromkeys(("Suffix", "ErrorDocument.Key", "KeyPrefixEquals", "Redirect.HostName"), "other"),
+    **dict.fromkeys(("ReplaceKeyWith", "ReplaceKeyPrefixWith", "WebsiteRedirectLocation"), "/other"),
+    "HttpErrorCodeReturnedEquals": "404",
+    "HttpRedirectCode": "307",
+    "Redirect.Protocol": "https",
     "ACL": "public-read-write",
     "AllowedMethods": "PUT",
     "Body": b"other",
@@ -138,6 +144,8 @@ CHECKED = {
         for side in ("", "CopySource")
         for name in ("Algorithm", "Key", "KeyMD5")
     },
+    # They exclude the documents of the plain request; see tests/website.
+    **dict.fromkeys(("RedirectAllRequestsTo.HostName", "RedirectAllRequestsTo.Protocol"), (None, "InvalidArgument")),
     "Bucket": ("missing", "NoSuchBucket|NoSuchUpload|404"),
     "ChecksumAlgorithm": ("SHA1", "BadDigest"),  # the test's client damages this checksum
     "ChecksumType": ("FULL_OBJECT", "BadDigest"),
@@ -178,7 +186,7 @@ REFUSED = {
         "CreateBucketConfiguration.Location", "CreateBucketConfiguration.Bucket",
         "TopicConfigurations", "LambdaFunctionConfigurations", "EventBridgeConfiguration",
         "Transitions", "NoncurrentVersionTransitions",
-        "WebsiteRedirectLocation", "WriteOffsetBytes",
+        "WriteOffsetBytes",
     )),
     **dict.fromkeys(("ServerSideEncryption", "SSEAlgorithm"), "aws:kms"),
     "MFADelete": "Enabled",

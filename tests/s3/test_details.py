@@ -286,8 +286,7 @@ async def test_missing_configurations_can_be_deleted(s3, bucket) -> None:
         assert (await delete(Bucket=bucket))["ResponseMetadata"]["HTTPStatusCode"] == 204
         assert await refusal(getattr(s3, f"get_bucket_{name}")(Bucket=bucket)) == (code, 404)
         assert await refusal(delete(Bucket="other")) == ("AccessDenied", 403)
-    website = {"IndexDocument": {"Suffix": "index.html"}}
-    assert await refusal(s3.put_bucket_website(Bucket=bucket, WebsiteConfiguration=website)) == ("NotImplemented", 501)
+    assert await refusal(s3.put_bucket_logging(Bucket=bucket, BucketLoggingStatus={})) == ("NotImplemented", 501)
 
 
 async def test_aws_chunked_is_not_stored_as_a_content_encoding(s3, file) -> None:

@@ -55,7 +55,7 @@ class DevCluster:
     urls: {number of a node: URL of its native API}"""
 
     def __init__(self, data: Path, *, has_tls: bool, is_encrypting: bool = False) -> None:
-        above = [offset + number for offset in (PEER_PORT_OFFSET, S3_PORT_OFFSET - 1) for number in range(1, NODES + 1)]
+        above = [offset + number for offset in (PEER_PORT_OFFSET, S3_PORT_OFFSET - 1) for number in range(NODES + 1)]
         self._data, port = data, free_port(NODES, above)
         command = [sys.executable, "-m", "dynafs", "dev", "--data", str(data), "--port", str(port)]
         if has_tls:

@@ -15,7 +15,7 @@ import aiohttp
 from dynafs.attach.address import SOCKET_NAME, short_path
 from dynafs.cli.nodes.dev_certificate import certificate_files
 from dynafs.cli.nodes.dev_s3 import s3_lines
-from dynafs.cli.nodes.dev_settings import prepare, prepare_newcomer
+from dynafs.cli.nodes.dev_settings import add_websites, prepare, prepare_newcomer
 from dynafs.cli.nodes.interpreter import own_command, own_environment
 from dynafs.cli.terminal import err, out
 
@@ -29,7 +29,7 @@ _PEER = struct.Struct("3i")
 async def run(nodes: int, port: int, data: Path, shared_port: int, *, has_tls: bool = False) -> int:
     """Run the cluster until interrupted; return the exit code. Raises ConfigError."""
     paths = dict(enumerate(prepare(nodes, port, data, shared_port, has_tls=has_tls, has_s3=True), 1))
-    return await _run(paths, port, data, ["cluster ready"], has_tls=has_tls)
+    return await _run(paths, port, data, [add_websites(data), "cluster ready"], has_tls=has_tls)
 
 
 async def run_newcomer(data: Path) -> int:

@@ -19,6 +19,8 @@ from dynafs.storage.directory import PRIVATE_DIRECTORY, is_in_use, write_durably
 PEER_PORT_OFFSET = 500
 #: S3 clients connect this far above it.
 S3_PORT_OFFSET = 400
+#: n1 serves websites this far above its own.
+SITE_PORT_OFFSET = 399
 CLUSTER_ID = "dev"
 
 
@@ -78,6 +80,17 @@ def prepare(
     if has_tls:
         prepare_certificate(data)
     return [_write_settings(plan, number, data) for number in numbers]
+
+
+def add_websites(data: Path) -> str:
+    """Let n1 of a prepared cluster serve websites if their port is free, and return what to tell the user."""
+    plan, path = read_plan(data), data / "n1.toml"
+    port = plan.port + SITE_PORT_OFFSET
+    if port == plan.shared_port or bind_error(f"127.0.0.1:{port}"):
+        return f"websites are off, because port {port} is in use"
+    section = f'\n[website]\nlisten = "127.0.0.1:{port}"\ndomains = ["localhost"]\n'
+    write_durably(path, (read_text(path) + section).encode())
+    return f"websites: http://BUCKET.localhost:{port}"
 
 
 def read_plan(data: Path) -> DevPlan:

@@ -25,11 +25,13 @@ def taken_ports(settings: Settings, *, with_shared: bool = False) -> list[str]:
     """Return the node's addresses that another process holds, each with its setting."""
     port = settings.node.gossip_port
     gossip = joined(split_address(settings.peer_listen)[0], port) if port else ""
+    sites = settings.website.listen if with_shared or not settings.node.machine else ""
     wanted = (
         ("HTTP", settings.http.shared_listen if with_shared else "", socket.SOCK_STREAM),
         ("S3", settings.s3.shared_listen if with_shared else "", socket.SOCK_STREAM),
         ("http.listen", settings.http.listen, socket.SOCK_STREAM),
         ("s3.listen", settings.s3.listen, socket.SOCK_STREAM),
+        ("website.listen", sites, socket.SOCK_STREAM),
         ("node.listen", settings.peer_listen, socket.SOCK_STREAM),
         ("node.gossip_port", gossip, socket.SOCK_STREAM),
         ("node.gossip_port", gossip, socket.SOCK_DGRAM),

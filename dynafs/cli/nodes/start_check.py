@@ -95,7 +95,8 @@ def run_check(launch: Launch, paths: Sequence[Path], nodes_per_disk: int, *, wit
 
 def listening_addresses(settings: Settings) -> list[str]:
     """Return the addresses that a node needs for itself alone."""
-    return [address for address in (settings.peer_listen, settings.http.listen, settings.s3.listen) if address]
+    sites = "" if settings.node.machine else settings.website.listen
+    return [address for address in (settings.peer_listen, settings.http.listen, settings.s3.listen, sites) if address]
 
 
 def _check(settings: Settings, found: StartCheck, *, with_peers: bool) -> None:
@@ -103,7 +104,8 @@ def _check(settings: Settings, found: StartCheck, *, with_peers: bool) -> None:
     ServerCertificate.of(settings.http)
     for address in listening_addresses(settings):
         _check_address(address, found)
-    for address in filter(None, (settings.http.shared_listen, settings.s3.shared_listen)):
+    sites = settings.website.listen if settings.node.machine else ""
+    for address in filter(None, (settings.http.shared_listen, settings.s3.shared_listen, sites)):
         _check_address(address, found, is_shared=True)
     path = Path(settings.node.data_dir)
     found.data_dir = str(path.resolve())

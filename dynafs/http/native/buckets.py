@@ -26,6 +26,7 @@ from dynafs.files.lifecycle import SETTING as LIFECYCLE
 from dynafs.files.name import check_bucket, common_prefix
 from dynafs.files.quota import Quota
 from dynafs.files.versioning import Versioning, versioning_of
+from dynafs.files.website import SETTING as WEBSITE
 from dynafs.gateway import QuorumOverride
 from dynafs.http.access.audit import DETAILS
 from dynafs.http.access.callers import made_by
@@ -41,6 +42,7 @@ from dynafs.http.native.queries import BucketsQuery, FilesQuery, ListingQuery, Q
 from dynafs.http.responses import json_response, listed_file
 from dynafs.http.routing.parameters import NoQuery, decoded
 from dynafs.http.routing.route import Call
+from dynafs.http.website.hosts import SiteHosts
 from dynafs.ports import Usage
 from dynafs.services import Services
 
@@ -56,6 +58,7 @@ class BucketRoutes:
     def __init__(self, services: Services) -> None:
         self._services = services
         self._rows_max = services.settings.limits.listing_rows_max
+        self._sites = SiteHosts(services.settings)
 
     async def make(self, call: Call[str, NoQuery, NewBucket]) -> web.StreamResponse:
         """Make a bucket with a policy of its own."""
@@ -150,13 +153,15 @@ class BucketRoutes:
             if isinstance(policy, StoredPolicy):
                 files, size_bytes = usage or (None, None)
                 versioning = await self._versioning(name)
-                access_rules = rules_of(name, await services.bucket_settings.shown(name))
+                settings = await services.bucket_settings.shown(name)
+                access_rules = rules_of(name, settings)
                 found.append(Bucket(
                     name, services.buckets.in_effect(policy), quota, files, size_bytes, lifecycle, public,
                     versioning.status, versioning.object_lock,
                     has_public_folders=bool(everyone and everyone.folders_in(name)),
                     has_public_policy=admits_visitors(name, access_rules), has_deny=access_rules.has_deny,
                     has_public_files=access_rules.has_public_files,
+                    website_urls=self._sites.urls(name) if WEBSITE in settings else UNSET,
                 ))  # fmt: skip
             elif not isinstance(policy, NotFound):
                 raise policy

@@ -25,7 +25,7 @@ import { editBucketTags } from "./tags.js";
  * @property {string} route below the bucket's own
  * @property {string} get the action that reading takes
  * @property {string} [put] the action that changing takes, or "operate"
- * @property {(found: any) => string[]} lines its value in words
+ * @property {(found: any) => (string | HTMLElement)[]} lines its value in words
  * @property {(bucket: string, isOperator: boolean) => Promise<unknown>} [edit]
  */
 
@@ -45,6 +45,7 @@ const SETTINGS = [
     title: "Lifecycle", route: "/lifecycle", get: "s3:GetLifecycleConfiguration", put: "s3:PutLifecycleConfiguration",
     lines: ruleLines(lifecycleInWords), edit: async (bucket) => editLifecycle(bucket, await readVersioning(bucket)),
   },
+  { title: "Website", route: "", get: "s3:ListBucket", lines: websiteInLines },
   { title: "CORS", route: "/cors", get: "s3:GetBucketCORS", put: "s3:PutBucketCORS", lines: ruleLines(corsInWords), edit: editCors },
   { title: "Events", route: "/notifications", get: "s3:GetBucketNotification", put: "s3:PutBucketNotification", lines: ruleLines(notificationInWords), edit: editNotifications },
   { title: "Quota", route: "", get: "s3:ListBucket", put: OPERATE, lines: quotaInLines, edit: editQuota },
@@ -98,7 +99,7 @@ function row(title, value, button) {
   return h("section", { "aria-label": title, "data-key": title }, h("h2", {}, title), h("div", {}, value), button);
 }
 
-/** @param {string[]} lines */
+/** @param {(string | HTMLElement)[]} lines */
 function paragraphs(lines) {
   const shown = lines.length > LINES_MAX ? [...lines.slice(0, LINES_MAX - 1), `and ${lines.length - LINES_MAX + 1} more`] : lines;
   return shown.map((line) => h("p", {}, line));
@@ -114,6 +115,15 @@ function deletionRow(bucket, versioning = "off") {
 function accessInLines(bucket) {
   const lines = publicInWords(bucket);
   return lines.length ? lines : ["Not public"];
+}
+
+/** @param {import("./buckets.js").Bucket & {website_urls?: string[]}} bucket */
+function websiteInLines(bucket) {
+  const urls = bucket.website_urls;
+  if (!urls) return ["Off"];
+  if (!urls.length) return ["Configured, but this node does not serve it. That takes the setting website.listen, and a bucket name in lower case."];
+  const links = urls.map((url) => h("a", { href: url, target: "_blank", rel: "noopener noreferrer" }, url));
+  return publicInWords(bucket).length ? links : [...links, "The bucket is not public, so visitors get no files."];
 }
 
 /** @param {string} policy JSON text, empty for none */

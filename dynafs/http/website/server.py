@@ -1,0 +1,144 @@
+"""The listener for websites, and the order in which a request tries rules, files and error pages."""
+
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from functools import partial
+from http import HTTPStatus
+
+import msgspec
+from aiohttp import web
+
+from dynafs.api.headers import REQUEST_ID
+from dynafs.errors import DynafsError, MethodNotAllowed, NameInvalid, NotFound, Unauthorized
+from dynafs.files.version import REDIRECT_FIELD
+from dynafs.files.website import Redirect, Visit, Website, redirect_to, website_of
+from dynafs.http.access.audit import subject_of
+from dynafs.http.access.conditions import client_values
+from dynafs.http.access.origins import origin_form
+from dynafs.http.access.permissions import Access
+from dynafs.http.access.permit import Permit
+from dynafs.http.connections.connection import ClientConnection
+from dynafs.http.connections.listener import Listener, connecting, request_factory
+from dynafs.http.download import Sender
+from dynafs.http.plain.ready import ReadyResponse
+from dynafs.http.request import ClientRequest
+from dynafs.http.routing.parameters import decoded
+from dynafs.http.s3.errors import error_parts, refusal_of
+from dynafs.http.s3.server import PAGE_FIELDS, S3Surroundings
+from dynafs.http.s3.subresources.cors import Pages
+from dynafs.http.website.hosts import SiteHosts
+from dynafs.http.website.reader import SiteReader
+from dynafs.services import Services
+
+_METHODS = ("GET", "HEAD", "OPTIONS")
+#: The failures that mean that a visitor finds no file here: 404 and 403.
+_ABSENT = (NotFound, Unauthorized)
+#: Built-in pages repeat nothing of a request, and no message of an error, which may name nodes.
+_HINTS = {
+    "NoSuchBucket": "No website has this host name.",
+    "NoSuchKey": "There is no such page.",
+    "AccessDenied": "This page is not public, or does not exist.",
+}
+
+
+class _SiteRequest(ClientRequest):
+    """A request whose response has no header fields that restrict pages."""
+
+    def completed(self, fields: Mapping[str, str]) -> dict[str, str]:
+        return {**fields, "Server": "dynafs", REQUEST_ID: self.request_id, **self.get(PAGE_FIELDS, {})}
+
+    async def _prepare_hook(self, response: web.StreamResponse) -> None:
+        response.headers.update(self.completed({}))
+
+
+class WebsiteServer:
+    """Listens for the visitors of all sites."""
+
+    def __init__(self, services: Services, shared: S3Surroundings) -> None:
+        self._services, self._exchange, self._callers = services, shared.exchange, shared.callers
+        # TLS on the node's other ports must not satisfy aws:SecureTransport here.
+        http = self._http = msgspec.structs.replace(services.settings.http, tls_certificate="", tls_auto=False)
+        self._hosts, self._cors = SiteHosts(services.settings), Pages(services)
+        self._sender, requests = Sender(services.gateway, http), shared.exchange.requests
+        self._listener = Listener(
+            partial(shared.exchange.respond, answer=self._answer, refuse=_built_in_page),
+            request_factory(_SiteRequest, requests),
+            connecting(ClientConnection, http, requests, shared.limits, shared.events), None, http.header_timeout_s,
+            services.settings.timeouts.shutdown_s,
+        )  # fmt: skip
+        self.follow_readiness, self.close = self._listener.follow_readiness, self._listener.close
+
+    async def start(self, is_ready: Callable[[], bool]) -> None:
+        """Listen. is_ready: whether the node should take visitors from the port that the nodes of a machine share."""
+        settings = self._services.settings
+        await self._listener.start()
+        if settings.node.machine:
+            self._listener.share(settings.website.listen, is_ready)
+        else:
+            await self._listener.listen(settings.website.listen)
+
+    async def _answer(self, request: ClientRequest) -> web.StreamResponse:
+        services, headers, subject = self._services, request.headers, subject_of(request)
+        subject.operation, subject.is_inquiry = "Website", True
+        if request.has_odd_form:
+            self._exchange.check_form(request)
+        caller = await self._callers.everyone()
+        self._exchange.admit(request, caller)
+        if request.method not in _METHODS:
+            raise MethodNotAllowed("a website can only be read", allowed=", ".join(_METHODS))
+        host, target = headers.get("Host", ""), request.raw_path
+        if not target.startswith("/"):
+            host, target = origin_form(target)
+        bucket = self._hosts.bucket(host)
+        if bucket is None or (site := website_of(await services.bucket_settings.find(bucket))) is None:
+            raise NotFound("bucket", bucket or "")
+        subject.bucket = bucket
+        if request.method == "OPTIONS":
+            return await self._cors.preflight(headers, bucket)
+        if "Origin" in headers:
+            request[PAGE_FIELDS] = await self._cors.fields_for(headers, request.method, bucket)
+        path, _, query = target.partition("?")
+        visit = Visit(host, path, decoded(path[1:], "path"), query)
+        access = Access(services, Permit(services, caller), partial(client_values, self._http, request.client, headers))
+        return await _serve(site, visit, SiteReader(request, access, bucket, self._sender))
+
+
+async def _serve(site: Website, visit: Visit, reader: SiteReader) -> web.StreamResponse:
+    if redirect := site.redirect(visit):
+        return _redirected(redirect)
+    try:
+        return await _page(site, visit, reader)
+    except DynafsError as error:
+        status = refusal_of(error).status
+        if redirect := site.redirect(visit, status):
+            return _redirected(redirect)
+        if site.error and isinstance(error, _ABSENT):
+            with suppress(DynafsError):
+                return await reader.send_as_error(await reader.find(site.error), status)
+        raise
+
+
+async def _page(site: Website, visit: Visit, reader: SiteReader) -> web.StreamResponse:
+    key = site.page(visit.key)
+    try:
+        file = await reader.find(key)
+    except _ABSENT:
+        if key == visit.key:
+            with suppress(*_ABSENT, NameInvalid):
+                await reader.find(site.page(f"{key}/"))
+                return _redirected(visit.to_folder)
+        raise
+    location = file.version.metadata.get(REDIRECT_FIELD)
+    return _redirected(redirect_to(location)) if location else await reader.send(file)
+
+
+def _redirected(redirect: Redirect) -> web.StreamResponse:
+    return ReadyResponse(redirect.status, {"Location": redirect.location})
+
+
+def _built_in_page(_: ClientRequest, error: DynafsError) -> web.StreamResponse:
+    (status, code, _message), of_s3 = refusal_of(error), error_parts(error)[1]
+    fields = {name: of_s3[name] for name in ("Allow", "Content-Range", "Retry-After") if name in of_s3}
+    title = f"{status} {HTTPStatus(status).phrase}"
+    page = f'<!doctype html>\n<html lang="en"><title>{title}</title><h1>{title}</h1><p>{_HINTS.get(code, code)}</p>\n'
+    return web.Response(status=status, headers=fields, text=page, content_type="text/html")
