@@ -16,7 +16,7 @@ from aiohttp import web
 
 import dynafs
 from dynafs.cli.nodes.dev import _opened_by, _wait_ready
-from dynafs.cli.nodes.dev_settings import PEER_PORT_OFFSET, S3_PORT_OFFSET, prepare
+from dynafs.cli.nodes.dev_settings import PEER_PORT_OFFSET, S3_PORT_OFFSET, SITE_PORT_OFFSET, prepare
 from dynafs.cli.nodes.interpreter import own_command, own_environment
 from dynafs.storage.directory import DataDirectory
 from tests.support.ports import free_port
@@ -204,6 +204,8 @@ async def test_restart_runs_no_code_of_the_working_directory_and_all_files_are_p
                 assert process.returncode is None
             async with session.put(f"http://127.0.0.1:{port}/v1/files/b/x", data=bytes(200_000)) as response:
                 assert response.status == 201
+            async with session.get(f"http://127.0.0.1:{port + SITE_PORT_OFFSET}") as response:
+                assert "No website" in await response.text()
             before = await _started(session, port)
             async with session.post(f"http://127.0.0.1:{port}/v1/nodes/n1/restart") as response:
                 assert response.status == 202

@@ -29,3 +29,6 @@ async def test_notifications_count_as_always_off_until_a_bucket_has_rules(tmp_pa
         await admin.set_target("app", hook.url)
         await admin.set_notifications(bucket, [NotificationRule(target="app")])
         assert await statuses("notification") == with_rules
+        assert await statuses("website") == [404, 204]
+        await site.admin.s3.put_bucket_website(Bucket=bucket, WebsiteConfiguration={"IndexDocument": {"Suffix": "a"}})
+        assert await statuses("website") == [200 if feature == "Website" else 403, 403]

@@ -13,6 +13,7 @@ from tests.support.commands import ROOT
 from tests.support.machines import check_files, data_options, write_files
 from tests.support.ports import free_port
 from tests.support.waiting import until, until_equal
+from tests.support.websites import fetch
 
 
 async def health_check_of_the_image(data):
@@ -25,7 +26,8 @@ async def health_check_of_the_image(data):
 
 async def test_two_directories_serve_behind_the_same_ports_and_restart_together(box, tmp_path):
     del box.variables["DYNAFS_HTTP_TOKEN"]
-    disks = [tmp_path / "a", tmp_path / "b"]
+    disks, site_port = [tmp_path / "a", tmp_path / "b"], free_port()
+    box.variables["DYNAFS_WEBSITE_LISTEN"] = f"127.0.0.1:{site_port}"
     await box.start(disks)
     logins = [json.loads(await box.ok("credentials", "--data", disk, "--local", "--json")) for disk in disks]
     login = json.loads(await box.ok("credentials", "--json", DYNAFS_DATA=f"{tmp_path / 'gone'}:{disks[1]}"))
@@ -38,7 +40,13 @@ async def test_two_directories_serve_behind_the_same_ports_and_restart_together(
         seen.add((await box.status()).seen_by)
         return seen
 
+    async def serving_sites():
+        seen.add((await fetch(site_port, "blog")).headers["X-Request-Id"].rpartition("-")[0])
+        return seen
+
     await until_equal({"box-1", "box-2"}, answering)
+    seen.clear()
+    await until_equal({"box-1", "box-2"}, serving_sites)
     await until_equal(0, lambda: health_check_of_the_image(f"{tmp_path / 'gone'}:{disks[1]}"))
     await write_files(box)
     s3 = S3Client(login["AWS_ENDPOINT_URL"], login["AWS_ACCESS_KEY_ID"], login["AWS_SECRET_ACCESS_KEY"])

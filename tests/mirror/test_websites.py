@@ -1,0 +1,59 @@
+"""Websites and redirects follow a bucket, unless they would publish it."""
+
+import pytest
+from aiohttp import web
+from botocore.exceptions import ClientError
+
+from tests.mirror.sites import changes, link, mirror
+from tests.mirror.test_settings import notes
+from tests.s3.conftest import refusal
+from tests.support.local_cluster import shares_cluster
+from tests.support.websites import DOCUMENTS
+
+pytestmark = shares_cluster
+RULES = [{"Redirect": {"HostName": "a"}}, {"Redirect": {"ReplaceKeyPrefixWith": ""}}]
+
+
+async def publish(here, bucket):
+    await here.create(bucket)
+    await here.write(bucket, "a", WebsiteRedirectLocation="/b")
+    await here.s3.put_bucket_website(Bucket=bucket, WebsiteConfiguration=DOCUMENTS)
+
+
+async def test_a_site_follows_its_source_and_spares_the_targets_own(here, there, bucket):
+    route = f"here:{bucket}", "there:", "--verify", "--delete"
+    await publish(here, bucket)
+    for rules in (RULES, RULES[::-1]):
+        await here.s3.put_bucket_website(Bucket=bucket, WebsiteConfiguration=DOCUMENTS | {"RoutingRules": rules})
+        assert notes(await mirror(*route)) == ""
+        assert (await there.s3.get_bucket_website(Bucket=bucket))["RoutingRules"] == rules
+    assert (await there.s3.head_object(Bucket=bucket, Key="k"))["WebsiteRedirectLocation"] == "/b"
+    assert changes(await mirror(*route)) == {}
+    await here.s3.delete_bucket_website(Bucket=bucket)
+    await mirror(*route)
+    assert await refusal(there.s3.get_bucket_website(Bucket=bucket)) == ("NoSuchWebsiteConfiguration", 404)
+    await there.s3.put_bucket_website(Bucket=bucket, WebsiteConfiguration=DOCUMENTS)
+    assert changes(await mirror(*route)) == {}
+
+
+async def test_a_target_that_refuses_both_still_gets_the_files(here, there, bucket):
+    async def as_before_websites(request, forward):
+        is_new = "website" in request.query or "x-amz-website-redirect-location" in request.headers
+        return web.Response(status=501) if is_new and request.method == "PUT" else await forward()
+
+    await publish(here, bucket)
+    async with link(there, as_before_websites) as url:
+        noted = notes(await mirror(f"here:{bucket}", f"{url}/{bucket}"))
+    assert ("setting website" in noted, "redirect" in noted, await there.history(bucket)) == (True, True, "a")
+
+
+async def test_other_stores(here, there, garage, minio, bucket):
+    await publish(here, bucket)
+    assert "setting website" in notes(await mirror(f"here:{bucket}", f"minio:{minio.new_bucket()}"))
+    name = f"{bucket}-site"
+    assert "could make all files public" in notes(await mirror(f"here:{bucket}", f"garage:{name}"))
+    with pytest.raises((ClientError, KeyError)):
+        garage.s3.get_bucket_website(Bucket=name)["IndexDocument"]
+    garage.s3.put_bucket_website(Bucket=name, WebsiteConfiguration=DOCUMENTS)
+    assert "website" not in notes(await mirror(f"garage:{name}", "there:"))
+    assert DOCUMENTS.items() <= (await there.s3.get_bucket_website(Bucket=name)).items()
