@@ -37,5 +37,5 @@ async def once(data):
 
 
 async def put_with_customer_key(cluster, bucket, path, data, key=CUSTOMER_KEY):
-    write = Write(FileName(bucket, path), encryption=Encryption(key))
+    write = Write(FileName(bucket, path), creates_bucket=True, encryption=Encryption(key))
     await cluster.nodes["n1"].services.gateway.put(write, BodyInfo(len(data), "text/plain"), once(data))
