@@ -44,7 +44,7 @@ async def test_a_target_that_refuses_both_still_gets_the_files(here, there, buck
     await publish(here, bucket)
     async with link(there, as_before_websites) as url:
         noted = notes(await mirror(f"here:{bucket}", f"{url}/{bucket}"))
-    assert ("setting website" in noted, "redirect" in noted, await there.history(bucket)) == (True, True, "a")
+    assert ("setting website" in noted, "Redirect" in noted, await there.history(bucket)) == (True, True, "a")
 
 
 async def test_other_stores(here, there, garage, minio, bucket):

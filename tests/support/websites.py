@@ -58,8 +58,8 @@ class Sites:
 async def serving_sites(path):
     port, s3_address = free_port(), f"127.0.0.1:{free_port()}"
     cluster = LocalCluster(
-        path, **SINGLE, **ENCRYPTION, http={"token": TOKEN, "allowed_hosts": [CONSOLE]}, s3={"listen": s3_address},
-        website={"listen": f"127.0.0.1:{port}", "domains": [DOMAIN]},
+        path, **SINGLE, **ENCRYPTION, http={"token": TOKEN, "allowed_hosts": (CONSOLE,)}, s3={"listen": s3_address},
+        website={"listen": f"127.0.0.1:{port}", "domains": (DOMAIN,)},
     )  # fmt: skip
     await cluster.launch("n1")
     try:

@@ -48,7 +48,7 @@ async def test_neither_a_missing_token_nor_tls_on_other_ports_gives_visitors_rig
         await client.apply_spec(Spec({"blog": BucketSpec(website=SITE, policy=document(secure))}))
         await client.put("blog", "index.html", b"home")
     await cluster.stop()
-    await cluster.launch("n1", http={"tls_auto": True, "trusted_proxies": ["127.0.0.1"]})
+    await cluster.launch("n1", http={"tls_auto": True, "trusted_proxies": ("127.0.0.1",)})
 
     async def behind_tls():
         return (await fetch(port, "blog", headers={"X-Forwarded-Proto": "https"})).status
