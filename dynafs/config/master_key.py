@@ -92,7 +92,7 @@ def check_encryption(settings: Settings, problems: Problems) -> None:
 
 def check_apart(section: EncryptionSettings, directories: Iterable[str | Path], problems: Problems) -> None:
     """Add a problem if a key is in one of the directories that it is meant to protect."""
-    for directory in filter(None, directories):
+    for directory in (one for one in directories if one):
         for field in (f"{one}_file" for one in MASTER_KEYS):
             file = getattr(section, field)
             with suppress(ValueError):  # a NUL character, which other checks report
