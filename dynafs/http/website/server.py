@@ -138,7 +138,7 @@ def _redirected(redirect: Redirect) -> web.StreamResponse:
 
 def _built_in_page(_: ClientRequest, error: DynafsError) -> web.StreamResponse:
     (status, code, _message), of_s3 = refusal_of(error), error_parts(error)[1]
-    fields = {name: of_s3[name] for name in ("Allow", "Content-Range", "Retry-After") if name in of_s3}
+    fields: dict[str, str] = {one: of_s3[one] for one in ("Allow", "Content-Range", "Retry-After") if one in of_s3}
     title = f"{status} {HTTPStatus(status).phrase}"
     page = f'<!doctype html>\n<html lang="en"><title>{title}</title><h1>{title}</h1><p>{_HINTS.get(code, code)}</p>\n'
     return web.Response(status=status, headers=fields, text=page, content_type="text/html")
