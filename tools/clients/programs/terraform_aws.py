@@ -37,6 +37,21 @@ resource "aws_s3_bucket_policy" "photos" {
   })
 }
 
+resource "aws_s3_bucket_website_configuration" "photos" {
+  bucket = aws_s3_bucket.photos.id
+  index_document { suffix = "index.html" }
+  error_document { key = "404.html" }
+  routing_rule {
+    condition { key_prefix_equals = "old/" }
+    redirect { replace_key_prefix_with = "new/" }
+  }
+}
+
+resource "aws_s3_bucket_website_configuration" "logs" {
+  bucket = aws_s3_bucket.logs.id
+  redirect_all_requests_to { host_name = "www.example.com" }
+}
+
 resource "aws_s3_bucket" "logs" {
   bucket = "logs"
 }
