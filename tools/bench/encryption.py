@@ -2,7 +2,7 @@
 
 The variants take turns, and each round reverses their order. Garage has its default settings, so it does not flush.
 
-tools/dev bench encryption [--rounds 3] [--seconds 2]
+tools/dev bench encryption [--rounds 3] [--seconds 2] [--puts 4]
 """
 
 import argparse
@@ -10,7 +10,8 @@ import asyncio
 import os
 import tempfile
 from base64 import b64encode
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from functools import partial
 from hashlib import md5
 from pathlib import Path
 from statistics import median
@@ -21,7 +22,7 @@ from dynafs.config.master_key import key_fingerprint
 from dynafs.http.s3.header_names import CUSTOMER, ENCRYPTION
 from tools.bench import machine
 from tools.bench.peers.load import Load, request_once, write_once
-from tools.bench.peers.request_cases import LOADS, PUT_BYTES_PER_S, measure_load
+from tools.bench.peers.request_cases import LOADS, measure_load
 from tools.bench.peers.results import CaseFailed, Sample
 from tools.bench.peers.stores import DynafsStore, PeerStore, Store, running
 from tools.bench.s3_requests import BUCKET
@@ -30,7 +31,7 @@ MASTER_KEY, KEY = os.urandom(32), os.urandom(32)
 SSE_C = dict(zip(CUSTOMER, ("AES256", b64encode(KEY).decode(), b64encode(md5(KEY).digest()).decode()), strict=True))
 SIZE_BYTES = LOADS["put_16m"].size_bytes
 #: For each node.
-GET_FILES = 3
+GET_FILES = 2
 LIMIT_S, SETTLE_S_MAX = 60, 0.5
 
 
@@ -49,17 +50,28 @@ class Variant(NamedTuple):
         sign = self.store.signer.sign
         return load, [[sign(method, f"{one}/{number}", fields=fields)[0] for number in range(count)] for one in folders]
 
+    async def get(self, seconds: int) -> Sample:
+        """Read the same files again and again. Raises CaseFailed."""
+        sample = await measure_load(self.store, seconds, *self.requests("GET", "get", GET_FILES))
+        if sample["failed"] or not sample["rate"]:
+            raise CaseFailed(f"{self.name}: GETs failed, or none ended within a turn: {sample}")
+        return sample
 
-async def compare(variants: Sequence[Variant], method: str, rounds: int, seconds: int) -> None:
+    async def put(self, count: int) -> Sample:
+        """Write this many files through each node; a turn of fixed length would cut off too many. Raises CaseFailed."""
+        total, before_s = count * len(self.store.urls), machine.cpu_s(self.store.pids())
+        took_s = await write_once(*self.requests("PUT", os.urandom(4).hex(), count), LIMIT_S)
+        return {"rate": total / took_s, "cpu_ms": 1000 * (machine.cpu_s(self.store.pids()) - before_s) / total}
+
+
+async def compare(
+    variants: Sequence[Variant], method: str, rounds: int, turn: Callable[[Variant], Awaitable[Sample]]
+) -> None:
     """Print the medians of each variant, and its rate relative to the first one's."""
     samples: dict[str, list[Sample]] = {one.name: [] for one in variants}
     for number in range(rounds):
-        files = ("get", GET_FILES) if method == "GET" else (f"put{number}", seconds * PUT_BYTES_PER_S // SIZE_BYTES)
         for one in variants[:: -1 if number % 2 else 1]:
-            sample = await measure_load(one.store, seconds, *one.requests(method, *files))
-            if sample["failed"] or not sample["rate"]:
-                raise CaseFailed(f"{one.name}: {method}s failed, or none ended within a turn: {sample}")
-            samples[one.name].append(sample)
+            samples[one.name].append(await turn(one))
             await one.store.settle(SETTLE_S_MAX)
     rates = {name: [run["rate"] * SIZE_BYTES / machine.MIB for run in runs] for name, runs in samples.items()}
     for name, own in rates.items():
@@ -70,7 +82,7 @@ async def compare(variants: Sequence[Variant], method: str, rounds: int, seconds
         )
 
 
-async def measure(work: Path, rounds: int, seconds: int) -> None:
+async def measure(work: Path, rounds: int, seconds: int, puts: int) -> None:
     """Compare the variants on new clusters."""
     ours = DynafsStore("dynafs", work / "dynafs")
     for node in ours.cluster.names:
@@ -88,20 +100,21 @@ async def measure(work: Path, rounds: int, seconds: int) -> None:
             await write_once(*one.requests("PUT", "get", GET_FILES), LIMIT_S)
             await request_once(*one.requests("GET", "get", GET_FILES), LIMIT_S)  # warms the caches
             await one.store.settle(SETTLE_S_MAX)
-        for method in ("GET", "PUT"):
-            await compare(variants, method, rounds, seconds)
+        await compare(variants, "GET", rounds, partial(Variant.get, seconds=seconds))
+        await compare(variants, "PUT", rounds, partial(Variant.put, count=puts))
 
 
 def main() -> None:
     """Measure and print."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--seconds", type=int, default=2, help="length of a turn")
+    parser.add_argument("--seconds", type=int, default=2, help="length of a turn of GETs")
+    parser.add_argument("--puts", type=int, default=4, help="through each node in a turn")
     parser.add_argument("--data", type=Path, default=None)
     chosen = parser.parse_args()
     print(machine.heading())
     with tempfile.TemporaryDirectory(dir=chosen.data) as work:
-        asyncio.run(measure(Path(work), chosen.rounds, chosen.seconds))
+        asyncio.run(measure(Path(work), chosen.rounds, chosen.seconds, chosen.puts))
 
 
 if __name__ == "__main__":
