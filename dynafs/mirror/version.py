@@ -12,7 +12,7 @@ from dynafs.mirror.context import Context
 from dynafs.mirror.ledger import Origin, identity_of
 from dynafs.mirror.metadata import differences, may_be_stored_as
 from dynafs.mirror.pairing import is_later
-from dynafs.mirror.s3.attributes import META, Attributes, read_attributes, read_tags
+from dynafs.mirror.s3.attributes import META, REDIRECT, Attributes, read_attributes, read_tags
 from dynafs.mirror.s3.download import hash_contents
 from dynafs.mirror.s3.endpoint import RequestFailed
 from dynafs.mirror.s3.file_acls import read_acl
@@ -86,7 +86,9 @@ class Version:
         if names := differences(wanted.metadata, found.metadata):
             # A rewrite with other metadata can leave a null version's id, ETag and time as they were.
             is_outdated = not (is_unchanged if known else is_later(self._copy, original))
-            is_known = set(map(_loss_of, names)) <= set(lost or ())
+            # Releases up to 0.3.0 did not carry redirects, and noted that.
+            excused = {REDIRECT} if "not carried: website redirect" in self._left_behind else set()
+            is_known = set(map(_loss_of, set(names) - excused)) <= set(lost or ())
             may_replace = self._options.overwrite and not is_known
             if is_current and (may_replace or (is_outdated and original.version_id == NULL_ID)):
                 return False

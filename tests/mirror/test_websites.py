@@ -4,6 +4,7 @@ import pytest
 from aiohttp import web
 from botocore.exceptions import ClientError
 
+from dynafs.mirror.s3 import attributes
 from tests.mirror.sites import changes, link, mirror
 from tests.mirror.test_settings import notes
 from tests.s3.conftest import refusal
@@ -57,3 +58,13 @@ async def test_other_stores(here, there, garage, minio, bucket):
     garage.s3.put_bucket_website(Bucket=name, WebsiteConfiguration=DOCUMENTS)
     assert "website" not in notes(await mirror(f"garage:{name}", "there:"))
     assert DOCUMENTS.items() <= (await there.s3.get_bucket_website(Bucket=name)).items()
+
+
+async def test_copies_that_an_earlier_release_made_without_their_redirects(here, there, bucket, monkeypatch):
+    await here.create(bucket, versioned=True)
+    await here.write(bucket, "ab", WebsiteRedirectLocation="/b")
+    with monkeypatch.context() as earlier:
+        earlier.setattr(attributes, "_STANDARD", tuple(set(attributes._STANDARD) - {attributes.REDIRECT}))
+        earlier.setattr("dynafs.mirror.transfer.left_behind", lambda _: ["website redirect"])
+        await mirror(f"here:{bucket}", "there:")
+    assert "website redirect" in notes(await mirror(f"here:{bucket}", "there:", "--verify"))
