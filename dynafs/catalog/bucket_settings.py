@@ -93,6 +93,11 @@ class BucketSettings:
             self._keep(bucket, _Cached(settings, now_s + LIFETIME_S, is_old=True))
             return settings
 
+    async def if_readable(self, bucket: str) -> Mapping[str, str] | None:
+        """Like `shown`, but return None while the settings cannot be read."""
+        settings, cached = await self.shown(bucket), self._cached.get(bucket)
+        return None if cached is not None and cached.is_old else settings
+
     async def read(self, bucket: str) -> Mapping[str, str]:
         """Return a bucket's settings, past the cache. Raises NotFound, ReadQuorumLost."""
         return (await self._version(bucket)).metadata

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.config import Settings
 from dynafs.config.master_key import parse_master_key
-from dynafs.errors import MasterKeyUnavailable, NotSupported, QuorumError
+from dynafs.errors import MasterKeyUnavailable, NotSupported
 from dynafs.files.sealing import unwrap_key
 from dynafs.membership import RingRegister
 from dynafs.membership.cluster import Cluster
@@ -81,13 +81,12 @@ class Keyring:
         )
 
     async def is_default(self, bucket: str) -> bool:
-        """Return whether new files of a bucket are encrypted without being asked; in doubt, they are. Raises
-        NotFound."""
-        try:
-            # The read also brings the ring state up to date, so that is looked at again.
-            return self.stored.is_for_all or SETTING in await self._buckets.find(bucket) or self.stored.is_for_all
-        except QuorumError:
-            return self.is_on
+        """Return whether new files of a bucket are encrypted without being asked; in doubt, they are."""
+        if self.stored.is_for_all:
+            return True
+        settings = await self._buckets.if_readable(bucket)
+        # The read also brings the ring state up to date, so that is looked at again.
+        return self.is_on if settings is None else SETTING in settings or self.stored.is_for_all
 
     async def set_default(self, bucket: str, *, is_on: bool) -> None:
         """Change a bucket's own setting, and return when all nodes follow it. Raises NotSupported, and like

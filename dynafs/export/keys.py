@@ -8,7 +8,7 @@ from dynafs.catalog.keyring import open_store_keys
 from dynafs.config.master_key import MASTER_KEYS, parse_master_key
 from dynafs.config.secret_files import SIZE_BYTES_MAX
 from dynafs.config.user_files import decode_text, user_path
-from dynafs.errors import CustomerKeyRequired, CustomerKeyWrong, MasterKeyUnavailable, RequestInvalid
+from dynafs.errors import CustomerKeyRequired, CustomerKeyWrong, DecryptionFailed, MasterKeyUnavailable, RequestInvalid
 from dynafs.export.source import Source
 from dynafs.files.seal import Seal
 from dynafs.files.sealing import KEY_SIZE_BYTES, FileKey, RangeDecryptor
@@ -46,7 +46,7 @@ class ExportKeys:
         # From every ring: a directory from before a rotation opens with the master key of its time.
         rings = sorted((one.ring for one in sources if one.ring), key=lambda one: one.version)
         self._stored, self._customer_keys = [one.store_keys for one in rings], customer_keys
-        self._store_keys = dict(pair for one in self._stored for pair in open_store_keys(one, master_keys).items())
+        self._store_keys = {pair for one in self._stored for pair in open_store_keys(one, master_keys).items()}
 
     def of(self, seal: Seal) -> FileKey:
         """Return the key of a file. Raises CustomerKeyRequired, MasterKeyUnavailable, DecryptionFailed."""
@@ -55,8 +55,12 @@ class ExportKeys:
                 with suppress(CustomerKeyWrong):
                     return FileKey.of(seal, key)
             raise CustomerKeyRequired("encrypted with a customer key (SSE-C) that no --customer-key-file holds")
-        if seal.key_id in self._store_keys:
-            return FileKey.of(seal, self._store_keys[seal.key_id])
+        # An id has two keys after a recovery from a node that had missed a rotation.
+        if keys := [key for key_id, key in self._store_keys if key_id == seal.key_id]:
+            for key in keys[1:]:
+                with suppress(DecryptionFailed):
+                    return FileKey.of(seal, key)
+            return FileKey.of(seal, keys[0])
         if fitting := [one.fingerprint for one in self._stored if seal.key_id <= len(one.wrapped)]:
             raise MasterKeyUnavailable(f"encrypted (SSE-S3); pass master key {fitting[-1]} with --master-key-file")
         raise MasterKeyUnavailable(f"encrypted with store key {seal.key_id}; add a directory whose ring is intact")

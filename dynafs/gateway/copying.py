@@ -1,6 +1,7 @@
 """Stores the contents of a copy: it shares the chunks of its source if their key can stay, and streams them if not."""
 
 from contextlib import aclosing
+from functools import partial
 
 from dynafs.contents.assembly import AssemblyServices
 from dynafs.contents.chunker import BodyInfo, Sealing, UploadPlan
@@ -9,7 +10,10 @@ from dynafs.contents.moves import share_contents
 from dynafs.contents.publish import Target
 from dynafs.contents.upload import Uploader
 from dynafs.coordinator.forwarding import Receipt
+from dynafs.errors import PreconditionFailed
 from dynafs.files import Version
+from dynafs.files.sealing import FileKey
+from dynafs.files.version import CHECKSUM_FIELDS, CHECKSUM_TYPE_FIELD, PART_CHECKSUMS_FIELD, PARTS_FIELD
 from dynafs.gateway.requests import CopySource
 
 
@@ -31,15 +35,36 @@ class Copier:
         wanted = await self._keys.chosen(target.name.bucket, asked)
         customer_key = customer_file_key(seal, source.customer_key)
         # An SSE-S3 source stays encrypted, also where nothing asks for that.
-        if wanted is None if seal is None else source.customer_key == (wanted and wanted.customer_key):
+        has_same_key = seal is not None and source.customer_key == (wanted and wanted.customer_key)
+        if has_same_key or (seal is None and wanted is None):
             shared = version if customer_key is None else customer_key.concealed(version, services.clock.random_bytes)
             return await share_contents(services, source.name, shared, target)
         old_key, new_key = self._keys.of(seal, source.customer_key), await self._keys.new(wanted)
-        metadata = (version if old_key is None else old_key.revealed(version)).metadata
-        body = BodyInfo(version.size_bytes, version.content_type, metadata, has_md5_etag=customer_key is not None)
-        # A move recognises its copy by the ETag, which for the native API depends on the size of the chunks.
-        sealing = None if new_key is None else Sealing(new_key, etag=version.etag if customer_key is None else "")
-        if version.manifest is not None:
-            chunk_size_bytes = version.manifest.chunk_size_bytes
+        if source.name == target.name and target.policy.is_available and not target.keeps_both:
+            target = target._replace(recheck=partial(self._check_unchanged, version, target))
+        plan = _plan(target, chunk_size_bytes, version if old_key is None else old_key.revealed(version), new_key)
         async with aclosing(services.files.stream(source.name, version, 0, version.size_bytes, old_key)) as pieces:
-            return await self._uploader.upload(UploadPlan(target, chunk_size_bytes, body, sealing), pieces)
+            return await self._uploader.upload(plan, pieces)
+
+    async def _check_unchanged(self, version: Version, target: Target) -> None:
+        """Where the last writer wins, no condition keeps a long copy onto itself from undoing the writes meanwhile.
+        Raises PreconditionFailed, NotFound."""
+        if target.recheck is not None:
+            await target.recheck()
+        if (newest := await self._services.files.newest(target.name, target.policy)).upload_id != version.upload_id:
+            raise PreconditionFailed("version", newest.etag)
+
+
+def _plan(target: Target, chunk_size_bytes: int, version: Version, key: FileKey | None) -> UploadPlan:
+    """Return the plan for storing the contents of a version under another key, or without one."""
+    body = BodyInfo(version.size_bytes, version.content_type, version.metadata)
+    if version.seal is None and key is not None and not key.seal.has_customer_key:
+        # A move recognises its copy by the ETag, which for the native API depends on the size of the chunks.
+        kept_bytes = chunk_size_bytes if version.manifest is None else version.manifest.chunk_size_bytes
+        return UploadPlan(target, kept_bytes, body, Sealing(key, etag=version.etag))
+    # With a customer's key on either side, the copy gets the ETag of a single part.
+    is_composite = version.metadata.get(CHECKSUM_TYPE_FIELD) == "COMPOSITE"
+    outdated = {PARTS_FIELD, PART_CHECKSUMS_FIELD, *(CHECKSUM_FIELDS if is_composite else ())}
+    metadata = {name: value for name, value in version.metadata.items() if name not in outdated}
+    body = body._replace(metadata=metadata, has_md5_etag=True)
+    return UploadPlan(target, chunk_size_bytes, body, None if key is None else Sealing(key))

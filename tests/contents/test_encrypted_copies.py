@@ -1,0 +1,74 @@
+"""Copies that change the encryption, and so stream their contents; and the choice of keys at its edges."""
+
+import os
+from types import SimpleNamespace
+
+from dynafs.contents.files import FileReader
+from dynafs.events.event import Actor
+from dynafs.export.keys import ExportKeys
+from dynafs.files import FileName
+from dynafs.files.policy import BucketPolicy
+from dynafs.files.sealing import FileKey, wrap_key
+from dynafs.files.version import CHECKSUM_TYPE_FIELD, ETAG_DIGEST, PARTS_FIELD
+from dynafs.gateway import SSE_S3, UNCHANGED, BodyInfo, CopySource, Encryption, Write
+from dynafs.ring.store_keys import StoreKeys
+from tests.support.encryption import ENCRYPTION, turn_encryption_on
+from tests.support.file_requests import get, put
+
+NAME, KEY = FileName("demo", "a"), bytes(range(32))
+
+
+async def available(make_cluster):
+    cluster = make_cluster(**ENCRYPTION)
+    await cluster.start()
+    await turn_encryption_on(cluster)
+    services = cluster.nodes["n1"].services
+    await services.buckets.make("demo", BucketPolicy(r=1, w=1, consistency="available", conflict="last-writer-wins"))
+    return cluster, services
+
+
+async def test_encrypting_in_place_keeps_a_write_that_comes_meanwhile(make_cluster, session, monkeypatch):
+    cluster, services = await available(make_cluster)
+    url, stream = cluster.file_url("demo/a"), FileReader.stream
+
+    async def overtaken(*arguments):
+        monkeypatch.setattr(FileReader, "stream", stream)
+        async for piece in stream(*arguments):
+            yield piece
+        await put(session, f"{url}?w=3", b"new")
+
+    await put(session, f"{url}?w=3", b"old")
+    monkeypatch.setattr(FileReader, "stream", overtaken)
+    written = await services.gateway.amend(NAME, UNCHANGED, copier=Actor, encryption=SSE_S3)
+    assert written.receipt.version.seal is not None
+    assert await get(session, url) == (200, b"new")
+
+
+async def test_copy_with_a_new_etag_is_no_multipart_object(make_cluster):
+    _, services = await available(make_cluster)
+    metadata = {"own": "x", PARTS_FIELD: "2x2", CHECKSUM_TYPE_FIELD: "COMPOSITE", "X-Amz-Checksum-Crc32": "AAAAAA==-2"}
+    gateway, write = services.gateway, Write(FileName("other", "a"), creates_bucket=True)
+    await gateway.put(write, BodyInfo(4, metadata=metadata), b"aabb")
+    copied = await gateway.copy(CopySource(write.name), Write(NAME, encryption=Encryption(KEY)), UNCHANGED)
+    assert gateway.unlock(copied.receipt.version, KEY).metadata == {"own": "x", ETAG_DIGEST: "none"}
+
+
+async def test_cut_off_node_does_not_wait_for_the_default_at_each_write(make_cluster, monkeypatch):
+    cluster, services = await available(make_cluster)
+    await cluster.stop("n2", "n3")
+    settings, reads = services.bucket_settings, []
+    settings._drop("demo")
+    monkeypatch.setattr("dynafs.catalog.bucket_settings.LIFETIME_S", 60)
+    monkeypatch.setattr(settings, "read", lambda bucket, read=settings.read: reads.append(bucket) or read(bucket))
+    assert [await services.keyring.is_default("demo") for _ in range(3)] == [True] * 3
+    assert reads == ["demo"]
+
+
+def test_export_tries_both_keys_that_a_recovery_has_given_one_id():
+    sources, seals = [], []
+    for version in (1, 2):
+        store_key = os.urandom(32)
+        stored = StoreKeys(((b"salt", wrap_key(store_key, KEY, b"salt")),))
+        sources.append(SimpleNamespace(ring=SimpleNamespace(version=version, store_keys=stored)))
+        seals.append(FileKey.new(1, store_key, os.urandom).seal)
+    assert [ExportKeys(sources, [KEY], []).of(one).seal for one in seals] == seals
