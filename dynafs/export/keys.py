@@ -10,8 +10,8 @@ from dynafs.config.secret_files import SIZE_BYTES_MAX
 from dynafs.config.user_files import decode_text, user_path
 from dynafs.errors import CustomerKeyRequired, CustomerKeyWrong, DecryptionFailed, MasterKeyUnavailable, RequestInvalid
 from dynafs.export.source import Source
-from dynafs.files.seal import Seal
-from dynafs.files.sealing import KEY_SIZE_BYTES, FileKey, RangeDecryptor
+from dynafs.files.seal import KEY_SIZE_BYTES, Seal
+from dynafs.files.sealing import FileKey, RangeDecryptor
 
 
 def read_key(path: Path) -> bytes:

@@ -13,10 +13,17 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from cryptography.hazmat.primitives.keywrap import InvalidUnwrap, aes_key_unwrap, aes_key_wrap
 
 from dynafs.errors import CustomerKeyWrong, DecryptionFailed
-from dynafs.files.seal import NONCE_SIZE_BYTES, OVERHEAD_BYTES, SEAL_FORMAT, Block, Seal
+from dynafs.files.seal import (
+    KEY_SIZE_BYTES,
+    NONCE_SIZE_BYTES,
+    OVERHEAD_BYTES,
+    SALT_SIZE_BYTES,
+    SEAL_FORMAT,
+    Block,
+    Seal,
+)
 from dynafs.files.version import CHECKSUM_FIELDS, PART_CHECKSUMS_FIELD, SEALED_FIELD, Version
 
-KEY_SIZE_BYTES, SALT_SIZE_BYTES = 32, 16
 #: The authenticated data of a block: its part and its number in that. Part 0 is that of checksums.
 _POSITION = struct.Struct(">IQ")
 _CHECKSUMS = _POSITION.pack(0, 0)

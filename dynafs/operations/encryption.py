@@ -16,7 +16,8 @@ from dynafs.catalog.keyring import Keyring
 from dynafs.config import EncryptionSettings
 from dynafs.config.master_key import key_fingerprint
 from dynafs.errors import ChangeRefused, NotSafe, RequestInvalid
-from dynafs.files.sealing import KEY_SIZE_BYTES, SALT_SIZE_BYTES, wrap_key
+from dynafs.files.seal import KEY_SIZE_BYTES, SALT_SIZE_BYTES
+from dynafs.files.sealing import wrap_key
 from dynafs.membership import RingConsensus
 from dynafs.membership.cluster import Cluster
 from dynafs.operations.node_status import NodeReport, StatusSurvey

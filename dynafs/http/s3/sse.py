@@ -9,8 +9,7 @@ from hashlib import md5
 
 from dynafs.config import HttpSettings, S3Settings
 from dynafs.errors import NotSupported
-from dynafs.files.seal import Seal
-from dynafs.files.sealing import KEY_SIZE_BYTES
+from dynafs.files.seal import KEY_SIZE_BYTES, Seal
 from dynafs.gateway import SSE_S3, Encryption
 from dynafs.http.access.proxies import is_confidential
 from dynafs.http.fields import Headers
