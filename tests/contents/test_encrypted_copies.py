@@ -57,7 +57,6 @@ async def test_cut_off_node_does_not_wait_for_the_default_at_each_write(make_clu
     cluster, services = await available(make_cluster)
     await cluster.stop("n2", "n3")
     settings, reads = services.bucket_settings, []
-    settings._drop("demo")
     monkeypatch.setattr("dynafs.catalog.bucket_settings.LIFETIME_S", 60)
     monkeypatch.setattr(settings, "read", lambda bucket, read=settings.read: reads.append(bucket) or read(bucket))
     assert [await services.keyring.is_default("demo") for _ in range(3)] == [True] * 3

@@ -31,7 +31,7 @@ class Files:
         self._rng, self._key = rng, encryption and encryption.customer_key
         self._write = Write(NAME, creates_bucket=True, encryption=encryption)
 
-    async def _source(self, body):
+    async def source(self, body):
         start = 0
         while start < len(body):
             stop = start + self._rng.choice([1, 5000, BLOCK, BLOCK_SIZE_BYTES, 300_000, MIB])
@@ -40,14 +40,14 @@ class Files:
 
     async def put(self, body, info=None):
         info = info or BodyInfo(self._rng.choice([len(body), None]))
-        await self._writer.gateway.put(self._write, info, self._source(body))
+        await self._writer.gateway.put(self._write, info, self.source(body))
         return await self.reader.gateway.newest(NAME)
 
     async def put_parts(self, sent, chosen):
         uploads = self._writer.multipart
         upload_id, session = await uploads.begin(self._write, BodyInfo())
         for number, body in sent:
-            await uploads.put_part(upload_id, number, session, BodyInfo(len(body)), self._source(body), None, self._key)
+            await uploads.put_part(upload_id, number, session, BodyInfo(len(body)), self.source(body), None, self._key)
         await uploads.complete(upload_id, session, self._write, Completion([*map(WantedPart, chosen)]))
         return await self.reader.gateway.newest(NAME)
 
@@ -115,7 +115,7 @@ async def test_changed_swapped_or_missing_block_is_an_error(files, rng):
 
     async def with_blocks(blocks):
         write = Write(FileName("demo", "damaged"))
-        written = await files.reader.gateway.put(write, BodyInfo(), files._source(b"".join(blocks)))
+        written = await files.reader.gateway.put(write, BodyInfo(), files.source(b"".join(blocks)))
         return replace(version, manifest=written.receipt.version.manifest)
 
     parts = {1: rng.randbytes(2 * BLOCK), 2: rng.randbytes(2 * BLOCK)}

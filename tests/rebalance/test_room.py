@@ -8,7 +8,7 @@ import pytest
 from dynafs.api.operating.ring_changes import Leave
 from dynafs.client import DynafsClient
 from dynafs.errors import ServerRefused
-from dynafs.storage.posix_disk import PosixDisk
+from dynafs.storage.posix_disk import PosixDisk, PosixFile
 from tests.support.coding import turn_code_on
 from tests.support.lost_nodes import request, run, wait_for
 
@@ -24,6 +24,8 @@ def free_mib(monkeypatch):
     free = {}
     monkeypatch.setattr(PosixDisk, "room_bytes", lambda self: (TOTAL, free.get(self._directory.path.name, 500) * MIB))
     monkeypatch.setattr(PosixDisk, "file_system", lambda self: f"{self._directory.path.name}:1")
+    # Preallocated space counts as free, and the figures above do not include it.
+    monkeypatch.setattr(PosixFile, "preallocate", lambda *_: False)
     return free
 
 

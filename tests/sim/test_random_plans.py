@@ -41,7 +41,7 @@ def test_coded_plan_holds_and_gets_work_done(seed: int) -> None:
     assert {"code off", "chunks first seen as stripes", "chunks converted to stripes"} <= set(outcome.counts)
 
 
-@pytest.mark.parametrize(("seed", "step"), [(4, "members vacated"), (23, "members vacated"), (57, "code 4+2")])
+@pytest.mark.parametrize(("seed", "step"), [(4, "members vacated"), (3, "members vacated"), (57, "code 4+2")])
 def test_plan_with_an_absence_holds_and_gets_work_done(seed: int, step: str) -> None:
     """Versions, files and a code. `tools/dev sim --absences --seeds 50` runs more."""
     outcome = run_plan(draw_absence_plan(seed))

@@ -17,6 +17,7 @@ from dynafs.storage.index.read_only_index import ReadOnlyIndex
 from dynafs.storage.index.rocks_index import RocksIndex
 from dynafs.storage.position_file import PositionFile
 from dynafs.storage.progress import _run_key
+from tests.support.store_rows import exported_index, rocks_family
 
 MIB = 1 << 20
 RUN = "01" * 8
@@ -114,7 +115,7 @@ def crashed(index, home, lost, confirmed, filler=b"\0"):
 def exported(data):
     before = log_in(data).read_bytes()
     with ExitStack() as stack:
-        index = Source(data, stack)._index
+        index = exported_index(Source(data, stack))
         assert log_in(data).read_bytes() == before
         return bool(index.damage), numbers(index)
 
@@ -150,7 +151,7 @@ def test_wrong_byte_is_damage_also_beyond_an_outdated_position(index, tmp_path):
 def test_older_log_may_end_in_any_number_of_zeros(index, tmp_path, zeros, count):
     put(index, 0, 100)
     older = log_in(tmp_path)
-    index._tables["records"].flush()
+    rocks_family(index, "records").flush()
     for number in range(1, count):
         put(index, number, 100)
     copy = shutil.copytree(tmp_path / "index", tmp_path / "copy/index")

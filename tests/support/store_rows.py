@@ -6,8 +6,10 @@ from typing import Any
 import pytest
 
 from dynafs.errors import StoreError
+from dynafs.export.source import Source
 from dynafs.storage import LocalStore
 from dynafs.storage.disk import Batch, Index
+from dynafs.storage.index.read_only_index import ReadOnlyIndex
 from dynafs.storage.index.rocks_index import RocksIndex
 
 TREE_FAMILIES = ("by_partition", "trees")
@@ -16,6 +18,11 @@ TREE_FAMILIES = ("by_partition", "trees")
 def rocks_family(index: RocksIndex, family: str) -> Any:
     """Return RocksDB's own handle of a family, to flush, tune or measure it."""
     return index._tables[family]
+
+
+def exported_index(source: Source) -> ReadOnlyIndex:
+    """Return the index as an export has opened it."""
+    return source._index
 
 
 def background_errors(index: RocksIndex) -> int:

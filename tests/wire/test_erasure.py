@@ -11,6 +11,7 @@ from dynafs.ring.fragments import fragment_id, is_fragment
 from dynafs.wire import erasure
 from dynafs.wire.erasure import decode, encode, encode_proven, make_stripe
 from dynafs.wire.fragments import Origin, checked_id, origin_of, pack_fragment, payload_of, quarters
+from dynafs.wire.parity import find_coder
 from dynafs.wire.segments import chunk_id_of, transfer_checksum
 
 BODY = b"four data, two parity"
@@ -76,7 +77,7 @@ def test_stripe_has_the_bytes_of_pyeclib_and_needs_no_hash(size_bytes, monkeypat
         piece_id = fragment_id(CHUNK_ID, slot)
         assert checked_id(piece_id, fragment.body) == piece_id
         assert fragment.checksum == transfer_checksum(piece_id, crc32c(fragment.body))
-    assert erasure._coder() is not None
+    assert find_coder() is not None
     monkeypatch.setattr(erasure, "_coder", lambda: None)
     is_equal = make_stripe(CHUNK_ID, body, checksum) == stripe
     assert is_equal
