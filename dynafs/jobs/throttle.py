@@ -7,7 +7,8 @@ that come too late protect no data.
 The normal latency is measured while no job runs, and while jobs hardly run. A refill can take a day, in which the load
 of clients changes: latency that stays high at the smallest share is not due to jobs, and must not hold them there.
 
-Work that restores missing copies has a share of its own, which falls only for a delay that clients can feel.
+Work that restores missing copies has a share of its own. Beside a light load it falls only for a delay that clients can
+feel. A heavy load loses throughput with any delay, so repair gives way to it like other work.
 """
 
 from collections import deque
@@ -24,6 +25,8 @@ ADJUST_INTERVAL_S = 0.25
 TOLERANCE, TOLERANCE_S = 1.3, 0.0003
 #: The same for repair: about two seeks. Any transfer doubles the latency of a request that is served from memory.
 REPAIR_TOLERANCE_S = 0.02
+#: A load is light up to this mean number of concurrent requests, which one sequential client cannot exceed.
+LIGHT_IN_FLIGHT = 1.0
 #: Smallest share, and the factors by which the share falls and grows.
 SHARE_MIN, FALL, GROWTH = 1 / 16, 0.5, 1.1
 #: Up to this share, latencies count as unaffected by jobs.
@@ -49,9 +52,15 @@ class _Kind:
         ordered = sorted(latency_s for ended_s, latency_s in self.recent if ended_s >= since_s)
         return ordered[int(0.9 * (len(ordered) - 1))]
 
+    def in_flight(self, now_s: float) -> float:
+        """Return the mean number of concurrent requests (Little's law)."""
+        since_s = max(self.recent[0][0] - self.recent[0][1], now_s - RECENT_S)
+        busy_s = sum(min(latency_s, ended_s - since_s) for ended_s, latency_s in self.recent if ended_s > since_s)
+        return busy_s / (now_s - since_s) if busy_s else 0.0
+
 
 class _Share:
-    """The share of work that may add `tolerance_s` to the latency of clients."""
+    """The share of work that may add `tolerance_s` to the latency of a light load."""
 
     def __init__(self, tolerance_s: float, now_s: float) -> None:
         self.value, self._tolerance_s, self._fell_s = 1.0, tolerance_s, now_s
@@ -61,13 +70,15 @@ class _Share:
     def adjust(self, kinds: Mapping[str, _Kind], now_s: float, *, is_quiet: bool) -> None:
         """Follow the recent requests. is_quiet: no job runs."""
         is_late = is_unclear = False
+        is_light = sum(kind.in_flight(now_s) for kind in kinds.values()) <= LIGHT_IN_FLIGHT
+        tolerance_s = self._tolerance_s if is_light else TOLERANCE_S
         # Requests from before the last decrease have been answered by it. One spike must not count again and again.
         since_s = max(now_s - RECENT_S, self._fell_s)
         for name, kind in kinds.items():
             if kind.has_samples(since_s):
                 percentile_s = kind.percentile_s(since_s)
                 self._learn(name, percentile_s, is_unaffected=is_quiet or self.value <= SHARE_HARMLESS)
-                is_late |= percentile_s > TOLERANCE * self._normal_s[name] + self._tolerance_s
+                is_late |= percentile_s > TOLERANCE * self._normal_s[name] + tolerance_s
             else:
                 is_unclear |= kind.has_samples(now_s - RECENT_S)
         if is_late and not is_quiet:

@@ -100,3 +100,20 @@ def test_job_that_slows_clients_does_not_become_their_normal(slowdown, requests_
     late = shares[len(shares) // 10 :]
     assert 1 + slowdown * max(late) < 2 * (1 + slowdown * SHARE_MIN)
     assert statistics.mean(late) > 1.5 * SHARE_MIN
+
+
+@pytest.mark.parametrize(
+    ("clients", "pause_s", "delay_s", "yields"),
+    [(1, 0.02, 0.003, False), (1, 0.0001, 0.003, False), (1, 0.02, 0.05, True), (4, 0.0001, 0.003, True)],
+)
+def test_repair_yields_to_a_long_delay_or_a_heavy_load(clients, pause_s, delay_s, yields) -> None:
+    now_s, shares = 0.0, []
+    throttle = Throttle(lambda: now_s)
+    while now_s < 10:
+        latency_s = 0.001 + (delay_s if now_s > 5 else 0)
+        now_s += pause_s + latency_s
+        for _ in range(clients):
+            throttle.add("read", latency_s)
+        if now_s > 4:
+            shares.append(throttle.repair_share())
+    assert (min(shares) < 1) == yields

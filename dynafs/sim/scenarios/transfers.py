@@ -158,6 +158,33 @@ async def refill_gives_way_to_clients_of_a_source(stage: Stage) -> None:
     resume_jobs(stage)
 
 
+@scenario(WorldOptions(network=DISTANT), faults=("lost_disk",))
+async def refill_gives_way_to_a_heavy_load(stage: Stage) -> None:
+    """Eight clients of n1 send one request after the other. Four milliseconds more cost them two thirds of their
+    throughput, so the refill of n3 slows down."""
+    chunks, latency_s = await _fill(stage, 30), 0.002
+
+    async def serve() -> None:
+        while True:
+            for _ in range(8):
+                stage.world.nodes["n1"].services.throttle.add("small reads", latency_s)
+            await asyncio.sleep(latency_s)
+
+    clients = asyncio.create_task(serve())
+    await asyncio.sleep(5.0)
+    await _begin_refill(stage)
+    job = stage.world.nodes["n3"].services.jobs["refill"]
+    job.limit(4096)
+    await asyncio.sleep(5.0)
+    latency_s = 0.006
+    await asyncio.sleep(4.0)
+    expect(job.status.state == "busy" and job.status.share < 0.5, f"the refill ignores a heavy load: {job.status}")
+    clients.cancel()
+    job.limit(None)
+    await _until(lambda: _chunks(stage, "n3") == chunks, "the refill does not end")
+    resume_jobs(stage)
+
+
 @scenario(faults=("lost_disk",))
 async def disk_is_rolled_back_during_its_refill(stage: Stage) -> None:
     """The node resumes its slow refill, and then learns of the rollback. Its reads do not wait for the chunks."""

@@ -10,13 +10,18 @@ from dynafs.healing.fetch_queue import FetchQueue
 from dynafs.healing.fill import Fill
 from dynafs.healing.tree_descent import Descent
 from dynafs.jobs.cluster_throttle import ClusterThrottle
-from dynafs.jobs.throttle import Throttle
+from dynafs.jobs.throttle import Throttle, _Kind
 from dynafs.jobs.window import Window
 from dynafs.replica.fence import Fence
 from dynafs.ring import LEAF_COUNT
 
 _run, _take_turns, _find = Window.run, tree_pull._take_turns, Descent.find
 _pull_in_order, _fill_all = tree_pull.TreePull._pull_in_order, Fill._fill_all
+
+
+def _rare_requests(_kind, _now_s):
+    """Judge a delay without regard to the number of requests."""
+    return 0.0
 
 
 async def _run_without_waiting(self, job, *batch):
@@ -109,5 +114,6 @@ TRANSFER_PLANTS = {
     "compared-before-copying": [(Descent, "find", _compare_all_first)],
     "least-share-ignored": [(ClusterThrottle, "repair_share", ClusterThrottle.share)],
     "repair-yields-to-quick-clients": [(Throttle, "repair_share", Throttle.share)],
+    "heavy-load-taken-for-light": [(_Kind, "in_flight", _rare_requests)],
     "pull-done-twice": [(AntiEntropy, "_shared", _share_with_new_owners)],
 }
