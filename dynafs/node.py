@@ -28,7 +28,7 @@ from dynafs.membership.peer_keys import PeerKeys
 from dynafs.membership.ring_register import STATE_FACT as RING_FACT
 from dynafs.membership.ring_register import store_ring_state
 from dynafs.membership.self_status import RestartChecker
-from dynafs.membership.stored_ring import check_disks, ring_outside_index, write_ring_file
+from dynafs.membership.stored_ring import RingFile, check_disks, ring_outside_index, write_ring_file
 from dynafs.observe.events import get_logger
 from dynafs.peers import PeerListener, PeerPool
 from dynafs.peers.announced_limits import AnnouncedLimits
@@ -188,7 +188,8 @@ class Node:
         """Keep outside the index what is needed after its loss: the ring, and checkpoints."""
         register, storage, path = self.services.register, self.settings.storage, directory.pin()
         write_ring_file(path, register.state)
-        register.observe(lambda _, state: write_ring_file(path, state))
+        self.ring_file = RingFile(path)
+        register.keep_copy = self.ring_file.write
         writer = CheckpointWriter(directory, self.store.snapshot_index, storage.soft_mark)
         checkpointer = Checkpointer(writer, register, self.store.progress, self.clock)
         checkpointer.schedule(self.services.jobs, storage.checkpoint_interval_s)
@@ -366,7 +367,8 @@ class Node:
             timeouts = self.settings.timeouts
             await self.services.committer.finish(min(timeouts.shutdown_s, self.limits.forwarding_s))
             await self.listener.dismiss_callers(min(timeouts.shutdown_s, timeouts.ping_timeout_s))
-        await self._close("own_address", "discovery", "gossip", "listener", "services", "webhooks", "pool", "store")
+        await self._close("own_address", "discovery", "gossip", "listener", "services", "webhooks", "pool")
+        await self._close("ring_file", "store")
         log.info("node.stopped")
 
     async def _close(self, *parts: str) -> None:

@@ -60,6 +60,8 @@ async def serve(
     node.status.first_copies = first_copies or FirstCopies()
     waits: list[asyncio.Future[Any]] = [asyncio.create_task(event.wait()) for event in (stopped, restarted)]
     reporting = asyncio.create_task(report_status(lambda: _status_of(node, starting)))
+    # Imports make most objects. With those frozen now, the second call does not stall the first requests.
+    tame_garbage_collector()
     starting = asyncio.create_task(node.start())
     try:
         # A node that is still looking for its cluster can be stopped, too.

@@ -250,7 +250,8 @@ class Fill:
             with suppress(DynafsError):
                 read = partial(self._cluster.call, is_bulk=True)
                 return {one: (await read(sources[one], ReadChunk(one))).body for one in gap.wanted}
-        fragments = encode(*await self._transfers.chunks.stripes.decode(gap.wanted[0], []))
+        chunk = await self._transfers.chunks.stripes.decode(gap.wanted[0], [])
+        fragments = await self._transfers.compute(encode, *chunk)
         return {one: fragments[slot_of(one)] for one in gap.wanted}
 
 

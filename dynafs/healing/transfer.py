@@ -1,10 +1,10 @@
 """Transfers between owners: verified copies of chunks, their references, and records."""
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import NamedTuple
+from typing import Any, NamedTuple, TypeVar, cast
 
 from dynafs.coordinator.chunk_reads import ChunkBytes
 from dynafs.coordinator.chunks import ReplicatedChunks
@@ -32,6 +32,8 @@ log = get_logger()
 #: Merges a record that another owner stores into the local one; the future resolves when the result is durable.
 Merge = Callable[[bytes, bytes], "asyncio.Future[None]"]
 
+T = TypeVar("T")
+
 
 class MissingCopy(NamedTuple):
     """An owner that has no good copy of a chunk, and the upload that uses the chunk, of the file under `key`."""
@@ -58,10 +60,20 @@ class OfferedChunk(NamedTuple):
 class Transfers:
     """Copies single chunks between this node and others. window: in which all transfers of the node run."""
 
-    def __init__(self, cluster: Cluster, store: Store, chunks: ReplicatedChunks, window: Window) -> None:
+    def __init__(
+        self, cluster: Cluster, store: Store, chunks: ReplicatedChunks, window: Window,
+        run_apart: Callable[..., Awaitable[Any]],
+    ) -> None:  # fmt: skip
+        """run_apart: see `Ground`."""
+        self._run_apart, self._computing = run_apart, asyncio.Lock()
         self._cluster, self._store, self.chunks, self.window = cluster, store, chunks, window
         #: how often the disk had no room for a piece
         self.refusals = 0
+
+    async def compute(self, function: Callable[..., T], *arguments: object) -> T:
+        """Encode or hash a chunk outside the event loop, one at a time, which leaves the other cores to clients."""
+        async with self._computing:
+            return cast("T", await self._run_apart(function, *arguments))
 
     def check_room(self, place: bytes) -> None:
         """Raise StoreFull if this node may not fetch a chunk or fragment, or the record with this hash, now."""

@@ -5,7 +5,7 @@ each accepted value before it replies. It adopts a decided state from any node t
 """
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 
 import msgspec
 
@@ -75,6 +75,8 @@ class RingRegister:
         #: held while durable state changes
         self._lock = asyncio.Lock()
         self._observers: list[OnLearned] = []
+        #: writes a new state to a second place, before the node acts on it
+        self.keep_copy: Callable[[RingState], Awaitable[None]] | None = None
         disk.observe(self._on_disk_lost)
 
     def _on_disk_lost(self) -> None:
@@ -228,6 +230,8 @@ class RingRegister:
                 await self._store.put_fact(HISTORY_FACT, msgspec.msgpack.encode(history))
                 self.history = history
             await store_ring_state(self._store, state)
+            if self.keep_copy is not None:
+                await self.keep_copy(state)
             before = self.state
             self.view, self._acceptor = RingView(state), self._acceptor.on_learned(state.version)
             self._drop_outdated_refusal()

@@ -3,6 +3,8 @@
 The index has the ring only after the first ring change, and may be what is lost. So a node also writes it to a file.
 """
 
+import asyncio
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from pathlib import Path
 
@@ -25,6 +27,22 @@ def write_ring_file(directory: Path, state: RingState) -> None:
     with suppress(OSError):
         if not path.exists() or path.read_bytes() != data:
             write_durably(path, data)
+
+
+class RingFile:
+    """Keeps the file of a running node current. Its syncs take a hard disk too long for the event loop."""
+
+    def __init__(self, directory: Path) -> None:
+        # One thread, so that a write whose caller was cancelled cannot overtake the next one.
+        self._directory, self._thread = directory, ThreadPoolExecutor(1, "ring-file")
+
+    async def write(self, state: RingState) -> None:
+        """See `write_ring_file`."""
+        await asyncio.wrap_future(self._thread.submit(write_ring_file, self._directory, state))
+
+    async def close(self) -> None:
+        """Wait for the last write."""
+        await asyncio.to_thread(self._thread.shutdown)
 
 
 def read_ring_file(directory: Path) -> RingState | None:

@@ -77,7 +77,7 @@ class HealingServices(GatewayServices):
             self.cluster, store, self.disk, self._rescue, clock, healing.tombstone_grace_s,
             lambda: ReturnReview(review).run(),
         )  # fmt: skip
-        self._transfers = Transfers(self.cluster, store, self.chunks, self.window)
+        self._transfers = Transfers(self.cluster, store, self.chunks, self.window, self._ground.run_apart)
         bulk = self._bulk_refill = BulkRefill(self.cluster, store, self.disk, self._transfers, merge, self.jobs)
         self._trees = TreeService(store, fence, self._promises, bulk.is_fetching)
         trees = TreeReader(None, self.cluster, store, self.window)

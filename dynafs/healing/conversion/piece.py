@@ -93,7 +93,7 @@ class PieceConverter:
         if bodies is None:
             return ()
         await self._supply(view, found.lacking, bodies, reference)
-        hashes = {one: chunk_id_of(bodies[one]) if view.is_coding else one for _, one in places}
+        hashes = await self._transfers.compute(_hashes, bodies) if view.is_coding else {chunk_id: chunk_id}
         if bad := await self._bad_among(places, hashes):
             bodies = bodies or {chunk_id: await self._read(chunk_id, reference)}
             await self._supply(view, bad, bodies, reference)
@@ -111,7 +111,8 @@ class PieceConverter:
             return {chunk_id: body}
         if not found.present and stays_whole(body, self._store, view.n):
             return None
-        return {fragment_id(chunk_id, slot): one for slot, one in enumerate(encode_proven(chunk_id, body))}
+        fragments = await self._transfers.compute(encode_proven, chunk_id, body)
+        return {fragment_id(chunk_id, slot): one for slot, one in enumerate(fragments)}
 
     async def _read(self, chunk_id: bytes, reference: Reference) -> ChunkBytes:
         try:
@@ -172,3 +173,7 @@ class PieceConverter:
             # The release may have reached the other form before its reference did.
             calls = (self._cluster.call(node, ReleaseReferences(one, left.upload_id)) for node, one in places)
             await asyncio.gather(*calls)
+
+
+def _hashes(bodies: Mapping[bytes, ChunkBytes]) -> dict[bytes, bytes]:
+    return {piece_id: chunk_id_of(body) for piece_id, body in bodies.items()}
