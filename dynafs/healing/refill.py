@@ -192,9 +192,10 @@ class Refill:
         view, both = self._cluster.view, {self._cluster.me, node}
         shared = [one for one in range(view.partition_count) if both.issubset(view.owners_of(one))]
         span = leaves_per_partition(view.partition_count)
-        equal = {leaf for one in shared for leaf in range(one * span, (one + 1) * span)}
-        equal.difference_update(await self._trees.differing("records", node, shared))
-        return bytes(byte ^ 0xFF for byte in leaf_bits(equal))
+        # As integers, because a loop over all leaves would stall the node for 30 ms.
+        others = sum(((1 << span) - 1) << (one * span) for one in set(range(view.partition_count)).difference(shared))
+        differing = leaf_bits(await self._trees.differing("records", node, shared))
+        return (others | int.from_bytes(differing, "little")).to_bytes(len(differing), "little")
 
     async def _on_reply(self, node: str, reply: PulledRecords) -> None:
         await self._note_generations(node, reply)
