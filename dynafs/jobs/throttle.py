@@ -136,4 +136,4 @@ class Throttle:
             share.adjust(self._kinds, now_s, is_quiet=now_s > self._worked_s + QUIET_S)
         if not any(kind.in_flight(now_s) for kind in self._kinds.values()):
             # Nobody to give way to.
-            self._repair.value = 1.0
+            self._upkeep.value = self._repair.value = 1.0

@@ -119,11 +119,11 @@ def test_repair_yields_to_a_long_delay_or_a_heavy_load(clients, pause_s, delay_s
     assert (min(shares) < 1) == yields
 
 
-def test_repair_is_not_held_back_by_clients_that_have_left() -> None:
+def test_jobs_are_not_held_back_by_clients_that_have_left() -> None:
     now_s = 0.0
     throttle = Throttle(lambda: now_s)
     while throttle.repair_share() > SHARE_MIN:
         now_s += 0.01
         throttle.add("read", 0.001 if now_s < 3 else 0.1)
     now_s += 3
-    assert throttle.repair_share() == 1
+    assert throttle.repair_share() == throttle.share() == 1
