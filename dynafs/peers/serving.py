@@ -25,6 +25,8 @@ SERVED_MAX = {"control": 1024, "bulk": 32}
 WAITING_BYTES_MAX = 4 << 20
 #: Requests for transfers that wait for that while the connection is read. They have no body.
 FETCHES_MAX = 1024
+#: After this much data from the page cache, other work gets the event loop. A refill asks for a full window at once.
+BURST_BYTES = 2 << 20
 _STORED_HEAD = encode_message(Stored())
 
 
@@ -83,6 +85,7 @@ class RequestServer:
         self._serving: dict[int, asyncio.Future[Answer[Any]] | asyncio.Future[None]] = {}
         self._held: deque[tuple[Frame, Request]] = deque()
         self._fetches: deque[tuple[Frame, Request]] = deque()
+        self._burst_bytes = 0
 
     @property
     def is_holding(self) -> bool:
@@ -146,6 +149,8 @@ class RequestServer:
 
     @property
     def _is_full(self) -> bool:
+        if self._burst_bytes >= BURST_BYTES:
+            return True
         caller = self._caller
         return caller.is_paused or len(self._serving) >= self._served_max or caller.waiting_bytes[0] > WAITING_BYTES_MAX
 
@@ -160,7 +165,15 @@ class RequestServer:
             self._send_error(frame.request_id, error)
             return
         if isinstance(answer, Answer):
+            if request.is_transfer:
+                self._burst_bytes += len(answer.body)
+                if self._burst_bytes >= BURST_BYTES:
+                    asyncio.get_running_loop().call_soon(self._end_burst)
             self._send_answer(frame.request_id, request, answer)
+
+    def _end_burst(self) -> None:
+        self._burst_bytes = 0
+        self.resume()
 
     def _follow(self, frame: Frame, future: F, on_done: Callable[[int, int, F], None]) -> None:
         """Send the reply when there is one; until then the request can be cancelled, and its body counts."""

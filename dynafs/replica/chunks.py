@@ -18,9 +18,6 @@ from dynafs.wire.messages.bulk import checked_ids
 from dynafs.wire.messages.chunks import NOWHERE, ChunkPlaces, LocateChunks, PrefetchChunks
 from dynafs.wire.segments import chunk_id_of
 
-#: Of whole chunks that are read in one iteration of the event loop. A refill asks for a full window at once.
-BURST_BYTES = 2 << 20
-
 
 class ChunkService:
     """Serves the chunks of one node's store."""
@@ -29,7 +26,6 @@ class ChunkService:
         self._store, self._fence, self._hints = store, fence, hints
         #: {piece id: the read that verifies it}
         self._verifying: dict[bytes, asyncio.Task[bytearray]] = {}
-        self._burst_bytes, self._turn = 0, asyncio.Lock()
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Register the handlers for chunk requests from peers."""
@@ -54,22 +50,8 @@ class ChunkService:
             part = self._store.read_range_now(request.chunk_id, request.start, request.stop)
             # A reply that waits to be sent must keep no more memory than it counts for.
             return self._read_slowly(request) if part is None else _range_answer(request, own_buffer(part))
-        if self._burst_bytes >= BURST_BYTES:
-            return self._read_in_turn(request)
-        if (found := self._store.read_chunk_now(request.chunk_id)) is None:
-            return self._read_slowly(request)
-        if not self._burst_bytes:
-            asyncio.get_running_loop().call_soon(self._end_burst)
-        self._burst_bytes += len(found)
-        return Answer(ChunkReply(), found)
-
-    def _end_burst(self) -> None:
-        self._burst_bytes = 0
-
-    async def _read_in_turn(self, request: ReadChunk) -> Answer[ChunkReply]:
-        async with self._turn:
-            await asyncio.sleep(0)
-        return await self._read_slowly(request)
+        found = self._store.read_chunk_now(request.chunk_id)
+        return self._read_slowly(request) if found is None else Answer(ChunkReply(), found)
 
     async def _read_slowly(self, request: ReadChunk) -> Answer[ChunkReply]:
         """Return the range that a request asks for, the whole chunk if it has no such range."""

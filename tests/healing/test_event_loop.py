@@ -10,7 +10,8 @@ import pytest
 from dynafs.files.policy import MIB
 from dynafs.healing.conversion import piece
 from dynafs.membership import stored_ring
-from dynafs.wire.messages import ReadChunk, ReadRing
+from dynafs.peers.serving import WAITING_BYTES_MAX
+from dynafs.wire.messages import ReadChunk
 from dynafs.wire.segments import chunk_id_of
 from tests.support.coding import convert, turn_code_on
 from tests.support.file_requests import put
@@ -47,13 +48,16 @@ async def test_node_answers_during_a_slow_step(make_cluster, session, monkeypatc
         assert stored_ring.read_ring_file(Path(node.settings.node.data_dir)).ring.code
 
 
-async def test_request_overtakes_a_burst_of_chunk_reads(make_cluster):
+async def test_burst_of_cached_reads_does_not_pile_up_replies(make_cluster):
     cluster = make_cluster()
     await cluster.start()
-    store, caller, body = cluster.nodes["n1"].store, cluster.nodes["n1"].services.cluster, os.urandom(MIB // 8)
-    await store.put_chunk(chunk_id_of(body), b"u" * 16, b"demo\0a", body)
-    await store.read_chunk(chunk_id_of(body))
-    reads = [caller.call("n1", ReadChunk(chunk_id_of(body))) for _ in range(128)]
-    await caller.call("n1", ReadRing())
-    assert sum(one.done() for one in reads) < 32
-    assert all(one.body == body for one in await asyncio.gather(*reads))
+    source, caller, body = cluster.nodes["n1"], cluster.nodes["n2"].services.cluster, os.urandom(MIB)
+    await source.store.put_chunk(chunk_id_of(body), b"u" * 16, b"demo\0a", body)
+    await source.store.read_chunk(chunk_id_of(body))
+    reads = asyncio.gather(*(caller.call("n1", ReadChunk(chunk_id_of(body)), is_bulk=True) for _ in range(64)))
+    most_bytes = 0
+    while not reads.done():
+        most_bytes = max(most_bytes, *(one.waiting_bytes[1] for one in source.listener.connections))
+        await asyncio.sleep(0)
+    assert all(one.body == body for one in await reads)
+    assert most_bytes <= WAITING_BYTES_MAX + 2 * MIB

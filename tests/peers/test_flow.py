@@ -165,6 +165,21 @@ async def test_fetch_is_served_before_later_writes(pair):
         call.cancel()
 
 
+async def test_other_work_runs_within_a_burst_of_fetches(pair):
+    (calling, _), body, served, seen = await pair.open_bulk(), BIG[: 128 << 10], [], []
+
+    def serve(*_):
+        before = len(served)
+        asyncio.get_running_loop().call_soon(lambda: seen.append(len(served) - before))
+        served.append(body)
+        return Answer(ChunkReply(), body)
+
+    pair.listener.handler = serve
+    answers = await asyncio.gather(*(calling.call(ReadChunk(bytes(32)), b"", WAIT_S_MAX) for _ in range(128)))
+    assert [one.body for one in answers] == served
+    assert max(seen) * len(body) <= 2 << 20
+
+
 async def test_listener_that_never_reads_again_ends_up_down():
     """Its disk is stuck. Requests for it would pile up in the caller."""
     pair = TcpPair()
