@@ -11,6 +11,7 @@ Work that restores missing copies has a share of its own. Beside a light load it
 feel. A heavy load loses throughput with any delay, so repair gives way to it like other work.
 """
 
+import math
 from collections import deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -25,7 +26,7 @@ ADJUST_INTERVAL_S = 0.25
 TOLERANCE, TOLERANCE_S = 1.3, 0.0003
 #: The same for repair: about two seeks. Any transfer doubles the latency of a request that is served from memory.
 REPAIR_TOLERANCE_S = 0.02
-#: A load is light up to this mean number of concurrent requests, which one sequential client cannot exceed.
+#: A load is light up to this mean number of concurrent record reads and writes, the most of one sequential client.
 LIGHT_IN_FLIGHT = 1.0
 #: Smallest share, and the factors by which the share falls and grows.
 SHARE_MIN, FALL, GROWTH = 1 / 16, 0.5, 1.1
@@ -84,7 +85,12 @@ class _Share:
         if is_late and not is_quiet:
             self.value, self._fell_s = max(self.value * FALL, SHARE_MIN), now_s
         elif not is_unclear:
-            self.value = min(self.value * GROWTH, 1.0)
+            self.grow(1)
+
+    def grow(self, intervals: float) -> None:
+        """Grow as in so many intervals without late requests."""
+        is_recovered = intervals >= math.log(1 / self.value, GROWTH)
+        self.value = 1.0 if is_recovered else self.value * GROWTH**intervals
 
     def _learn(self, kind: str, percentile_s: float, *, is_unaffected: bool) -> None:
         """Update the normal latency. A percentile that jobs may have raised can only lower it, and no outlier raises it
@@ -131,9 +137,10 @@ class Throttle:
     def _adjust(self, now_s: float) -> None:
         if now_s < self._adjusted_s + ADJUST_INTERVAL_S:
             return
+        # Nothing adjusts the shares of an idle node, so they make up for that growth here. They do not jump to 1,
+        # because stalled clients are as silent as those that have left.
+        missed = (now_s - self._adjusted_s - RECENT_S) / ADJUST_INTERVAL_S
         self._adjusted_s = now_s
         for share in (self._upkeep, self._repair):
+            share.grow(max(missed, 0.0))
             share.adjust(self._kinds, now_s, is_quiet=now_s > self._worked_s + QUIET_S)
-        if not any(kind.in_flight(now_s) for kind in self._kinds.values()):
-            # Nobody to give way to.
-            self._upkeep.value = self._repair.value = 1.0

@@ -119,11 +119,12 @@ def test_repair_yields_to_a_long_delay_or_a_heavy_load(clients, pause_s, delay_s
     assert (min(shares) < 1) == yields
 
 
-def test_jobs_are_not_held_back_by_clients_that_have_left() -> None:
+@pytest.mark.parametrize(("silence_s", "least", "most"), [(3, SHARE_MIN, 2 * SHARE_MIN), (10, 1, 1), (1e7, 1, 1)])
+def test_jobs_give_way_to_stalled_clients_but_not_to_those_that_have_left(silence_s, least, most):
     now_s = 0.0
     throttle = Throttle(lambda: now_s)
     while throttle.repair_share() > SHARE_MIN:
         now_s += 0.01
         throttle.add("read", 0.001 if now_s < 3 else 0.1)
-    now_s += 3
-    assert throttle.repair_share() == throttle.share() == 1
+    now_s += silence_s
+    assert least <= throttle.share() <= throttle.repair_share() <= most

@@ -26,6 +26,8 @@ MB, LARGE = 1e6, 16 * MIB
 GETS_PER_S = 50
 #: A scrub has the same pace throughout, so this share of a job's time is enough.
 SCRUB_SHARE = 1 / 3
+#: Jobs give way for this long after a load, such as the one that wrote their files.
+REST_S = 10
 
 
 def small_files(bench: Bench) -> list[File]:
@@ -34,7 +36,9 @@ def small_files(bench: Bench) -> list[File]:
 
 
 def large_files(bench: Bench) -> list[File]:
-    return bench.files("large", {128 * KIB: 3000, LARGE: 32})
+    files = bench.files("large", {128 * KIB: 3000, LARGE: 32})
+    time.sleep(REST_S)
+    return files
 
 
 def record_job(bench: Bench, name: str) -> Sample:
