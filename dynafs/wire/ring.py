@@ -114,10 +114,16 @@ def encode_ring_state(state: RingState) -> bytes:
         {node: (one.since_ms, one.returning_at) for node, one in state.away.items()},
         _pack(state.home) if state.home else None, state.is_healing, astuple(state.store_keys),
     )  # fmt: skip
+    return wrap(_format_of(state), msgspec.msgpack.encode(packed))
+
+
+def _format_of(state: RingState) -> int:
+    """The result must never change for a state that a release can store, because decoding checks it."""
     if state.has_wire_7:
-        return wrap(WIRE_7_FORMAT, msgspec.msgpack.encode(packed))
-    number = VARIABLE_N_FORMAT if state.has_variable_n or state.is_upgrade_final else STATE_FORMAT
-    return wrap(CODE_FORMAT if state.knows_code or state.has_wire_6 else number, msgspec.msgpack.encode(packed))
+        return WIRE_7_FORMAT
+    if state.knows_code or state.has_wire_6:
+        return CODE_FORMAT
+    return VARIABLE_N_FORMAT if state.has_variable_n or state.is_upgrade_final else STATE_FORMAT
 
 
 def decode_ring_state(data: bytes | bytearray | memoryview) -> RingState:
@@ -130,7 +136,7 @@ def decode_ring_state(data: bytes | bytearray | memoryview) -> RingState:
         next_ring = rings[1] if len(rings) > 1 else None
         staged = tuple(Change(*msgspec.structs.astuple(change)) for change in packed.staged)
         keys = NodeKeys(packed.keys, frozenset(packed.expelled), packed.gossip_salt)
-        return RingState(
+        state = RingState(
             packed.version, rings[0], packed.step, next_ring, packed.epoch_max, staged, keys, packed.is_recovery,
             packed.has_raised_n, packed.has_history, packed.has_policies, packed.has_used_code, packed.has_wire_6,
             packed.has_wire_7, packed.is_forced, {node: Absence(*one) for node, one in packed.away.items()},
@@ -138,6 +144,10 @@ def decode_ring_state(data: bytes | bytearray | memoryview) -> RingState:
         )  # fmt: skip
     except (msgspec.DecodeError, UnicodeDecodeError, IndexError, RingError) as error:
         raise RemoteProtocolError(f"a ring state cannot be decoded: {error}") from None
+    # The checksum does not cover the format, and one flipped bit can turn it into another valid one.
+    if number != _format_of(state):
+        raise RemoteProtocolError(f"a ring state of format {_format_of(state)} is marked as format {number}")
+    return state
 
 
 def _pack(ring: Ring) -> _PackedRing:

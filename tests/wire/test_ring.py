@@ -86,3 +86,15 @@ def test_states_with_a_raised_n_have_a_format_that_earlier_nodes_refuse() -> Non
         data = encode_ring_state(state)
         assert (data[0], decode_ring_state(data)) == (2, state)
     assert {encode_ring_state(state)[0] for state in (*STATES, staged.cleared())} == {1}
+
+
+@pytest.mark.parametrize(
+    ("number", "state"),
+    [(1, moving), (2, moving.with_history()), (3, moving.with_wire_6()), (4, moving.with_wire_7())],
+)
+def test_any_damage_to_the_format_byte_is_detected(number: int, state: RingState) -> None:
+    data = encode_ring_state(state)
+    assert (data[0], decode_ring_state(data)) == (number, state)
+    for other in set(range(256)) - {number}:
+        with pytest.raises(RemoteProtocolError, match=f"format {other}"):
+            decode_ring_state(bytes([other]) + data[1:])
