@@ -23,6 +23,7 @@ from dynafs.membership.discovery import ClusterParameters, find_cluster
 from dynafs.membership.disk_history import STATE_FACT, first_state
 from dynafs.membership.former_cluster import may_have_former_cluster, wait_for_former_member
 from dynafs.membership.gossip import GossipObserver, NodeInfo
+from dynafs.membership.kept_keys import KeptKeys
 from dynafs.membership.own_address import OwnAddress
 from dynafs.membership.peer_keys import PeerKeys
 from dynafs.membership.ring_register import STATE_FACT as RING_FACT
@@ -178,9 +179,14 @@ class Node:
         """Return the ring to start with. remembered: the one that is stored outside the index."""
         stored = self.store.fact(RING_FACT)
         state = RingState.first(self.ring) if stored is None else decode_stored("ring state", decode_ring_state, stored)
-        if remembered is None or remembered.version <= state.version or state.ring.n > 1:
+        if remembered is None:
+            return state
+        if remembered.version <= state.version or state.ring.n > 1:
+            # The file is about to be overwritten.
+            await KeptKeys(self.store).keep(remembered.store_keys.sets, state)
             return state
         # With a lost or outdated index, a founder would take itself for the whole cluster and ask nobody.
+        await KeptKeys(self.store).keep(state.store_keys.sets, remembered)
         await store_ring_state(self.store, remembered)
         return remembered
 

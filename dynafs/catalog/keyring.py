@@ -1,29 +1,56 @@
 """The store keys of SSE-S3 as one node uses them, and which buckets encrypt by default."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.config import Settings
 from dynafs.config.master_key import parse_master_key
-from dynafs.errors import MasterKeyUnavailable, NotSupported
-from dynafs.files.sealing import unwrap_key
+from dynafs.errors import DecryptionFailed, MasterKeyUnavailable, NotSupported
+from dynafs.files.seal import Seal
+from dynafs.files.sealing import FileKey, unwrap_key
 from dynafs.membership import RingRegister
 from dynafs.membership.cluster import Cluster
-from dynafs.ring.store_keys import StoreKeys
+from dynafs.ring.store_keys import KeySet, StoreKeys
+from dynafs.ring.transition import RingState
 from dynafs.ring.view import RingView
 
 #: Name and value of the setting of a bucket that encrypts by default.
 SETTING, ENCRYPTS = "encryption", '"AES256"'
 
 
-def open_store_keys(stored: StoreKeys, master_keys: Iterable[bytes]) -> dict[int, bytes]:
-    """Return {id: key} of `RingState.store_keys`; nothing if none of the master keys is the right one."""
+def open_key_set(key_set: KeySet, master_keys: Iterable[bytes]) -> dict[int, bytes]:
+    """Return {id: key} of a set; nothing if none of the master keys is the right one."""
     return {
         key_id: key
         for master_key in master_keys
-        for key_id, (salt, wrapped) in enumerate(stored.wrapped, 1)
+        for key_id, (salt, wrapped) in enumerate(key_set.wrapped, 1)
         if (key := unwrap_key(wrapped, master_key, salt)) is not None
     }
+
+
+class OpenedKeys:
+    """The store keys that some master keys open, of several sets."""
+
+    def __init__(self, sets: Iterable[KeySet], master_keys: Sequence[bytes]) -> None:
+        #: {set: {id: key}}
+        self.by_set = {one: open_key_set(one, master_keys) for one in sets}
+
+    def file_key(self, seal: Seal) -> FileKey | None:
+        """Return the key of a file, None if its store key may be one that is not open. Raises DecryptionFailed."""
+        failure = None
+        for keys in self.by_set.values():
+            if seal.key_id in keys:
+                try:
+                    return FileKey.of(seal, keys[seal.key_id])
+                except DecryptionFailed as error:
+                    failure = error
+        if failure is None or self.closed_with(seal.key_id):
+            return None
+        raise failure
+
+    def closed_with(self, key_id: int) -> list[KeySet]:
+        """Return the sets that have a key of this id, and that none of the master keys opens."""
+        return [one for one, keys in self.by_set.items() if not keys and key_id <= len(one.wrapped)]
 
 
 class Keyring:
@@ -34,8 +61,9 @@ class Keyring:
         texts = (settings.encryption.master_key, settings.encryption.master_key_previous)
         #: the present one first
         self.master_keys = [parse_master_key(text) for text in texts if text]
-        self._opened_from, self._opened = StoreKeys(), dict[int, bytes]()
         self._known_off_in: RingView | None = None
+        self._open()
+        register.observe(self._on_ring_learned)
 
     @property
     def stored(self) -> StoreKeys:
@@ -69,16 +97,37 @@ class Keyring:
         return key_id, self.find(key_id)
 
     def find(self, key_id: int) -> bytes:
-        """Return a store key. Raises MasterKeyUnavailable."""
-        if (stored := self.stored) is not self._opened_from:
-            self._opened_from, self._opened = stored, open_store_keys(stored, self.master_keys)
-        if key_id in self._opened:
-            return self._opened[key_id]
-        cause = "has the wrong master key" if key_id <= len(stored.wrapped) else f"does not know store key {key_id}"
-        raise MasterKeyUnavailable(
+        """Return a store key of the set that new files use. Raises MasterKeyUnavailable."""
+        if key_id not in self._current:
+            raise self._unavailable(key_id)
+        return self._current[key_id]
+
+    def file_key(self, seal: Seal) -> FileKey:
+        """Return the key of a stored file. Raises MasterKeyUnavailable, DecryptionFailed."""
+        if (key := self.opened.file_key(seal)) is None:
+            raise self._unavailable(seal.key_id)
+        return key
+
+    def _unavailable(self, key_id: int) -> MasterKeyUnavailable:
+        cause = "has the wrong master key" if self.opened.closed_with(key_id) else f"does not know store key {key_id}"
+        return MasterKeyUnavailable(
             f"{self._cluster.me} {cause if self.master_keys else 'has no master key'}, so it cannot read or write "
             "encrypted files; use another node, or see `dynafs encryption status`"
         )
+
+    def _on_ring_learned(self, _: RingState, state: RingState) -> None:
+        if (*state.store_keys.sets, *self._register.kept_keys.sets) != tuple(self.opened.by_set):
+            self._open()
+
+    def _open(self) -> None:
+        """Unwrap the keys of the ring state and the kept ones, and drop kept sets that a rotation has taken over."""
+        sets, kept = self.stored.sets, self._register.kept_keys
+        self.opened = OpenedKeys((*sets, *kept.sets), self.master_keys)
+        by_set = self.opened.by_set
+        self._current = by_set[sets[0]] if sets else {}
+        in_ring = {pair for one in sets for pair in by_set[one].items()}
+        if rotated := [one for one in kept.sets if by_set[one] and in_ring.issuperset(by_set[one].items())]:
+            kept.drop(rotated)
 
     async def is_default(self, bucket: str) -> bool:
         """Return whether new files of a bucket are encrypted without being asked; in doubt, they are."""

@@ -10,7 +10,7 @@ from dynafs.errors import NotSafe
 from dynafs.membership import RingConsensus
 from dynafs.membership.cluster import Cluster
 from dynafs.ring.transition import RingState
-from dynafs.wire.ring import CODE_SINCE, WIRE_7_SINCE
+from dynafs.wire.ring import CODE_SINCE, WIRE_7_SINCE, WIRE_8_SINCE
 
 
 @dataclass(frozen=True)
@@ -25,6 +25,7 @@ class RingFlag:
 
 WIRE_6 = RingFlag(CODE_SINCE, attrgetter("has_wire_6"), RingState.with_wire_6, "the first use of {feature}")
 WIRE_7 = RingFlag(WIRE_7_SINCE, attrgetter("has_wire_7"), RingState.with_wire_7, "the first use of {feature}")
+WIRE_8 = RingFlag(WIRE_8_SINCE, attrgetter("has_wire_8"), RingState.with_wire_8, "the first use of {feature}")
 
 
 class UpgradeGate:

@@ -45,7 +45,7 @@ class FileKeys:
         `customer_file_key`."""
         if (key := customer_file_key(seal, customer_key)) is not None or seal is None:
             return key
-        return FileKey.of(seal, self.keyring.find(seal.key_id))
+        return self.keyring.file_key(seal)
 
 
 def customer_file_key(seal: Seal | None, customer_key: bytes | None) -> FileKey | None:

@@ -4,11 +4,11 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from dynafs.catalog.keyring import open_store_keys
+from dynafs.catalog.keyring import OpenedKeys
 from dynafs.config.master_key import MASTER_KEYS, parse_master_key
 from dynafs.config.secret_files import SIZE_BYTES_MAX
 from dynafs.config.user_files import decode_text, user_path
-from dynafs.errors import CustomerKeyRequired, CustomerKeyWrong, DecryptionFailed, MasterKeyUnavailable, RequestInvalid
+from dynafs.errors import CustomerKeyRequired, CustomerKeyWrong, MasterKeyUnavailable, RequestInvalid
 from dynafs.export.source import Source
 from dynafs.files.seal import KEY_SIZE_BYTES, Seal
 from dynafs.files.sealing import FileKey, RangeDecryptor
@@ -44,9 +44,10 @@ class ExportKeys:
 
     def __init__(self, sources: Sequence[Source], master_keys: Sequence[bytes], customer_keys: Sequence[bytes]) -> None:
         # From every ring: a directory from before a rotation opens with the master key of its time.
-        rings = sorted((one.ring for one in sources if one.ring), key=lambda one: one.version)
-        self._stored, self._customer_keys = [one.store_keys for one in rings], customer_keys
-        self._store_keys = {pair for one in self._stored for pair in open_store_keys(one, master_keys).items()}
+        rings = sorted((one.ring for one in sources if one.ring), key=lambda one: one.version, reverse=True)
+        in_rings = [key_set for one in rings for key_set in one.store_keys.sets]
+        kept = [key_set for one in sources for key_set in one.kept_keys]
+        self._store_keys, self._customer_keys = OpenedKeys((*in_rings, *kept), master_keys), customer_keys
 
     def of(self, seal: Seal) -> FileKey:
         """Return the key of a file. Raises CustomerKeyRequired, MasterKeyUnavailable, DecryptionFailed."""
@@ -55,14 +56,11 @@ class ExportKeys:
                 with suppress(CustomerKeyWrong):
                     return FileKey.of(seal, key)
             raise CustomerKeyRequired("encrypted with a customer key (SSE-C) that no --customer-key-file holds")
-        # An id has two keys after a recovery from a node that had missed a rotation.
-        if keys := [key for key_id, key in self._store_keys if key_id == seal.key_id]:
-            for key in keys[1:]:
-                with suppress(DecryptionFailed):
-                    return FileKey.of(seal, key)
-            return FileKey.of(seal, keys[0])
-        if fitting := [one.fingerprint for one in self._stored if seal.key_id <= len(one.wrapped)]:
-            raise MasterKeyUnavailable(f"encrypted (SSE-S3); pass master key {fitting[-1]} with --master-key-file")
+        if (file_key := self._store_keys.file_key(seal)) is not None:
+            return file_key
+        if closed := self._store_keys.closed_with(seal.key_id):
+            wanted = " or ".join(dict.fromkeys(one.fingerprint for one in closed))
+            raise MasterKeyUnavailable(f"encrypted (SSE-S3); pass master key {wanted} with --master-key-file")
         raise MasterKeyUnavailable(f"encrypted with store key {seal.key_id}; add a directory whose ring is intact")
 
 

@@ -13,7 +13,9 @@ import msgspec
 from dynafs.errors import DynafsError, StoreError, StoreRefused
 from dynafs.files import Record
 from dynafs.membership.disk_history import GENERATION_FACT, STATE_FACT, RefillState
-from dynafs.membership.stored_ring import stored_ring
+from dynafs.membership.kept_keys import KEPT_KEYS_FACT, decode_kept_keys
+from dynafs.membership.stored_ring import read_ring_file, stored_ring
+from dynafs.ring.store_keys import KeySet
 from dynafs.storage.directory import DIRECTORY_FORMAT, IDENTITY_FILE, LOCK_FILE, Identity
 from dynafs.storage.disk import ChunkPlace
 from dynafs.storage.index.marker_rows import MARKED
@@ -52,6 +54,8 @@ class Source:
         #: nodes that this one has met, and the digest of the cluster's first ring
         self.peers: set[str] = set()
         self.ring_digest: bytes | None = None
+        #: Store keys beside those of `ring`. An index that was restored may be older than the ring file.
+        self.kept_keys: tuple[KeySet, ...] = filed.store_keys.sets if (filed := read_ring_file(path)) else ()
         try:
             self._read_facts()
             if is_index_behind(path, self._index):
@@ -78,6 +82,7 @@ class Source:
             raise StoreRefused(f"data directory {path} is in use; stop its node first") from None
 
     def _read_facts(self) -> None:
+        self.kept_keys += decode_kept_keys(self._index.get("node", KEPT_KEYS_FACT.encode()))
         self.ring_digest = self._index.get("node", b"ring_digest")
         self.peers = {key.decode()[len(GENERATION_FACT) :] for key, _ in self._rows("node", GENERATION_FACT.encode())}
         refill = self._index.get("node", STATE_FACT.encode())

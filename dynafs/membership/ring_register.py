@@ -11,6 +11,8 @@ import msgspec
 
 from dynafs.errors import RequestInvalid, RingBehind
 from dynafs.membership.disk_history import DiskHistory
+from dynafs.membership.facts import put_fact_soon
+from dynafs.membership.kept_keys import KeptKeys
 from dynafs.observe.events import get_logger
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock, Store
@@ -19,7 +21,7 @@ from dynafs.ring.paxos import NO_BALLOT, Acceptor, Ballot
 from dynafs.ring.recovery import can_follow
 from dynafs.ring.transition import RingState
 from dynafs.ring.view import RingView
-from dynafs.storage.directory import FRAGMENTS_FORMAT, WIRE_7_SETTINGS_FORMAT
+from dynafs.storage.directory import FRAGMENTS_FORMAT, WIRE_7_SETTINGS_FORMAT, WIRE_8_SETTINGS_FORMAT
 from dynafs.storage.index.stored import decode_stored
 from dynafs.wire.messages import AcceptRing, LearnRing, PrepareRing, ReadRing, RingReply, RingVote, Stored
 from dynafs.wire.ring import decode_ring_state, encode_ring_state
@@ -57,6 +59,7 @@ class RingRegister:
         state = founded if stored is None else decode_stored("ring state", decode_ring_state, stored)
         #: owners, readers and writers by the current state
         self.view = RingView(state)
+        self.kept_keys = KeptKeys(store)
         kept = store.fact(ACCEPTOR_FACT)
         self._acceptor = Acceptor(1) if kept is None else decode_stored("vote", _decode_acceptor, kept)
         self._acceptor = self._acceptor.on_learned(state.version)
@@ -143,7 +146,8 @@ class RingRegister:
     def _shut_out(self, by: str, version: int, reason: str) -> None:
         self.refusal, self.is_trusted = KeyRefusal(by, version, reason), False
         log.warning("node.shut_out", peer=by, reason=reason)
-        self._store.put_fact(REFUSAL_FACT, msgspec.json.encode(self.refusal)).add_done_callback(_ignore_outcome)
+        # If the write is lost, the next attempt to connect after a restart is refused again.
+        put_fact_soon(self._store, REFUSAL_FACT, msgspec.json.encode(self.refusal))
 
     def note_later_ring(self, me: str, by: str, version: int) -> None:
         """Stop serving if a peer has a ring that needed this node's vote, until this node has it.
@@ -229,6 +233,7 @@ class RingRegister:
             if history != self.history:
                 await self._store.put_fact(HISTORY_FACT, msgspec.msgpack.encode(history))
                 self.history = history
+            await self.kept_keys.keep(self.state.store_keys.sets, state)
             await store_ring_state(self._store, state)
             if self.keep_copy is not None:
                 await self.keep_copy(state)
@@ -250,13 +255,9 @@ async def store_ring_state(store: Store, state: RingState) -> None:
         await store.progress.raise_format(FRAGMENTS_FORMAT)
     if state.has_wire_7:
         await store.progress.raise_format(WIRE_7_SETTINGS_FORMAT)
+    if state.has_wire_8:
+        await store.progress.raise_format(WIRE_8_SETTINGS_FORMAT)
     await store.put_fact(STATE_FACT, encode_ring_state(state))
-
-
-def _ignore_outcome(stored: "asyncio.Future[None]") -> None:
-    """The store reports its own failures, and the next connection attempt after a restart is refused again."""
-    if not stored.cancelled():
-        stored.exception()
 
 
 def _decode_refusal(data: bytes) -> KeyRefusal:

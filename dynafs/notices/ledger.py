@@ -12,6 +12,7 @@ from dynafs.catalog.targets import StatusTargets
 from dynafs.errors import DynafsError
 from dynafs.events.pages import Backlog
 from dynafs.membership.cluster import Cluster
+from dynafs.membership.facts import put_fact_soon
 from dynafs.operations.node_reports import decode_report
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Store
@@ -126,11 +127,5 @@ class Ledger:
         if (state := _State(chosen, told)) != self._state:
             self._state = state
             with suppress(DynafsError):
-                self._store.put_fact(LEDGER_FACT, msgspec.msgpack.encode(state)).add_done_callback(_ignore_outcome)
+                put_fact_soon(self._store, LEDGER_FACT, msgspec.msgpack.encode(state))
             self._on_change()
-
-
-def _ignore_outcome(stored: "asyncio.Future[None]") -> None:
-    """The store reports its own failures, and after a restart the peers have the state."""
-    if not stored.cancelled():
-        stored.exception()

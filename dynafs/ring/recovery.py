@@ -41,12 +41,20 @@ def recovered(
     pinned = {node: key for node, key in presented.items() if key and node in after.zones}
     expelled = {node: NO_KEY for node in members if node not in survivors}
     keys = replace(state.keys, pinned={**state.keys.pinned, **pinned, **expelled})
-    recovery = RingState(
-        state.version + VERSION_JUMP, ring, Step.MOVING, after, after.epoch, keys=keys, is_recovery=True,
-        has_raised_n=state.has_raised_n, has_history=state.has_history, has_policies=state.has_policies,
-        has_used_code=state.has_used_code, has_wire_6=state.has_wire_6, has_wire_7=state.has_wire_7,
-        is_healing=state.is_healing, store_keys=state.store_keys,
-    )  # fmt: skip
+    recovery = replace(
+        state,
+        version=state.version + VERSION_JUMP,
+        ring=ring,
+        step=Step.MOVING,
+        next_ring=after,
+        epoch_max=after.epoch,
+        staged=(),
+        keys=keys,
+        is_recovery=True,
+        is_forced=False,
+        away={},
+        home=None,
+    )
     return recovery.with_wire_for(after)
 
 

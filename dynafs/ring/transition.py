@@ -73,7 +73,7 @@ class RingState:
     has_history: versioning was enabled in some bucket at some time, or is about to be.
     has_policies: likewise, a bucket or key got an access policy. has_used_code: likewise, a ring had holders.
     has_wire_6: likewise, another feature of wire version 6 was turned on (`catalog.upgrade_gate`).
-    has_wire_7: likewise for wire version 7; it implies `has_wire_6`.
+    has_wire_7, has_wire_8: likewise for these wire versions; each implies those before it.
     is_forced: the pulls of this moving ring may fill disks beyond the soft mark.
     away: the members that are out or returning. home: the ring before the first of `Ring.vacated` was vacated.
     is_healing: an operator's choice whether absent members go out and are vacated by themselves, None without one.
@@ -101,6 +101,7 @@ class RingState:
     home: Ring | None = None
     is_healing: bool | None = None
     store_keys: StoreKeys = field(default_factory=StoreKeys)
+    has_wire_8: bool = False
 
     def __post_init__(self) -> None:
         if (self.next_ring is None) != (self.step is Step.STABLE):
@@ -178,6 +179,10 @@ class RingState:
     def with_wire_7(self) -> "RingState":
         """Return the state in which the features of wire version 7 may be turned on."""
         return replace(self, version=self.version + 1, has_wire_6=True, has_wire_7=True)
+
+    def with_wire_8(self) -> "RingState":
+        """Return the state in which the features of wire version 8 may be turned on."""
+        return replace(self.with_wire_7(), has_wire_8=True)
 
     def with_store_keys(self, store_keys: StoreKeys) -> "RingState":
         """Return the state with other store keys, which nodes before wire version 7 would drop."""
@@ -285,13 +290,19 @@ class RingState:
         if ring.epoch <= self.epoch_max:
             raise RingError(f"epoch {ring.epoch} was used before; the next one is {self.epoch_max + 1}")
         keys = self.keys.pinning({change.newcomer: change.key for change in self.staged}).pinning(presented)
-        is_raised = self.has_raised_n or ring.n > self.ring.n
-        return RingState(
-            self.version + 1, self.ring, Step.MOVING, ring, ring.epoch, keys=keys, has_raised_n=is_raised,
-            has_history=self.has_history, has_policies=self.has_policies,
-            has_used_code=self.has_used_code or bool(ring.holders), has_wire_6=self.has_wire_6,
-            has_wire_7=self.has_wire_7, away=self.away, is_healing=self.is_healing, store_keys=self.store_keys,
-        ).with_wire_for(ring)  # fmt: skip
+        return replace(
+            self,
+            version=self.version + 1,
+            step=Step.MOVING,
+            next_ring=ring,
+            epoch_max=ring.epoch,
+            staged=(),
+            keys=keys,
+            has_raised_n=self.has_raised_n or ring.n > self.ring.n,
+            has_used_code=self.has_used_code or bool(ring.holders),
+            is_forced=False,
+            home=None,
+        ).with_wire_for(ring)
 
     def expelling(self, node: str, presented: Mapping[str, bytes], gossip_salt: bytes) -> "RingState":
         """Return the state in which a node is expelled, though it stays a member until a ring change without it.

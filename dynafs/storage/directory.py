@@ -63,8 +63,10 @@ FRAME_TABLES_FORMAT = 4
 FRAGMENTS_FORMAT = 5
 #: Records may have settings of wire version 7, which earlier versions would ignore.
 WIRE_7_SETTINGS_FORMAT = 6
+#: Likewise for wire version 8, such as store keys that earlier versions would drop.
+WIRE_8_SETTINGS_FORMAT = 7
 #: The format of a new directory, and the highest one that this version reads.
-FIRST_FORMAT, DIRECTORY_FORMAT = 1, WIRE_7_SETTINGS_FORMAT
+FIRST_FORMAT, DIRECTORY_FORMAT = 1, WIRE_8_SETTINGS_FORMAT
 GENERATION_SIZE_BYTES = 4
 PRIVATE_DIRECTORY, OTHERS = 0o700, 0o077
 #: Entries that a data directory can contain, besides old indexes; lost+found appears on a file system of its own.

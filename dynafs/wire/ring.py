@@ -19,7 +19,7 @@ from dynafs.ring.change import Change, Kind
 from dynafs.ring.fragments import SLOTS
 from dynafs.ring.node_keys import NodeKeys
 from dynafs.ring.ring import Table
-from dynafs.ring.store_keys import StoreKeys
+from dynafs.ring.store_keys import KeySet, StoreKeys
 from dynafs.ring.transition import Absence, RingState, Step
 from dynafs.wire.checksummed import unwrap, wrap
 
@@ -30,9 +30,14 @@ VARIABLE_N_FORMAT, VARIABLE_N_SINCE = 2, 5
 CODE_FORMAT, CODE_SINCE = 3, 6
 #: And again. Nodes before wire version 7 refuse it; they would give roles to users whom newer settings keep out.
 WIRE_7_FORMAT, WIRE_7_SINCE = 4, 7
+#: Nodes before wire version 8 refuse it; they would drop store keys, or misread newer settings.
+WIRE_8_FORMAT, WIRE_8_SINCE = 5, 8
+_LATER_FORMATS = (VARIABLE_N_FORMAT, CODE_FORMAT, WIRE_7_FORMAT, WIRE_8_FORMAT)
 STATE_SIZE_BYTES_MAX = 4 << 20
 MEMBERS_MAX = 4096
 _OWNER_SIZE_BYTES = 2
+
+_Wrapped = tuple[tuple[bytes, bytes], ...]
 
 
 class _PackedMember(msgspec.Struct, array_like=True):
@@ -90,7 +95,9 @@ class _PackedState(msgspec.Struct, array_like=True):
     away: dict[str, tuple[int, int]] = {}
     home: _PackedRing | None = None
     is_healing: bool | None = None
-    store_keys: tuple[tuple[tuple[bytes, bytes], ...], str, int, bool] = ((), "", 0, False)
+    store_keys: tuple[_Wrapped, str, int, bool] = ((), "", 0, False)
+    has_wire_8: bool = False
+    other_keys: tuple[tuple[_Wrapped, str], ...] = ()
 
 
 _decoder = msgspec.msgpack.Decoder(_PackedState)
@@ -98,6 +105,8 @@ _decoder = msgspec.msgpack.Decoder(_PackedState)
 
 def wire_version_min(state: RingState) -> int:
     """Return the oldest wire version whose nodes would not damage the data of this cluster, 0 for any."""
+    if state.has_wire_8:
+        return WIRE_8_SINCE
     if state.has_wire_7:
         return WIRE_7_SINCE
     return CODE_SINCE if state.needs_wire_6 else VARIABLE_N_SINCE if state.is_upgrade_final else 0
@@ -107,18 +116,38 @@ def encode_ring_state(state: RingState) -> bytes:
     """Return the encoded state."""
     rings = [state.ring] if state.next_ring is None else [state.ring, state.next_ring]
     staged = [_PackedChange(*astuple(one)) for one in state.staged]
+    store_keys = state.store_keys
     packed = _PackedState(
-        state.version, state.step, state.epoch_max, [_pack(ring) for ring in rings], staged, dict(state.keys.pinned),
-        sorted(state.keys.expelled), state.keys.gossip_salt, state.is_recovery, state.has_raised_n, state.has_history,
-        state.has_policies, state.has_used_code, state.has_wire_6, state.has_wire_7, state.is_forced,
-        {node: (one.since_ms, one.returning_at) for node, one in state.away.items()},
-        _pack(state.home) if state.home else None, state.is_healing, astuple(state.store_keys),
-    )  # fmt: skip
+        version=state.version,
+        step=state.step,
+        epoch_max=state.epoch_max,
+        rings=[_pack(ring) for ring in rings],
+        staged=staged,
+        keys=dict(state.keys.pinned),
+        expelled=sorted(state.keys.expelled),
+        gossip_salt=state.keys.gossip_salt,
+        is_recovery=state.is_recovery,
+        has_raised_n=state.has_raised_n,
+        has_history=state.has_history,
+        has_policies=state.has_policies,
+        has_used_code=state.has_used_code,
+        has_wire_6=state.has_wire_6,
+        has_wire_7=state.has_wire_7,
+        is_forced=state.is_forced,
+        away={node: (one.since_ms, one.returning_at) for node, one in state.away.items()},
+        home=_pack(state.home) if state.home else None,
+        is_healing=state.is_healing,
+        store_keys=(store_keys.wrapped, store_keys.fingerprint, store_keys.current_id, store_keys.is_for_all),
+        has_wire_8=state.has_wire_8,
+        other_keys=tuple((one.wrapped, one.fingerprint) for one in store_keys.others),
+    )
     return wrap(_format_of(state), msgspec.msgpack.encode(packed))
 
 
 def _format_of(state: RingState) -> int:
     """The result must never change for a state that a release can store, because decoding checks it."""
+    if state.has_wire_8:
+        return WIRE_8_FORMAT
     if state.has_wire_7:
         return WIRE_7_FORMAT
     if state.knows_code or state.has_wire_6:
@@ -128,26 +157,42 @@ def _format_of(state: RingState) -> int:
 
 def decode_ring_state(data: bytes | bytearray | memoryview) -> RingState:
     """Return the state. Raises RemoteProtocolError if the bytes are damaged, too long or not a valid state."""
-    number = data[0] if data and data[0] in (VARIABLE_N_FORMAT, CODE_FORMAT, WIRE_7_FORMAT) else STATE_FORMAT
+    number = data[0] if data and data[0] in _LATER_FORMATS else STATE_FORMAT
     payload = unwrap(data, number, "ring state", STATE_SIZE_BYTES_MAX)
     try:
-        packed = _decoder.decode(payload)
-        rings = [_unpack(ring) for ring in packed.rings]
-        next_ring = rings[1] if len(rings) > 1 else None
-        staged = tuple(Change(*msgspec.structs.astuple(change)) for change in packed.staged)
-        keys = NodeKeys(packed.keys, frozenset(packed.expelled), packed.gossip_salt)
-        state = RingState(
-            packed.version, rings[0], packed.step, next_ring, packed.epoch_max, staged, keys, packed.is_recovery,
-            packed.has_raised_n, packed.has_history, packed.has_policies, packed.has_used_code, packed.has_wire_6,
-            packed.has_wire_7, packed.is_forced, {node: Absence(*one) for node, one in packed.away.items()},
-            _unpack(packed.home) if packed.home else None, packed.is_healing, StoreKeys(*packed.store_keys),
-        )  # fmt: skip
+        state = _unpack_state(_decoder.decode(payload))
     except (msgspec.DecodeError, UnicodeDecodeError, IndexError, RingError) as error:
         raise RemoteProtocolError(f"a ring state cannot be decoded: {error}") from None
     # The checksum does not cover the format, and one flipped bit can turn it into another valid one.
     if number != _format_of(state):
         raise RemoteProtocolError(f"a ring state of format {_format_of(state)} is marked as format {number}")
     return state
+
+
+def _unpack_state(packed: _PackedState) -> RingState:
+    rings = [_unpack(ring) for ring in packed.rings]
+    return RingState(
+        version=packed.version,
+        ring=rings[0],
+        step=packed.step,
+        next_ring=rings[1] if len(rings) > 1 else None,
+        epoch_max=packed.epoch_max,
+        staged=tuple(Change(*msgspec.structs.astuple(change)) for change in packed.staged),
+        keys=NodeKeys(packed.keys, frozenset(packed.expelled), packed.gossip_salt),
+        is_recovery=packed.is_recovery,
+        has_raised_n=packed.has_raised_n,
+        has_history=packed.has_history,
+        has_policies=packed.has_policies,
+        has_used_code=packed.has_used_code,
+        has_wire_6=packed.has_wire_6,
+        has_wire_7=packed.has_wire_7,
+        is_forced=packed.is_forced,
+        away={node: Absence(*one) for node, one in packed.away.items()},
+        home=_unpack(packed.home) if packed.home else None,
+        is_healing=packed.is_healing,
+        store_keys=StoreKeys(*packed.store_keys, others=tuple(KeySet(*one) for one in packed.other_keys)),
+        has_wire_8=packed.has_wire_8,
+    )
 
 
 def _pack(ring: Ring) -> _PackedRing:
