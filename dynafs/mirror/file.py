@@ -231,7 +231,9 @@ class _Attempt:
         return self._top in at_risk and all(one.version_id != NULL_ID for one in self._listed)
 
     def _append(self, original: Entry) -> None:
-        context = self._context
+        context, plain_copies = self._context, self._settings.plain_copies
+        if not original.is_marker:
+            plain_copies.before_copy(original)
         if self._options.dry_run:
             context.report.add("copied_bytes", original.size_bytes)
             differs(context, self._key, "a version is missing or different on the target")
@@ -239,8 +241,8 @@ class _Attempt:
             return
         self._settings.before_write()
         top = self._top
-        written = (self._add_marker(), None, ()) if original.is_marker else Transfer(context, original, top).run()
-        copy, attributes, left_behind = written
+        transfer = Transfer(context, original, top, plain_copies.before_write)
+        copy, attributes, left_behind = (self._add_marker(), None, ()) if original.is_marker else transfer.run()
         hides_nothing = original.is_marker and (top is None or top.is_marker)
         if hides_nothing and copy.version_id in (NULL_ID, top and top.version_id):
             context.note(self._key, _IDLE_MARKERS)

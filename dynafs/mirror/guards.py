@@ -5,10 +5,9 @@ from dataclasses import replace
 from dynafs.mirror.inventory import Totals
 from dynafs.mirror.report import MirrorFailed
 from dynafs.mirror.s3.folder import Folder
-from dynafs.mirror.s3.uploads import abort_uploads, uploads_of
+from dynafs.mirror.s3.uploads import PROBE, abort_uploads, uploads_of
 
 OVERLAP = "source and target overlap: they are in the same bucket of the same store"
-_PROBE = ".dynafs-mirror-probe"
 
 
 def are_nested(one: str, other: str) -> bool:
@@ -28,13 +27,13 @@ def check_distinct(source: Folder, target: Folder) -> None:
     ours, theirs = (set(next(side.pages(size=100))) for side in (source, target))
     if not is_nested and ours.isdisjoint(theirs):
         return
-    upload_id = target.endpoint.call("create_multipart_upload", **target.at(_PROBE))["UploadId"]
+    upload_id = target.endpoint.call("create_multipart_upload", **target.at(PROBE))["UploadId"]
     try:
-        is_same = upload_id in uploads_of(source, _PROBE)
+        is_same = upload_id in uploads_of(source, PROBE)
     except MirrorFailed:  # a read-only key may not list uploads
         is_same = is_nested and not ours.isdisjoint(theirs)
     finally:
-        abort_uploads(target, _PROBE)
+        abort_uploads(target, PROBE)
     if is_same:
         raise MirrorFailed(OVERLAP)
 

@@ -36,3 +36,4 @@ class Options(NamedTuple):
     workers: int
     skipped: frozenset[SettingName]
     bucket_names: Mapping[str, str]
+    require_encryption: bool

@@ -19,6 +19,7 @@ Count = Literal[
     "listed", "files", "files_done", "copied", "copied_bytes", "delete_markers", "updated", "deleted", "settings",
     "verified", "errors",
 ]  # fmt: skip
+_Listener = Callable[[str, str], object]
 
 
 class MirrorFailed(Exception):
@@ -37,7 +38,8 @@ class Note(msgspec.Struct):
 class Report:
     """Collects the results of one pass from all threads, in bounded memory. The callbacks get a name and a text."""
 
-    def __init__(self, on_change: Callable[[str, str], object], on_error: Callable[[str, str], object]) -> None:
+    def __init__(self, on_change: _Listener, on_warning: _Listener, on_error: _Listener) -> None:
+        self._on_warning = on_warning
         self._on_change, self._on_error, self._lock = on_change, on_error, Lock()
         self.counts = Counter[Count]()
         self.errors: list[dict[str, str]] = []
@@ -60,6 +62,11 @@ class Report:
             if len(self.errors) < ERRORS_MAX:
                 self.errors.append({"name": name, "message": message})
         self._on_error(name, message)
+
+    def warn(self, name: str, text: str) -> None:
+        """Record a difference that the user has to know of before it is made."""
+        self.note(name, text)
+        self._on_warning(name, text)
 
     def note(self, name: str, text: str) -> None:
         """Record a difference that remains."""

@@ -40,9 +40,13 @@ class _PartsDiffer(MirrorFailed):
 
 
 class Transfer:
-    """One attempt to append a version. top: the target's latest version, as far as we know."""
+    """One attempt to append a version. top: the target's latest version, as far as we know. before_write: gets
+    the headers of the original."""
 
-    def __init__(self, context: Context, entry: Entry, top: Entry | None) -> None:
+    def __init__(
+        self, context: Context, entry: Entry, top: Entry | None, before_write: Callable[[Headers], None]
+    ) -> None:
+        self._before_write = before_write
         self._context, self._entry, self._top = context, entry, top
         self._source, self._target = context.source, context.target
         self._checksum: Checksum | None = None
@@ -136,6 +140,7 @@ class Transfer:
 
     def _describe(self, found: Headers, *, is_multipart: bool) -> tuple[dict[str, str], Attributes]:
         """Return the headers of the copy, and find out what it will lack."""
+        self._before_write(found)
         attributes, now_s = read_attributes(self._source, self._entry, found), self._context.now_s()
         sent = with_default_retention(
             self._context, attributes._replace(tags=[]) if TAGS in self._dropped else attributes

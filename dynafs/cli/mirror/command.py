@@ -24,6 +24,9 @@ _SKIP = typer.Option(
     "--skip-setting", metavar="NAME", help=f"Leave a bucket setting alone; repeatable: {', '.join(SettingName)}."
 )
 _MAP = typer.Option("--map-bucket", metavar="SOURCE=TARGET", help="Give a bucket another name on TARGET; repeatable.")
+_REQUIRE_ENCRYPTION = typer.Option(
+    "--require-encryption", help="Copy nothing into a bucket of TARGET that does not encrypt by default."
+)
 _STATE = typer.Option(
     "--state", metavar="DIRECTORY", parser=directory_path,
     help="Where to remember what was copied; default: ~/.cache/dynafs/mirror.",
@@ -49,6 +52,7 @@ def mirror(
     workers: Annotated[int, typer.Option(metavar="COUNT", min=1, max=128, help="Files, and parts, in parallel.")] = 16,
     skipped: Annotated[list[SettingName] | None, _SKIP] = None,
     no_settings: Annotated[bool, typer.Option("--no-settings", help="Leave all bucket settings alone.")] = False,
+    require_encryption: Annotated[bool, _REQUIRE_ENCRYPTION] = False,
     mapped: Annotated[list[str] | None, _MAP] = None,
     source_profile: Annotated[str, typer.Option(metavar="PROFILE", help="Credentials for a URL in SOURCE.")] = "",
     target_profile: Annotated[str, typer.Option(metavar="PROFILE", help="Credentials for a URL in TARGET.")] = "",
@@ -75,7 +79,9 @@ def mirror(
     interval_s = parse_duration_s(interval) if watch else None
     try:
         names = parse_bucket_names(mapped or [])
-        options = Options(dry_run, verify, overwrite or delete, delete, force, workers, settings, names)
+        options = Options(
+            dry_run, verify, overwrite or delete, delete, force, workers, settings, names, require_encryption
+        )
         sides = _location("SOURCE", source, source_profile), _location("TARGET", target, target_profile)
         metrics = MirrorMetrics(source, target, metrics_listen, metrics_file)
         code = run_mirror(*sides, options, state, interval_s, metrics, as_json=as_json)

@@ -41,7 +41,11 @@ def run_mirror(
     with closing(Mirror(source, target, options, state, time.time)) as mirror:
         metrics.publish(mirror.ledger.last_complete_s(), 0)
         while True:
-            report = Report(show_change, lambda name, message: complain(f"{name}: {message}"))
+            report = Report(
+                show_change,
+                lambda name, text: err.warn(f"{name}: {text}"),
+                lambda name, message: complain(f"{name}: {message}"),
+            )
             with _progress(report):
                 mirror.run_pass(report)
             complete_s = mirror.ledger.last_complete_s()

@@ -123,11 +123,16 @@ def md5_in(headers: Headers) -> str:
     return etag if re.fullmatch("[0-9a-f]{32}", etag) and headers.get(_ENCRYPTION, "AES256") == "AES256" else ""
 
 
+def is_encrypted(headers: Headers) -> bool:
+    """Return whether a response says that the store encrypts the file with a key of its own."""
+    return bool(headers.get(_ENCRYPTION))
+
+
 def left_behind(headers: Headers) -> Iterator[str]:
     """Yield the properties of a version that no copy gets."""
     if headers.get("x-amz-storage-class", "STANDARD") != "STANDARD":
         yield "storage class"
-    if headers.get(_ENCRYPTION):
+    if is_encrypted(headers):
         yield "encryption of single files; the target's default applies"
     if headers.get("x-amz-missing-meta"):
         yield "metadata that the source cannot send as headers"

@@ -18,7 +18,7 @@ _DEFAULTS = {
         "BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets", "BucketKeyEnabled",
         "ExpiredObjectDeleteMarker", "ExpiredObjectAllVersions", "ExcludeFolders", "IsTruncated",
     ), "false"),
-    "MfaDelete": "Disabled", "Payer": "BucketOwner",
+    "MfaDelete": "Disabled", "Payer": "BucketOwner", "EncryptionType": "NONE", "BlockedEncryptionTypes": "",
 }  # fmt: skip
 
 

@@ -5,6 +5,9 @@ from urllib.parse import unquote_plus
 from dynafs.mirror.s3.endpoint import RequestFailed
 from dynafs.mirror.s3.folder import Folder
 
+#: The key of uploads that only ask the store something, and are never completed.
+PROBE = ".dynafs-mirror-probe"
+
 
 def uploads_of(folder: Folder, key: str) -> list[str]:
     """Return the ids of up to 1,000 uploads of exactly this key. MinIO lists them in no other way."""

@@ -15,6 +15,7 @@ from dynafs.mirror.s3.folder import Folder
 from dynafs.mirror.s3.lifecycle import expiring_prefixes
 from dynafs.mirror.s3.names import create_bucket
 from dynafs.mirror.settings.carrying import Carrier, report_change
+from dynafs.mirror.settings.plain_copies import PlainCopies
 
 _VERSIONING, _LOCK = SettingName.VERSIONING, SettingName.OBJECT_LOCK
 #: In the ledger: whether the target has turned out not to support a setting.
@@ -55,6 +56,12 @@ class BucketSettings:
     def _carrier(self) -> Carrier:
         return Carrier(self._context, has_target=self.has_target)
 
+    @cached_property
+    def plain_copies(self) -> PlainCopies:
+        """What every copy has to pass."""
+        is_carried = self._is_whole and SettingName.ENCRYPTION not in self._options.skipped
+        return PlainCopies(self._context, has_target=self.has_target, is_carried=is_carried)
+
     def before_files(self) -> None:
         """Create the bucket, with what the files need. Raises MirrorFailed."""
         source, target = self._source, self._target
@@ -62,6 +69,10 @@ class BucketSettings:
             create_bucket(source, target, has_lock=self._wants_lock, is_dry_run=self._options.dry_run)
             self.has_target = not self._options.dry_run
             report_change(self._context, "create the bucket")
+        if self._is_whole:
+            self._carrier.undo_trial()
+            self._carrier.carry(SettingName.ENCRYPTION)
+        self.plain_copies.check_target()  # before versioning and Object Lock, which cannot be undone
         if self.will_have_history and (not target.versioning or source.versioning == "Enabled"):
             self._set_versioning("Enabled")
         if source.versioning and not self.will_have_history:
@@ -71,9 +82,6 @@ class BucketSettings:
             self._enable_lock()
         if source.has_lock and not target.has_lock:
             self._context.note("", "not carried: retention and legal holds; the target has no Object Lock")
-        if self._is_whole:
-            self._carrier.undo_trial()
-            self._carrier.carry(SettingName.ENCRYPTION)
 
     def before_write(self) -> None:
         """Resume a suspended versioning until the end of the pass, or each copy would replace the one before it."""

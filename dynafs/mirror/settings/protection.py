@@ -4,6 +4,7 @@ from typing import Any
 
 from dynafs.mirror.options import SettingName
 from dynafs.mirror.s3.documents import Document, at, normalized
+from dynafs.mirror.s3.encryption import algorithm_of
 
 #: From the weakest.
 _ALGORITHMS = ("AES256", "aws:kms", "aws:kms:dsse")
@@ -28,15 +29,20 @@ def at_least(name: SettingName, ours: Any, theirs: Any, *, is_copy: bool) -> Any
 
 def _encryption(ours: Document, theirs: Document, *, is_copy: bool) -> Document:
     """A key that the target has chosen stays, and so does an algorithm that we cannot rank."""
-    our, their = (at(one, "Rule", "ApplyServerSideEncryptionByDefault", "SSEAlgorithm") for one in (ours, theirs))
-    if our not in _ALGORITHMS or their not in _ALGORITHMS:
-        return theirs
-    gain = _ALGORITHMS.index(our) - _ALGORITHMS.index(their)
-    if not (gain >= 0 if is_copy else gain > 0 and their == "AES256"):
+    if not _may_replace(algorithm_of(ours), algorithm_of(theirs), is_copy=is_copy):
         return theirs
     blocked = at(theirs, "Rule", "BlockedEncryptionTypes")
     is_blocking = at(blocked, "EncryptionType") not in (None, "NONE")
     return ours | {"Rule": ours["Rule"] | {"BlockedEncryptionTypes": blocked}} if is_blocking else ours
+
+
+def _may_replace(our: str | None, their: str | None, *, is_copy: bool) -> bool:
+    if their is None:
+        return our is not None
+    if our not in _ALGORITHMS or their not in _ALGORITHMS:
+        return False
+    gain = _ALGORITHMS.index(our) - _ALGORITHMS.index(their)
+    return gain >= 0 if is_copy else gain > 0 and their == "AES256"
 
 
 def _retains_as_strictly(ours: Document, theirs: Document) -> bool:

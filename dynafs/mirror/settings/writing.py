@@ -13,6 +13,7 @@ from dynafs.mirror.options import SettingName
 from dynafs.mirror.report import MirrorFailed
 from dynafs.mirror.s3.configuration import SETTINGS, Part, Unsupported
 from dynafs.mirror.s3.documents import clauses
+from dynafs.mirror.s3.encryption import algorithm_of, simpler
 from dynafs.mirror.s3.endpoint import RequestFailed
 from dynafs.mirror.s3.folder import Folder
 from dynafs.mirror.s3.lifecycle import on_trial
@@ -23,8 +24,8 @@ _REFUSALS = ("MalformedXML", "MalformedPolicy", "InvalidTag", "InvalidStorageCla
 
 
 class Outcome(NamedTuple):
-    """kept: the target's value afterwards. losses: what it lacks of the wanted one, and why. is_refused: it took no
-    write at all."""
+    """kept: the target's value afterwards. losses: what it lacks of the wanted one, and why. is_refused: offering
+    the value again writes nothing."""
 
     wanted: Any
     kept: Any
@@ -59,6 +60,10 @@ class Writer:
         refusal = self._try(value)
         if refusal and (respelled := self._setting.respelled(value)) != value:
             value, refusal = respelled, self._try(respelled)
+        if refusal and self._name is SettingName.ENCRYPTION and self._encrypts_anyway(wanted):
+            paths = self._setting.lost(wanted, self._shown)
+            losses = [f"{', '.join(paths)} of the setting {self._name} ({refusal})"] if paths else []
+            return Outcome(wanted, self._shown, losses, is_refused=True)
         if refusal:
             value, losses = self._reduce(value, refusal)
         if value is None:
@@ -98,6 +103,16 @@ class Writer:
             if paths := self._setting.lost(value, self._shown):
                 return Unsupported(f"the target drops {', '.join(paths)}")
         return None
+
+    def _encrypts_anyway(self, refused: Any) -> bool:
+        """Return whether the target has or takes a simpler default encryption. One that it has is never replaced."""
+        if algorithm_of(self._shown):
+            return any(self._setting.is_same(self._shown, one) for one in simpler(refused))
+        for one in simpler(refused):
+            if not self._try(one):
+                self._read_back(one)
+                return True
+        return False
 
     def _reduce(self, value: Any, refusal: MirrorFailed) -> tuple[Any, list[str]]:
         """Return the most of a refused value that the target takes, or None, and what is left out."""
