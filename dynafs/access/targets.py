@@ -9,13 +9,17 @@ from dynafs.errors import RequestInvalid
 TARGETS_MAX, URL_SIZE_MAX, SECRET_SIZE_MAX = 20, 1024, 2048
 #: Shown instead of the query of a URL, where some services expect a token.
 HIDDEN_QUERY = "?(hidden)"
+#: Shown instead of its path, where chat services have theirs. It ends like a hidden query, so that a node of wire
+#: version 7 or lower refuses it instead of storing it as the URL.
+HIDDEN_PATH = f"/...{HIDDEN_QUERY}"
 _NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_-]{0,62}")
+_ORIGIN_AND_PATH = re.compile(r"(.*?//[^/?]*)([^?]*)")
 _ARN = re.compile(rf"arn:minio:sqs:[^:]*:({_NAME.pattern}):webhook")
 
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """A webhook. is_unreadable: its secret and query were sealed with a cluster secret that this node does not have,
+    """A webhook. is_unreadable: its secret and URL were sealed with a cluster secret that this node does not have,
     so nothing can be sent. gets_status: it is told when the verdict of `dynafs status` changes."""
 
     name: str
@@ -27,6 +31,12 @@ class Target:
     @property
     def shown_url(self) -> str:
         """The URL without what may be secret."""
+        origin, path = _ORIGIN_AND_PATH.findall(self.url)[0]
+        return origin + HIDDEN_PATH if path.strip("/") else self.url_without_query
+
+    @property
+    def url_without_query(self) -> str:
+        """The URL as an export with secrets has it."""
         base, _, query = self.url.partition("?")
         return base + HIDDEN_QUERY if query else base
 
@@ -49,19 +59,24 @@ def target_of_arn(arn: str) -> str | None:
     return found[1] if found else None
 
 
+def check_target_name(name: str) -> None:
+    """Raise RequestInvalid unless a target can have this name."""
+    if not _NAME.fullmatch(name):
+        raise RequestInvalid("name", "use 1 to 63 letters, digits, '_' or '-', not beginning with '-'")
+
+
 def defined_target(
     name: str, url: str, secret: str | None, old: Target | None, *, gets_status: bool | None = None
 ) -> Target:
-    """Return the target that replaces `old`. A URL as it is shown keeps its query, and None keeps the secret or
-    `gets_status`. Raises RequestInvalid."""
-    if not _NAME.fullmatch(name):
-        raise RequestInvalid("name", "use 1 to 63 letters, digits, '_' or '-', not beginning with '-'")
-    if old is not None and url == old.shown_url:
+    """Return the target that replaces `old`. A URL as it is shown or exported keeps the stored one, and None keeps the
+    secret or `gets_status`. Raises RequestInvalid."""
+    check_target_name(name)
+    if old is not None and url in (old.shown_url, old.url_without_query):
         url = old.url
     _check_url(url)
     if secret is None and old is not None:
         if old.is_unreadable:
-            raise RequestInvalid("secret", "it was sealed with another cluster secret; give it again")
+            raise RequestInvalid("secret", "it was sealed with another cluster secret; give it again, or remove it")
         # Otherwise an operator could learn the secret by having it sent elsewhere.
         if old.secret and url != old.url:
             raise RequestInvalid("secret", "give it again with a new URL, or remove it")
@@ -76,6 +91,8 @@ def defined_target(
 def _check_url(url: str) -> None:
     if len(url) > URL_SIZE_MAX or not re.fullmatch(r"[!-~]*", url) or "#" in url or "\\" in url:
         raise RequestInvalid("url", f"use at most {URL_SIZE_MAX} ASCII characters, without spaces, '#' or '\\'")
+    if url.endswith(HIDDEN_PATH):
+        raise RequestInvalid("url", f"replace {HIDDEN_PATH} with the real path, and the real query if it has one")
     if url.endswith(HIDDEN_QUERY):
         raise RequestInvalid("url", f"replace {HIDDEN_QUERY} with the real query")
     try:

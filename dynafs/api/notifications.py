@@ -43,7 +43,8 @@ class NewTarget(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class TargetSpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A webhook. secret: never exported. has_secret: true insists on one, and false removes it.
+    """A webhook. url: only an export with secrets has its path, and none its query; as exported, it keeps the stored
+    one. secret: never exported. has_secret: true insists on one, and false removes it.
     gets_status: whether it is told when the verdict of the cluster changes."""
 
     url: str | UnsetType = UNSET
@@ -53,7 +54,7 @@ class TargetSpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_field
 
 
 class TargetStatus(Result, frozen=True):
-    """A webhook. url: without its query. arn: its name in S3. is_unreadable: sealed with another cluster secret.
+    """A webhook. url: without path and query. arn: its name in S3. is_unreadable: sealed with another cluster secret.
     buckets: whose rules use it. backlog: events that wait for delivery, the oldest since oldest_unix_ms.
     gets_status: it is told when the verdict of the cluster changes; those changes count as events, too."""
 

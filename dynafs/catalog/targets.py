@@ -1,6 +1,7 @@
 """The cluster's targets of events: one replicated record, which nodes cache for `LIFETIME_S`.
 
-URLs and secrets are sealed like the secrets of access keys, and sealed again when the cluster secret changes.
+URLs and secrets are sealed like the secrets of access keys, and sealed again when the cluster secret changes. Earlier
+releases open a sealed path, but store it readable whenever they write its target.
 """
 
 from collections.abc import Awaitable, Callable, Mapping
@@ -112,12 +113,14 @@ class Targets:
         await self._change(lambda stored: stored.pop(name, None))
 
     async def seal_again(self) -> None:
-        """Reseal what was sealed with an earlier cluster secret. Raises Overloaded, QuorumError."""
+        """Seal what an earlier cluster secret has sealed, or an earlier release has left readable. All members must
+        have the present secret. Raises Overloaded, QuorumError."""
 
         def change(stored: dict[str, _Stored]) -> None:
             for name, one in stored.items():
                 target = self._opened(name, one)
-                if not target.is_unreadable and not self._sealer.is_current(_label(name), one.sealed):
+                is_outdated = one.sealed and not self._sealer.is_current(_label(name), one.sealed)
+                if not target.is_unreadable and (is_outdated or one.shown_url != target.shown_url):
                     stored[name] = self._sealed(target)
 
         if self.gate.is_enabled:

@@ -17,11 +17,10 @@ from dynafs.provisioning.first_format import prunes_newer, removes_newer
 from dynafs.provisioning.plan import Plan, Step
 
 
-def export_target(target: Target) -> TargetSpec:
-    """Return the spec of a target, which has nothing secret."""
-    return TargetSpec(
-        url=target.shown_url, has_secret=True if target.secret else UNSET, gets_status=target.gets_status or UNSET
-    )
+def export_target(target: Target, *, with_path: bool) -> TargetSpec:
+    """Return the spec of a target, which never has its query or its secret."""
+    url = target.url_without_query if with_path else target.shown_url
+    return TargetSpec(url=url, has_secret=True if target.secret else UNSET, gets_status=target.gets_status or UNSET)
 
 
 def plan_targets(plan: Plan) -> None:

@@ -43,12 +43,13 @@ class Provisioner:
             for name, key in state.providers.items()
         }
         roles = {name: export_role(state, key) for name, key in state.roles.items()}
+        targets = {name: export_target(one, with_path=with_secrets) for name, one in state.targets.items()}
         spec = Spec(
             {name: export_bucket(state, name) for name in state.buckets},
             keys,
             providers=providers or msgspec.UNSET,
             roles=roles or msgspec.UNSET,
-            targets={name: export_target(one) for name, one in state.targets.items()} or msgspec.UNSET,
+            targets=targets or msgspec.UNSET,
         )
         # Only where it is needed, so that other exports still apply to a cluster of 0.2.0.
         return spec if spec == in_first_format(spec) else msgspec.structs.replace(spec, format=2)

@@ -38,6 +38,7 @@ from dynafs.operations.ring_problems import access_key_problems, refusal_problem
 from dynafs.operations.ring_recovery import RingRecovery
 from dynafs.operations.siblings import Siblings
 from dynafs.operations.target_control import TargetControl
+from dynafs.operations.target_sealing import TargetSealing
 from dynafs.operations.verdict import Standards, has_quorum, verdict_of
 from dynafs.rebalance.partition_pull import PartitionPull
 from dynafs.rebalance.policy_survey import PolicySurvey
@@ -62,6 +63,7 @@ class OperationServices(HealingServices):
         self.listeners = Listeners(self.cluster, self.clock)
         self.herald = Herald(settings, self.cluster, self._store, self.clock, self.targets, self.courier, self.verdict)
         self.target_control = TargetControl(self.notifications, self.event_queues, self.herald.ledger.backlog)
+        self.target_sealing = TargetSealing(self.targets)
         self._serve(
             self.rebalancer, self.surveyor, self.maintenance, self.activity, self.node_jobs, self.audit, self.key_usage,
             self.restart_checks, self._range_counter, self.health, Mailboxes(self.event_feed), self.herald.ledger,

@@ -26,7 +26,9 @@ class Services(OperationServices):
             # What it holds from when it was a member belongs to others, and is in the way of joining again.
             self.walker.job.run_soon()
         if self.settings.cluster.secret_previous:
-            self.secret_change.start()
+            self.secret_change.start()  # it seals the targets once every member can open them
+        elif self.targets.gate.is_enabled:
+            self.target_sealing.start(self.has_quorum)
 
     def _start_events(self, *_: object) -> None:
         if self.upgrade.is_enabled:  # before that, there can be no target
@@ -78,6 +80,7 @@ class Services(OperationServices):
     async def close(self) -> None:
         """Stop background work and wait for running repairs."""
         await self.secret_change.close()
+        await self.target_sealing.close()
         await self.watch.close()
         await self.herald.close()
         await self.jobs.close()

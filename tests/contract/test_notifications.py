@@ -205,7 +205,7 @@ async def test_spec_files(tmp_path, monkeypatch):
         assert "only format = 2" in await run(*prune, text="[spec]\nformat = 3", code=2)
         assert "- targets.app" in await run(*prune, text="[spec]\nformat = 2\n[buckets.photos]")
         assert "real query" in await run(*apply, text=exported, code=1)
-        assert "add secret_file" in await run(*apply, text=exported.replace("?(hidden)", ""), code=1)
+        assert "add secret_file" in await run(*apply, text=exported.replace("/...?(hidden)", ""), code=1)
 
         await run(*apply, text=target)
         await deployment.cluster.stop("n3")

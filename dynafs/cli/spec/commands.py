@@ -19,7 +19,7 @@ from dynafs.cli.connection import Connection, connected
 from dynafs.cli.options import YesOption
 from dynafs.cli.output import EXIT_REFUSED, EXIT_USAGE, confirm, fail, message_of
 from dynafs.cli.spec.reading import SpecFile
-from dynafs.cli.spec.secret_files import read_key_secret, replace_file, save_secrets
+from dynafs.cli.spec.secret_files import TARGET_PREFIX, read_key_secret, replace_file, save_secrets
 from dynafs.cli.spec.toml_text import dotted
 from dynafs.cli.spec.writing import change_lines, spec_text
 from dynafs.cli.terminal import Screen, err, out, print_json, print_text
@@ -169,7 +169,7 @@ def export(
             "--secrets",
             metavar="DIRECTORY",
             parser=user_path,
-            help="Also save each key's secret as DIRECTORY/ID; needs http.token.",
+            help="Also save each key's secret as DIRECTORY/ID, and webhooks' URLs; needs http.token.",
         ),
     ] = None,
 ) -> None:
@@ -204,6 +204,7 @@ def _export_secrets(spec: Spec, folder: Path, start: Path | None) -> dict[str, s
     for key_id in sorted(spec.access_keys.keys() - {*found, ANONYMOUS_ID}):
         err.warn(f"the secret of {key_id} cannot be opened with this cluster.secret and is left out")
     found |= {PROVIDER_PREFIX + name: one.secret for name, one in (spec.providers or {}).items() if one.secret}
+    found |= {TARGET_PREFIX + name: one.url for name, one in (spec.targets or {}).items() if one.url}
     save_secrets(folder, found)
     named = folder.resolve() if start is None else Path(os.path.relpath(folder.resolve(), start.resolve()))
     return {key_id: str(named / key_id) for key_id in found}

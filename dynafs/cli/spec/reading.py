@@ -28,7 +28,11 @@ from dynafs.files.lifecycle import free_id
 S = TypeVar("S", bound=msgspec.Struct)
 
 #: {field of the API: the settings of a file that can give it}
-_SOURCES = {"secret": ("secret_file", "secret_env"), "policy": ("policy", "policy_file")}
+_SOURCES = {
+    "secret": ("secret_file", "secret_env"),
+    "policy": ("policy", "policy_file"),
+    "url": ("url", "url_file", "url_env"),
+}
 _PATH_PART = re.compile(r"\.(\w+)|\[(\d+)\]")
 _UNKNOWN = re.compile(r"Object contains unknown field `(.*)`", re.DOTALL)
 
@@ -99,8 +103,8 @@ class SpecFile:
         known = [one for field in kind.__struct_fields__ for one in _SOURCES.get(field, (field,))]
         fields: dict[str, object] = {}
         for sources in _SOURCES.values():
-            if all(source in table for source in sources):
-                self._refuse(at, f"set either {' or '.join(sources)}")
+            if len(rivals := [source for source in sources if source in table]) > 1:
+                self._refuse(at, f"set either {' or '.join(rivals)}")
         for field, value in table.items():
             if field not in known:
                 hint = "; a name with dots needs quotes" if isinstance(value, dict) else ""
@@ -122,13 +126,13 @@ class SpecFile:
 
     def _given(self, at: Place, field: str, value: object) -> dict[str, object]:
         """Return a setting as the API has it. Raises _ValueInvalid, RequestInvalid, ValueError."""
-        if field not in (*_SOURCES["secret"], "policy_file"):
+        if field not in (*_SOURCES["secret"], "url_file", "url_env", "policy_file"):
             return {field: _plain((*at, field), field, value)}
         if not isinstance(value, str):
             raise ValueError("write its name in quotes")  # noqa: TRY004
         if field == "policy_file":
             return {"policy": self._policy(value, str(at[1]) if at[0] == "buckets" else None)}
-        return {"secret": self._secret(field, value)}
+        return {field.partition("_")[0]: self._secret(field, value)}
 
     def _policy(self, name: str, bucket: str | None) -> str:
         """Return the policy in a file. It is validated here, where its lines are known. Raises ValueError."""
@@ -142,7 +146,7 @@ class SpecFile:
 
     def _secret(self, field: str, source: str) -> str:
         """Return the secret in a file or variable. Raises ValueError."""
-        if field == "secret_file":
+        if field.endswith("_file"):
             return read_key_secret(self._folder / user_path(source))
         if secret := os.environ.get(source, "").strip():
             return secret

@@ -1,4 +1,7 @@
-"""The secrets of access keys in a directory: one private file for each, named by the key's id."""
+"""The secrets of access keys in a directory: one private file for each, named by the key's id.
+
+Those of providers and the URLs of targets have a prefix, which no id has.
+"""
 
 import os
 import tempfile
@@ -7,9 +10,12 @@ from pathlib import Path
 
 from dynafs.access import check_key_id
 from dynafs.access.provider import PROVIDER_PREFIX, check_provider_name
+from dynafs.access.targets import check_target_name
 from dynafs.config.problems import Problems
 from dynafs.config.secret_files import read_secret
 from dynafs.errors import ConfigError
+
+TARGET_PREFIX = "target:"
 
 
 def read_key_secret(path: Path) -> str:
@@ -27,8 +33,12 @@ def save_secrets(folder: Path, secrets: Mapping[str, str]) -> None:
     """Write secrets, given by key id. Raises OSError."""
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     for key_id, secret in secrets.items():
-        check = check_provider_name if key_id.startswith(PROVIDER_PREFIX) else check_key_id
-        check(key_id.removeprefix(PROVIDER_PREFIX))
+        if key_id.startswith(PROVIDER_PREFIX):
+            check_provider_name(key_id.removeprefix(PROVIDER_PREFIX))
+        elif key_id.startswith(TARGET_PREFIX):
+            check_target_name(key_id.removeprefix(TARGET_PREFIX))
+        else:
+            check_key_id(key_id)
         replace_file(folder / key_id, f"{secret}\n")
 
 

@@ -8,6 +8,7 @@ import msgspec
 
 from dynafs.access.provider import PROVIDER_PREFIX
 from dynafs.api.spec import Spec, SpecChange
+from dynafs.cli.spec.secret_files import TARGET_PREFIX
 from dynafs.cli.spec.toml_text import dotted, inline, verbatim
 
 _SIGNS = {"add": "+", "change": "~", "remove": "-"}
@@ -23,6 +24,9 @@ def spec_text(spec: Spec, secret_files: Mapping[str, str]) -> str:
         for name, fields in entries.items():
             if fields.pop("secret", None):
                 fields["secret_file"] = secret_files[PROVIDER_PREFIX + name if section == "providers" else name]
+            if section == "targets" and TARGET_PREFIX + name in secret_files:
+                del fields["url"]
+                fields["url_file"] = secret_files[TARGET_PREFIX + name]
             policy = [f"policy = {verbatim(fields.pop('policy'))}"] if "policy" in fields else []
             lines += ["", f"[{dotted((section, name))}]", *_assignments(fields), *policy]
             for field, value in fields.items():

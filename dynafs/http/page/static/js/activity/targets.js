@@ -65,7 +65,7 @@ function edit(target) {
   const url = textInput({ required: true, placeholder: "https://app.example.com/events", value: target?.url });
   const secret = h("input", { type: "password", autocomplete: "new-password", placeholder: target?.has_secret ? "Unchanged" : "Optional" });
   const drop = h("input", { type: "checkbox" });
-  const content = [field("URL", url), field("Secret", secret), h("p", { class: "soft" }, "It is sent as a bearer token, and never shown again.")];
+  const content = [field("URL", url), field("Secret", secret), h("p", { class: "soft" }, "The secret is sent as a bearer token. It is never shown again, nor are the path and query of the URL.")];
   if (!target) content.unshift(field("Name", name));
   if (target?.has_secret) content.push(h("label", { class: "inline" }, drop, "Send no token"));
   const status = h("input", { type: "checkbox", checked: Boolean(target?.gets_status) });
