@@ -33,8 +33,8 @@ class BucketSpec(NewBucket, frozen=True, kw_only=True):
     for_copies: r and w apply only if the cluster has this many copies. owner: the key that may do everything in it, as
     if it had created it. public: the rights of everyone. ownership: S3's object ownership, empty for none.
     object_lock: also enables versioning; it cannot be turned off. default_retention: null for none.
-    policy: JSON text, empty for none. encryption: the default for new files, empty for none. Pruning removes neither
-    it nor the website.
+    policy: JSON text, empty for none. encryption: the default for new files, empty for none. blocked_encryption: what
+    new files must not have, empty for none. Pruning removes neither these nor the website.
     """
 
     for_copies: Copies | UnsetType = UNSET
@@ -54,6 +54,7 @@ class BucketSpec(NewBucket, frozen=True, kw_only=True):
     policy: str | UnsetType = UNSET
     encryption: Literal["AES256", ""] | UnsetType = UNSET
     website: Website | UnsetType = UNSET
+    blocked_encryption: Literal["SSE-C", ""] | UnsetType = UNSET
 
 
 class KeySpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass, field
 
+from dynafs.catalog.blocked_encryption import BlockedEncryption
 from dynafs.catalog.keyring import Keyring
 from dynafs.catalog.upgrade_gate import UpgradeGate
 from dynafs.errors import CustomerKeyRequired, CustomerKeyUnexpected
@@ -23,11 +24,14 @@ SSE_S3 = Encryption()
 class FileKeys:
     """Makes and unwraps the keys of files."""
 
-    def __init__(self, keyring: Keyring, upgrade: UpgradeGate, clock: Clock) -> None:
+    def __init__(self, keyring: Keyring, blocked: BlockedEncryption, upgrade: UpgradeGate, clock: Clock) -> None:
+        self.blocked = blocked
         self.keyring, self._upgrade, self._clock = keyring, upgrade, clock
 
     async def chosen(self, bucket: str, asked: Encryption | None) -> Encryption | None:
-        """Return how a new file is encrypted, None if it is plain. Raises QuorumError."""
+        """Return how a new file is encrypted, None if it is plain. Raises CustomerKeyBlocked, QuorumError."""
+        if asked is not None and asked.customer_key is not None:
+            await self.blocked.check_customer_key(bucket)
         return asked or (SSE_S3 if self.keyring.may_be_on and await self.keyring.is_default(bucket) else None)
 
     async def new(self, encryption: Encryption | None) -> FileKey | None:

@@ -33,6 +33,7 @@ from dynafs.errors.config import (
     ConfigError,
 )
 from dynafs.errors.encryption import (
+    CustomerKeyBlocked,
     CustomerKeyRequired,
     CustomerKeyUnexpected,
     CustomerKeyWrong,
@@ -161,6 +162,7 @@ __all__ = [
     "ClocksDisagree",
     "ConfigError",
     "ContentMismatch",
+    "CustomerKeyBlocked",
     "CustomerKeyRequired",
     "CustomerKeyUnexpected",
     "CustomerKeyWrong",

@@ -21,6 +21,12 @@ class CustomerKeyWrong(DynafsError):
     code = "customer_key_wrong"
 
 
+class CustomerKeyBlocked(DynafsError):
+    """The bucket takes no new files with a key of their client (SSE-C)."""
+
+    code = "customer_key_blocked"
+
+
 class MasterKeyUnavailable(DynafsError):
     """This node has no master key, or a wrong one, so it can neither read nor write SSE-S3 files; use another node."""
 

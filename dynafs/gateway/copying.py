@@ -31,6 +31,8 @@ class Copier:
         services, seal = self._services, version.seal
         is_locked = seal is not None and seal.has_customer_key and source.customer_key is None
         if asked is None and (is_locked or source.keeps_encryption or target.is_renamed):
+            if seal is not None and seal.has_customer_key and source.name.bucket != target.name.bucket:
+                await self._keys.blocked.check_customer_key(target.name.bucket)
             return await share_contents(services, source.name, version, target)
         wanted = await self._keys.chosen(target.name.bucket, asked)
         customer_key = customer_file_key(seal, source.customer_key)

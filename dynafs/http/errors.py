@@ -56,6 +56,7 @@ STATUS: dict[type[errors.DynafsError], int] = {
     errors.CustomerKeyRequired: 400,
     errors.CustomerKeyUnexpected: 400,
     errors.CustomerKeyWrong: 403,
+    errors.CustomerKeyBlocked: 403,
     errors.DecryptionFailed: 500,
     errors.MasterKeyUnavailable: 503,
     errors.ProviderUnavailable: 503,

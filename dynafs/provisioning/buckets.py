@@ -10,6 +10,7 @@ from dynafs.access import ANONYMOUS_ID, Action
 from dynafs.access.policy.bucket_rules import policy_text
 from dynafs.access.rights import BUCKET_RIGHTS, given_by
 from dynafs.api.spec import BucketSpec, SpecChange
+from dynafs.catalog import blocked_encryption
 from dynafs.catalog.acls import IGNORED_ACL
 from dynafs.catalog.bucket_settings import stored_setting
 from dynafs.catalog.buckets import MAKER
@@ -113,6 +114,8 @@ def _plan_setting(
         return {}
     if field == ENCRYPTION:
         plan.catalog.keyring.check_on()
+    elif field == blocked_encryption.SETTING:
+        plan.catalog.blocked_encryption.gate.check(blocked_encryption.FEATURE)
     elif field == website.SETTING:
         plan.catalog.upgrade_7.check(website.FEATURE)
     action = Action.DELETE_WEBSITE if field == website.SETTING and not stored else setting.action
@@ -170,6 +173,10 @@ def _plan_public(plan: Plan, name: str, spec: BucketSpec, settings: Mapping[str,
 async def _store(catalog: Catalog, bucket: str, setting: str, stored: str) -> None:
     if setting == ENCRYPTION:
         await catalog.keyring.set_default(bucket, is_on=bool(stored))
+        return
+    if setting == blocked_encryption.SETTING:
+        await catalog.blocked_encryption.set(bucket, is_on=bool(stored))
+        await catalog.settings.wait_out_caches()
         return
     if setting == website.SETTING:
         await catalog.upgrade_7.require(website.FEATURE)

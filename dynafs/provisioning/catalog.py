@@ -9,6 +9,7 @@ from dynafs.access.key import new_anonymous_key
 from dynafs.access.provider import PROVIDER_PREFIX
 from dynafs.access.targets import Target
 from dynafs.catalog.access_keys import AccessKeys
+from dynafs.catalog.blocked_encryption import BlockedEncryption
 from dynafs.catalog.bucket_deletion import BucketDeleter
 from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.catalog.buckets import Buckets
@@ -68,6 +69,7 @@ class Catalog(NamedTuple):
     notifications: BucketNotifications
     upgrade_7: UpgradeGate
     keyring: Keyring
+    blocked_encryption: BlockedEncryption
 
     async def read(self) -> State:
         """Return the current state, past all caches. Raises ReadQuorumLost."""

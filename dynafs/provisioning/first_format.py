@@ -10,8 +10,14 @@ from dynafs.provisioning.plan import Plan
 _ADVICE = "needs format = 2 in a table [spec], and a client of 0.3.0 or later"
 
 
+def in_third_format(spec: Spec) -> Spec:
+    """Return the part of an export that 0.4.0 can decode."""
+    return replace(spec, buckets={name: replace(one, blocked_encryption=UNSET) for name, one in spec.buckets.items()})
+
+
 def in_second_format(spec: Spec) -> Spec:
     """Return the part of an export that 0.3.0 can decode."""
+    spec = in_third_format(spec)
     buckets = {name: replace(one, encryption=UNSET, website=UNSET) for name, one in spec.buckets.items()}
     return replace(spec, buckets=buckets)
 

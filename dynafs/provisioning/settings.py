@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from dynafs.access import Action
-from dynafs.catalog import keyring
+from dynafs.catalog import blocked_encryption, keyring
 from dynafs.files import BucketPolicy, acl_controls, cors, lifecycle, quota, tags, website
 
 
@@ -38,7 +38,13 @@ def _json(value: object) -> str:
 
 
 SETTINGS = {
-    # Specs of 0.3.0 cannot name these two, and an omission must not end encryption.
+    # Specs of 0.3.0 cannot name these three, and an omission must not end encryption.
+    blocked_encryption.SETTING: Setting(
+        Action.PUT_ENCRYPTION,
+        lambda stored: msgspec.json.decode(stored[blocked_encryption.SETTING]),
+        lambda value, _: _json(value),
+        off='""',
+    ),
     keyring.SETTING: Setting(
         Action.PUT_ENCRYPTION,
         lambda stored: msgspec.json.decode(stored[keyring.SETTING]),

@@ -6,6 +6,7 @@ from dynafs.access.sealed_secret import SecretSealer
 from dynafs.admission.budget import ByteBudget
 from dynafs.catalog.access_keys import AccessKeys
 from dynafs.catalog.acls import BucketAcls
+from dynafs.catalog.blocked_encryption import BlockedEncryption
 from dynafs.catalog.bucket_access import BucketAccess
 from dynafs.catalog.bucket_deletion import BucketDeleter
 from dynafs.catalog.bucket_settings import BucketSettings
@@ -23,7 +24,7 @@ from dynafs.catalog.quotas import Quotas
 from dynafs.catalog.roles import Roles
 from dynafs.catalog.sessions import Sessions
 from dynafs.catalog.targets import Targets
-from dynafs.catalog.upgrade_gate import WIRE_6, WIRE_7, UpgradeGate
+from dynafs.catalog.upgrade_gate import WIRE_6, WIRE_7, WIRE_8, UpgradeGate
 from dynafs.catalog.usage import UsageReader
 from dynafs.catalog.versioning import VersioningSwitch
 from dynafs.catalog.versions import VersionLister
@@ -72,6 +73,7 @@ class RequestServices(GroundServices):
         #: to pass before anything is stored that nodes before wire version 6 would ignore
         self.upgrade = UpgradeGate(self.cluster, self.consensus, WIRE_6)
         self.upgrade_7 = UpgradeGate(self.cluster, self.consensus, WIRE_7)
+        self.upgrade_8 = UpgradeGate(self.cluster, self.consensus, WIRE_8)
         self._compose_requests()
         self._compose_switch()
         self._serve(self.committer, self.bucket_writes)
@@ -125,7 +127,8 @@ class RequestServices(GroundServices):
             self.outcomes, self.quotas, clock, cluster.inline_limit_bytes, lease_terms, claims,
         )  # fmt: skip
         self.keyring = Keyring(self.cluster, self.register, self.bucket_settings, settings)
-        self.file_keys = FileKeys(self.keyring, self.upgrade_7, clock)
+        self.blocked_encryption = BlockedEncryption(self.bucket_settings, self.upgrade_8)
+        self.file_keys = FileKeys(self.keyring, self.blocked_encryption, self.upgrade_7, clock)
         self.uploads = UploadSessions(
             self.cluster, self.assembly, self.uploader, self.lister, self.own_quorum, self.file_keys
         )

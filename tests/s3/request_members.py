@@ -72,6 +72,8 @@ _STORED_HEADERS = ("CacheControl", "ContentDisposition", "ContentEncoding", "Con
 _BLOCKS = ("BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets")
 #: Honoured. {member: a value that changes the response or what is stored}
 EFFECTIVE = {
+    "Rules.BucketKeyEnabled": True,
+    "BlockedEncryptionTypes.EncryptionType": "SSE-C",
     **{prefix + name: "text/other" for name in _STORED_HEADERS for prefix in ("", "Response")},
     **dict.fromkeys(("Expires", "ResponseExpires", "Expiration.Date"), FUTURE),
     **dict.fromkeys(("Marker", "KeyMarker", "StartAfter", "ListBuckets.ContinuationToken", "Prefix"), "p"),
@@ -179,7 +181,8 @@ ALTERNATIVES = {
 REFUSED = {
     **dict.fromkeys((
         "SSEKMSKeyId", "SSEKMSEncryptionContext",
-        "KMSMasterKeyID", "BucketKeyEnabled", "BlockedEncryptionTypes",
+        "KMSMasterKeyID",
+        "PutObject.BucketKeyEnabled", "CopyObject.BucketKeyEnabled", "CreateMultipartUpload.BucketKeyEnabled",
         "EventHold", "EventHoldDuration", "DefaultEventHold",
         "ObjectLockEventHold", "ObjectLockEventHoldDurationDays", "ObjectLockEventHoldDurationYears",
         "GrantFullControl", "GrantRead", "GrantReadACP", "GrantWrite", "GrantWriteACP", "Grantee.URI",

@@ -132,6 +132,7 @@ _REFUSALS: Mapping[type[errors.DynafsError], tuple[int, str]] = {
     errors.CustomerKeyRequired: (400, "InvalidRequest"),
     errors.CustomerKeyUnexpected: (400, "InvalidRequest"),
     errors.CustomerKeyWrong: (403, "AccessDenied"),
+    errors.CustomerKeyBlocked: (403, "AccessDenied"),
     errors.DecryptionFailed: (500, "InternalError"),
     errors.MasterKeyUnavailable: (503, "ServiceUnavailable"),
     errors.RateLimited: (503, "SlowDown"),

@@ -9,7 +9,7 @@ from dynafs.http.access.audit import DETAILS
 from dynafs.http.native.queries import SpecQuery
 from dynafs.http.responses import json_response
 from dynafs.http.routing.route import Call, PlainCall
-from dynafs.provisioning.first_format import in_first_format, in_second_format
+from dynafs.provisioning.first_format import in_first_format, in_second_format, in_third_format
 from dynafs.services import Services
 
 
@@ -42,5 +42,8 @@ class SpecRoutes:
 
 
 def _exported(call: PlainCall, spec: Spec) -> web.StreamResponse:
-    spec = spec if SPEC_FORMAT in call.request.headers else in_second_format(spec)
+    if SPEC_FORMAT not in call.request.headers:
+        spec = in_second_format(spec)
+    elif call.request.headers[SPEC_FORMAT] == "3":
+        spec = in_third_format(spec)
     return json_response(in_first_format(spec) if is_older_client(call.request.headers) else spec)

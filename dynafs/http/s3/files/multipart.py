@@ -249,6 +249,8 @@ class MultipartOperations:
         upload_id, session = await self._find(call)
         if session.result:
             raise NotFound("upload", upload_id)
+        if call.customer_key is not None:
+            await self._services.blocked_encryption.check_customer_key(call.bucket)
         return upload_id, session, int(text)
 
 

@@ -1,0 +1,38 @@
+"""Buckets that take no new files with a customer key (SSE-C), as Amazon's do by default."""
+
+from contextlib import suppress
+
+from dynafs.catalog.bucket_settings import BucketSettings
+from dynafs.catalog.upgrade_gate import UpgradeGate
+from dynafs.errors import CustomerKeyBlocked, NotFound
+
+#: Name and value of the setting of such a bucket.
+SETTING, BLOCKS = "blocked_encryption", '"SSE-C"'
+FEATURE = "blocking SSE-C"
+
+
+class BlockedEncryption:
+    """Sets and enforces the block. gate: keeps out nodes that would ignore it."""
+
+    def __init__(self, settings: BucketSettings, gate: UpgradeGate) -> None:
+        self._settings, self.gate = settings, gate
+
+    async def check_customer_key(self, bucket: str) -> None:
+        """Raise CustomerKeyBlocked if a bucket takes no such file. Raises ReadQuorumLost."""
+        if not self.gate.may_be_enabled:
+            return
+        # Without a quorum, only a node that knows that blocks can exist refuses to guess.
+        read = self._settings.find if self.gate.is_enabled else self._settings.shown
+        with suppress(NotFound):  # the write may create it
+            if SETTING in await read(bucket):
+                raise CustomerKeyBlocked(f"the bucket {bucket} blocks new files with a customer key (SSE-C)")
+
+    async def set(self, bucket: str, *, is_on: bool) -> bool:
+        """Store the setting, and return whether it has changed; all nodes follow after `wait_out_caches`. Raises
+        NotSafe, RingUndecided, and like `BucketSettings.change`."""
+        if is_on == (SETTING in await self._settings.read(bucket)):
+            return False
+        if is_on:
+            await self.gate.require(FEATURE)
+        await self._settings.change(bucket, SETTING, BLOCKS if is_on else "")
+        return True
