@@ -41,6 +41,8 @@ from dynafs.errors import (
     ReadQuorumLost,
     ReplicaIncomplete,
     StoreCorrupt,
+    StoreFull,
+    WriteQuorumLost,
     failure_code,
 )
 from dynafs.files import FileName, Record, Version
@@ -213,7 +215,13 @@ class ReturnReview:
         if version.lineage is not None and self._cluster.me not in self._cluster.owners(file_hash(key)):
             # An owner has refilled without this node, perhaps, and lost the promise that the write relied on.
             return "its condition may no longer hold"
-        return "" if await self._claim(key, version) else "its chunks were collected"
+        try:
+            return "" if await self._claim(key, version) else "its chunks were collected"
+        except WriteQuorumLost as error:
+            # Beside a lost disk, the version may be a good one, and worth the wait.
+            if others.failures or StoreFull.code not in error.failures.values():
+                raise
+            return "the other owners have no room for its chunks"
 
     async def _bucket(self, name: str) -> Version | None:
         """Return the record of a bucket, which may be a tombstone; None if too few owners know. Raises DynafsError
