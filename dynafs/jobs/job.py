@@ -231,8 +231,14 @@ class Job:
                 self.status.state = "paused" if is_paused else self._rest_state
                 if is_paused:
                     await self._wait_for_wakeup(None)
+                    # The next wait may be long.
+                    self._show_resumed()
                 continue
             await self._run_once()
+
+    def _show_resumed(self) -> None:
+        if self.status.state == "paused" and not (self.status.is_paused or self._is_held):
+            self.status.state = self._rest_state
 
     async def _run_once(self) -> None:
         self.status.state, self._next_s = "busy", math.inf

@@ -154,6 +154,19 @@ def test_job_paused_while_idle_starts_no_run() -> None:
     run_job(script)
 
 
+def test_job_is_not_shown_as_paused_after_a_hold() -> None:
+    """Its next run may be hours away."""
+
+    async def script(job: Job, _: Worker) -> None:
+        await asyncio.sleep(1)
+        for is_on, state in ((True, "paused"), (False, "idle")):
+            job.hold(is_on=is_on)
+            await asyncio.sleep(1)
+            assert job.status.state == state
+
+    run_job(script)
+
+
 def test_failed_run_is_shown_and_followed_by_another() -> None:
     """A later success clears the error but not the count of failures."""
 
