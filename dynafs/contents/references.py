@@ -158,7 +158,7 @@ class ReferenceNotifier:
         ahead = {node for fold in folds.values() for node, code in fold.failed.items() if code == RingOutdated.code}
         if not ahead:
             return folds
-        await self._cluster.catch_up(sorted(ahead))
+        await self._cluster.catch_up_to_serve(sorted(ahead))
         return await confirm(list(folds), self._cluster.view)
 
     async def _confirm(

@@ -122,7 +122,7 @@ class CommitForwarder:
             ahead = [node for node, code in rejected.items() if code == RingOutdated.code]
             if is_open or not ahead:
                 break
-            await self._cluster.catch_up(ahead)
+            await self._cluster.catch_up_to_serve(ahead)
             if self._cluster.view is view:
                 break
         raise WriteQuorumLost(commit.policy.at(view.ring.n).w, [], rejected, "unknown" if is_open else "not_written")

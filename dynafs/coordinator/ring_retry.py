@@ -26,7 +26,7 @@ async def with_current_ring(cluster: Cluster, attempt: Callable[[RingView], Awai
             ahead = [node for node, code in error.failures.items() if code == RingOutdated.code]
             if not ahead:
                 raise
-            await cluster.catch_up(ahead)
+            await cluster.catch_up_to_serve(ahead)
             if cluster.view is view:
                 raise
     return await attempt(cluster.view)

@@ -2,8 +2,10 @@
 
 import asyncio
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 
 from dynafs.config.time_limits import TimeLimits
+from dynafs.errors import StoreError
 from dynafs.membership import Calls, RingConsensus, RingRegister
 from dynafs.ports import Membership
 from dynafs.ring import Ring
@@ -48,6 +50,11 @@ class Cluster:
     async def catch_up(self, nodes: Sequence[str]) -> None:
         """Fetch the ring state from nodes that have a newer one."""
         await self._consensus.catch_up(nodes)
+
+    async def catch_up_to_serve(self, nodes: Sequence[str]) -> None:
+        """Like `catch_up`, for a client's request, which can go on by a state that the disk has rejected."""
+        with suppress(StoreError):
+            await self._consensus.catch_up(nodes)
 
     @property
     def ring(self) -> Ring:

@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 
 import msgspec
 
-from dynafs.errors import RequestInvalid, RingBehind
+from dynafs.errors import RequestInvalid, RingBehind, StoreError
 from dynafs.membership.disk_history import DiskHistory
 from dynafs.membership.facts import put_fact_soon
 from dynafs.membership.kept_keys import KeptKeys
@@ -60,6 +60,8 @@ class RingRegister:
         #: owners, readers and writers by the current state
         self.view = RingView(state)
         self.kept_keys = KeptKeys(store)
+        #: the state that a restart would find: the current one, unless the disk has rejected it
+        self.stored = state
         kept = store.fact(ACCEPTOR_FACT)
         self._acceptor = Acceptor(1) if kept is None else decode_stored("vote", _decode_acceptor, kept)
         self._acceptor = self._acceptor.on_learned(state.version)
@@ -117,7 +119,7 @@ class RingRegister:
         is_pending = self.pending is not None
         # A ring of one may have been founded anew on an empty disk. Its node knows nobody to ask; peers must tell it.
         is_reliable = self.is_reliable and len(self.view.nodes) > 1
-        return Answer(RingReply(self.state.version, is_pending, is_reliable), encode_ring_state(self.state))
+        return Answer(RingReply(self.stored.version, is_pending, is_reliable), encode_ring_state(self.state))
 
     @property
     def is_reliable(self) -> bool:
@@ -225,21 +227,40 @@ class RingRegister:
         return Answer(RingVote(after.version, after.promised, after.accepted), after.value)
 
     async def learn(self, state: RingState) -> None:
-        """Store a decided state as the current one, unless it is older."""
+        """Store a decided state as the current one, unless it is older. Raises StoreError.
+
+        A state that the disk rejects becomes current all the same, since peers serve no request by an older one. The
+        node does not confirm it, or vote on its successor, until a later call has stored it.
+        """
         async with self._lock:
-            if state.version <= self.state.version:
+            if state.version <= self.stored.version:
                 return
-            history = extended(self.history, self.state, state, self._clock.wall_ms())
-            if history != self.history:
-                await self._store.put_fact(HISTORY_FACT, msgspec.msgpack.encode(history))
-                self.history = history
-            await self.kept_keys.keep(self.state.store_keys.sets, state)
-            await store_ring_state(self._store, state)
-            if self.keep_copy is not None:
-                await self.keep_copy(state)
-            before = self.state
-            self.view, self._acceptor = RingView(state), self._acceptor.on_learned(state.version)
-            self._drop_outdated_refusal()
+            if state.version <= self.state.version:
+                state = self.state
+            try:
+                await self._keep(state)
+            except StoreError:
+                self._adopt(state)
+                raise
+            self._adopt(state)
+
+    async def _keep(self, state: RingState) -> None:
+        history = extended(self.history, self.stored, state, self._clock.wall_ms())
+        if history != self.history:
+            await self._store.put_fact(HISTORY_FACT, msgspec.msgpack.encode(history))
+            self.history = history
+        await self.kept_keys.keep(self.stored.store_keys.sets, state)
+        await store_ring_state(self._store, state)
+        if self.keep_copy is not None:
+            await self.keep_copy(state)
+        self.stored, self._acceptor = state, self._acceptor.on_learned(state.version)
+
+    def _adopt(self, state: RingState) -> None:
+        before = self.state
+        if state is before:
+            return
+        self.view = RingView(state)
+        self._drop_outdated_refusal()
         log.info("ring.learned", version=state.version, epoch=state.newest.epoch, step=state.step)
         for on_learned in self._observers:
             on_learned(before, state)

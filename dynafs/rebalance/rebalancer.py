@@ -27,6 +27,8 @@ from dynafs.wire.ring import encode_ring_state
 
 #: Pause between checks of the ring state, and between runs while the ring moves.
 INTERVAL_S, MOVING_INTERVAL_S = 60.0, 1.0
+#: Pause between runs while the disk rejects the ring state. Catching up tries to store it again.
+STORE_RETRY_S = 5.0
 #: Peers that one run asks for their ring state. A reply holds the whole ring, so in a larger cluster they take turns.
 ASKED_MAX = 8
 
@@ -72,6 +74,8 @@ class Rebalancer:
 
     async def _work(self, job: Job) -> None:
         nodes = [node for node in self._cluster.others if self._cluster.is_up(node)]
+        if self._register.stored is not self._register.state:
+            job.run_soon(STORE_RETRY_S)
         asked = self._in_turn(nodes) if self.has_asked else nodes
         self.has_asked |= await self._consensus.catch_up(asked) > 0
         if not self.has_asked:

@@ -49,8 +49,8 @@ class Fence:
             self._register.check_admitted()
 
     def check_holders(self) -> None:
-        """Raise RingBehind unless this node's ring has holders. Learning such a ring raises the directory format."""
-        if not self._register.view.has_holders:
+        """Raise RingBehind unless this node has stored a ring with holders, which raises the directory format."""
+        if not self._register.stored.newest.holders:
             raise RingBehind("this node's ring has no place for fragments", version=self._register.view.version)
 
     def check_repair(self, store: Store, piece_id: bytes) -> None:
@@ -102,7 +102,7 @@ class Fence:
         if not ring_version:
             return
         self._register.check_reliable()
-        current = self._register.state.version
+        current = self._register.stored.version
         if ring_version > current:
             raise RingBehind(f"request sent by ring version {ring_version}, this node has {current}", version=current)
         self.check_all_held()
