@@ -6,6 +6,7 @@ import msgspec
 
 from dynafs.catalog.bucket_writes import BucketWrites
 from dynafs.contents.references import ReferenceNotifier
+from dynafs.errors import StoreFull
 from dynafs.files import FileName
 from dynafs.files.version import UNSTAMPED, Version, VersionKind
 from dynafs.healing.fill import Fill
@@ -16,6 +17,7 @@ from dynafs.healing.return_review import ReturnReview
 from dynafs.healing.tombstones import TombstoneReaper
 from dynafs.healing.upload_lookup import UploadLookup
 from dynafs.jobs.job import Job
+from dynafs.membership import RingRegister
 from dynafs.membership.cluster import Cluster
 from dynafs.membership.rollback_watch import RollbackWatch
 from dynafs.operations import absences, rebuilds
@@ -29,6 +31,7 @@ from dynafs.wire.records import record_digest
 _find, _ask_all, _objection = UploadLookup.find, ManifestScan._ask_all, ReturnReview._objection
 _of_one_bucket, _check_incoming = HiddenVersions._of_one_bucket, absence_gate.check_incoming
 _bucket = ReturnReview._bucket
+_learn, _adopt = RingRegister.learn, RingRegister._adopt
 _why_needed, _unconfirmed = absence.why_needed, ReferenceNotifier.unconfirmed
 
 
@@ -152,6 +155,31 @@ def _vacated_may_return(self, node):
     return node in self._view.ring.zones or self._cluster.is_up(node)
 
 
+async def _serve_only_by_stored_ring(self, nodes):
+    """Fail a client's request because the disk rejects the ring state."""
+    await self.catch_up(nodes)
+
+
+def _adopt_only_stored(self, state):
+    """Go on by the former ring state, which peers reject."""
+    if state is self.stored:
+        _adopt(self, state)
+
+
+async def _confirm_unstored(self, state):
+    """Take a ring state that is only in memory for stored."""
+    if state.version > self.state.version:
+        await _learn(self, state)
+
+
+async def _wait_for_others_room(self, key, version, others):
+    """Stay away until the other owners have room for a failed write."""
+    reason = await _objection(self, key, version, others)
+    if "no room" in reason:
+        raise StoreFull(reason)
+    return reason
+
+
 ABSENCE_PLANTS = {
     "unknown-bucket-taken-for-deleted": [(ReturnReview, "_bucket", _deleted_if_unknown)],
     "rebuild-waits-for-vacated-fragments": [(Fill, "_may_return", _vacated_may_return)],
@@ -181,4 +209,8 @@ ABSENCE_PLANTS = {
     "overtaken-rebuild-goes-on": [(rebuilds, "is_overtaken", _never_overtaken)],
     "stalled-rebuild-goes-on": [(Rebuilds, "_cancel_if_stalled", _wait_for_room)],
     "absent-member-never-checked": [(RollbackWatch, "_is_up", _up_unless_out)],
+    "unstored-ring-ignored": [(RingRegister, "_adopt", _adopt_only_stored)],
+    "reads-need-a-stored-ring": [(Cluster, "catch_up_to_serve", _serve_only_by_stored_ring)],
+    "unstored-ring-confirmed": [(RingRegister, "learn", _confirm_unstored)],
+    "return-waits-for-room": [(ReturnReview, "_objection", _wait_for_others_room)],
 }
