@@ -35,6 +35,7 @@ from dynafs.wire.noise import Cipher, Noise
 WIRE_VERSION = 8
 #: Versions that work together, so that nodes can be updated one after another.
 VERSIONS_APART_MAX = 3
+UPGRADE_IN_STEPS = "upgrade through a release in between, or stop all nodes first (see the upgrade notes)"
 #: Nodes before version 6 refuse a hello that is more than one version from theirs. So that version 4 accepts it, an
 #: encoded hello names at most this version, and a later one in a field that those nodes ignore.
 ANNOUNCED_VERSION_MAX = 5
@@ -280,7 +281,7 @@ def check_hello(ours: Hello, theirs: Hello) -> None:
     """Raise RemoteProtocolError unless both belong to one cluster and one ring, and understand each other."""
     if abs(theirs.wire_version - ours.wire_version) > VERSIONS_APART_MAX:
         raise RemoteProtocolError(
-            f"wire version {theirs.wire_version}, this node has {ours.wire_version}; update one version at a time"
+            f"wire version {theirs.wire_version}, this node has {ours.wire_version}; {UPGRADE_IN_STEPS}"
         )
     if not is_node_name(theirs.node):
         raise RemoteProtocolError(f"{excerpt(theirs.node)} is no name of a node: {NODE_RULE}")

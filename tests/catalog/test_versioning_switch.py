@@ -157,6 +157,7 @@ async def test_node_restored_from_before_the_switch_keeps_history(cluster, tmp_p
     assert await n1.versioning.read("other") == UNVERSIONED
 
 
+@pytest.mark.usefixtures("admits_wire_4")
 async def test_older_member_prevents_versioning_but_not_suspending(make_cluster):
     cluster = make_cluster()
     await cluster.launch("n1", "n2")
@@ -180,6 +181,7 @@ async def test_older_member_prevents_versioning_but_not_suspending(make_cluster)
     assert set(formats(cluster).values()) == {1}
 
 
+@pytest.mark.usefixtures("admits_wire_4")
 async def test_older_peers_are_shut_out_and_joiners_cannot_be_downgraded(make_cluster):
     cluster = make_cluster(count=1, n=1, r=1, w=1)
     await cluster.start()

@@ -33,7 +33,7 @@ from tests.support.encrypted_files import (
     turn_on,
 )
 from tests.support.local_cluster import shares_cluster
-from tests.support.releases import release
+from tests.support.releases import RELEASES, release
 
 CHUNK = 64 << 10
 DATA = os.urandom(5 * CHUNK + 17)
@@ -200,7 +200,7 @@ async def test_fsspec(nodes, client, own_bucket):
 
 
 @shares_cluster
-@pytest.mark.parametrize("commit", ["fdb88d9", "0b0fedb", "9cba1069", "5d4f5cd9"])
+@pytest.mark.parametrize("commit", RELEASES)
 async def test_earlier_release_accepts_the_files(nodes, client, own_bucket, local, tmp_path, commit):
     async def run(*arguments):
         options = {"variables": {"DYNAFS_URL": nodes.url()}, "source": release(commit, tmp_path)}
@@ -213,7 +213,7 @@ async def test_earlier_release_accepts_the_files(nodes, client, own_bucket, loca
     await client.put(own_bucket, "whole", DATA)
     for name in ("parts", "whole"):
         assert await run("get", f"{own_bucket}/{name}", "-") == DATA
-    if commit == "5d4f5cd9":
+    if commit in RELEASES[RELEASES.index("5d4f5cd9") :]:
         assert json.loads(await run("sync", local.parent, own_bucket, "--json"))["unchanged"] == 1
 
 

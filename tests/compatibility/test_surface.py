@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from dynafs.client.operating import OperatorCalls
-from tests.support.releases import release
+from tests.support.releases import RELEASES, release
 from tools.reference import surface as script
 from tools.reference.surface import surface
 from tools.reference.surface_listing import listed, lost, surface_listing
@@ -18,7 +18,7 @@ def test_everything_listed_still_exists() -> None:
     assert lost(listed(), surface()) == []
 
 
-@pytest.mark.parametrize("commit", ["fdb88d9", "0b0fedb", "9cba1069", "5d4f5cd9"])
+@pytest.mark.parametrize("commit", RELEASES)
 def test_listing_has_the_whole_surface_of_a_release(commit: str, tmp_path: Path) -> None:
     """So deleting lines from the listing does not hide a removal either."""
     environment = {**os.environ, "PYTHONPATH": str(release(commit, tmp_path))}

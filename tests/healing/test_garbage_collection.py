@@ -4,6 +4,7 @@ import asyncio
 import os
 from contextlib import suppress
 
+import pytest
 from aiohttp import ClientSession
 
 from dynafs.healing.transfer import add_references
@@ -71,6 +72,7 @@ async def delete(session: ClientSession, url: str) -> None:
         assert response.status == 204
 
 
+@pytest.mark.usefixtures("admits_wire_4")
 async def test_releases_reach_peers_of_both_wire_versions(make_cluster, session: ClientSession) -> None:
     cluster = make_cluster()
     await cluster.launch("n1", "n2")

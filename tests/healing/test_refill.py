@@ -83,12 +83,12 @@ async def are_connected(cluster) -> bool:
 
 
 async def test_node_is_refilled_by_peers_of_the_last_release(tmp_path) -> None:
-    """They ignore the leaves of a pull, and tell neither sizes nor their load. Their anti-entropy does not run."""
+    """Their anti-entropy does not run."""
     slow = {"anti_entropy_interval_s": 3600.0, "anti_entropy_after_return_s": 3600.0}
     # Nothing here repairs a copy that a timeout or an unanswered ping has cost.
     cluster = ProcessCluster(tmp_path, timeouts={**QUICK["timeouts"], **PATIENT, "ping_interval_s": 20.0}, healing=slow)
     try:
-        await cluster.start(source=release("0b0fedb", tmp_path))
+        await cluster.start(source=release("cec9fe5e", tmp_path))
         # A node is ready with one of its two peers.
         await until(partial(are_connected, cluster))
         for path, body in FILES.items():

@@ -148,6 +148,7 @@ async def test_setting_of_wire_version_3_is_accepted_and_reported(make_cluster, 
         assert any("allow_wire_version_3 is on" in problem for problem in (await response.json())["problems"])
 
 
+@pytest.mark.usefixtures("admits_wire_4")
 async def test_versions_of_the_wire_work_together(make_cluster, session: ClientSession) -> None:
     """A node of the oldest version serves and is served, takes part in a change of the ring, and is spared what it
     does not know."""

@@ -86,8 +86,7 @@ async def test_nodes_that_were_staged_before_they_ran_get_no_two_copies_on_their
 
 async def test_old_nodes_work_with_a_machine_unless_its_nodes_share_a_disk(box, others, mounts, tmp_path):
     await others.launch("n1")
-    await others.launch("n2", source=release("9cba1069", tmp_path))
-    await others.launch("n3", source=release("0b0fedb", tmp_path))
+    await others.launch("n2", "n3", source=release("9cba1069", tmp_path))
     await others.wait_ready()
     disks = [mounts.disk("a"), mounts.disk("b")]
     await arrive(box, others, disks)

@@ -145,6 +145,7 @@ async def replace_disk_of_founder(cluster):
     await wait_for(cluster, "ring check", "is being refilled")
 
 
+@pytest.mark.usefixtures("admits_wire_4")
 async def test_newcomer_of_an_earlier_wire_version_is_refused(home) -> None:
     await home.start()
     await add(home, "old", wire_version=4)
@@ -158,6 +159,7 @@ async def test_newcomer_of_an_earlier_wire_version_is_refused(home) -> None:
     assert "upgrade old first" in await run(home, "ring stage join old", code=1)
 
 
+@pytest.mark.usefixtures("admits_wire_4")
 async def test_member_of_an_earlier_or_unknown_wire_version_is_refused(make_cluster) -> None:
     cluster = make_cluster(n=1, r=1, w=1)
     await cluster.launch("n1", "n2")

@@ -18,7 +18,7 @@ from dynafs.wire.segments import chunk_id_of
 from tests.cli.in_process import dynafs
 from tests.support.file_requests import put
 from tests.support.processes import PatientCluster
-from tests.support.releases import release
+from tests.support.releases import RELEASES, release
 from tests.support.stored_files import command, flip, running, store
 
 FILES = {"empty": b"", "small": os.urandom(5000), "folder/large": os.urandom(4_500_000)}
@@ -190,7 +190,7 @@ async def test_bad_arguments_change_nothing(single, tmp_path, out) -> None:
     assert state_of(tmp_path) == before
 
 
-@pytest.mark.parametrize("commit", ["fdb88d9", "0b0fedb", "9cba1069", "5d4f5cd9"])
+@pytest.mark.parametrize("commit", RELEASES)
 async def test_directories_of_earlier_releases(tmp_path, session, out, commit) -> None:
     source = release(commit, tmp_path)
     cluster = PatientCluster(tmp_path / "cluster", 2)

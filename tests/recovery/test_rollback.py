@@ -180,8 +180,9 @@ async def test_copy_of_one_node_is_enough_to_recover_the_ring(tmp_path, is_cold)
         await read_back(cluster, FILES, "n4")
 
 
-async def test_downgrade_and_upgrade_raise_no_alarm(tmp_path, session):
-    old = release("0b0fedb", tmp_path)
+@pytest.mark.parametrize("commit", ["9cba1069", "cec9fe5e"])
+async def test_downgrade_and_upgrade_raise_no_alarm(tmp_path, session, commit):
+    old = release(commit, tmp_path)
     async with running(tmp_path, 3) as cluster:
         files = await store(cluster, dict(FILES))
         await cluster.kill("n2", "n3")

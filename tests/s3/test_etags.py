@@ -84,6 +84,7 @@ async def test_a_copied_part_has_its_md5_or_a_dash(own):
         assert (await s3.get_object(Bucket="own", Key="joined"))["Body"] == CHUNKED[:stop]
 
 
+@pytest.mark.usefixtures("admits_wire_4")
 async def test_the_suffix_waits_for_the_last_node_to_upgrade(make_cluster):
     cluster, address = make_cluster(count=2, n=2), f"127.0.0.1:{free_port()}"
     await cluster.launch("n1", s3={"listen": address})

@@ -1,12 +1,18 @@
 """The code of released versions, from the history of this repository."""
 
+import asyncio
 import os
+import subprocess
+import sys
 from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
 from tools.checkout import UnknownRevision, checked_out
+
+#: Oldest first.
+RELEASES = ("fdb88d9", "0b0fedb", "9cba1069", "5d4f5cd9", "cec9fe5e")
 
 
 def release(commit: str, tmp_path: Path) -> Path:
@@ -23,3 +29,12 @@ def release(commit: str, tmp_path: Path) -> Path:
     except UnknownRevision as error:
         pytest.skip(f"needs the full git history: {error}")
     return folder
+
+
+async def run_released(source: Path, *words: object, text: str = "") -> str:
+    """Run the command of a checkout, which must succeed; return its output. text: its input."""
+    command = [sys.executable, "-Pm", "dynafs", *map(str, words)]
+    environment = os.environ | {"PYTHONPATH": str(source)}
+    done = await asyncio.to_thread(subprocess.run, command, env=environment, input=text, capture_output=True, text=True)
+    assert done.returncode == 0, done.stderr
+    return done.stdout

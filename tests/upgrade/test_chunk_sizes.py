@@ -17,9 +17,8 @@ async def chunks_of(client, bucket, path):
     return [chunk.id for chunk in (await client.stat(bucket, path)).chunks]
 
 
-@pytest.mark.parametrize("commit", ["0b0fedb", "9cba1069"])
-async def test_old_and_new_nodes_share_both_kinds_of_bucket(tmp_path, session, commit) -> None:
-    source, cluster = release(commit, tmp_path), PatientCluster(tmp_path / "cluster", 2)
+async def test_old_and_new_nodes_share_both_kinds_of_bucket(tmp_path, session) -> None:
+    source, cluster = release("9cba1069", tmp_path), PatientCluster(tmp_path / "cluster", 2)
     try:
         await cluster.launch("n1", source=source)
         await cluster.launch("n2")

@@ -11,8 +11,8 @@ from tests.support.releases import release
 from tests.support.waiting import until
 
 
-@pytest.mark.parametrize(("commit", "can_be_scanned"), [("9cba1069", True), ("0b0fedb", False)])
-async def test_chunks_are_freed_once_every_member_can_be_scanned(tmp_path, session, commit, can_be_scanned):
+@pytest.mark.parametrize("commit", ["9cba1069", "cec9fe5e"])
+async def test_chunks_are_freed_on_old_and_new_members(tmp_path, session, commit):
     old, body = release(commit, tmp_path), os.urandom(100_000)
     # An earlier release can renew a reference while its file is being deleted. The chunk then waits for this age.
     healing = {"collection_interval_s": 0.2, "collection_grace_s": 1.0, "reference_age_s": 10.0}
@@ -26,9 +26,6 @@ async def test_chunks_are_freed_once_every_member_can_be_scanned(tmp_path, sessi
     async def have_freed(count):
         return [(await collection(name))["mended"] for name in cluster.names] == [count] * 3
 
-    async def is_refused():
-        return "ScanManifests" in (await collection("n1"))["last_error"]
-
     async def is_stored_everywhere():
         return await put(session, f"{url}/small?w=3", b"small") == 201
 
@@ -39,11 +36,6 @@ async def test_chunks_are_freed_once_every_member_can_be_scanned(tmp_path, sessi
         for path in ("kept", "gone"):
             assert await put(session, f"{url}/{path}?w=3", path.encode() + body) == 201
         await delete(session, f"{url}/gone?w=3")
-        if not can_be_scanned:
-            await until(is_refused)
-            assert await have_freed(0)
-            await cluster.stop("n3")
-            await cluster.start("n3")
         await until(lambda: have_freed(1))
         assert await get(session, f"{url}/kept") == (200, b"kept" + body)
     finally:

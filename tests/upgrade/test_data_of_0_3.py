@@ -1,11 +1,7 @@
 """What 0.3.0 added to the stored data, during and after a rolling upgrade."""
 
-import asyncio
 import json
-import os
 import random
-import subprocess
-import sys
 
 from aiohttp import ClientSession
 
@@ -13,7 +9,7 @@ from dynafs.client import DynafsClient
 from tests.contract.receiver import receiver
 from tests.support.lost_nodes import change_ring, run, wait_for
 from tests.support.processes import PatientCluster
-from tests.support.releases import release
+from tests.support.releases import release, run_released
 from tests.support.stored_files import compact, read_back, store
 from tests.support.waiting import until
 
@@ -40,11 +36,7 @@ async def test_nodes_upgrade_one_by_one_with_their_data_and_the_old_command(tmp_
     old, nodes = release("5d4f5cd9", tmp_path), PatientCluster(tmp_path / "cluster", has_s3=True)
 
     async def old_command(*words, text=""):
-        command = [sys.executable, "-Pm", "dynafs", *words, "--url", nodes.url("n1")]
-        options = {"env": os.environ | {"PYTHONPATH": str(old)}, "input": text, "capture_output": True, "text": True}
-        done = await asyncio.to_thread(subprocess.run, command, **options)
-        assert done.returncode == 0, done.stderr
-        return done.stdout
+        return await run_released(old, *words, "--url", nodes.url("n1"), text=text)
 
     try:
         await nodes.start(source=old)

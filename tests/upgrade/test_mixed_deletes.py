@@ -1,4 +1,4 @@
-"""Deletes of many files in a cluster with a node of a release without them."""
+"""Deletes of many files in a cluster with a node of an earlier release."""
 
 from dynafs.client import DynafsClient, FileToDelete
 from tests.support.processes import PatientCluster
@@ -8,7 +8,7 @@ from tests.support.releases import release
 async def test_deletes_through_an_old_node_and_beside_one(tmp_path):
     nodes = PatientCluster(tmp_path / "cluster", 2)
     try:
-        await nodes.launch("n1", source=release("0b0fedb", tmp_path))
+        await nodes.launch("n1", source=release("9cba1069", tmp_path))
         await nodes.launch("n2")
         await nodes.wait_ready()
         for name in nodes.names:

@@ -12,8 +12,8 @@ from tests.support.releases import release
 async def test_old_nodes_send_their_share(tmp_path):
     nodes, paths = PatientCluster(tmp_path / "cluster", 5), [f"{number:03}" for number in range(150)]
     try:
-        await nodes.launch("n1", source=release("0b0fedb", tmp_path))
-        await nodes.launch("n2", source=release("9cba1069", tmp_path))
+        await nodes.launch("n1", source=release("9cba1069", tmp_path))
+        await nodes.launch("n2", source=release("cec9fe5e", tmp_path))
         await nodes.launch("n3", "n4", "n5")
         await nodes.wait_ready()
         async with DynafsClient(nodes.url("n3"), is_ring_aware=False) as client:

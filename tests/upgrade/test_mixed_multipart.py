@@ -18,7 +18,7 @@ async def nodes(tmp_path):
 
 
 async def test_old_node_completes_an_upload_with_a_part_that_a_new_one_copied(nodes, tmp_path):
-    await nodes.launch("n1", source=release("0b0fedb", tmp_path))
+    await nodes.launch("n1", source=release("9cba1069", tmp_path))
     await nodes.launch("n2")
     await nodes.wait_ready()
     async with DynafsClient(nodes.url("n1")) as client:

@@ -1,10 +1,9 @@
-"""Public buckets of 0b0fedb, during and after a rolling upgrade."""
+"""Public buckets of 0b0fedb, after an upgrade with a full stop."""
 
 import asyncio
 
 import pytest
 from aiohttp import ClientSession
-from botocore.exceptions import ClientError
 
 from dynafs.client import DynafsClient
 from tests.contract.sessions import ROLE, boto
@@ -14,8 +13,8 @@ from tests.support.processes import PatientCluster
 from tests.support.releases import release
 
 PUBLIC, FOLDER = document(statement(resource="*/*")), document(statement(resource="*/folder/*"))
-BY_ACL, BY_POLICY = ["acl-1", "acl-2"], ["policy-1", "policy-2", "narrowed"]
-BUCKETS = [*BY_ACL, *BY_POLICY, "mixed"]
+BY_ACL, BY_POLICY = ["acl-1", "acl-2"], ["policy-1", "policy-2", "narrowed", "kept"]
+BUCKETS = [*BY_ACL, *BY_POLICY]
 
 
 @pytest.fixture
@@ -31,9 +30,7 @@ async def public_at(url):
 
 
 async def test_public_access_of_an_old_node_holds_and_is_withdrawn_by_either_setting(nodes, tmp_path):
-    await nodes.launch("n1", source=release("0b0fedb", tmp_path))
-    await nodes.launch("n2")
-    await nodes.wait_ready()
+    await nodes.start(source=release("0b0fedb", tmp_path))
     async with DynafsClient(nodes.url("n1")) as client:
         await asyncio.gather(*(client.put(bucket, "f", b"x") for bucket in BUCKETS))
         made = await client.make_key("s3", grants={"*": ("admin",)})
@@ -42,25 +39,19 @@ async def test_public_access_of_an_old_node_holds_and_is_withdrawn_by_either_set
         await first.put_bucket_acl(Bucket=bucket, ACL="public-read")
     for bucket in BY_POLICY:
         await first.put_bucket_policy(Bucket=bucket, Policy=PUBLIC)
-    await second.put_bucket_policy(Bucket="mixed", Policy=PUBLIC)
-    with pytest.raises(ClientError, match="upgrade n1 first"):
-        await second.put_bucket_policy(Bucket="mixed", Policy=FOLDER)
-    sts = boto("sts", nodes.s3_url("n2"), made.key.id, made.secret)
-    with pytest.raises(ClientError, match="upgrade n1 first"):
-        await asyncio.to_thread(sts.assume_role, **ROLE)
+
+    await nodes.stop()
+    await nodes.start()
     for name, s3 in zip(nodes.names, (first, second), strict=True):
         assert await public_at(nodes.s3_url(name)) == BUCKETS
-        assert (await s3.get_bucket_policy(Bucket="mixed"))["Policy"] == PUBLIC
-
-    await nodes.stop("n1")
-    await nodes.start("n1")
-    await nodes.wait_ready()
+        assert (await s3.get_bucket_policy(Bucket="kept"))["Policy"] == PUBLIC
     await first.put_bucket_policy(Bucket="narrowed", Policy=FOLDER)
     assert await public_at(nodes.s3_url("n1")) == [one for one in BUCKETS if one != "narrowed"]
     for kind in ("acl", "policy"):
         await first.put_bucket_acl(Bucket=f"{kind}-1", ACL="private")
         await first.delete_bucket_policy(Bucket=f"{kind}-2")
-    assert await public_at(nodes.s3_url("n1")) == ["mixed"]
+    assert await public_at(nodes.s3_url("n1")) == ["kept"]
+    sts = boto("sts", nodes.s3_url("n2"), made.key.id, made.secret)
     await asyncio.to_thread(sts.assume_role, **ROLE)
     for s3 in (first, second):
         await s3.close()

@@ -28,7 +28,7 @@ async def public_at(url):
         return [bucket for bucket in BUCKETS if (await session.head(f"{url}/{bucket}/f")).ok]
 
 
-@pytest.mark.parametrize("commit", ["0b0fedb", "9cba1069"])
+@pytest.mark.parametrize("commit", ["9cba1069", "cec9fe5e"])
 async def test_old_node_refuses_visitors_after_a_new_one_has_closed(nodes, tmp_path, commit):
     await nodes.launch("n1", source=release(commit, tmp_path))
     await nodes.launch("n2")

@@ -15,7 +15,7 @@ from dynafs.client import DynafsClient
 from tests.cli.in_process import dynafs
 from tests.cli.test_commands import dynafs as dynafs_process
 from tests.support.processes import ROOT, PatientCluster
-from tests.support.releases import release
+from tests.support.releases import release, run_released
 from tests.support.stored_files import read_back, store
 
 RESTART = ("cluster", "restart", "--rolling", "--yes")
@@ -111,46 +111,57 @@ async def test_no_node_stops_while_any_would_not_come_back(nodes: PatientCluster
     install(nodes, "n2", release("fdb88d9", tmp_path))
     install(nodes, "n3", tmp_path / "broken")
     err = await refusal(nodes)
-    assert "n1 can restart with dynafs 0.1.0" in err
+    assert "n1: the installed version has wire version 4" in err
     assert "n2: the installed version has wire version 2" in err
     assert "n3: the installed version does not run: ModuleNotFoundError" in err
 
 
-async def test_rolling_upgrade_from_0b0fedb(nodes: PatientCluster, tmp_path: Path) -> None:
+async def test_0b0fedb_is_not_restarted_into_this_release_but_upgrades_with_a_full_stop(
+    nodes: PatientCluster, tmp_path: Path
+) -> None:
     await start(nodes, release("0b0fedb", tmp_path))
-    code, out, err = await dynafs_process("serve", "--config", nodes.configs["n1"], "--check")
-    assert (code, err) == (0, ""), out
+    for name in nodes.names:
+        install(nodes, name, ROOT)
+    advice = "a release in between, or stop all nodes"
+    assert advice in await refusal(nodes)
+    check = ("serve", "--config", nodes.configs["n1"], "--check")
+    code, _, err = await dynafs_process(*check)
+    assert (code, advice in " ".join(err.split())) == (2, True), err
     await nodes.kill("n3")
     assert "n3: does not answer" in await refusal(nodes)
 
-    await nodes.start("n3")
-    await wait_healthy(nodes)
-    code, out, err = await dynafs(*RESTART, "--check", "--json", url=nodes.url("n3"))
-    assert [one["is_checked"] for one in json.loads(out)["checks"]] == [False, False, True], err
-
-    for name in nodes.names:
-        install(nodes, name, ROOT)
-    code, out, err = await dynafs(*RESTART, url=nodes.url("n1"))
-    assert (code, out.count("is back after")) == (0, 3), err
-    assert "n1, n2, n3 were not checked" in err
-    assert "restarting n2 (2 of 3)" in err
+    await nodes.stop()
+    code, _, err = await dynafs_process(*check)
+    assert code == 0, err
+    await nodes.start()
     await assert_upgraded(nodes)
 
 
-async def test_rolling_upgrade_from_0_2_and_0_3_and_the_way_back(nodes: PatientCluster, tmp_path: Path) -> None:
-    """Nodes of both releases check this version, and serve beside it."""
-    old, later = release("9cba1069", tmp_path), release("5d4f5cd9", tmp_path)
-    await start(nodes, old, n3=later)
+async def test_rolling_upgrade_from_0b0fedb_through_0_4(nodes: PatientCluster, tmp_path: Path) -> None:
+    """Each step is taken with the command of the release that it leads to."""
+    await start(nodes, release("0b0fedb", tmp_path))
+    for source in (release("cec9fe5e", tmp_path), ROOT):
+        for name in nodes.names:
+            install(nodes, name, source)
+        assert (await run_released(source, *RESTART, "--url", nodes.url("n1"))).count("is back after") == 3
+    await assert_upgraded(nodes)
+
+
+async def test_rolling_upgrade_from_three_releases_and_the_way_back(nodes: PatientCluster, tmp_path: Path) -> None:
+    """Nodes of all three releases check this version, and serve beside it."""
+    n1, n2, n3 = sources = [release(commit, tmp_path) for commit in ("9cba1069", "5d4f5cd9", "cec9fe5e")]
+    await start(nodes, n1, n2=n2, n3=n3)
     for name in nodes.names:
         install(nodes, name, ROOT)
     code, out, err = await dynafs(*RESTART, url=nodes.url("n1"))
     assert (code, out.count("is back after")) == (0, 3), err
     assert err.count(f"can restart with dynafs {__version__}") == 3
+    assert "restarting n2 (2 of 3)" in err
     await assert_upgraded(nodes)
 
     newer = await store(nodes, {"newer": os.urandom(200_000)})
     await nodes.stop()
-    for name, source in zip(nodes.names, (old, old, later), strict=True):
+    for name, source in zip(nodes.names, sources, strict=True):
         await nodes.launch(name, source=source)
     await nodes.wait_ready()
     await read_back(nodes, FILES | newer)

@@ -91,6 +91,7 @@ def test_strangers_fail(secret: bytes, changes: dict[str, object]) -> None:
 
 
 @pytest.mark.parametrize("versions", list(product(range(4, WIRE_VERSION + 1), repeat=2)))
+@pytest.mark.usefixtures("admits_wire_4")
 def test_only_a_peer_of_version_4_gets_its_late_key_change(versions: tuple[int, int], monkeypatch) -> None:
     monkeypatch.setattr(noise, "Cipher", partial(noise.Cipher, messages_per_key=2))
     calling, answering = caller(wire_version=versions[0]), listener(wire_version=versions[1])
@@ -100,6 +101,18 @@ def test_only_a_peer_of_version_4_gets_its_late_key_change(versions: tuple[int, 
     records = [sending.encrypt(b"same") for _ in range(5)]
     assert [receiving.decrypt(record) for record in records] == [b"same"] * 5
     assert (records[0] == records[2]) == (4 in versions)
+
+
+@pytest.mark.parametrize("version", [5, 6, 7])
+def test_releases_since_0_2_connect(version: int) -> None:
+    for calling, answering in ((caller(wire_version=version), listener()), (caller(), listener(wire_version=version))):
+        shake(calling, answering)
+        assert calling.wire_version == answering.wire_version == version
+
+
+def test_wire_version_4_is_refused_with_both_ways_to_upgrade() -> None:
+    with pytest.raises(RemoteProtocolError, match=r"wire version 4, .* a release in between, or stop all nodes"):
+        shake(caller(wire_version=4), listener())
 
 
 def test_listener_sends_nothing_to_a_caller_without_the_secret() -> None:

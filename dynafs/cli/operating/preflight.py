@@ -8,7 +8,7 @@ from dynafs.client import DynafsClient
 from dynafs.client.requests.releases import FIRST_RELEASE, SECOND_RELEASE
 from dynafs.client.requests.retries import for_each
 from dynafs.errors import RestartRefused, ServerRefused
-from dynafs.wire.handshake import VERSIONS_APART_MAX, WIRE_VERSION
+from dynafs.wire.handshake import UPGRADE_IN_STEPS, VERSIONS_APART_MAX, WIRE_VERSION
 
 #: Of release 0b0fedb, whose nodes cannot run the check.
 _UNCHECKED_WIRE_VERSION = 4
@@ -78,4 +78,7 @@ def _version_conflicts(checks: list[RestartCheck]) -> list[str]:
     oldest, newest = min(versions, key=versions.__getitem__), max(versions, key=versions.__getitem__)
     if versions[newest] - versions[oldest] <= VERSIONS_APART_MAX:
         return []
-    return [f"{oldest} (wire version {versions[oldest]}) cannot work with {newest} (wire version {versions[newest]})"]
+    return [
+        f"{oldest} (wire version {versions[oldest]}) cannot work with {newest} (wire version {versions[newest]})",
+        UPGRADE_IN_STEPS,
+    ]
