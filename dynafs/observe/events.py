@@ -122,6 +122,7 @@ CATALOGUE = {
     "job.failed": "a background job failed with an internal error; it is retried after a growing pause",
     "task.failed": "an internal error ended a task or one round of it; permanent tasks are restarted",
     "loop.troubled": "the event loop reported a problem",
+    "syscall.failed": "the node does without a system call, and may be slower; allow it in the sandbox. Logged once",
     "disk.filled": "disk usage reached a mark; see storage.soft_mark, hard_mark and reserve_mark",
     "disk.freed": "disk usage is below a mark again",
     "checkpoint.taken": "a verified copy of the index was written",

@@ -233,7 +233,8 @@ class DataDirectory:
             is_shared = directory == self.path and any(not _is_ours(entry.name) for entry in self.path.iterdir())
             try:
                 if not is_shared:
-                    directory.chmod(mode & ~OTHERS)
+                    # Without the setgid bit, too: systemd's RestrictSUIDSGID refuses any mode that has it.
+                    directory.chmod(mode & PRIVATE_DIRECTORY)
             except PermissionError:
                 is_shared = True
             if is_shared:

@@ -4,14 +4,16 @@ import ctypes
 import mmap
 import os
 
+from dynafs.storage.failed_calls import note_failure
+
 #: Linux cuts the advice to read ahead down to the device's window, which has at least this size by default.
 ADVISED_SIZE_BYTES = 128 << 10
 SYNC_FILE_RANGE_WRITE = 2
 _MAP_FAILED = ctypes.c_void_p(-1).value
 
-_libc = ctypes.CDLL(None)
+_libc = ctypes.CDLL(None, use_errno=True)
 #: Keeps the interpreter lock, for calls that never wait.
-_quick = ctypes.PyDLL(None)
+_quick = ctypes.PyDLL(None, use_errno=True)
 _quick.mmap.restype = ctypes.c_void_p
 _quick.mmap.argtypes = ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int, ctypes.c_int, ctypes.c_int, ctypes.c_int64
 _quick.mincore.argtypes = ctypes.c_void_p, ctypes.c_size_t, ctypes.c_void_p
@@ -22,9 +24,11 @@ def has_page(fd: int, offset: int) -> bool:
     """Return whether a byte of a file is cached. A read with RWF_NOWAIT would tell too, but sends the disk there."""
     address = _quick.mmap(None, 1, mmap.PROT_READ, mmap.MAP_SHARED, fd, offset & -mmap.PAGESIZE)
     if address == _MAP_FAILED:
+        note_failure("mmap")
         return False
     state = ctypes.c_ubyte()
-    _quick.mincore(address, 1, ctypes.byref(state))
+    if _quick.mincore(address, 1, ctypes.byref(state)):
+        note_failure("mincore")
     _quick.munmap(address, 1)
     return bool(state.value & 1)
 
@@ -39,8 +43,10 @@ def start_reading(fd: int, offset: int, size_bytes: int) -> None:
 
 def start_writeback(fd: int) -> None:
     """Queue the dirty pages of a file at the device. It does not wait, so errors are left for the sync to report."""
-    if hasattr(_libc, "sync_file_range"):
-        _libc.sync_file_range(fd, ctypes.c_int64(0), ctypes.c_int64(0), SYNC_FILE_RANGE_WRITE)
+    if not hasattr(_libc, "sync_file_range"):
+        return
+    if _libc.sync_file_range(fd, ctypes.c_int64(0), ctypes.c_int64(0), SYNC_FILE_RANGE_WRITE):
+        note_failure("sync_file_range")
 
 
 def is_wholly_cached(fd: int) -> bool:
@@ -49,4 +55,7 @@ def is_wholly_cached(fd: int) -> bool:
     with mmap.mmap(fd, 0, access=mmap.ACCESS_COPY) as mapped:
         pages = ctypes.create_string_buffer(-(-len(mapped) // mmap.PAGESIZE))
         address = ctypes.c_void_p(ctypes.addressof(ctypes.c_char.from_buffer(mapped)))
-        return not _libc.mincore(address, ctypes.c_size_t(len(mapped)), pages) and 0 not in pages.raw
+        if _libc.mincore(address, ctypes.c_size_t(len(mapped)), pages):
+            note_failure("mincore")
+            return False
+        return 0 not in pages.raw

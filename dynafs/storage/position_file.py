@@ -18,6 +18,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from dynafs.ports.progress import Doubt, Position
+from dynafs.storage.failed_calls import note_failure
 from dynafs.storage.index.index_files import manifest_position
 
 RUN_SIZE_BYTES = 8
@@ -124,5 +125,6 @@ def _file_id(fd: int) -> bytes:
     """Return a file's inode number and, because ext4 reuses those, its birth time; zeros where that is unavailable."""
     status = ctypes.create_string_buffer(_STATX_SIZE_BYTES)
     with suppress(AttributeError):
-        ctypes.CDLL(None).statx(fd, b"", _AT_EMPTY_PATH, _STATX_BTIME, status)
+        if ctypes.CDLL(None, use_errno=True).statx(fd, b"", _AT_EMPTY_PATH, _STATX_BTIME, status):
+            note_failure("statx")
     return os.fstat(fd).st_ino.to_bytes(8, "little") + status.raw[_STX_BTIME]

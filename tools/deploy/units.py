@@ -1,9 +1,11 @@
-"""The systemd unit: analyzed offline, and its commands run as systemd would run them, but without its sandbox."""
+"""The systemd unit: analyzed offline, and its commands run as systemd would run them, under its system call
+filters but without the rest of its sandbox."""
 
 import json
 import re
 import shlex
 import socket
+import sys
 from pathlib import Path
 
 from tools.deploy.processes import CONFIGS, DYNAFS, WAIT_S, curl, run, start, wait_until
@@ -28,7 +30,8 @@ class Service:
         self._socket.settimeout(WAIT_S)
         assignments.append(f"NOTIFY_SOCKET=@{self._socket.getsockname()[1:].decode()}")
         environment = dict(one.split("=", 1) for one in assignments)
-        command = ("setpriv", "--no-new-privs", "--bounding-set=-all", *shlex.split(self._values("ExecStart")[0]))
+        sandbox = ("setpriv", "--no-new-privs", "--bounding-set=-all", sys.executable, "-m", "tools.deploy.sandbox")
+        command = (*sandbox, str(unit), *shlex.split(self._values("ExecStart")[0]))
         self.process = start(unit.stem, *command, env=environment)
 
     def _values(self, key: str) -> list[str]:
