@@ -91,6 +91,20 @@ def test_datasets_and_subvolumes_belong_to_their_pool(kernel):
     assert kernel.disks() == "11233443"
 
 
+def test_btrfs_on_logical_volumes_belongs_to_their_disk_without_the_links_in_dev(kernel):
+    """PrivateDevices=yes hides /dev/mapper."""
+    for number, (name, disk) in enumerate({"one-a": "sda", "one-b": "sda", "other-a": "sdb"}.items()):
+        kernel.device(f"dm-{number}", f"253:{number}", disk)
+        (kernel.folder / f"dm-{number}/dm").mkdir()
+        (kernel.folder / f"dm-{number}/dm/name").write_text(f"{name}\n")
+        members = kernel.folder / f"btrfs/uuid-{number}/devices"
+        members.mkdir(parents=True)
+        (members / f"dm-{number}").symlink_to(kernel.folder / f"dm-{number}")
+        kernel.directory("btrfs", f"/dev/mapper/{name}")
+    kernel.device("sdb/sdb1", kernel.directory())
+    assert kernel.disks() == "1122"
+
+
 def test_the_mount_point_of_a_missing_disk_does_not_join_the_disks_below_it():
     """The root file system is on a RAID of partitions of the data disks."""
     paths = [Path("/mnt", name) for name in "abc"]

@@ -65,9 +65,19 @@ def devices_of(path: Path) -> frozenset[str]:
         found.add(f"zfs {source.partition('/')[0]}")
     elif kind == "btrfs":
         found.add(f"btrfs {source}")
-        for member in BTRFS.glob(f"*/devices/{Path(os.path.realpath(source)).name}"):
+        for member in BTRFS.glob(f"*/devices/{_kernel_name(source)}"):
             found.update(*map(_disks_below, member.parent.iterdir()))
     return frozenset(found)
+
+
+def _kernel_name(source: str) -> str:
+    """Return the name that sysfs has for the source of a mount, such as dm-3 for /dev/mapper/data."""
+    # A sandbox may hide the links in /dev/mapper, as systemd's PrivateDevices does.
+    for name in BLOCK_DEVICES.glob("*/dm/name"):
+        with suppress(OSError):  # the device is being removed
+            if source == f"/dev/mapper/{os.fsdecode(name.read_bytes()).strip()}":
+                return name.parents[1].resolve().name
+    return Path(os.path.realpath(source)).name
 
 
 def _whole_disks(number: str) -> set[str]:
