@@ -21,8 +21,12 @@ services:
       DYNAFS_BUCKETS: ${DYNAFS_BUCKETS:-}
       DYNAFS_ACCESS_KEY_ID: ${DYNAFS_ACCESS_KEY_ID:-}
       DYNAFS_SECRET_ACCESS_KEY: ${DYNAFS_SECRET_ACCESS_KEY:-}
+      # Optional, for encryption: files of the folder $DYNAFS_KEYS, such as /run/keys/master.key. The second one is
+      # for a rotation. See dynafs/docs/operating/encryption.md.
+      DYNAFS_MASTER_KEY_FILE: ${DYNAFS_MASTER_KEY_FILE:-}
+      DYNAFS_MASTER_KEY_PREVIOUS_FILE: ${DYNAFS_MASTER_KEY_PREVIOUS_FILE:-}
     ports: ["127.0.0.1:8080:8080", "127.0.0.1:8480:8480"]
-    volumes: ["data:/data"]
+    volumes: ["data:/data", "${DYNAFS_KEYS:-/dev/null}:/run/keys:ro"]
     restart: unless-stopped
     stop_grace_period: 30s
     read_only: true

@@ -13,12 +13,16 @@ x-node: &node
     context: ..
     args:
       BASE: ${BASE:-python:3.11-slim-bookworm}
-  # For the `dynafs` command inside the container, and its health check.
   environment:
+    # For the `dynafs` command inside the container, and its health check.
     DYNAFS_URL: https://localhost:8080
     DYNAFS_CA: /run/secrets/tls_certificate
     DYNAFS_TOKEN: "@/run/secrets/http_token"
     DYNAFS_HEALTH_URL: https://127.0.0.1:8080/healthz
+    # Optional, for encryption: files of the folder $DYNAFS_KEYS, such as /run/keys/master.key. The second one is
+    # for a rotation. See dynafs/docs/operating/encryption.md.
+    DYNAFS_MASTER_KEY_FILE: ${DYNAFS_MASTER_KEY_FILE:-}
+    DYNAFS_MASTER_KEY_PREVIOUS_FILE: ${DYNAFS_MASTER_KEY_PREVIOUS_FILE:-}
   secrets: [cluster_secret, http_token, tls_certificate, tls_key]
   restart: always
   stop_grace_period: 30s
@@ -38,19 +42,19 @@ services:
     hostname: n1
     command: ["serve", "--config", "/etc/dynafs/n1.toml"]
     ports: ["127.0.0.1:8081:8080", "127.0.0.1:8481:8480"]
-    volumes: ["n1:/data", "./three-nodes:/etc/dynafs:ro"]
+    volumes: ["n1:/data", "./three-nodes:/etc/dynafs:ro", "${DYNAFS_KEYS:-/dev/null}:/run/keys:ro"]
   n2:
     <<: *node
     hostname: n2
     command: ["serve", "--config", "/etc/dynafs/n2.toml"]
     ports: ["127.0.0.1:8082:8080", "127.0.0.1:8482:8480"]
-    volumes: ["n2:/data", "./three-nodes:/etc/dynafs:ro"]
+    volumes: ["n2:/data", "./three-nodes:/etc/dynafs:ro", "${DYNAFS_KEYS:-/dev/null}:/run/keys:ro"]
   n3:
     <<: *node
     hostname: n3
     command: ["serve", "--config", "/etc/dynafs/n3.toml"]
     ports: ["127.0.0.1:8083:8080", "127.0.0.1:8483:8480"]
-    volumes: ["n3:/data", "./three-nodes:/etc/dynafs:ro"]
+    volumes: ["n3:/data", "./three-nodes:/etc/dynafs:ro", "${DYNAFS_KEYS:-/dev/null}:/run/keys:ro"]
   # Additional nodes, in any number. Each is named after its container and waits until an operator stages it:
   #   docker-compose -f configs/compose.yaml --profile more up -d --scale more=2
   #   docker-compose -f configs/compose.yaml exec n1 dynafs ring status     and then: ring stage join NAME, ring commit
@@ -58,7 +62,7 @@ services:
     <<: *node
     profiles: [more]
     command: ["serve", "--config", "/etc/dynafs/more.toml"]
-    volumes: ["/data", "./three-nodes:/etc/dynafs:ro"]
+    volumes: ["/data", "./three-nodes:/etc/dynafs:ro", "${DYNAFS_KEYS:-/dev/null}:/run/keys:ro"]
 
 networks:
   cluster: {}

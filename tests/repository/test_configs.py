@@ -1,7 +1,9 @@
 """The files in configs/ match the product. `tools/dev stress deploy` runs them with the real programs."""
 
+import json
 import os
 import re
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -10,10 +12,13 @@ from cryptography import x509
 
 from dynafs import __version__
 from dynafs.config import load_settings
+from dynafs.config.master_key import parse_master_key
 
 ROOT = Path(__file__).parents[2]
 CONFIGS = ROOT / "configs"
 RUNBOOK = "dynafs/docs/operating/alerts.md"
+#: {file: its master key}, the present one first
+KEYS = {"new": bytes(range(32)), "old": bytes(range(32, 64))}
 
 
 @pytest.mark.parametrize("name", ["alerts.yaml", "dashboard.json"])
@@ -78,3 +83,60 @@ def test_existing_secrets_are_kept(tmp_path):
     (tmp_path / "tls-key.pem").write_text("mine")
     assert make_secrets(tmp_path).returncode == 1
     assert [path.read_text() for path in tmp_path.iterdir()] == ["mine"]
+
+
+@pytest.fixture
+def keys(tmp_path):
+    """A folder with two master keys."""
+    (tmp_path / "keys").mkdir()
+    for name, key in KEYS.items():
+        (tmp_path / "keys" / name).touch(0o600)
+        (tmp_path / "keys" / name).write_text(key.hex())
+    return tmp_path / "keys"
+
+
+def keys_of_node(folder, environment, encryption=""):
+    """Return the present and the previous key of a node with these variables and this section."""
+    config = folder / "node.toml"
+    config.write_text(f'node = {{name = "n1", data_dir = "{folder}/data"}}\ncluster.n = 1\n[encryption]\n{encryption}')
+    found = load_settings(config, {"DYNAFS_CLUSTER_SECRET": "s" * 32, **environment}).encryption
+    return [parse_master_key(key) for key in (found.master_key, found.master_key_previous) if key]
+
+
+@pytest.mark.parametrize(("name", "services"), [("compose.yaml", 4), ("compose.one-node.yaml", 1)])
+@pytest.mark.parametrize("count", [0, 1, 2])
+def test_compose_gives_every_node_the_chosen_master_keys(name, services, count, keys, tmp_path):
+    variables = ("DYNAFS_MASTER_KEY_FILE", "DYNAFS_MASTER_KEY_PREVIOUS_FILE")
+    given = dict(zip(variables[:count], (f"/run/keys/{file}" for file in KEYS), strict=False))
+    given["DYNAFS_KEYS"] = str(keys)
+    text = re.sub(r"\$\{(\w+):-(.*?)\}", lambda one: given.get(one[1], one[2]), (CONFIGS / name).read_text())
+    assert text.count(f'"{keys}:/run/keys:ro"') == services
+    environment = dict(re.findall(r"^ +(DYNAFS_MASTER\w+): (.*)", text.replace("/run/keys", str(keys)), re.MULTILINE))
+    assert keys_of_node(tmp_path, environment) == [*KEYS.values()][:count]
+
+
+def test_schema_of_the_chart_has_the_same_values():
+    chart = CONFIGS / "helm/dynafs"
+    schema = json.loads((chart / "values.schema.json").read_text())["properties"]
+    sections = dict(re.findall(r"^(\w+):.*\n((?:  .*\n)*)", (chart / "values.yaml").read_text(), re.MULTILINE))
+    assert set(sections) == set(schema) - {"global", "enabled"}
+    for name in (one for one in sections if "properties" in schema[one]):
+        assert set(re.findall(r"^  (\w+):", sections[name], re.MULTILINE)) == set(schema[name]["properties"])
+
+
+@pytest.mark.skipif(not shutil.which("helm"), reason="needs helm")
+@pytest.mark.parametrize("count", [0, 1, 2])
+def test_chart_gives_the_chosen_master_keys_to_nodes_only(count, keys, tmp_path):
+    chosen = ["encryption.existingSecret=keys,encryption.masterKey=new", "encryption.previousMasterKey=old"][:count]
+    values = ",".join(["image.repository=dynafs,existingSecret=secrets,plainHttp=true", *chosen])
+
+    def rendered(template):
+        command = ["helm", "template", CONFIGS / "helm/dynafs", "--set", values, "--show-only", f"templates/{template}"]
+        return subprocess.check_output(command, text=True)
+
+    nodes = rendered("statefulset.yaml").replace("/etc/dynafs/keys", str(keys))
+    section = "".join(f'{field} = "{file}"\n' for field, file in re.findall(r'--set=encryption\.(\w+)=(.*)"', nodes))
+    assert keys_of_node(tmp_path, {}, section) == [*KEYS.values()][:count]
+    assert re.findall(r'\{key: "(\w+)", path: "\1"\}', nodes) == [*KEYS][:count]
+    assert (f"mountPath: {keys}," in nodes) == bool(count)
+    assert "keys" not in rendered("upgrade-check.yaml")

@@ -28,6 +28,9 @@ REFUSED = {
     "replicas=2": "at least founding.members",
     "founding.copies=4": "must not exceed",
     "settings.cluster.n=1": "the chart sets it",
+    "encryption.previousMasterKey=old": "set encryption.existingSecret",
+    "encryption.existingSecret=keys,encryption.previousMasterKey=master-key": "the same as",
+    "encryption.existingSecret=keys,encryption.masterKey=../a": "masterKey",
     "replicaCount=5": "replicaCount",
 }
 
@@ -66,8 +69,10 @@ def _refusal(values: str) -> str:
 
 
 def _make_secrets(work: Path) -> None:
-    for folder in ("secrets", "tls"):
+    for folder in ("secrets", "tls", "keys"):
         (work / folder).mkdir()
+    for name in ("master-key", "second"):
+        (work / "keys" / name).write_text(secrets.token_hex(32))
     for name in ("cluster-secret", "http-token"):
         (work / "secrets" / name).write_text(secrets.token_hex(32))
     run(
@@ -145,9 +150,44 @@ def _check_cluster(network: Network, work: Path) -> None:
     assert (work / "copy").read_text() == contents
 
 
+def _check_rotation(network: Network, work: Path) -> None:
+    """Follow the documented steps; like `helm upgrade`, each runs the hook and replaces one pod at a time."""
+    pods: dict[int, Pod] = {}
+    contents = secrets.token_hex(100_000)
+
+    def upgrade(values: str) -> None:
+        rendered = _render("dynafs", f"encryption.existingSecret=keys,{values}")
+        if pods:
+            wait_until("the upgrade check passes", Container("check", rendered["Job"], network, work).run)
+        for ordinal in range(3):
+            replaced = pods.get(ordinal)
+            if replaced:
+                stop(replaced.process)
+            pods[ordinal] = Pod(rendered["StatefulSet"], ordinal, network, work)
+            pods[ordinal].start()
+            if replaced:
+                pods[ordinal].wait_for("readinessProbe")
+
+    upgrade("encryption.masterKey=master-key")
+    turn_on = ("encryption", "on", "--all", "--saved-key", work / "keys/master-key")
+    wait_until("encryption is on", lambda: pods[0].dynafs(*turn_on))
+    (work / "file").write_text(contents)
+    pods[0].dynafs("put", work / "file", "demo/file")
+    assert "SSE-S3" in pods[0].dynafs("stat", "demo/file")
+    upgrade("encryption.masterKey=second,encryption.previousMasterKey=master-key")
+    rotate = ("encryption", "rotate", "--saved-key", work / "keys/second")
+    wait_until("the master key is rotated", lambda: pods[0].dynafs(*rotate))
+    upgrade("encryption.masterKey=second")
+    for pod in pods.values():
+        assert pod.dynafs("get", "demo/file", "-") == contents
+    for pod in pods.values():
+        stop(pod.process)
+        shutil.rmtree(pod.volumes)
+
+
 def check(work: Path) -> None:
-    """Check invalid values, a single pod without TLS, the upgrade hook, and a cluster that grows, moves and loses a
-    volume."""
+    """Check invalid values, a single pod without TLS, a rotation of the master key, the upgrade hook, and a cluster
+    that grows, moves and loses a volume."""
     sys.path.append(str(work / LIBRARIES))
     for values, reason in REFUSED.items():
         assert reason in _refusal(values), values
@@ -155,7 +195,7 @@ def check(work: Path) -> None:
     _make_secrets(work)
     network = Network(work)
     assert "Job" not in _render("dynafs", "upgradeCheck.skip=true")
-    assert "Job" in _render("dynafs", "upgradeCheck=null,tls.existingSecret=,plainHttp=true")
+    assert "Job" in _render("dynafs", "upgradeCheck=null,encryption=null,tls.existingSecret=,plainHttp=true")
     assert _service_policy("service.type=LoadBalancer,service.externalTrafficPolicy=Local") == "Local"
     assert _service_policy("service.type=ClusterIP") is None, "the API server refuses it on this type"
     alone = _render("single", SINGLE)
@@ -164,4 +204,5 @@ def check(work: Path) -> None:
     _start(single)
     single.dynafs("key", "create", "admin", "--allow", "*=admin")
     stop(single.process)
+    _check_rotation(network, work)
     _check_cluster(network, work)

@@ -106,6 +106,7 @@ class Pod(Container):
 
 
 def _mount_secret(secret: Any, source: Path, target: Path) -> None:
+    shutil.rmtree(target, ignore_errors=True)
     target.mkdir(parents=True)
     for item in secret.get("items") or [{"key": file.name, "path": file.name} for file in source.iterdir()]:
         shutil.copy(source / item["key"], target / item["path"])

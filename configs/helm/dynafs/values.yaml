@@ -19,6 +19,14 @@ tls:
 # Serve clients without TLS, behind an ingress or mesh that provides it. Authentication stays on.
 plainHttp: false
 
+encryption:
+  # A Secret with the master key, for encryption at rest. Keep a copy: without the key, encrypted objects are lost.
+  existingSecret: ""
+  # Its key with the master key.
+  masterKey: master-key
+  # During a rotation: its key with the master key before.
+  previousMasterKey: ""
+
 # Pods beyond the founding members wait for `dynafs ring stage join`. Remove a pod from the ring before you scale down.
 replicas: 3
 

@@ -62,13 +62,23 @@ securityContext:
 {{- end }}
 {{- end }}
 
+{{/* With --reuse-values, a release of an older chart lacks these values and their defaults. */}}
+{{- define "dynafs.encryption" -}}
+{{ merge (dict) (.Values.encryption | default dict) (dict "masterKey" "master-key") | toYaml }}
+{{- end }}
+
 {{- define "dynafs.validate" -}}
+{{- $encryption := include "dynafs.encryption" . | fromYaml }}
 {{- if not .Values.image.repository }}
   {{- fail "set image.repository: no image is published, so build the Dockerfile and push it to your registry" }}
 {{- else if not .Values.existingSecret }}
   {{- fail "set existingSecret to a Secret with the keys cluster-secret and http-token" }}
 {{- else if ne (empty .Values.tls.existingSecret) .Values.plainHttp }}
   {{- fail "set either tls.existingSecret or, behind a TLS proxy, plainHttp=true" }}
+{{- else if and $encryption.previousMasterKey (not $encryption.existingSecret) }}
+  {{- fail "set encryption.existingSecret to the Secret that has encryption.previousMasterKey" }}
+{{- else if eq $encryption.masterKey ($encryption.previousMasterKey | default "") }}
+  {{- fail "set encryption.masterKey to the new key: it is the same as encryption.previousMasterKey" }}
 {{- else if gt (int .Values.founding.copies) (int .Values.founding.members) }}
   {{- fail "founding.copies must not exceed founding.members" }}
 {{- else if and .Release.IsInstall (lt (int .Values.replicas) (int .Values.founding.members)) }}

@@ -17,6 +17,13 @@ http.tls_certificate: /etc/dynafs/tls/tls.crt
 http.tls_key: /etc/dynafs/tls/tls.key
 {{- end }}
 s3.listen: 0.0.0.0:8480
+{{- $encryption := include "dynafs.encryption" . | fromYaml }}
+{{- if $encryption.existingSecret }}
+encryption.master_key_file: /etc/dynafs/keys/{{ $encryption.masterKey }}
+{{- with $encryption.previousMasterKey }}
+encryption.master_key_previous_file: /etc/dynafs/keys/{{ . }}
+{{- end }}
+{{- end }}
 cluster.id: {{ include "dynafs.name" . }}
 cluster.secret_file: /etc/dynafs/secrets/cluster-secret
 cluster.founding_quorum: all

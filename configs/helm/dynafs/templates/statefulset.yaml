@@ -1,4 +1,5 @@
 {{- include "dynafs.validate" . }}
+{{- $encryption := include "dynafs.encryption" . | fromYaml }}
 {{- $scheme := .Values.plainHttp | ternary "HTTP" "HTTPS" -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -84,6 +85,9 @@ spec:
             {{- if .Values.tls.existingSecret }}
             - {name: tls, mountPath: /etc/dynafs/tls, readOnly: true}
             {{- end }}
+            {{- if $encryption.existingSecret }}
+            - {name: keys, mountPath: /etc/dynafs/keys, readOnly: true}
+            {{- end }}
       volumes:
         - name: tmp
           emptyDir: {}
@@ -93,6 +97,16 @@ spec:
         {{- with .Values.tls.existingSecret }}
         - name: tls
           secret: {secretName: {{ quote . }}, defaultMode: 288}
+        {{- end }}
+        {{- with $encryption.existingSecret }}
+        - name: keys
+          secret:
+            secretName: {{ quote . }}
+            defaultMode: 288
+            items:
+              {{- range compact (list $encryption.masterKey $encryption.previousMasterKey) }}
+              - {key: {{ quote . }}, path: {{ quote . }}}
+              {{- end }}
         {{- end }}
   volumeClaimTemplates:
     - metadata:
