@@ -212,7 +212,7 @@ class Node:
         and acts under a new name in version vectors. caller: a member that has shown a later ring."""
         node, cluster = self.settings.node, self.settings.cluster
         disk = DiskHistory(self.store, generation)
-        register = RingRegister(RingState.first(self.ring), self.store, self.clock, disk)
+        register = RingRegister(node.name, RingState.first(self.ring), self.store, self.clock, disk)
         if caller is not None:
             register.note_later_ring(node.name, caller.node, caller.ring_version)
         membership = Liveness(node.name, register, self.pool.is_up, lambda: self.pool.wire_versions, self.pool.links)

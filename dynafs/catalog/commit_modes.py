@@ -48,10 +48,10 @@ class CommitModes:
 
     def register(self, dispatcher: Dispatcher) -> None:
         """Answer peers that switch a bucket."""
-        dispatcher.register(DrainCommits, lambda _, request, body: self._drain(request.bucket, bytes(body)))
+        dispatcher.register(DrainCommits, lambda peer, request, body: self._drain(peer, request.bucket, bytes(body)))
 
-    async def _drain(self, bucket: str, ring_state: bytes) -> Answer[Drained]:
-        await self._register.learn(decode_ring_state(ring_state))
+    async def _drain(self, peer: str, bucket: str, ring_state: bytes) -> Answer[Drained]:
+        await self._register.learn(decode_ring_state(ring_state), peer)
         # Until then, this node does not know whether it has lost a disk.
         self._register.check_reliable()
         self._buckets.drop(bucket)

@@ -18,7 +18,7 @@ from dynafs.api.operating.placement import Explanation, Places
 from dynafs.api.operating.ring import Ring, RingHistory, RingPlan, RingStatus, RingTransfers
 from dynafs.api.operating.ring_changes import ExpelledNode, RingChange, RingCommit, TrustedNode
 from dynafs.api.operating.ring_keys import RingKeys
-from dynafs.api.operating.ring_recovery import RecoveryCommit, RecoveryNodes, RecoveryPlan
+from dynafs.api.operating.ring_recovery import ChosenRing, RecoveryCommit, RecoveryNodes, RecoveryPlan, RingChoice
 from dynafs.api.operating.status import ClusterStatus
 from dynafs.api.spec import Spec, SpecChange, SpecOutcome
 from dynafs.client.requests.connection import Connection, encoded
@@ -137,6 +137,10 @@ class OperatorCalls(Connection):
         """Expel the lost members of this plan, and build a new ring from the survivors and these nodes."""
         body = encoded(RecoveryCommit(plan_hash, dict(nodes)))
         return await self.json("POST", "/v1/ring/recover", RecoveryPlan, data=body)
+
+    async def choose_ring(self, node: str) -> ChosenRing:
+        """End a split of the ring with the members, weights and copies of this node's side."""
+        return await self.json("POST", "/v1/ring/choose", ChosenRing, data=encoded(RingChoice(node)))
 
     async def status(self) -> ClusterStatus:
         """Return whether the cluster's data is safe, what it survives, and what to do next."""

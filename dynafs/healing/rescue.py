@@ -49,13 +49,13 @@ class RescueGuard:
     async def checked_peers(self) -> list[str]:
         """Return the peers that are up and whose ring this node has seen, after asking for it where necessary. Raises
         StoreError."""
-        if self._register.refusal is not None:
-            # It was expelled, and so were the peers that still talk to it.
+        if not self._register.is_admitted:
+            # It was expelled, and so were the peers that still talk to it; or they have another placement.
             return []
         up = [node for node in self._cluster.others if self._cluster.is_up(node)]
         if unchecked := [node for node in up if node not in self._consensus.heard_from]:
             await self._consensus.catch_up(unchecked)
-        return [node for node in up if node in self._consensus.heard_from]
+        return [] if self._consensus.is_split else [node for node in up if node in self._consensus.heard_from]
 
     async def before_removal(self) -> None:
         """Return when a copy may be removed. Raises StoreError."""

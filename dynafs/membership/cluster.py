@@ -80,6 +80,11 @@ class Cluster:
         return self.is_in and self._register.is_reliable
 
     @property
+    def unmet(self) -> tuple[str, ...]:
+        """The members that the cluster was founded without, and has not met since."""
+        return tuple(node for node in self._register.unmet if node in self.view.nodes)
+
+    @property
     def may_commit(self) -> bool:
         """Whether this node may finish the commits that it began as an owner. Outside the ring it is not told when a
         bucket becomes versioned, and could overwrite a file's history."""

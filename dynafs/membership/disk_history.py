@@ -22,7 +22,7 @@ _COPIES = (Doubt.COLD_COPY, Doubt.LIVE_COPY)
 class RefillState(msgspec.Struct):
     """The durable state of a refill. pulled: peers whose records are all copied. is_lost: an earlier disk was lost.
     lost_before: see `DiskHistory`. is_rolled_back: the disk still has its old data. is_swept: without zombies.
-    heals_by_default: see `DiskHistory`."""
+    heals_by_default, used_until: see `DiskHistory`."""
 
     is_complete: bool = False
     is_lost: bool = False
@@ -31,6 +31,7 @@ class RefillState(msgspec.Struct):
     is_rolled_back: bool = False
     is_swept: bool = False
     heals_by_default: bool = False
+    used_until: int = 0
 
 
 def first_state(*, is_new: bool) -> bytes:
@@ -46,6 +47,7 @@ class DiskHistory:
         self._store, self.generation = store, generation
         self._state = decode_stored("refill", _decode_state, store.fact(STATE_FACT) or first_state(is_new=True))
         self.progress = store.progress
+        self._ceiling_at_start = store.clock_ceiling()
         #: peers whose memory of this disk was compared with it since the start
         self.checked_by: set[str] = set()
         #: the evidence of a loss that was found since the start, else empty
@@ -118,6 +120,11 @@ class DiskHistory:
         return self._state.lost_before
 
     @property
+    def used_until(self) -> int:
+        """Of a disk that went back in time: the hybrid time up to which its node had written before this start."""
+        return self._state.used_until if self.is_rolled_back else self._ceiling_at_start
+
+    @property
     def is_complete(self) -> bool:
         """Whether this node may answer all reads."""
         return self._state.is_complete and (self.progress.doubt is None or not self.is_unchecked_copy)
@@ -138,9 +145,12 @@ class DiskHistory:
         if lost_before is not None:
             lost_before = max(lost_before, self.lost_before)
             self._state = RefillState(
-                is_lost=True, lost_before=lost_before, is_rolled_back=not self.is_blank,
+                is_lost=True,
+                lost_before=lost_before,
+                is_rolled_back=not self.is_blank,
                 heals_by_default=self.heals_by_default,
-            )  # fmt: skip
+                used_until=self.used_until,
+            )
         for on_loss in self._observers:
             on_loss()
 

@@ -3,9 +3,9 @@
 Problem: the store keys exist only in the ring state, and nothing can make them again. A state that replaces another one
 may come from a cluster that never had them.
 
-Rule: before a node stores a state, it keeps every set of keys that this state does not account for. Reads and exports
-try these, too. A set is dropped when a later state accounts for it, or when the master key shows that a rotation has
-taken over all of its keys.
+Rule: before a node stores a state, it keeps every set of keys that neither this state nor one of its ancestors has.
+That happens with states of earlier releases, which list no ancestors. Reads and exports try these sets, too. One is
+dropped when a later state accounts for it, or when the master key shows that a rotation has taken over all its keys.
 """
 
 from collections.abc import Collection, Iterable
@@ -14,6 +14,7 @@ import msgspec
 
 from dynafs.membership.facts import put_fact_soon
 from dynafs.ports import Store
+from dynafs.ring.descent import key_sets_seen
 from dynafs.ring.store_keys import KeySet
 from dynafs.ring.transition import RingState
 from dynafs.storage.index.stored import decode_stored
@@ -36,7 +37,7 @@ class KeptKeys:
 
     async def keep(self, sets: Iterable[KeySet], successor: RingState) -> None:
         """Return when the state that holds these sets may be replaced by another one. Raises StoreError."""
-        accounted = {one.mark for one in successor.store_keys.sets}
+        accounted = key_sets_seen(successor)
         kept = tuple(one for one in dict.fromkeys((*self.sets, *sets)) if one.mark not in accounted)
         if kept != self.sets:
             await self._store.put_fact(KEPT_KEYS_FACT, msgspec.msgpack.encode(kept))

@@ -11,13 +11,17 @@ from typing import Protocol
 from dynafs.errors import DynafsError, RingBehind, RingChanged, RingUndecided, failure_code
 from dynafs.membership.ring_register import RingRegister
 from dynafs.membership.stragglers import has_replied, wait_for_enough
+from dynafs.observe.events import get_logger
 from dynafs.ports import Answer, Clock
 from dynafs.ports.peers import R
+from dynafs.ring.descent import following
 from dynafs.ring.paxos import NO_BALLOT, Acceptor, Ballot, Proposal, next_ballot
 from dynafs.ring.recovery import can_follow, starts_recovery
 from dynafs.ring.transition import RingState
 from dynafs.wire.messages import AcceptRing, LearnRing, PrepareRing, Question, ReadRing, RingReply
 from dynafs.wire.ring import decode_ring_state, encode_ring_state
+
+log = get_logger()
 
 #: Attempts per proposal, and the longest pause between two of them.
 ATTEMPTS_MAX = 8
@@ -48,6 +52,19 @@ class RingConsensus:
     def state(self) -> RingState:
         """The current ring state of this node."""
         return self._register.state
+
+    @property
+    def is_split(self) -> bool:
+        """Whether a peer has a ring that cannot be merged with this node's."""
+        return bool(self._register.forks.rivals)
+
+    async def choose(self, node: str, peers: Sequence[str]) -> None:
+        """End a split with the placement of a node's side, and tell the peers. Raises ChangeRefused, StoreError."""
+        everyone = list(dict.fromkeys((*peers, *self._register.forks.rivals)))
+        await self._fetch_states(everyone)
+        await self._register.choose(node)
+        log.warning("ring.chosen", side=node, version=self.state.version)
+        await self.tell(everyone)
 
     async def recover(self, nodes: Sequence[str]) -> None:
         """After a lost disk, fetch the ring state from enough members to include every decided one. Does nothing on a
@@ -86,11 +103,19 @@ class RingConsensus:
     async def _fetch_states(self, nodes: Sequence[str]) -> dict[str, RingReply]:
         """Fetch the ring states of nodes and adopt the newest; return their replies."""
         replies: dict[str, RingReply] = {}
+        has_fork = False
         for node, answer in zip(nodes, await self._call_all(nodes, ReadRing(), b""), strict=True):
             if isinstance(answer, Answer):
-                await self._register.learn(decode_ring_state(answer.body))
+                state, mine = decode_ring_state(answer.body), self.state
+                await self._register.learn(state, node)
+                has_fork |= self.state.version > max(state.version, mine.version) or self.is_split
+                if answer.message.is_reliable:
+                    self._register.note_accepted(node, state.version)
                 replies[node] = answer.message
                 self.heard_from.add(node)
+        if has_fork:
+            # The other side may have put this node out, and then never asks it.
+            await self.tell(list(replies))
         return replies
 
     async def propose(self, state: RingState) -> None:
@@ -103,6 +128,7 @@ class RingConsensus:
         proposer = f"{self._me} {self._clock.random_bytes(PROPOSER_SIZE_BYTES).hex()}"
         if not can_follow(state, before.version):
             raise RingChanged(before.version)
+        state = following(before, state, self._register.unmet)
         is_unanimous = is_recovery = starts_recovery(state, before.version)
         voters = [node for node in state.voters if node in before.nodes] if is_recovery else before.voters
         value, others = encode_ring_state(state), [node for node in state.nodes if node != self._me]
@@ -179,7 +205,7 @@ class RingConsensus:
                 continue
             vote = answer.message
             if vote.version > proposal.version:
-                await self._register.learn(decode_ring_state(answer.body))
+                await self._register.learn(decode_ring_state(answer.body), node)
                 return
             if vote.version < proposal.version:
                 # The voter can take part in the next attempt.

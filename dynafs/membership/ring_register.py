@@ -1,24 +1,29 @@
 """The ring register: a node's current ring state and its vote on the next one, both durable.
 
 This module is the acceptor and does no network calls; `ring_consensus` is the proposer. A node stores each promise and
-each accepted value before it replies. It adopts a decided state from any node that has it.
+each accepted value before it replies. It adopts a decided state from any node that has it, if that state descends from
+its own (`forks`).
 """
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from dataclasses import replace
 
 import msgspec
 
 from dynafs.errors import RequestInvalid, RingBehind, StoreError
 from dynafs.membership.disk_history import DiskHistory
 from dynafs.membership.facts import put_fact_soon
+from dynafs.membership.forks import Forks
 from dynafs.membership.kept_keys import KeptKeys
 from dynafs.observe.events import get_logger
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock, Store
+from dynafs.ring.descent import Relation, relation
 from dynafs.ring.history import Past, extended
+from dynafs.ring.merge import is_guess, merged
 from dynafs.ring.paxos import NO_BALLOT, Acceptor, Ballot
-from dynafs.ring.recovery import can_follow
+from dynafs.ring.recovery import VERSION_JUMP, can_follow
 from dynafs.ring.transition import RingState
 from dynafs.ring.view import RingView
 from dynafs.storage.directory import FRAGMENTS_FORMAT, WIRE_7_SETTINGS_FORMAT, WIRE_8_SETTINGS_FORMAT
@@ -52,9 +57,12 @@ class KeyRefusal(msgspec.Struct, frozen=True):
 class RingRegister:
     """The current ring state of one node, and the node's votes."""
 
-    def __init__(self, founded: RingState, store: Store, clock: Clock, disk: DiskHistory) -> None:
+    def __init__(self, me: str, founded: RingState, store: Store, clock: Clock, disk: DiskHistory) -> None:
         """founded: the first state of the cluster, used until a later one is stored."""
         self._store, self._clock, self._disk = store, clock, disk
+        self._me = me
+        self._has_served_before = disk.is_first
+        self.forks = Forks(me)
         stored = store.fact(STATE_FACT)
         state = founded if stored is None else decode_stored("ring state", decode_ring_state, stored)
         #: owners, readers and writers by the current state
@@ -94,7 +102,7 @@ class RingRegister:
         """Register the handlers for ring requests from peers."""
         dispatcher.register(PrepareRing, lambda _, request, _body: self._vote(request, b""))
         dispatcher.register(AcceptRing, lambda _, request, body: self._accept(request, bytes(body)))
-        dispatcher.register(LearnRing, lambda _, _request, body: self._learn(bytes(body)))
+        dispatcher.register(LearnRing, lambda peer, _request, body: self._learn(peer, bytes(body)))
         dispatcher.register(ReadRing, lambda _, _request, _body: self._read())
 
     def observe(self, on_learned: OnLearned) -> None:
@@ -107,12 +115,15 @@ class RingRegister:
         return self.view.state
 
     async def _accept(self, request: AcceptRing, body: bytes) -> Answer[RingVote]:
-        if not can_follow(decode_ring_state(body), request.version - 1):
+        proposed = decode_ring_state(body)
+        if not can_follow(proposed, request.version - 1):
             raise RequestInvalid("version", "the ring state in the body has another version")
+        if request.version == self._acceptor.version and relation(proposed, to=self.state) is Relation.FORKED:
+            raise RingBehind("the proposal does not descend from this node's ring", version=self.state.version)
         return await self._vote(request, body)
 
-    async def _learn(self, body: bytes) -> Answer[Stored]:
-        await self.learn(decode_ring_state(body))
+    async def _learn(self, peer: str, body: bytes) -> Answer[Stored]:
+        await self.learn(decode_ring_state(body), peer)
         return Answer(Stored())
 
     def _read(self) -> Answer[RingReply]:
@@ -131,6 +142,20 @@ class RingRegister:
         """Whether states and votes of this node were lost with an earlier disk."""
         return not self.is_reliable and self._disk.is_lost
 
+    @property
+    def unmet(self) -> tuple[str, ...]:
+        """The founders that the cluster was founded without, less those that this node is or has met. The next decision
+        records them. Only a first disk can tell: after a loss, a member may have met its predecessor."""
+        state, disk = self.state, self._disk
+        is_unrecorded = not state.descent and disk.is_first and state.epoch_max == 1
+        founders = state.nodes if is_unrecorded else state.unmet
+        return tuple(one for one in founders if one != self._me and not (disk.is_first and disk.has_generation(one)))
+
+    @property
+    def is_admitted(self) -> bool:
+        """Whether this node is neither shut out nor on one side of a split."""
+        return self.refusal is None and not self.forks.rivals
+
     def check_reliable(self) -> None:
         """Raise RingBehind while this node may have lost a newer state with an earlier disk."""
         if not self.is_reliable:
@@ -141,9 +166,22 @@ class RingRegister:
     def note_refusal(self, by: str, version: int, reason: str) -> None:
         """Stop serving if a member with a newer ring refuses this node, until this node has that ring. A restart does
         not end this: nodes that are shut out together could form a quorum of their own."""
+        if by in self.unmet and by in self.view.nodes:
+            # It has a ring that this cluster knows nothing of, so the numbers say nothing.
+            version = max(version, self.state.version + 1)
         if by not in self.view.nodes or version <= (self.refusal or self.state).version:
             return
         self._shut_out(by, version, reason)
+
+    def note_accepted(self, by: str, version: int) -> None:
+        """Serve again if the member that refused this node has a reliable ring that is older than the refusal: that
+        came from a guessed cluster, which is gone. A recovery is final."""
+        refusal = self.refusal
+        if refusal is None or refusal.by != by or version >= refusal.version:
+            return
+        if refusal.version // VERSION_JUMP == self.state.version // VERSION_JUMP:
+            self.refusal = None
+            put_fact_soon(self._store, REFUSAL_FACT, msgspec.json.encode(KeyRefusal(by, 0, "")))
 
     def _shut_out(self, by: str, version: int, reason: str) -> None:
         self.refusal, self.is_trusted = KeyRefusal(by, version, reason), False
@@ -161,13 +199,15 @@ class RingRegister:
             self._shut_out(by, version, f"the cluster has ring version {version}, which {me} has lost")
 
     def check_admitted(self) -> None:
-        """Raise RingBehind while this node is shut out."""
+        """Raise RingBehind while this node is shut out, or the ring is split."""
+        if self.forks.rivals:
+            raise RingBehind("the ring has split; `dynafs status` shows how to choose", version=self.state.version)
         if self.refusal is not None:
             raise RingBehind(f"{self.refusal.by} refuses this node: {self.refusal.reason}", version=self.state.version)
 
     def check_trusted(self) -> None:
-        """Raise RingBehind unless this node is admitted and its state reliable. Only a refusal or the loss of the disk
-        can end that, so requests skip this check while `is_trusted` is set."""
+        """Raise RingBehind unless this node is admitted and its state reliable. Only a refusal, a split or the loss of
+        the disk can end that, so requests skip this check while `is_trusted` is set."""
         self.check_admitted()
         self.check_reliable()
         self.is_trusted = True
@@ -192,7 +232,7 @@ class RingRegister:
     @property
     def is_voting(self) -> bool:
         """Whether this node's vote on the next version counts towards a majority."""
-        return self.is_reliable and not self.is_abstaining and self.refusal is None
+        return self.is_reliable and not self.is_abstaining and self.is_admitted
 
     @property
     def promised(self) -> Ballot:
@@ -226,17 +266,39 @@ class RingRegister:
                 self._acceptor = after
         return Answer(RingVote(after.version, after.promised, after.accepted), after.value)
 
-    async def learn(self, state: RingState) -> None:
-        """Store a decided state as the current one, unless it is older. Raises StoreError.
+    async def learn(self, state: RingState, peer: str = "") -> None:
+        """Adopt a decided state if it is later than the current one, or merge the two. Raises StoreError.
+
+        peer: who has it, if known.
+        """
+        if state.unmet and self.state.version == 1:
+            await self._change(lambda mine: self._set_apart(mine, state))
+        await self._change(lambda mine: self.forks.successor(mine, state, peer))
+
+    async def choose(self, node: str) -> None:
+        """End a split with the placement of a node's side. Raises ChangeRefused, StoreError."""
+        await self._change(lambda mine: self.forks.chosen(mine, node))
+
+    def _set_apart(self, mine: RingState, theirs: RingState) -> RingState | None:
+        """Return a successor of the first state that a guess does not descend from. The first state is the same in all
+        foundings, so only this node knows that it stands for a cluster with data."""
+        if mine.version > 1 or not self._has_served_before:
+            return None
+        mine = replace(mine, unmet=self.unmet)
+        return merged(mine, mine) if is_guess(theirs, beside=mine) else None
+
+    async def _change(self, successor: Callable[[RingState], RingState | None]) -> None:
+        """Store and adopt the successor of the current state, if there is one. Raises StoreError.
 
         A state that the disk rejects becomes current all the same, since peers serve no request by an older one. The
         node does not confirm it, or vote on its successor, until a later call has stored it.
         """
         async with self._lock:
-            if state.version <= self.stored.version:
+            state = successor(self.state) or self.state
+            if self.forks.rivals:
+                self.is_trusted = False
+            if state is self.stored:
                 return
-            if state.version <= self.state.version:
-                state = self.state
             try:
                 await self._keep(state)
             except StoreError:
@@ -261,6 +323,7 @@ class RingRegister:
             return
         self.view = RingView(state)
         self._drop_outdated_refusal()
+        self.forks.on_changed(state)
         log.info("ring.learned", version=state.version, epoch=state.newest.epoch, step=state.step)
         for on_learned in self._observers:
             on_learned(before, state)

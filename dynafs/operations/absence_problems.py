@@ -15,10 +15,11 @@ TURN_ON = "run `dynafs ring healing on`"
 
 
 class HealingRules(NamedTuple):
-    """is_on: see `AbsenceKeeper`. quorum: the cluster's default."""
+    """is_on: see `AbsenceKeeper`. quorum: the cluster's default. unmet: see `Cluster`."""
 
     is_on: bool
     quorum: QuorumPolicy
+    unmet: Sequence[str] = ()
 
 
 def rebuilding(nodes: Sequence[str]) -> str:
@@ -33,6 +34,7 @@ def absence_problems(survey: Survey, rules: HealingRules) -> Iterator[Problem]:
         node for node in sorted(view.required)
         if (survey.reports[node].problem or survey.healths[node].is_failed) and node not in state.lost
     ]  # fmt: skip
+    gone = [node for node in gone if node not in rules.unmet]
     if able := [node for node in gone if not why_needed(state, node, rules.quorum.needed_at)]:
         text = f"garbage collection and some changes of settings wait for {', '.join(able)}"
         if rules.is_on:
@@ -52,6 +54,8 @@ def _rebuild_problem(survey: Survey, nodes: list[str], rules: HealingRules) -> P
         return Problem("degraded", f"{data} is being rebuilt on the others: `dynafs ring transfers` shows how far")
     if set(nodes).isdisjoint(view.ring.zones):
         return None  # an operator's change moves it
+    if unmet := [node for node in nodes if node in rules.unmet]:
+        return Problem("degraded", f"{data} is not rebuilt, since the cluster has never met {', '.join(unmet)}")
     if not can_vacate(view.ring, view.out):
         return Problem("degraded", f"{data} cannot be rebuilt: too few disks are left", "add a disk or a machine")
     if not rules.is_on:

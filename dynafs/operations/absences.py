@@ -4,6 +4,8 @@ Each node counts how long it has missed each member. The first one that is up as
 `healing.out_after_s`, and proposes the state if a majority agrees. It also keeps the ring's vacated members in line
 with those that are out. If two nodes believe that they are the first, no harm is done: each state is agreed on only
 once. While every member is in and up, the job does not run.
+
+A founder that the cluster has never met is left alone: it may have all the data, while the others run on empty disks.
 """
 
 import asyncio
@@ -148,8 +150,17 @@ class AbsenceKeeper:
         elif peers[:1] == [cluster.me]:
             due = [node for node in due if not why_needed(view.state, node, self._quorum.needed_at)]
             if self.is_on and due:
-                await self._put_out_if_agreed(due, job)
+                await self._put_out_if_agreed(await self._without_unmet(due), job)
             await self._rebuilds.step(is_on=self.is_on)
+
+    async def _without_unmet(self, nodes: list[str]) -> list[str]:
+        """Return those of these members that the cluster has met, or that an operator is removing."""
+        cluster, state = self._cluster, self._consensus.state
+        unmet = [node for node in nodes if node in cluster.unmet and node in cluster.ring.zones]
+        if not set(unmet).issubset(state.unmet):
+            # Every decision records them. A node that has met one then corrects that.
+            await self._consensus.propose(state.renewed())
+        return [node for node in nodes if node not in unmet]
 
     async def _report_failure(self, peers: list[str]) -> None:
         # It cannot store the ring, so it does not learn that it is out. Then the peer does nothing.
@@ -159,6 +170,8 @@ class AbsenceKeeper:
                 return
 
     async def _put_out_if_agreed(self, nodes: list[str], job: Job) -> None:
+        if not nodes:
+            return
         voters = self._cluster.view.state.voters
         replies = await asyncio.gather(*(self._ask(node) for node in voters if self._cluster.is_up(node)))
         for node in nodes:

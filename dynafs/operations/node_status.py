@@ -140,7 +140,7 @@ class StatusSurvey:
             is_full=self._store.reached_mark() in ("hard", "reserve"), transfers=self._transfers(),
             location=status.location, coding=self._coding(),
             backend_problem=backend_problem() if request.needs_forms else "", waits_for_room=self._waits_for_room(),
-            master_key=status.master_key,
+            master_key=status.master_key, lost_before=self._disk.lost_before,
         ))  # fmt: skip
 
     async def _count_chunks(self) -> None:

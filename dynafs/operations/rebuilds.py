@@ -112,6 +112,8 @@ class Rebuilds:
     def _due(self, state: RingState) -> list[str]:
         """Return the members to vacate now: all that are out or none, since none of them can take another's data."""
         nodes = [node for node in state.out if node not in state.ring.vacated]
+        if not set(nodes).isdisjoint(self._cluster.unmet):
+            return []
         is_due = any(self._clock.wall_ms() - state.away[node].since_ms >= 1000 * self._after_s for node in nodes)
         return nodes if is_due and can_vacate(state.ring, [*state.ring.vacated, *nodes]) else []
 

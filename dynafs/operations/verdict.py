@@ -30,11 +30,13 @@ RAISE_COPIES = "`dynafs ring stage copies {n}`, then `dynafs ring commit`"
 
 
 class Standards(NamedTuple):
-    """What a cluster is held to. quorum: the default one. is_healing: see `AbsenceKeeper.is_on`."""
+    """What a cluster is held to. quorum: the default one. is_healing: see `AbsenceKeeper.is_on`.
+    unmet: see `Cluster`."""
 
     quorum: QuorumPolicy
     clock_skew_ms_max: int
     is_healing: bool = True
+    unmet: Sequence[str] = ()
 
 
 def has_quorum(survey: Survey, quorum: QuorumPolicy, without: Collection[str] = ()) -> bool:
@@ -87,7 +89,7 @@ def _problems(survey: Survey, standards: Standards, census: Census | None) -> li
         *_reported(survey),
         *ring_problems(survey, has_quorum=is_serving, clock_skew_ms_max=standards.clock_skew_ms_max),
         *_space_problems(survey, standards.quorum, is_serving=is_serving),
-        *absence_problems(survey, HealingRules(standards.is_healing, standards.quorum)),
+        *absence_problems(survey, HealingRules(standards.is_healing, standards.quorum, standards.unmet)),
         *_returns(survey),
         *_job_problems(survey),
     ]

@@ -81,6 +81,9 @@ class Rebalancer:
         if not self.has_asked:
             job.run_soon(MOVING_INTERVAL_S)
         job.status.items += len(asked)
+        if self._consensus.is_split:
+            job.run_soon(MOVING_INTERVAL_S)
+            return
         if (pending := self._register.pending) is not None:
             # The node that proposed it may have crashed before it announced the result.
             job.run_soon(MOVING_INTERVAL_S)
@@ -92,6 +95,11 @@ class Rebalancer:
         if not self._register.is_reliable:
             job.run_soon(MOVING_INTERVAL_S)
             await self._consensus.recover(nodes)
+        if self._register.unmet != (state := self._register.state).unmet and state.descent:
+            # Else the cluster would go on counting as a guess.
+            job.run_soon(MOVING_INTERVAL_S)
+            with suppress(RingChanged):
+                await self._consensus.propose(state.renewed())
         view = self._cluster.view
         if view.state.step is Step.STABLE:
             if self._register.is_abstaining:

@@ -32,6 +32,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from functools import cached_property
 from types import MappingProxyType
+from typing import NamedTuple
 
 from dynafs.errors import ChangeRefused, RequestInvalid, RingError, StagedUnusable
 from dynafs.errors.counts import counted
@@ -62,6 +63,15 @@ class Absence:
     returning_at: int = 0
 
 
+class Ancestor(NamedTuple):
+    """An earlier state, by the marks of `ring.descent`: of itself, of its layout, and of its sets of store keys."""
+
+    version: int
+    mark: bytes
+    layout: bytes
+    key_sets: tuple[bytes, ...]
+
+
 @dataclass(frozen=True)
 class RingState:
     """One decided state of the ring.
@@ -78,6 +88,8 @@ class RingState:
     away: the members that are out or returning. home: the ring before the first of `Ring.vacated` was vacated.
     is_healing: an operator's choice whether absent members go out and are vacated by themselves, None without one.
     store_keys: of server-side encryption.
+    descent: the latest ancestors, oldest first. unmet: the founders that the cluster was founded without, and has not
+    met since. Both are ignored in comparisons, because nodes before wire version 8 drop them.
 
     Invariant: `next_ring` is set exactly if the step is not STABLE.
     """
@@ -102,6 +114,8 @@ class RingState:
     is_healing: bool | None = None
     store_keys: StoreKeys = field(default_factory=StoreKeys)
     has_wire_8: bool = False
+    descent: tuple[Ancestor, ...] = field(default=(), repr=False, compare=False)
+    unmet: tuple[str, ...] = field(default=(), compare=False)
 
     def __post_init__(self) -> None:
         if (self.next_ring is None) != (self.step is Step.STABLE):

@@ -22,6 +22,7 @@ from dynafs.operations.changes import Changes
 from dynafs.operations.copies import CopyInspector
 from dynafs.operations.encryption import EncryptionControl, encryption_problems, master_key_status
 from dynafs.operations.explain import Explainer
+from dynafs.operations.fork_problems import split_problem, unmet_problem
 from dynafs.operations.health_metrics import HealthMetrics
 from dynafs.operations.join_tokens import JoinTokens
 from dynafs.operations.maintenance import Maintenance
@@ -152,7 +153,13 @@ class OperationServices(HealingServices):
         unfinished = [Problem("warning", text, text) for text in changing]
         if obstacle := self.rebuilds.obstacle:
             unfinished.append(Problem("warning", obstacle))
-        return [*self.trust.problems(), *setting_problems(self.settings.peers), *unfinished]
+        return [*self._fork_problems(), *self.trust.problems(), *setting_problems(self.settings.peers), *unfinished]
+
+    def _fork_problems(self) -> list[Problem]:
+        if split := split_problem(self.register.state, self.register.forks):
+            return [split]
+        unmet = [node for node in self.cluster.unmet if not self.cluster.membership.is_up(node)]
+        return [unmet_problem(unmet)] if unmet else []
 
     async def access_problems(self, *, with_roles: bool = False) -> list[Problem]:
         """Return what is wrong with keys. with_roles: not for `ring check`, on which rolling restarts wait."""
@@ -171,7 +178,9 @@ class OperationServices(HealingServices):
         if survey.view.out:
             with suppress(QuorumError):
                 more += hidden_problems(survey.view, await self.policies.by_bucket(), self.own_quorum)
-        standards = Standards(self.own_quorum, self.settings.cluster.max_clock_skew_ms, self.absences.is_on)
+        standards = Standards(
+            self.own_quorum, self.settings.cluster.max_clock_skew_ms, self.absences.is_on, self.cluster.unmet
+        )
         return verdict_of(
             survey, standards, seen_by=self.cluster.me, more=more, waiting=self.newcomers.joinable,
             refusal=refusal_problem(refusal) if refusal else None,

@@ -37,7 +37,7 @@ class Services(OperationServices):
     def has_quorum(self, without: Collection[str] = ()) -> bool:
         """Return whether this node can serve the cluster's default R and W: it may answer reads, has asked its peers
         for the current ring, and enough owners of every partition are up. without: nodes that do not count."""
-        if not self.disk.is_serving or not self.rebalancer.has_asked or self.register.refusal is not None:
+        if not self.disk.is_serving or not self.rebalancer.has_asked or not self.register.is_admitted:
             return False
         view = self.cluster.view
         up = {node for node in (self.cluster.me, *self.disk.checked_by) if self.cluster.is_up(node)}
@@ -50,7 +50,7 @@ class Services(OperationServices):
 
     def readiness(self) -> str:
         """Return "ready" if this node should get requests, else the reason why not."""
-        if self.register.refusal is not None:
+        if not self.register.is_admitted:
             return "shut out"
         if self.disk.progress.failure:
             return "no disk"

@@ -20,7 +20,7 @@ from dynafs.ring.fragments import SLOTS
 from dynafs.ring.node_keys import NodeKeys
 from dynafs.ring.ring import Table
 from dynafs.ring.store_keys import KeySet, StoreKeys
-from dynafs.ring.transition import Absence, RingState, Step
+from dynafs.ring.transition import Absence, Ancestor, RingState, Step
 from dynafs.wire.checksummed import unwrap, wrap
 
 STATE_FORMAT = 1
@@ -98,6 +98,8 @@ class _PackedState(msgspec.Struct, array_like=True):
     store_keys: tuple[_Wrapped, str, int, bool] = ((), "", 0, False)
     has_wire_8: bool = False
     other_keys: tuple[tuple[_Wrapped, str], ...] = ()
+    descent: tuple[Ancestor, ...] = ()
+    unmet: tuple[str, ...] = ()
 
 
 _decoder = msgspec.msgpack.Decoder(_PackedState)
@@ -140,6 +142,8 @@ def encode_ring_state(state: RingState) -> bytes:
         store_keys=(store_keys.wrapped, store_keys.fingerprint, store_keys.current_id, store_keys.is_for_all),
         has_wire_8=state.has_wire_8,
         other_keys=tuple((one.wrapped, one.fingerprint) for one in store_keys.others),
+        descent=state.descent,
+        unmet=state.unmet,
     )
     return wrap(_format_of(state), msgspec.msgpack.encode(packed))
 
@@ -192,6 +196,8 @@ def _unpack_state(packed: _PackedState) -> RingState:
         is_healing=packed.is_healing,
         store_keys=StoreKeys(*packed.store_keys, others=tuple(KeySet(*one) for one in packed.other_keys)),
         has_wire_8=packed.has_wire_8,
+        descent=packed.descent,
+        unmet=packed.unmet,
     )
 
 

@@ -1,8 +1,8 @@
-"""Recovering the ring after too many members are gone for good."""
+"""Recovering the ring after too many members are gone for good, or after it has split."""
 
 import msgspec
 
-from dynafs.api.result import ResultWithKeys
+from dynafs.api.result import Result, ResultWithKeys
 from dynafs.api.scalars import Address, Count, NodeName
 
 
@@ -39,3 +39,17 @@ class RecoveryPlan(ResultWithKeys, frozen=True):
     is_under_way: bool
     partitions_undecodable: Count = 0
     ends_code: bool = False
+
+
+class RingChoice(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """node: of the side of a split ring to go on with."""
+
+    node: NodeName
+
+
+class ChosenRing(Result, frozen=True):
+    """The ring that has ended a split."""
+
+    seen_by: str
+    version: Count
+    members: list[str]

@@ -15,6 +15,7 @@ from dynafs.cli.operating.coding import conversion_in_words, tolerance_in_words
 from dynafs.cli.operating.healing import add_healing_commands
 from dynafs.cli.operating.progress import progress_in_words
 from dynafs.cli.operating.recovery import recover
+from dynafs.cli.operating.ring_choice import choose
 from dynafs.cli.operating.staging import add_staging_commands
 from dynafs.cli.operating.transition import add_transition_commands
 from dynafs.cli.operating.trust import add_trust_commands
@@ -278,3 +279,4 @@ add_transition_commands(ring_app)
 add_trust_commands(ring_app)
 add_healing_commands(ring_app)
 ring_app.command()(recover)
+ring_app.command()(choose)

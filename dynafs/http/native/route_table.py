@@ -47,7 +47,7 @@ from dynafs.api.operating.placement import Explanation, Places
 from dynafs.api.operating.ring import Ring, RingHistory, RingOwners, RingPlan, RingStatus, RingTransfers
 from dynafs.api.operating.ring_changes import ExpelledNode, RingChange, RingCommit, TrustedNode
 from dynafs.api.operating.ring_keys import RingKeys
-from dynafs.api.operating.ring_recovery import RecoveryCommit, RecoveryNodes, RecoveryPlan
+from dynafs.api.operating.ring_recovery import ChosenRing, RecoveryCommit, RecoveryNodes, RecoveryPlan, RingChoice
 from dynafs.api.operating.status import ClusterStatus
 from dynafs.api.outcomes import Outcome
 from dynafs.api.policies import AccessAnswer, AccessQuestion, PathAccess, PolicyDraft, PolicyProblems, PolicyText
@@ -338,6 +338,8 @@ RECOVERY = Resource(RecoveryRoutes, (
           RecoveryPlan, takes=JsonBody(RecoveryNodes, '{"nodes": {"n4": "", "n5": ""}}'), is_inquiry=True),
     Route("POST", "/v1/ring/recover", Action.OPERATE, RecoveryRoutes.commit, "Build a new ring from the survivors",
           RecoveryPlan, takes=JsonBody(RecoveryCommit, '{"hash": "0123456789abcdef", "nodes": {"n4": "", "n5": ""}}')),
+    Route("POST", "/v1/ring/choose", Action.OPERATE, RecoveryRoutes.choose, "End a split of the ring with one side",
+          ChosenRing, takes=JsonBody(RingChoice, '{"node": "n1"}')),
 ))  # fmt: skip
 
 NODES = Resource(NodeRoutes, (

@@ -125,7 +125,7 @@ class SimNode:
             self.peers = SimPeers(life, world.network, others, settings.timeouts, settings.limits.peer_calls_max)
             self.peers.on_met = lambda peer: announced.learn(peer, world.nodes[peer].announced.for_hello())
         disk = DiskHistory(self.store, self.platter.generation or f"g{self.generation}")
-        register = RingRegister(RingState.first(world.founded), self.store, self.clock, disk)
+        register = RingRegister(self.name, RingState.first(world.founded), self.store, self.clock, disk)
         self.membership = Liveness(
             self.name, register, self.peers.is_up, lambda: self.peers.wire_versions, self.peers.links
         )

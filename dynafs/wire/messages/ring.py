@@ -149,7 +149,7 @@ class NodeStatus(Message, frozen=True):
     peers if its disk went back in time. reaped_ms: time of the newest tombstone that it has reaped, None if unknown.
     is_full: whether it refuses new files for lack of space. location: its node.machine and node.disk.
     backend_problem: why it cannot code chunks; only if the request has `needs_forms`. waits_for_room: its disk is too
-    full for what it gains in the ring change.
+    full for what it gains in the ring change. lost_before: see `DiskHistory`; 0 before wire version 8.
     """
 
     version: int
@@ -174,6 +174,7 @@ class NodeStatus(Message, frozen=True):
     backend_problem: str = ""
     waits_for_room: bool = False
     master_key: MasterKeyStatus = MasterKeyStatus()
+    lost_before: int = 0
 
 
 class AskStatus(Question[NodeStatus], frozen=True):

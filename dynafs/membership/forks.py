@@ -1,0 +1,72 @@
+"""What a node does with the ring state of a peer: adopt it, ignore it, merge it, or stop until an operator chooses.
+
+A node that knows of a rival serves nothing and does not vote, so neither side acts on the other's data by a placement
+that may be the wrong one. It forgets its rivals at a restart, and finds those that are still there at once.
+"""
+
+from dynafs.errors import ChangeRefused
+from dynafs.observe.events import get_logger
+from dynafs.ring.descent import Relation, relation
+from dynafs.ring.merge import merged, prevailing
+from dynafs.ring.transition import RingState
+
+log = get_logger()
+
+
+class Forks:
+    """Compares the ring states of one node's peers with its own."""
+
+    def __init__(self, me: str) -> None:
+        self._me = me
+        #: {peer: its state}, if that has forked from this node's and neither prevails
+        self.rivals: dict[str, RingState] = {}
+        #: the nodes that had this node's state or an earlier one when they were last heard
+        self.own_side = {me}
+
+    def successor(self, mine: RingState, theirs: RingState, peer: str) -> RingState | None:
+        """Return the state that this node must adopt, None to keep its own. peer: who has the other one, if known."""
+        found = relation(theirs, to=mine)
+        winner = prevailing(mine, theirs) if found is Relation.FORKED else mine
+        if winner is None:
+            self._note_rival(peer, theirs)
+            return None
+        if peer:
+            self.rivals.pop(peer, None)
+            self.own_side.add(peer)
+        if found is not Relation.FORKED:
+            return theirs if found is Relation.LATER else None
+        log.warning("ring.merged", peer=peer, own_version=mine.version, peer_version=theirs.version)
+        return merged(mine, theirs) if winner is mine else merged(theirs, mine)
+
+    def _note_rival(self, peer: str, theirs: RingState) -> None:
+        if not peer:
+            return
+        if peer not in self.rivals:
+            log.warning("ring.split", peer=peer, peer_version=theirs.version)
+        self.rivals[peer] = theirs
+        self.own_side.discard(peer)
+
+    def chosen(self, mine: RingState, node: str) -> RingState:
+        """Return the state that ends a split with the placement of a node's side. Raises ChangeRefused."""
+        doing = f"choose {node}"
+        if not self.rivals:
+            raise ChangeRefused(doing, f"not needed: {self._me} knows of no other ring")
+        if node not in self.rivals and node not in self.own_side:
+            known = ", ".join(sorted({*self.rivals, *self.own_side}))
+            raise ChangeRefused(doing, f"the ring of {node} is not known here; name one of {known}")
+        state = self.rivals.get(node, mine)
+        for other in (mine, *self.rivals.values()):
+            match relation(other, to=state):
+                case Relation.FORKED:
+                    state = merged(state, other)
+                case Relation.LATER:
+                    state = other
+        return state
+
+    def on_changed(self, state: RingState) -> None:
+        """Forget the rivals that this node's new state has settled with."""
+        self.rivals = {
+            peer: theirs
+            for peer, theirs in self.rivals.items()
+            if relation(theirs, to=state) is Relation.FORKED and prevailing(state, theirs) is None
+        }

@@ -1,0 +1,115 @@
+"""Descent: whether one ring state follows from another.
+
+Problem: consensus gives every version one state only while a majority keeps its disks. A majority that starts on empty
+disks or on snapshots decides versions again, and so do the lost members of a recovery. A higher number then proves
+nothing.
+
+Rule: every decision lists its ancestors by marks, which are hashes of their contents. A state is later than another
+only if it lists that one, or if its list does not reach back so far and it lacks nothing that cannot be taken back.
+Two states of which neither is later have forked (`ring.merge`).
+
+Nodes before wire version 8 drop the list when they propose or pass on a state. So it is no part of a state's identity,
+and a mark covers only what all nodes keep that may hold the state.
+
+Alternatives: an id of the founding would tell two foundings apart, but not two histories of one cluster.
+"""
+
+from dataclasses import replace
+from enum import Enum
+
+from blake3 import blake3
+
+from dynafs.ring.ring import Ring
+from dynafs.ring.store_keys import MARK_SIZE_BYTES
+from dynafs.ring.transition import Ancestor, RingState
+
+#: Ancestors that a state lists; the oldest are dropped first. Each takes about 30 bytes.
+ANCESTORS_MAX = 256
+#: The flags of a state that no decision clears. Each switches a guard on, or keeps out nodes that lack one.
+LASTING_FLAGS = (
+    "has_raised_n",
+    "has_history",
+    "has_policies",
+    "has_used_code",
+    "has_wire_6",
+    "has_wire_7",
+    "has_wire_8",
+)
+
+
+class Relation(Enum):
+    """What a state is to another one."""
+
+    SAME = "same"
+    EARLIER = "earlier"
+    LATER = "later"
+    FORKED = "forked"
+
+
+def relation(state: RingState, to: RingState) -> Relation:
+    """Return what a state is to another one."""
+    if state.version == to.version:
+        return Relation.SAME if mark_of(state) == mark_of(to) else Relation.FORKED
+    if state.version > to.version:
+        return Relation.LATER if _descends(state, to) else Relation.FORKED
+    return Relation.EARLIER if _descends(to, state) else Relation.FORKED
+
+
+def _descends(later: RingState, earlier: RingState) -> bool:
+    if later.descent and later.descent[0].version <= earlier.version:
+        mark = mark_of(earlier)
+        return any(one.mark == mark for one in later.descent)
+    if earlier.descent and not set(earlier.unmet).issuperset(later.unmet):
+        return False
+    has_flags = all(getattr(later, flag) for flag in LASTING_FLAGS if getattr(earlier, flag))
+    return has_flags and len(later.store_keys.wrapped) >= len(earlier.store_keys.wrapped)
+
+
+def following(before: RingState, proposed: RingState, unmet: tuple[str, ...]) -> RingState:
+    """Return a proposal with its descent. unmet: see `RingState`."""
+    return replace(proposed, descent=lineage(before)[-ANCESTORS_MAX:], unmet=unmet)
+
+
+def lineage(state: RingState) -> tuple[Ancestor, ...]:
+    """Return the known ancestors of a state and the state itself, oldest first."""
+    key_sets = tuple(one.mark for one in state.store_keys.sets)
+    return (*state.descent, Ancestor(state.version, mark_of(state), layout_of(state), key_sets))
+
+
+def key_sets_seen(state: RingState) -> set[bytes]:
+    """Return the marks of the sets of store keys that a state has, or that a rotation or an operator has ended."""
+    return {mark for one in lineage(state) for mark in one.key_sets}
+
+
+def mark_of(state: RingState) -> bytes:
+    """Return what identifies a state."""
+    keys, store_keys = state.keys, state.store_keys
+    return _hashed(
+        state.version,
+        state.step.value,
+        state.epoch_max,
+        state.ring.digest,
+        state.newest.digest,
+        [(one.kind, one.node, one.by, one.weight, one.zone, one.copies, one.code) for one in state.staged],
+        sorted(keys.pinned.items()),
+        sorted(keys.expelled),
+        [getattr(state, flag) for flag in LASTING_FLAGS],
+        sorted((node, one.since_ms, one.returning_at) for node, one in state.away.items()),
+        state.is_healing if state.has_wire_7 else None,
+        [one.mark for one in store_keys.sets],
+        store_keys.current_id,
+        store_keys.is_for_all,
+    )
+
+
+def layout_of(state: RingState) -> bytes:
+    """Return a mark of what operators have chosen for the rings of a state. Self-healing does not change it."""
+    return _hashed(_chosen(state.ring), _chosen(state.newest))
+
+
+def _chosen(ring: Ring) -> object:
+    return ring.n, ring.code, sorted((one.node, one.zone, float(one.weight)) for one in ring.members)
+
+
+def _hashed(*parts: object) -> bytes:
+    return blake3(repr(parts).encode()).digest(MARK_SIZE_BYTES)
