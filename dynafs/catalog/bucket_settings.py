@@ -11,11 +11,12 @@ from collections import OrderedDict
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
-from dynafs.catalog.buckets import CREATED, Buckets, created_ms
+from dynafs.catalog.buckets import Buckets
 from dynafs.coordinator.commit import UNSTAMPED, Committer
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import NotFound, OutcomeUnknown, Overloaded, PreconditionFailed, QuorumError, RequestInvalid
 from dynafs.files import FileName, Version, VersionKind
+from dynafs.files.bucket_fields import CREATED, created_ms
 from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
 from dynafs.files.write_condition import WriteCondition
 from dynafs.jobs.tasks import SharedTasks

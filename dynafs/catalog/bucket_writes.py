@@ -21,6 +21,7 @@ from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer
 from dynafs.ring.transition import RingState
 from dynafs.wire.messages import CloseBucket, Stored
+from dynafs.wire.messages.operations import DropBuckets
 
 
 class BucketWrites:
@@ -38,8 +39,13 @@ class BucketWrites:
         self.missed_switches = 0
 
     def register(self, dispatcher: Dispatcher) -> None:
-        """Answer peers that delete a bucket."""
+        """Answer peers that delete a bucket, and those that bring buckets back."""
         dispatcher.register(CloseBucket, lambda _, request, _body: self._close(request.bucket))
+        dispatcher.register(DropBuckets, lambda _, _request, _body: self._drop_all())
+
+    def _drop_all(self) -> Answer[Stored]:
+        self.buckets.drop_all()
+        return Answer(Stored())
 
     def of(self, bucket: str, *, is_new: bool = True) -> "BucketWrite":
         """Return the context of a request that writes files of a bucket. is_new: create the bucket if it does not

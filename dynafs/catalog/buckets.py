@@ -30,6 +30,7 @@ from dynafs.errors import (
     ReadQuorumLost,
 )
 from dynafs.files import BucketPolicy, FileName, Record, StoredPolicy, Version, VersionKind, acls
+from dynafs.files.bucket_fields import CREATED, GUESSED, created_ms
 from dynafs.files.name import ROWS_PREFIX, SYSTEM_BUCKETS
 from dynafs.files.notifications import CHANGING, Rules, rules_of
 from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
@@ -49,15 +50,8 @@ CACHED_MAX = 10_000
 CLOSING_MS_MAX = 30_000
 #: In the metadata of a bucket's record: id of the access key that made the bucket, if it was one.
 MAKER = "maker"
-#: In the metadata of a bucket's record, once the record was replaced: Unix milliseconds of the bucket's creation.
-CREATED = "created_unix_ms"
 #: In the metadata of a bucket's record while its access policy may have a Deny; see `policies`.
 GUARD = "policy_guard"
-
-
-def created_ms(version: Version) -> int:
-    """Return when a bucket was created. version: of its record."""
-    return int(version.metadata.get(CREATED, version.stamp.wall_ms))
 
 
 class _Known(NamedTuple):
@@ -352,9 +346,8 @@ class Buckets:
         stored = _in_effect(policy, policy.n) if policy.n == self._founding.n else policy
         # With its own id, a late change of an earlier bucket of this name cannot replace the settings.
         upload_id = self._clock.random_bytes(UPLOAD_ID_SIZE_BYTES) if settings else b""
-        draft = Version(
-            UNSTAMPED, VersionKind.FILE, upload_id, metadata=dict(settings), inline=msgspec.json.encode(stored)
-        )
+        metadata = {**settings, GUESSED: "true"} if self._cluster.unmet else dict(settings)
+        draft = Version(UNSTAMPED, VersionKind.FILE, upload_id, metadata=metadata, inline=msgspec.json.encode(stored))
         try:
             await self._committer.commit_if(key, draft, IF_ABSENT, self.own_quorum)
         except (PreconditionFailed, OutcomeUnknown):

@@ -7,13 +7,14 @@ from typing import NamedTuple
 
 from dynafs.access import Action
 from dynafs.catalog.bucket_settings import BucketSettings
-from dynafs.catalog.buckets import Buckets, created_ms
+from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.point_in_time import Moment, PastReader, no_history
 from dynafs.catalog.versions import START, ListedVersion, Position, VersionLister, VersionListing
 from dynafs.coordinator.history.clocks import OwnerClocks
 from dynafs.errors import BucketStateInvalid, Forbidden, NotFound, RequestInvalid, Unauthorized
 from dynafs.events.event import Actor, FindActor
 from dynafs.files import FileName
+from dynafs.files.bucket_fields import created_ms
 from dynafs.files.lifecycle import Lifecycle
 from dynafs.gateway.files import FileGateway
 from dynafs.gateway.requests import NO_OVERRIDE

@@ -10,11 +10,11 @@ The sender keeps what was refused (`rescue`), and cannot join again before it ha
 Tested by the scenarios in `sim.scenarios.former_members`, and with real nodes in `tests/recovery`.
 """
 
-from dynafs.catalog.buckets import created_ms
 from dynafs.config import Settings
 from dynafs.coordinator.records import ReplicatedRecords
 from dynafs.errors import RingOutdated
 from dynafs.files import FileName, Record, Version
+from dynafs.files.bucket_fields import created_ms
 from dynafs.files.history.upkeep import may_be_deleted
 from dynafs.files.name import SYSTEM_BUCKETS
 from dynafs.membership import DiskHistory

@@ -39,6 +39,7 @@ from dynafs.observe.supervision import supervised
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ring import leaves_per_partition
 from dynafs.wire.messages import PulledRecords, PullRecords
+from dynafs.wire.messages.operations import DropBuckets
 
 log = get_logger()
 
@@ -154,6 +155,8 @@ class Refill:
         return left_s if self._disk.is_lost and left_s > TIMER_ERROR_S else 0.0
 
     def _can_pull(self, node: str) -> bool:
+        if self._consensus.is_split:
+            return False  # what this node owns is not decided
         return node not in self._disk.pulled and self._cluster.is_up(node) and not self._wait_left_s()
 
     def _is_enough(self) -> bool:
@@ -178,7 +181,15 @@ class Refill:
         elif self._cluster.is_member and self._cluster.view.ring.epoch == 1:
             # Reaping needs every member, so none precedes a founder's first disk.
             await self._disk.note_reaped(0)
+        was_rolled_back = self._disk.is_rolled_back
         await self._disk.complete()
+        if was_rolled_back:
+            # They may have cached a bucket that was made again while this disk was missing, without its Deny.
+            await asyncio.gather(*map(self._drop_buckets_at, (self._cluster.me, *self._cluster.others)))
+
+    async def _drop_buckets_at(self, node: str) -> None:
+        with suppress(DynafsError):  # it starts without a cache, or drops it when it returns
+            await self._cluster.call(node, DropBuckets())
 
     async def _pull(self, node: str) -> None:
         leaves = await self._wanted_leaves(node) if self._disk.is_lost else b""

@@ -7,8 +7,11 @@ bring a file into a deleted bucket, or overwrite a locked one.
 Rule: the node merges what the other owners have into each record that differs from theirs. A version that none of them
 holds then stays, like any failed write, and so does an acknowledged one whose other copy was lost with a disk. It is
 withdrawn only for a reason such as those above, and only if all other owners confirm that they lack it, which shows
-that it was never acknowledged. Their quorum first takes over whatever it had replaced here. An owner that has lost its
-disk can confirm nothing, so the store is set aside then.
+that it was never acknowledged. Their quorum first takes over whatever it had replaced here.
+
+An owner that has lost its disk since the version was written can confirm nothing, even once it is refilled: this may be
+the last copy. The version is then withdrawn only if it would destroy a version that the others hold, or if another
+owner confirms it for a bucket or chunks that are gone. The store is set aside first.
 
 Buckets that acknowledge writes at few nodes (`QuorumPolicy.may_hide`) are not deleted or switched meanwhile, and lose
 only the chunks of versions that an owner has replaced. Nothing is withdrawn in them: a chunk that seems gone may be on
@@ -25,9 +28,10 @@ from typing import NamedTuple
 
 import msgspec
 
-from dynafs.catalog.buckets import Buckets, created_ms
+from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.commit_modes import CommitModes
 from dynafs.causality.stamp import hybrid_time
+from dynafs.causality.version_set import covers
 from dynafs.contents.claims import Claim, Claims
 from dynafs.contents.files import FileReader
 from dynafs.contents.references import all_chunk_ids
@@ -46,6 +50,7 @@ from dynafs.errors import (
     failure_code,
 )
 from dynafs.files import FileName, Record, Version
+from dynafs.files.bucket_fields import created_ms
 from dynafs.files.history.upkeep import is_reapable
 from dynafs.files.name import SYSTEM_BUCKETS, file_key
 from dynafs.files.version import EMPTY
@@ -57,9 +62,10 @@ from dynafs.membership import DiskHistory, RingConsensus
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
 from dynafs.ports import Store
+from dynafs.replica.remade_buckets import merge_records
 from dynafs.ring import file_hash
 from dynafs.storage.index.stored import stored_record
-from dynafs.wire.messages import CompareRecords, ReadRecord
+from dynafs.wire.messages import AskStatus, CompareRecords, ReadRecord
 from dynafs.wire.records import decode_record, encode_record, record_digest
 
 log = get_logger()
@@ -97,6 +103,15 @@ class _Others(NamedTuple):
     def silent(self) -> dict[str, str]:
         """The failures of owners that may have the record. One that refills has lost it."""
         return {node: code for node, code in self.failures.items() if code != ReplicaIncomplete.code}
+
+
+class _Objection(NamedTuple):
+    """Why a version must not come back. is_harmful: it would destroy a version that the other owners hold.
+    is_void: its bucket or its chunks are gone."""
+
+    reason: str
+    is_harmful: bool = False
+    is_void: bool = False
 
 
 class ReturnReview:
@@ -150,7 +165,7 @@ class ReturnReview:
             except DynafsError as error:
                 failures[node] = failure_code(error)
             else:
-                record = record.merge(decode_record(answer.body)).resolved()
+                record = merge_records(key, record, decode_record(answer.body))
                 replied.append(node)
         others, readers = _Others(record, replied, failures), view.readers(file_hash(key))
         r = self._services.buckets.own_quorum.at(len(readers)).r
@@ -160,30 +175,39 @@ class ReturnReview:
         return others
 
     async def _review(self, key: bytes) -> None:
-        others, reason = await self._ask_others(key), ""
+        others = await self._ask_others(key)
         try:
+            own = stored_record(self._store.latest_record(key))
             await self._take(key, others.record)
             held = stored_record(self._store.latest_record(key))
         except Promised:
-            held, reason = EMPTY, "the other owners have replaced it"
+            replaced = _Objection("the other owners have replaced it", is_harmful=True)
+            await self._withdraw(key, self._store.latest_record(key), others, replaced, own.time_max)
+            return
         except StoreCorrupt:
             return  # it cannot spread, and the store has logged it
         judged = self._store.latest_record(key)
-        for version in held.versions:
-            if not reason and version.stamp not in others.record.stamps:
-                reason = await self._objection(key, version, others)
-        if reason:
-            await self._withdraw(key, judged, others, reason)
+        for version in (one for one in held.versions if one.stamp not in others.record.stamps):
+            if objection := await self._objection(key, version, own, others):
+                await self._withdraw(key, judged, others, objection, version.stamp.time)
+                return
 
     async def _take(self, key: bytes, record: Record) -> None:
         if record.versions and (stored := merge_pulled(self._services.merge, "", key, encode_record(record))):
             await stored
 
-    async def _withdraw(self, key: bytes, judged: bytes, others: _Others, reason: str) -> None:
-        """Remove the local record. Anti-entropy brings that of the other owners."""
+    async def _withdraw(self, key: bytes, judged: bytes, others: _Others, objection: _Objection, time: int) -> None:
+        """Remove the local record, unless it may be a last copy. Anti-entropy brings that of the other owners.
+
+        time: the hybrid time of the version in question.
+        """
         if others.silent:
             raise ReadQuorumLost(len(self._owners(key)), others.replied, others.silent)
-        if others.failures or self._services.disk.is_rolled_back:
+        confirming = [node for node in others.replied if await self._lost_before(node) <= time]
+        is_confirmed = not others.failures and confirming == others.replied
+        if not (is_confirmed or objection.is_harmful or (objection.is_void and confirming)):
+            return
+        if not is_confirmed or self._services.disk.is_rolled_back:
             # With a lost or restored disk among the owners, nothing shows that the version was never acknowledged.
             await self._services.set_aside()
         if not others.failures:
@@ -194,34 +218,48 @@ class ReturnReview:
             await self._review(key)
             return
         await self._store.put_record(key, b"")
-        log.warning("record.withdrawn", key=file_key(key).decode(errors="replace"), reason=reason)
+        log.warning("record.withdrawn", key=file_key(key).decode(errors="replace"), reason=objection.reason)
 
-    async def _objection(self, key: bytes, version: Version, others: _Others) -> str:
-        """Return why a version that only this node has must not come back, empty if it may. Raises DynafsError."""
+    async def _lost_before(self, node: str) -> int:
+        return (await self._cluster.call(node, AskStatus())).message.lost_before
+
+    async def _objection(self, key: bytes, version: Version, own: Record, others: _Others) -> _Objection | None:
+        """Return why a version that only this node has must not come back, None if it may. Raises DynafsError.
+
+        own: this node's record before the review.
+        """
+        theirs = others.record.newest
         name, buckets, skew_ms = FileName.from_key(key), self._services.buckets, self._services.max_clock_skew_ms
         if name.file.bucket and name.file.bucket not in SYSTEM_BUCKETS:
             if (bucket := await self._bucket(name.file.bucket)) is None:
-                return ""  # like a recovery, keep the files of a bucket whose record is lost
+                return None  # like a recovery, keep the files of a bucket whose record is lost
             if not bucket.is_file or version.stamp.wall_ms + skew_ms < created_ms(bucket):
-                return "" if is_reapable(version) else "its bucket was deleted"
+                return None if is_reapable(version) else _Objection("its bucket was deleted", is_void=True)
             state = buckets.state_of(bucket)
             if buckets.quorum(state.policy).may_hide(buckets.own_quorum, self._cluster.view.n):
-                return ""
+                return None
             # This node's clock may have been behind the floor. But beside a lost disk, the version may be a good one.
             margin = 0 if others.failures != others.silent else hybrid_time(skew_ms)
             is_late = version.stamp.time + margin > state.versioning.floor
             if state.versioning.is_versioned and version.history is None and not name.is_row and is_late:
-                return "its bucket keeps history now"
+                has_history = theirs is not None and theirs.history is not None
+                return _Objection("its bucket keeps history now", is_harmful=has_history)
         if version.lineage is not None and self._cluster.me not in self._cluster.owners(file_hash(key)):
             # An owner has refilled without this node, perhaps, and lost the promise that the write relied on.
-            return "its condition may no longer hold"
+            is_overtaken = theirs is not None and not covers(own.context, theirs.stamp)
+            return _Objection("its condition may no longer hold", is_harmful=is_overtaken)
+        return await self._objection_to_chunks(key, version, others)
+
+    async def _objection_to_chunks(self, key: bytes, version: Version, others: _Others) -> _Objection | None:
         try:
-            return "" if await self._claim(key, version) else "its chunks were collected"
+            if await self._claim(key, version):
+                return None
         except WriteQuorumLost as error:
             # Beside a lost disk, the version may be a good one, and worth the wait.
             if others.failures or StoreFull.code not in error.failures.values():
                 raise
-            return "the other owners have no room for its chunks"
+            return _Objection("the other owners have no room for its chunks")
+        return _Objection("its chunks were collected", is_harmful=bool(others.record.files), is_void=True)
 
     async def _bucket(self, name: str) -> Version | None:
         """Return the record of a bucket, which may be a tombstone; None if too few owners know. Raises DynafsError
@@ -230,7 +268,8 @@ class ReturnReview:
         others, r = await self._ask_others(key), services.buckets.own_quorum.at(view.n).r
         record, count = others.record, len(others.replied)
         if count < r and self._cluster.me in view.readers(file_hash(key)):
-            record, count = record.merge(stored_record(self._store.latest_record(key))), count + 1
+            record = merge_records(key, record, stored_record(self._store.latest_record(key)))
+            count += 1
         if (version := record.newest) is None or count < r:
             return None
         if not version.is_file:

@@ -6,8 +6,8 @@ confirmed write, so the disk cannot simply be emptied.
 Rule: every node stores the stamp of the newest tombstone that it has reaped. A newer version is no zombie, since its
 tombstone would still exist. An older one is if an owner with an intact disk knows neither it nor an earlier version,
 and no such owner holds it. A full disk accepts tombstones but no files, so it is evidence only if all other owners are
-intact. Without evidence, everything stays. The whole store is set aside before the first removal. Delete markers
-and noncurrent versions count as files here.
+intact. An owner that has lost its disk since this one was last used is no evidence at all. Without evidence, everything
+stays. The whole store is set aside before the first removal. Delete markers and noncurrent versions count as files.
 
 Tested by the scenarios in `sim.scenarios.rollback`, and with real nodes in `tests/recovery`.
 """
@@ -63,6 +63,9 @@ class ZombieSweep:
 
     async def run(self) -> None:
         """Go through all records. Needs every peer. Raises DynafsError; the next call resumes."""
+        # A disk that was set up without the others has their ring to learn first.
+        if not set(await self._rescue.checked_peers()).issuperset(self._cluster.witnesses):
+            raise ReplicaIncomplete(self._cluster.witnesses)
         intact, reaped_ms = await self._survey()
         while intact:
             page = await self._store.scan_records(self._after, PAGE_RECORDS)
@@ -71,8 +74,9 @@ class ZombieSweep:
             if page.after is None:
                 break
             self._after = page.after
-        if self._cluster.view.state.has_wire_7:
-            # This node may have been out, and the disk may hold again what its return has withdrawn.
+        if (state := self._cluster.view.state).has_wire_7 or state.has_history:
+            # This node may have been out, and the disk may hold again what its return has withdrawn. Or it has written
+            # files without knowing that their bucket keeps history.
             await self._review()
         await self._disk.note_swept()
         log.info("node.swept", removed=self._removed, intact=list(intact))
@@ -101,7 +105,11 @@ class ZombieSweep:
         for key, _ in rows:
             owners = [node for node in view.readers(file_hash(key)) if node != self._cluster.me]
             theirs = {node: copies[node][key] for node in owners if node in intact}
-            evidence = [one for node, one in theirs.items() if len(theirs) == len(owners) or not intact[node].is_full]
+            evidence = [
+                one
+                for node, one in theirs.items()
+                if self._has_kept_its_disk(intact[node]) and (len(theirs) == len(owners) or not intact[node].is_full)
+            ]
             old = _old_files(self._store.latest_record(key), reaped_ms)
             if found := [version for version in old if _is_zombie(version, theirs.values(), evidence, reaped_ms)]:
                 zombies[key] = found
@@ -109,6 +117,10 @@ class ZombieSweep:
             await (self._rescue.keep_old_disk() if self._cluster.is_member else self._rescue.keep())
         self._removed += len(zombies)
         await asyncio.gather(*(self._remove(key, versions) for key, versions in zombies.items()))
+
+    def _has_kept_its_disk(self, peer: NodeStatus) -> bool:
+        """A peer that has lost its disk meanwhile may have been refilled while this one, the last copy, was away."""
+        return peer.lost_before <= self._disk.used_until
 
     async def _read_copies(self, node: str, rows: Sequence[tuple[bytes, bytes]], view: RingView) -> dict[bytes, Record]:
         """Return a peer's records of those keys that it owns."""

@@ -21,6 +21,7 @@ from dynafs.replica.digests import RecordDigests
 from dynafs.replica.fence import Fence
 from dynafs.replica.hints import HintBook
 from dynafs.replica.promises import PromiseBook
+from dynafs.replica.remade_buckets import merge_records
 from dynafs.replica.stamps import StampSource
 from dynafs.storage.index.stored import decode_stored, stored_record
 from dynafs.wire.messages import (
@@ -220,7 +221,7 @@ class RecordService:
         if incoming.absorbs(held):
             stored = self._store.put_record(key, data, hint, is_forced=is_forced)
             return self._releasing(stored, key, held.versions, incoming)
-        merged = held.merge(incoming).resolved()
+        merged = merge_records(key, held, incoming)
         stored = self._store.put_record(key, encode_record(merged), hint, is_forced=is_forced)
         return self._releasing(stored, key, (*held.versions, *incoming.versions), merged)
 

@@ -7,8 +7,8 @@ from aiohttp import web
 
 from dynafs.access import Action
 from dynafs.catalog.bucket_settings import stored_setting
-from dynafs.catalog.buckets import created_ms
 from dynafs.errors import BucketNotEmpty, NotFound
+from dynafs.files.bucket_fields import created_ms
 from dynafs.files.name import S3_BUCKET_PATTERN
 from dynafs.files.tags import BUCKET_TAGS_MAX
 from dynafs.files.tags import SETTING as TAGS

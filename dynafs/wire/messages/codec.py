@@ -34,6 +34,7 @@ from dynafs.wire.messages.operations import (
     CountCopies,
     DrainCommits,
     Drained,
+    DropBuckets,
     OperatorRequest,
     Report,
     ReportRequest,
@@ -117,6 +118,7 @@ Request = (
     | PollEvents
     | CloseBucket
     | DrainCommits
+    | DropBuckets
     | AskAbsences
     | ReportFailedDisk
 )

@@ -135,6 +135,12 @@ class DrainCommits(Question[Drained], frozen=True):
     bucket: str
 
 
+class DropBuckets(Question[Stored], frozen=True):
+    """Drop all buckets from the cache: the sender's disk has brought records back that the others had lost."""
+
+    since: ClassVar[int] = 8
+
+
 #: Commands from operators, and what they read.
 OperatorRequest = SetDraining | RestartNode | LimitJob | CheckRestart
 ReportRequest = ReadActivity | ReadAudit | ReadKeyUses | ReadJobs | ControlJob | ReadHealth | ShareLedger

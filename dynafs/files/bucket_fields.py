@@ -1,0 +1,13 @@
+"""The fields in the metadata of a bucket's record that say where the bucket comes from."""
+
+from dynafs.files.version import Version
+
+#: Once the record was replaced: Unix milliseconds of the bucket's creation.
+CREATED = "created_unix_ms"
+#: Present if the bucket was created while the cluster had a founder that it had never met.
+GUESSED = "founded_without_member"
+
+
+def created_ms(version: Version) -> int:
+    """Return when a bucket was created. version: of its record."""
+    return int(version.metadata.get(CREATED, version.stamp.wall_ms))
