@@ -1,20 +1,30 @@
 """Which nodes the cluster trusts: operators approve the key of a node, and expel nodes that were stolen."""
 
 import asyncio
-from collections.abc import Callable
+from contextlib import suppress
+
+import msgspec
 
 from dynafs.api.operating.status import Problem
 from dynafs.config import TimeoutSettings
-from dynafs.errors import ChangeRefused, NotFound, RequestInvalid, RingUndecided
+from dynafs.errors import ChangeRefused, DynafsError, NotFound, RequestInvalid, RingUndecided
 from dynafs.jobs.job import JobRegistry
 from dynafs.membership import RingConsensus
+from dynafs.membership.cluster import Cluster
+from dynafs.membership.facts import put_fact_soon
 from dynafs.membership.peer_keys import PeerKeys
-from dynafs.ports import Clock
+from dynafs.peers.dispatcher import Dispatcher
+from dynafs.ports import Answer, Clock, Store
 from dynafs.ring.names import checked_node
 from dynafs.ring.node_keys import NO_KEY, fingerprint
 from dynafs.ring.transition import RingState
+from dynafs.storage.index.stored import decode_stored
+from dynafs.wire.messages import Stored
+from dynafs.wire.messages.operations import AcceptKey
 
 SALT_SIZE_BYTES = 16
+#: The keys that wait to be pinned. That takes until a dead member is replaced, so they must outlast a restart.
+PROVISIONAL_FACT = "provisional_keys"
 
 
 class NodeTrust:
@@ -22,19 +32,25 @@ class NodeTrust:
 
     def __init__(
         self,
-        me: str,
+        cluster: Cluster,
         consensus: RingConsensus,
         keys: PeerKeys,
+        store: Store,
         clock: Clock,
-        is_up: Callable[[str], bool],
         jobs: JobRegistry,
         timeouts: TimeoutSettings,
     ) -> None:
-        """is_up: whether this node is connected to a node with the key that the ring accepts."""
-        self._me, self._consensus, self._keys, self._clock, self._is_up = me, consensus, keys, clock, is_up
-        self._jobs = jobs
+        self._me, self._cluster, self._consensus, self._keys = cluster.me, cluster, consensus, keys
+        self._store, self._clock, self._jobs = store, clock, jobs
         # A refused node that is still running retries within this time.
         self._retry_s = timeouts.connect_s + 3 * timeouts.reconnect_max_s
+        if (stored := store.fact(PROVISIONAL_FACT)) is not None:
+            accepted = decode_stored("provisional keys", msgspec.msgpack.Decoder(list[AcceptKey]).decode, stored)
+            keys.provisional |= {one.node: one.key for one in accepted if self._applies(one)}
+
+    def register(self, dispatcher: Dispatcher) -> None:
+        """Answer members that pass on an operator's order."""
+        dispatcher.register(AcceptKey, lambda _, request, _body: self._accept(request))
 
     @property
     def fingerprints(self) -> dict[str, str]:
@@ -65,13 +81,13 @@ class NodeTrust:
             )
             for node, key in self.refused().items()
         ]
-        return refused + [
-            Problem(
-                "warning",
-                f"the new key of {node} is accepted by {self._me} only, until all members are connected to it",
-            )
-            for node in self.provisional
-        ]
+        return refused + [self._unpinned(node) for node in self.provisional]
+
+    def _unpinned(self, node: str) -> Problem:
+        text = f"the new key of {node} is accepted, but too few members can vote to pin it"
+        if older := [one for one in self._cluster.known_older(AcceptKey.since) if one != node]:
+            text += f"; the release of {', '.join(older)} accepts it only by a command sent to its own address"
+        return Problem("warning", text)
 
     def command_for(self, node: str) -> str:
         """Return the command that accepts a running node whose key is refused, empty for any other node."""
@@ -90,7 +106,7 @@ class NodeTrust:
         state = self._consensus.state
         if state.keys.is_expelled(node) and node not in state.newest.zones:
             return "Stop it. To use its machine again, start it with an empty data directory and a new node.name"
-        if self._is_up(node):
+        if self._cluster.is_up(node):
             # To accept the other key would shut out the member.
             return f"{node} itself is up, so another node was started with its name: change node.name there"
         return f"If its disk was replaced, accept the new key: `{self.command_for(node)}`"
@@ -119,7 +135,8 @@ class NodeTrust:
     async def trust_key(self, node: str, key: bytes) -> None:
         """Pin another key for a node. Raises RingUndecided.
 
-        If the ring cannot decide without the refused member, this node admits it provisionally, so that it can vote.
+        If the ring cannot decide without the refused member, all running members admit it provisionally, so that it
+        can refill and vote. Raises ChangeRefused if that member is this node.
         """
 
         def step(state: RingState) -> RingState:
@@ -131,5 +148,38 @@ class NodeTrust:
             state = self._consensus.state
             if node not in state.nodes or state.keys.is_expelled(node) or state.keys.pinned.get(node) == key:
                 raise
-            self._keys.provisional[node] = key
+            if node == self._me:
+                raise ChangeRefused(
+                    f"trust {node}", "it cannot accept its own key; send this to another member"
+                ) from None
+            await self._accept_everywhere(self._order(node, key))
+
+    def accept_here(self, node: str, key: bytes) -> None:
+        """Admit a member with a new key at this node, until the ring has pinned it."""
+        self._accept(self._order(node, key))
+
+    def _order(self, node: str, key: bytes) -> AcceptKey:
+        return AcceptKey(node, key, self._consensus.state.keys.pinned.get(node))
+
+    def _applies(self, order: AcceptKey) -> bool:
+        """Return whether the ring has decided nothing about the member's key since an order was given."""
+        state = self._consensus.state
+        is_member = order.node in state.nodes and not state.keys.is_expelled(order.node)
+        return is_member and state.keys.pinned.get(order.node) == order.replaces != order.key
+
+    async def _accept_everywhere(self, order: AcceptKey) -> None:
+        async def send(node: str) -> None:
+            with suppress(DynafsError):  # it goes on reporting the key as refused
+                await self._cluster.call(node, order)
+
+        self._accept(order)
+        await asyncio.gather(*(send(node) for node in self._cluster.others if node != order.node))
+
+    def _accept(self, order: AcceptKey) -> Answer[Stored]:
+        provisional = self._keys.provisional
+        if self._applies(order) and provisional.get(order.node) != order.key:
+            provisional[order.node] = order.key
+            orders = [self._order(node, key) for node, key in provisional.items()]
+            put_fact_soon(self._store, PROVISIONAL_FACT, msgspec.msgpack.encode(orders))
             self._jobs.run_soon("ring")
+        return Answer(Stored())

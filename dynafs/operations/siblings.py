@@ -120,18 +120,21 @@ class Siblings:
                     await asyncio.sleep(WAIT_PAUSE_S)
 
     async def admit(self, siblings: Sequence[Sibling]) -> None:
-        """Do what is left for these nodes, if this is the machine's first running member. Raises DynafsError."""
+        """Accept the keys of replaced disks; the machine's first running member also adds new ones. Raises
+        DynafsError."""
         self._told = siblings
         siblings = [one for one in siblings if one.key]
         cluster, state = self._cluster, self._consensus.state
         members = {one.node: one for one in state.ring.members}
         leader = next((one.node for one in siblings if one.node in members and cluster.is_up(one.node)), None)
-        if leader != cluster.me or not (me := members[cluster.me]).machine:
+        if (me := members.get(cluster.me)) is None or not me.machine:
             return
         for one in siblings:
             is_replaced = one.is_blank and one.node in cluster.view.machines[me.machine] and not cluster.is_up(one.node)
             if is_replaced and state.keys.is_approved(one.node) and state.keys.pinned[one.node] != one.key:
-                await self._trust.trust_key(one.node, one.key)
+                await self._trust_replacement(one, is_leader=leader == cluster.me)
+        if leader != cluster.me:
+            return
         joins = [
             Change("join", one.node, "", me.weight, me.zone, one.address, one.key, machine=me.machine, disk=one.disk)
             for one in siblings if one.can_join and self._is_new(one.node)
@@ -140,6 +143,13 @@ class Siblings:
             await self._join(joins)
         elif any(one.can_join for one in siblings):
             await self._found(joins)
+
+    async def _trust_replacement(self, sibling: Sibling, *, is_leader: bool) -> None:
+        if is_leader:
+            await self._trust.trust_key(sibling.node, sibling.key)
+        else:
+            # This node may have started after the leader passed the key on.
+            self._trust.accept_here(sibling.node, sibling.key)
 
     async def _found(self, joins: Sequence[Change]) -> None:
         state, count = self._consensus.state, self._status.first_copies.n

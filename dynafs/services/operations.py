@@ -68,6 +68,7 @@ class OperationServices(HealingServices):
         self._serve(
             self.rebalancer, self.surveyor, self.maintenance, self.activity, self.node_jobs, self.audit, self.key_usage,
             self.restart_checks, self._range_counter, self.health, Mailboxes(self.event_feed), self.herald.ledger,
+            self.trust,
         )  # fmt: skip
         self.register.observe(self._on_ring_learned)
 
@@ -100,9 +101,7 @@ class OperationServices(HealingServices):
         self.health_metrics = HealthMetrics(self.cluster, self._store, self.disk, jobs, clock)
         self.node_jobs = NodeJobs(self.cluster, jobs)
         keys = self._ground.keys
-        self.trust = NodeTrust(
-            self.cluster.me, self.consensus, keys, clock, self.cluster.is_up, jobs, self.settings.timeouts
-        )
+        self.trust = NodeTrust(self.cluster, self.consensus, keys, store, clock, jobs, self.settings.timeouts)
         self.secret_change = SecretChange(
             lambda: [node for node in self.cluster.others if node not in keys.with_secret], self._use_new_secret
         )

@@ -198,3 +198,30 @@ async def test_the_only_machine_restarts_without_a_disk_whose_data_is_rebuilt(bo
 
     await until(is_rebuilt, 180)
     assert "restart in turn" in await box.ok("machine", "restart", "box", "--yes")
+
+
+async def test_a_replaced_disk_is_refilled_while_an_earlier_one_is_dead(box, mounts):
+    """Two of four cannot pin the new key, so each of them has to accept it."""
+    disks = [mounts.disk(name) for name in "abcd"]
+    await box.start(disks, "--set=healing.rebuild_after_s=0.5", "--set=timeouts.request_s=2")
+    await box.settled(4)
+    await write_files(box)
+    mounts.unmount(disks[3])
+    await box.logged("machine.node_exited", node="box-4")
+    await box.ok("ring", "out", "box-4")
+
+    async def is_rebuilt():
+        found = await box.status()
+        return found.step == "stable" and found.nodes[3].is_vacated
+
+    await until(is_rebuilt, 180)
+    mounts.unmount(disks[2])
+    await box.logged("machine.node_exited", node="box-3")
+    mounts.disk("new", at="c")
+    await box.ok("machine", "init-disk", disks[2])
+
+    async def is_safe():
+        return (await box.run("status"))[1].startswith("warning: ")
+
+    await until(is_safe, 90)
+    await check_files(box)

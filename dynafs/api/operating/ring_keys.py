@@ -5,8 +5,8 @@ from dynafs.api.scalars import Count
 
 
 class RingKeys(ResultWithKeys, frozen=True):
-    """keys: {node: fingerprint of its key}. provisional: members whose new key only `seen_by` accepts so far; the ring
-    pins it when all members are connected."""
+    """keys: {node: fingerprint of its key}. provisional: members whose new key `seen_by` accepts, though too few
+    members can vote to pin it."""
 
     seen_by: str
     version: Count

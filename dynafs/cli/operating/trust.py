@@ -46,8 +46,8 @@ def trust(
         if node not in found.provisional:
             out.say(f"the cluster accepts {node} with key {fingerprint}")
             return
-        out.say(f"{found.seen_by} accepts {node} with key {fingerprint}")
-        out.say("The ring pins it once all members are connected: `dynafs ring check` at this node shows what is left.")
+        out.say(f"{found.seen_by} accepts {node} with key {fingerprint}, and has passed that on to the running members")
+        out.say("The ring pins it once enough members can vote: `dynafs status` shows what is left.")
 
     found = connection.talk(lambda client: changing_ring(client.trust_node(node, fingerprint)))
     connection.show(found, render)

@@ -28,6 +28,16 @@ class LimitJob(Question[Stored], frozen=True):
     bytes_per_s_max: int
 
 
+class AcceptKey(Question[Stored], frozen=True):
+    """Accept a member's new key until the ring can pin it, if the ring still has the key that it replaces."""
+
+    since: ClassVar[int] = 8
+
+    node: str
+    key: bytes
+    replaces: bytes | None
+
+
 class Report(Message, frozen=True):
     """Body: what was asked for, as one of the structs in `api`."""
 
@@ -142,5 +152,5 @@ class DropBuckets(Question[Stored], frozen=True):
 
 
 #: Commands from operators, and what they read.
-OperatorRequest = SetDraining | RestartNode | LimitJob | CheckRestart
+OperatorRequest = SetDraining | RestartNode | LimitJob | CheckRestart | AcceptKey
 ReportRequest = ReadActivity | ReadAudit | ReadKeyUses | ReadJobs | ControlJob | ReadHealth | ShareLedger
