@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from dynafs.api.operating.status import Problem
 from dynafs.operations.node_health import Survey
+from dynafs.operations.remedies import give_up
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring.absence import can_vacate, is_healing_change, why_needed
 from dynafs.ring.view import RingView
@@ -76,4 +77,5 @@ def hidden_problems(view: RingView, buckets: Mapping[str, QuorumPolicy], default
         f"{', '.join(sorted(view.out))} may have the only record of a file in {named}, which acknowledge writes at few "
         "nodes: these buckets cannot be deleted, and some of their space is not freed"
     )
-    return [Problem("warning", text, f"bring it back, or give it up with `dynafs ring stage leave {min(view.out)}`")]
+    removal = give_up(view.state, min(view.out))
+    return [Problem("warning", text, removal and f"bring it back, or give it up: {removal}")]

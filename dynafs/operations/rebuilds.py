@@ -101,7 +101,8 @@ class Rebuilds:
         if down := sorted(node for node in gaining if reports[node].problem or node in state.away):
             raise NotSafe(doing, [f"it needs {', '.join(down)}"])
         if found := shortages(plan, reports):
-            raise NotSafe(doing, [*found, "free space, add disks, or lower a weight with `dynafs ring stage weight`"])
+            lower = "lower a weight with `dynafs ring stage weight NODE WEIGHT`, then `dynafs ring commit`"
+            raise NotSafe(doing, [*found, f"free space, add disks, or {lower}"])
         try:
             await self._maintenance.check_changes([Change("leave", node) for node in due], plan)
         except NotSafe as error:
