@@ -39,7 +39,8 @@ class SecretChange:
         """Return what an operator has to do for the change."""
         if self.is_done:
             return ["all nodes have the new cluster.secret: remove secret_previous from the settings, then restart"]
-        return [f"{node} does not have the new cluster.secret yet" for node in self.lacking()]
+        remedy = "set it there, with the former one as secret_previous, then restart that node"
+        return [f"{node} does not have the new cluster.secret yet: {remedy}" for node in self.lacking()]
 
     async def close(self) -> None:
         """Stop waiting."""

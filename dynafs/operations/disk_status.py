@@ -24,7 +24,8 @@ def disk_problems(node: str, disk: DiskStatus) -> list[Problem]:
     found = []
     if disk.index == "damaged":
         text = f"the index of {node} is damaged: stop the node and run `dynafs storage rebuild-index`"
-        found.append(Problem("degraded", text, f"stop {node}, and run `dynafs storage rebuild-index` on its directory"))
+        action = f"stop {node} or its machine, and run `dynafs storage rebuild-index` with its --data or --config"
+        found.append(Problem("degraded", text, action))
     elif disk.index:
         text = f"the last write to the index of {node} failed: its log has the disk's error"
         found.append(Problem("degraded", text, f"check the disk of {node}; its log has the error"))
@@ -32,5 +33,6 @@ def disk_problems(node: str, disk: DiskStatus) -> list[Problem]:
         count = f"{disk.quarantined}{' or more' if disk.quarantined >= QUARANTINED_MAX else ''}"
         retry = f"`dynafs jobs --node {node} --start scrub`"
         text = f"{node} has damaged chunks ({count}): {retry} retries them, `dynafs census` lists the files"
-        found.append(Problem("degraded", text, f"run {retry}, and check the disk of {node}"))
+        rest = "if some stay damaged, upload again or delete the objects that `dynafs census` names"
+        found.append(Problem("degraded", text, f"run {retry}, and check the disk of {node}; {rest}"))
     return found

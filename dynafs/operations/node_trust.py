@@ -75,11 +75,14 @@ class NodeTrust:
 
     def problems(self) -> list[Problem]:
         """Return which nodes are refused for their keys, each with its remedy."""
+        state = self._consensus.state
         refused = [
             Problem(
                 "degraded", f"{self._keys.problem(node, key)}. {self._remedy(node)}", f"{node}: {self._remedy(node)}"
             )
             for node, key in self.refused().items()
+            # To accept that key would let a stolen node in again. The ring's problems say how to remove the member.
+            if not (key in state.keys.expelled and node in state.newest.zones)
         ]
         return refused + [self._unpinned(node) for node in self.provisional]
 

@@ -4,6 +4,7 @@ import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from statistics import median_low
 
+from dynafs.access.provider import PROVIDER_PREFIX
 from dynafs.api.operating.status import Level, Problem
 from dynafs.config import PeerSettings
 from dynafs.errors import PeerUnreachable
@@ -12,6 +13,7 @@ from dynafs.membership.ring_register import KeyRefusal
 from dynafs.operations.disk_status import disk_problems
 from dynafs.operations.node_health import Directory, Survey
 from dynafs.operations.node_status import NodeReport
+from dynafs.operations.remedies import give_up
 from dynafs.operations.ring_report import has_voting_majority, unreadable_partitions
 from dynafs.operations.rollback_report import remount_or_replace
 from dynafs.replica.gains import stops_at_soft_mark
@@ -51,6 +53,9 @@ def access_key_problems(unreadable: Sequence[str]) -> list[Problem]:
     more = len(unreadable) - NAMED_KEYS_MAX
     named = ", ".join(unreadable[:NAMED_KEYS_MAX]) + (f" and {more} more in `dynafs key list`" if more > 0 else "")
     remedy = "Set the former secret as cluster.secret_previous, or run `dynafs key reissue ID` for each"
+    for name in (one.removeprefix(PROVIDER_PREFIX) for one in unreadable if one.startswith(PROVIDER_PREFIX)):
+        # Its record holds the client secret, which only the provider knows.
+        remedy += f"; for {PROVIDER_PREFIX}{name}, run `dynafs oidc set {name} --secret-file FILE` instead"
     return [
         Problem("warning", f"access keys that cannot be opened with this cluster.secret: {named}. {remedy}", remedy)
     ]
@@ -124,9 +129,8 @@ def _absences(survey: Survey, *, has_quorum: bool) -> Iterator[Problem]:
         text = f"{what} {state}" + (f"; {', '.join(effects)}" if effects else "")
         return Problem("warning" if is_healed else "degraded", text, action)
 
-    # The nodes that refuse it report the remedy.
-    for node in sorted(left & survey.shut_out):
-        yield absence(node, [node], "", "is shut out because of its key")
+    for node, action, cause in _exclusions(survey, sorted(left)):
+        yield absence(node, [node], action, cause)
     for machine, nodes in view.machines.items():
         if left.issuperset(nodes):
             yield absence(f"machine {machine}", nodes, f"start the machine {machine}, or check its network")
@@ -147,6 +151,16 @@ def _absences(survey: Survey, *, has_quorum: bool) -> Iterator[Problem]:
         yield absence(node, [node], action)
 
 
+def _exclusions(survey: Survey, nodes: Sequence[str]) -> Iterator[tuple[str, str, str]]:
+    """Yield (node, action, cause) for those of the absent nodes that the others refuse."""
+    for node in nodes:
+        if survey.view.state.keys.is_expelled(node):
+            yield node, give_up(survey.view.state, node), "was expelled"
+        elif node in survey.shut_out:
+            # The nodes that refuse it report the remedy.
+            yield node, "", "is shut out because of its key"
+
+
 def _out_in_words(view: RingView, nodes: Sequence[str]) -> list[str]:
     if view.vacated.issuperset(nodes):
         return ["its data has been rebuilt on the others"]
@@ -154,8 +168,8 @@ def _out_in_words(view: RingView, nodes: Sequence[str]) -> list[str]:
 
 
 def _replace(machine: str, directory: Directory) -> str:
-    command = shlex.join(["dynafs", "machine", "init-disk", directory.path])
-    return f"on {machine}, mount the disk of {directory.path} again, or replace it and run `{command}`"
+    command = f"`dynafs machine init-disk {shlex.quote(directory.path)}`"
+    return f"on {machine}, mount the disk of {directory.path} again, or replace it and run {command}"
 
 
 def _drained(view: RingView, answering: Mapping[str, NodeReport]) -> Iterator[Problem]:
@@ -176,7 +190,9 @@ def _waits_for_room(view: RingView, answering: Mapping[str, NodeReport]) -> Iter
     for node in (node for node, one in answering.items() if one.waits_for_room):
         ways = [f"free space on the disk of {node}"]
         if stops_at_soft_mark(view.state) and not answering[node].is_full:
-            ways.append("let it fill up to storage.hard_mark with `dynafs ring commit --force`")
+            # With staged changes, the command would be about those.
+            first = "`dynafs ring clear`, then " if view.state.staged else ""
+            ways.append(f"let it fill up to storage.hard_mark with {first}`dynafs ring commit --force`")
         if not view.state.is_recovery:
             ways.append("run `dynafs ring cancel` and add a disk")
         mark, action = "hard" if answering[node].is_full else "soft", ", or ".join(ways)
@@ -236,9 +252,12 @@ def _placement_problems(view: RingView) -> Iterator[Problem]:
     crowded = sum(len({zones[node] for node in owners}) < view.ring.n for owners in view.ring.owners)
     if crowded and len({zones[node] for node in zones if node not in view.ring.vacated}) >= view.ring.n:
         text = f"{crowded} partitions have two copies in one zone; give the zones similar weights"
-        yield Problem("warning", text, "give the zones similar weights with `dynafs ring stage weight`")
+        commands = "`dynafs ring stage weight NODE WEIGHT`, then `dynafs ring commit`"
+        yield Problem("warning", text, f"give the zones similar weights with {commands}")
     shared = sum(len({disks[node] for node in owners}) < view.ring.n for owners in view.ring.owners)
     # With too few disks no change helps, and scripts that wait for `ring check` would hang. `status` says it.
     if shared and disk_count(view.ring.members) >= view.ring.n:
         text = f"{shared} partitions have two copies on one disk; the next change of the ring separates them"
-        yield Problem("warning", text, "add a disk, or commit any other change of the ring")
+        member = view.ring.members[0]
+        commands = f"`dynafs ring stage weight {member.node} {member.weight:g}`, then `dynafs ring commit`"
+        yield Problem("warning", text, f"make any change of the ring, such as {commands}")

@@ -9,7 +9,7 @@ def remount_or_replace(node: str) -> str:
     """Return what to do about a node whose directory is gone. On an empty one, it could start a cluster of its own."""
     return (
         f"put the directory back, then restart {node}; if its disk is lost, do not just restart it: "
-        f"see `dynafs join-token --replace {node}`"
+        f"stop it, and see `dynafs join-token --replace {node}`"
     )
 
 

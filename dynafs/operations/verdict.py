@@ -13,6 +13,7 @@ from dynafs.operations.code_status import code_status
 from dynafs.operations.data_sizes import by_file_system
 from dynafs.operations.disk_status import disk_problems
 from dynafs.operations.node_health import Directory, Survey, newest_census
+from dynafs.operations.remedies import REVIEW_STAGED
 from dynafs.operations.ring_problems import ring_problems, room_problems
 from dynafs.operations.ring_report import unreadable_partitions
 from dynafs.quorum import QuorumPolicy
@@ -27,16 +28,19 @@ SUMMARIES = {
 #: Jobs that may run for long without copying data. The others come and go within seconds.
 LONG_JOBS = ("scrub", "census", "compaction")
 RAISE_COPIES = "`dynafs ring stage copies {n}`, then `dynafs ring commit`"
+#: A commit is refused until then.
+WAIT_FOR_RING = "wait for the change of the ring with `dynafs ring transfers --wait`"
 
 
 class Standards(NamedTuple):
     """What a cluster is held to. quorum: the default one. is_healing: see `AbsenceKeeper.is_on`.
-    unmet: see `Cluster`."""
+    unmet: see `Cluster`. too_old: the members whose release keeps self-healing from being turned on."""
 
     quorum: QuorumPolicy
     clock_skew_ms_max: int
     is_healing: bool = True
     unmet: Sequence[str] = ()
+    too_old: Sequence[str] = ()
 
 
 def has_quorum(survey: Survey, quorum: QuorumPolicy, without: Collection[str] = ()) -> bool:
@@ -62,9 +66,7 @@ def verdict_of(
     """
     view, reports, census = survey.view, survey.reports, newest_census(survey.healths)
     problems = [refusal] if refusal else [*_problems(survey, standards, census), *more]
-    # The first action is the next step: a cause stands before its effects, and a warning after both.
-    urgent = [one for one in problems if one.level != "warning"] or problems
-    next_step = next((one.action for one in urgent if one.action), "wait: the cluster repairs this by itself")
+    next_step = _next_step(problems, survey)
     problems.sort(key=lambda one: RANKS[one.level])
     verdict = "unknown" if refusal else problems[0].level if problems else "healthy"
     survives = None if refusal else _survives(survey, census)
@@ -75,6 +77,14 @@ def verdict_of(
         code_status(view, reports),
         LatestCensus(census.seen_by, census.finished_unix_ms, census.is_whole) if census else None,
     )  # fmt: skip
+
+
+def _next_step(problems: Sequence[Problem], survey: Survey) -> str:
+    """Return the first action: a cause stands before its effects, and a warning after both."""
+    urgent = [one for one in problems if one.level != "warning"] or problems
+    # Waiting is in vain while a job that repairs does not run.
+    candidates = [*urgent, *_job_problems(survey, without=LONG_JOBS)]
+    return next((one.action for one in candidates if one.action), "wait: the cluster repairs this by itself")
 
 
 def _calm_summary(survives: Tolerance | None, *, has_warnings: bool) -> str:
@@ -101,7 +111,8 @@ def _problems(survey: Survey, standards: Standards, census: Census | None) -> li
     disks = len(by_file_system(survey.reports))
     if survey.view.ring.n == 1 and disks > 1:
         text = f"every object has one copy only: losing any of the {disks} disks loses data"
-        found.append(Problem("warning", text, f"run {RAISE_COPIES.format(n=min(disks, 3))}"))
+        action = REVIEW_STAGED if survey.view.state.staged else f"run {RAISE_COPIES.format(n=min(disks, 3))}"
+        found.append(Problem("warning", text, action if survey.view.is_stable else WAIT_FOR_RING))
     if (have := disk_count(survey.view.ring.members)) < (n := survey.view.ring.n):
         text = f"{n} replicas need {n} disks, but the nodes share {have}: some replicas fail together"
         found.append(Problem("warning", text, "add disks or machines"))
@@ -139,15 +150,15 @@ def _space_problems(survey: Survey, quorum: QuorumPolicy, *, is_serving: bool) -
             yield Problem("warning", text, f"free space on {disk.path} of {disk.machine}, or add a disk")
 
 
-def _job_problems(survey: Survey) -> Iterator[Problem]:
+def _job_problems(survey: Survey, without: Collection[str] = ()) -> Iterator[Problem]:
     for node, health in survey.healths.items():
-        for job in health.jobs:
+        for job in (one for one in health.jobs if one.name not in without):
+            start = f"run `dynafs jobs --node {node} --start {job.name}`"
             if job.state == "failed":
                 text = f"the job {job.name} fails on {node}: {job.last_error}"
-                yield Problem("warning", text, f"look for `job.failed` in the log of {node}, and report the bug")
+                yield Problem("warning", text, f"report the bug in `job.failed` in the log of {node}, and {start}")
             elif job.is_paused:
-                action = f"run `dynafs jobs --node {node} --start {job.name}`"
-                yield Problem("warning", f"the job {job.name} is paused on {node}", action)
+                yield Problem("warning", f"the job {job.name} is paused on {node}", start)
 
 
 def _census_problem(census: Census) -> Problem:
@@ -157,7 +168,8 @@ def _census_problem(census: Census) -> Problem:
             "warning", f"the latest census ran while {', '.join(sorted(census.silent))} did not answer", again
         )
     if lost := census.files.get(0, 0) + census.chunks.get(0, 0):
-        return Problem("unavailable", f"the latest census found no good replica of {lost} objects or chunks", again)
+        action = "upload again or delete the objects that `dynafs census` names, then run it once more"
+        return Problem("unavailable", f"the latest census found no good replica of {lost} objects or chunks", action)
     short = sum(count for one in (census.files, census.chunks) for copies, count in one.items() if copies < census.n)
     return Problem("degraded", f"the latest census found {short} objects or chunks with missing replicas", again)
 
@@ -179,14 +191,15 @@ def _survives(survey: Survey, census: Census | None) -> Tolerance | None:
 def _advice(survey: Survey, standards: Standards, waiting: Collection[str]) -> str:
     """Return what is worth doing in a healthy cluster."""
     if survey.view.state.staged:
-        return "review the staged changes with `dynafs ring plan`, then run `dynafs ring commit` or `dynafs ring clear`"
+        return REVIEW_STAGED if survey.view.is_stable else f"{WAIT_FOR_RING}; afterwards {REVIEW_STAGED}"
     if waiting and survey.view.is_stable:
         joins = ", ".join(f"`dynafs ring stage join {name}`" for name in sorted(waiting))
         return f"to store data on what has started outside the ring, run {joins}, then `dynafs ring commit`"
     if survey.view.ring.n == 1 and survey.view.is_stable:
         return f"to survive the loss of a disk, add disks or machines and run {RAISE_COPIES.format(n=3)}"
     if not standards.is_healing and standards.quorum.needed_at(survey.view.n) < survey.view.n:
-        return f"to let the cluster go on without a dead disk, and rebuild its data by itself, {TURN_ON}"
+        first = f"upgrade {', '.join(standards.too_old)}, then " if standards.too_old else ""
+        return f"to let the cluster go on without a dead disk, and rebuild its data by itself, {first}{TURN_ON}"
     return ""
 
 

@@ -49,6 +49,7 @@ from dynafs.ring.transition import RingState, Step
 from dynafs.services.ground import Ground
 from dynafs.services.healing import HealingServices
 from dynafs.wire.messages.ring import CodingStatus
+from dynafs.wire.ring import WIRE_7_SINCE
 
 
 class OperationServices(HealingServices):
@@ -151,7 +152,7 @@ class OperationServices(HealingServices):
         changing = self.secret_change.problems() if self.settings.cluster.secret_previous else []
         unfinished = [Problem("warning", text, text) for text in changing]
         if obstacle := self.rebuilds.obstacle:
-            unfinished.append(Problem("warning", obstacle))
+            unfinished.append(Problem("warning", obstacle, obstacle))
         return [*self._fork_problems(), *self.trust.problems(), *setting_problems(self.settings.peers), *unfinished]
 
     def _fork_problems(self) -> list[Problem]:
@@ -166,7 +167,7 @@ class OperationServices(HealingServices):
         with suppress(QuorumError):  # the quorum was lost just now
             found += access_key_problems(await self.access_keys.unreadable())
             for reason in await self.roles.open_to_world() if with_roles else ():
-                found.append(Problem("warning", reason, "Narrow the role with `dynafs oidc role`, or revoke it"))
+                found.append(Problem("warning", reason, reason))
         return found
 
     async def verdict(self) -> ClusterStatus:
@@ -177,9 +178,9 @@ class OperationServices(HealingServices):
         if survey.view.out:
             with suppress(QuorumError):
                 more += hidden_problems(survey.view, await self.policies.by_bucket(), self.own_quorum)
-        standards = Standards(
-            self.own_quorum, self.settings.cluster.max_clock_skew_ms, self.absences.is_on, self.cluster.unmet
-        )
+        skew_ms = self.settings.cluster.max_clock_skew_ms
+        too_old = self.cluster.known_older(WIRE_7_SINCE)
+        standards = Standards(self.own_quorum, skew_ms, self.absences.is_on, self.cluster.unmet, too_old)
         return verdict_of(
             survey, standards, seen_by=self.cluster.me, more=more, waiting=self.newcomers.joinable,
             refusal=refusal_problem(refusal) if refusal else None,
