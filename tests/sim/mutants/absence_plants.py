@@ -13,7 +13,7 @@ from dynafs.healing.fill import Fill
 from dynafs.healing.garbage_collection import GarbageCollector
 from dynafs.healing.hidden_versions import HiddenVersions
 from dynafs.healing.manifest_scan import ManifestScan
-from dynafs.healing.return_review import ReturnReview
+from dynafs.healing.return_review import ReturnReview, _Objection
 from dynafs.healing.tombstones import TombstoneReaper
 from dynafs.healing.upload_lookup import UploadLookup
 from dynafs.jobs.job import Job
@@ -53,17 +53,17 @@ async def _skip_review(self, job=None):
 
 
 def _admitting(word):
-    async def objection(self, key, version, others):
+    async def objection(self, *arguments):
         """Leave out one of the reasons to withdraw a version."""
-        reason = await _objection(self, key, version, others)
-        return "" if word in reason else reason
+        found = await _objection(self, *arguments)
+        return None if found and word in found.reason else found
 
     return [(ReturnReview, "_objection", objection)]
 
 
-async def _object_to_all(self, key, version, others):
+async def _object_to_all(self, *arguments):
     """Withdraw every version that no other owner has, also beside a lost disk."""
-    return "nobody else has it"
+    return _Objection("nobody else has it", is_harmful=True)
 
 
 def _expiring(*, is_available):
@@ -166,18 +166,18 @@ def _adopt_only_stored(self, state):
         _adopt(self, state)
 
 
-async def _confirm_unstored(self, state):
+async def _confirm_unstored(self, state, peer=""):
     """Take a ring state that is only in memory for stored."""
     if state.version > self.state.version:
-        await _learn(self, state)
+        await _learn(self, state, peer)
 
 
-async def _wait_for_others_room(self, key, version, others):
+async def _wait_for_others_room(self, *arguments):
     """Stay away until the other owners have room for a failed write."""
-    reason = await _objection(self, key, version, others)
-    if "no room" in reason:
-        raise StoreFull(reason)
-    return reason
+    found = await _objection(self, *arguments)
+    if found and "no room" in found.reason:
+        raise StoreFull(found.reason)
+    return found
 
 
 ABSENCE_PLANTS = {
