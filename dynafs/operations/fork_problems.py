@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from dynafs.api.operating.status import Problem
 from dynafs.membership.forks import Forks
+from dynafs.operations.remedies import give_up
 from dynafs.ring.descent import Relation, relation
 from dynafs.ring.history import differences
 from dynafs.ring.transition import RingState
@@ -40,15 +41,14 @@ def _side(state: RingState, nodes: Sequence[str], beside: RingState) -> str:
     return f"{text}, which differs ({', '.join(changes)})" if changes else text
 
 
-def unmet_problem(nodes: Sequence[str]) -> Problem:
+def unmet_problem(state: RingState, nodes: Sequence[str]) -> Problem:
     """Return that these founders have never been there, and why nothing happens by itself."""
     names = ", ".join(nodes)
     text = (
         f"the cluster was founded without {names} and has never met {'it' if len(nodes) == 1 else 'them'}, so "
         "self-healing does not apply. If you had data here before, the running nodes have started on empty disks"
     )
-    action = (
-        f"check that the running nodes have their disks mounted, and start {names}; to go on without {nodes[0]} for "
-        f"good, run `dynafs ring stage replace {nodes[0]} NEW_NODE` or `dynafs ring stage leave {nodes[0]}`"
-    )
+    action = f"check that the running nodes have their disks mounted, and start {names}"
+    if removal := give_up(state, nodes[0]):
+        action += f"; to go on without {nodes[0]} for good, {removal}"
     return Problem("degraded", text, action)

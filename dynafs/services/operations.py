@@ -159,7 +159,7 @@ class OperationServices(HealingServices):
         if split := split_problem(self.register.state, self.register.forks):
             return [split]
         unmet = [node for node in self.cluster.unmet if not self.cluster.membership.is_up(node)]
-        return [unmet_problem(unmet)] if unmet else []
+        return [unmet_problem(self.register.state, unmet)] if unmet else []
 
     async def access_problems(self, *, with_roles: bool = False) -> list[Problem]:
         """Return what is wrong with keys. with_roles: not for `ring check`, on which rolling restarts wait."""
