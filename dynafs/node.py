@@ -140,9 +140,14 @@ class Node:
         credentials.on_accepted = lambda peer: register.note_later_ring(name, peer.node, peer.ring_version)
         await self._start_gossip()
         self.listener = PeerListener(
-            credentials, settings.timeouts, self.keys.guard(self.services.gate.handle), self._on_peer_seen,
-            settings.limits.receive_bytes, self.services.join_tokens.answer, self.pool.links,
-        )  # fmt: skip
+            credentials,
+            settings.timeouts,
+            self.keys.guard(self.services.gate.handle),
+            self._on_peer_seen,
+            settings.limits.receive_bytes,
+            self.services.join_tokens.answer,
+            self.pool.links,
+        )
         await self.listener.start(settings.peer_listen)
         # Not earlier: a peer calls back as soon as this node connects.
         self._on_members(self.services.addresses)
@@ -157,9 +162,14 @@ class Node:
         await self.prompt.start()
         self.status.announce(self._client_address())
         log.info(
-            "node.started", http=settings.http.listen, peers=settings.peer_listen, data_dir=settings.node.data_dir,
-            generation=generation, pid=os.getpid(), key=fingerprint(identity.key),
-        )  # fmt: skip
+            "node.started",
+            http=settings.http.listen,
+            peers=settings.peer_listen,
+            data_dir=settings.node.data_dir,
+            generation=generation,
+            pid=os.getpid(),
+            key=fingerprint(identity.key),
+        )
 
     async def _meet_peers(self) -> None:
         """Wait until this node and its running peers are connected both ways. Whoever sees it ready may stop the next
@@ -223,9 +233,19 @@ class Node:
         observer = GossipObserver(self.pool.hurry, self._on_gossip, membership.avoid, membership.note_draining)
         self.gossip = Gossip(node.name, cluster.id, self._secrets, register.state.keys.gossip_salt, info, observer)
         return Ground(
-            self.clock, self.store, self.pool, disk, register, membership, self.status, self.keys, self.webhooks,
-            self.limits, self.gossip, self._on_members,
-        )  # fmt: skip
+            self.clock,
+            self.store,
+            self.pool,
+            disk,
+            register,
+            membership,
+            self.status,
+            self.keys,
+            self.webhooks,
+            self.limits,
+            self.gossip,
+            self._on_members,
+        )
 
     async def _find_cluster(self) -> None:
         """Ask the seeds for the parameters of the cluster, on the first start; store them beside the data."""
@@ -293,9 +313,14 @@ class Node:
         cluster, services = self.settings.cluster, self.services
         services.siblings.check_caller(peer)
         reply = Introduction(
-            cluster.n, cluster.r, cluster.w, cluster.partitions, self._ring_digest, self.gossip.port,
+            cluster.n,
+            cluster.r,
+            cluster.w,
+            cluster.partitions,
+            self._ring_digest,
+            self.gossip.port,
             services.addresses,
-        )  # fmt: skip
+        )
         return Answer(reply, encode_ring_state(self.keys.shown_to(peer, services.register.state)))
 
     def _on_gossip(self) -> None:
@@ -388,10 +413,15 @@ class Node:
         """Return the names that a prompt starts with."""
         services = self.services
         return {
-            "node": self, "settings": self.settings, "services": services, "store": self.store,
-            "peers": self.pool, "ring": services.ring, "jobs": services.jobs.by_name,
+            "node": self,
+            "settings": self.settings,
+            "services": services,
+            "store": self.store,
+            "peers": self.pool,
+            "ring": services.ring,
+            "jobs": services.jobs.by_name,
             "ask": services.cluster.call,
-        }  # fmt: skip
+        }
 
 
 def __getattr__(name: str) -> Any:

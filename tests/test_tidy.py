@@ -62,9 +62,11 @@ def test_clock_and_chance_are_handed_in() -> None:
 def test_no_class_assigns_an_attribute_of_another_one_it_is_composed_of() -> None:
     """Where classes inherit from each other, each attribute is assigned by one of them: none is shared by accident."""
     classes = {
-        node.name: node for path in PRODUCT for node in ast.walk(ast.parse(path.read_text()))
+        node.name: node
+        for path in PRODUCT
+        for node in ast.walk(ast.parse(path.read_text()))
         if isinstance(node, ast.ClassDef)
-    }  # fmt: skip
+    }
 
     assigned = {name: _assigned_attributes(one) for name, one in classes.items()}
 
@@ -81,10 +83,13 @@ def test_no_class_assigns_an_attribute_of_another_one_it_is_composed_of() -> Non
 
 def _assigned_attributes(one: ast.ClassDef) -> set[str]:
     return {
-        node.attr for node in ast.walk(one)
-        if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store)
-        and isinstance(node.value, ast.Name) and node.value.id == "self"
-    }  # fmt: skip
+        node.attr
+        for node in ast.walk(one)
+        if isinstance(node, ast.Attribute)
+        and isinstance(node.ctx, ast.Store)
+        and isinstance(node.value, ast.Name)
+        and node.value.id == "self"
+    }
 
 
 def test_every_event_is_in_the_catalogue_and_every_listed_one_is_used() -> None:

@@ -20,9 +20,21 @@ def main(arguments: list[str]) -> int:
     for name in LOCK_FILES:
         print(f"{name}:", flush=True)
         command = [
-            sys.executable, "-m", "uv", "tool", "run", "--from", PIP_AUDIT, "pip-audit",
-            "--requirement", name, "--require-hashes", "--disable-pip", "--strict", *arguments,
-        ]  # fmt: skip
+            sys.executable,
+            "-m",
+            "uv",
+            "tool",
+            "run",
+            "--from",
+            PIP_AUDIT,
+            "pip-audit",
+            "--requirement",
+            name,
+            "--require-hashes",
+            "--disable-pip",
+            "--strict",
+            *arguments,
+        ]
         worst = max(worst, subprocess.run(command, cwd=ROOT, check=False).returncode)
     if worst:
         print("The audit failed: a package has a known vulnerability, or could not be checked. See above.", flush=True)

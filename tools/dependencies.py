@@ -55,9 +55,17 @@ def install(name: str, folder: Path) -> Path:
 
     versions = str(folder / "versions.txt")
     uv_pip(
-        "compile", "pyproject.toml", "--extra=s3", "--extra=fsspec", "--extra=mirror", f"--resolution={resolution}",
-        "--only-binary=:all:", "--no-annotate", "--no-header", f"--output-file={versions}",
-    )  # fmt: skip
+        "compile",
+        "pyproject.toml",
+        "--extra=s3",
+        "--extra=fsspec",
+        "--extra=mirror",
+        f"--resolution={resolution}",
+        "--only-binary=:all:",
+        "--no-annotate",
+        "--no-header",
+        f"--output-file={versions}",
+    )
     uv_pip("install", "--quiet", "--compile-bytecode", f"--requirement={versions}", "--editable=.", *TEST_PACKAGES)
     return python
 

@@ -38,10 +38,25 @@ def write_lock_file(name: str, arguments: list[str]) -> int:
     """Resolve and write one lock file; return the resolver's exit code."""
     build_requirements = tomllib.loads((ROOT / "pyproject.toml").read_text())["build-system"]["requires"]
     command = [
-        sys.executable, "-m", "uv", "pip", "compile", "pyproject.toml", "-", *LOCK_FILES[name],
-        "--universal", "--python-version", "3.11", "--generate-hashes", "--no-header", "--no-annotate",
-        "--output-file", name, "--quiet", *arguments,
-    ]  # fmt: skip
+        sys.executable,
+        "-m",
+        "uv",
+        "pip",
+        "compile",
+        "pyproject.toml",
+        "-",
+        *LOCK_FILES[name],
+        "--universal",
+        "--python-version",
+        "3.11",
+        "--generate-hashes",
+        "--no-header",
+        "--no-annotate",
+        "--output-file",
+        name,
+        "--quiet",
+        *arguments,
+    ]
     code = subprocess.run(command, cwd=ROOT, input="\n".join(build_requirements), text=True, check=False).returncode
     if code == 0:
         resolved = (ROOT / name).read_text()

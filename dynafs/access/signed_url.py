@@ -57,9 +57,11 @@ def sign_url(
         raise RequestInvalid("method", f"a signed URL is for one of {', '.join(METHODS)}")
     query = query or {}
     fields = {
-        **query, "key": key_id, "expires": str(expires_unix_s),
+        **query,
+        "key": key_id,
+        "expires": str(expires_unix_s),
         "signature": _signature(secret, method, path, query, expires_unix_s),
-    }  # fmt: skip
+    }
     parts = path.split("/", 4)  # /v1/files/BUCKET/PATH
     return f"{'/'.join(map(quote_path, parts))}?{_encoded(fields)}"
 

@@ -93,7 +93,7 @@ class Reservation:
         "client",
         "held_bytes",
         "size_class_bytes",
-    )  # fmt: skip
+    )
 
     def __init__(self, budget: Pool, client: Client | None, *, may_cut: bool) -> None:
         self._budget, self.client, self._may_cut = budget, client, may_cut

@@ -13,11 +13,15 @@ _YEARS = ("y", "yr", "yrs", "year", "years")
 _UNITS_MS = {
     name: unit_ms
     for names, unit_ms in {
-        "ms msec millisecond milliseconds": 1, "s sec secs second seconds": 1000, "m min mins minute minutes": 60_000,
-        "h hr hrs hour hours": 3_600_000, "d day days": _DAY_MS, "w wk wks week weeks": 7 * _DAY_MS,
+        "ms msec millisecond milliseconds": 1,
+        "s sec secs second seconds": 1000,
+        "m min mins minute minutes": 60_000,
+        "h hr hrs hour hours": 3_600_000,
+        "d day days": _DAY_MS,
+        "w wk wks week weeks": 7 * _DAY_MS,
     }.items()
     for name in names.split()
-}  # fmt: skip
+}
 _NUMBER = r"[0-9]+(?:\.[0-9]+)?|\.[0-9]+"
 _AMOUNT = re.compile(rf"(?ai)(?<![0-9.])({_NUMBER}) ?({'|'.join([*_UNITS_MS, *_YEARS])})(?![a-z]) ?")
 #: Other tools read 1M as a month, and months differ in length.

@@ -103,10 +103,16 @@ def _rights_among(rights: Iterable[str]) -> dict[str, object]:
 
 
 #: Which rights there are depends on whether a bucket is named, which no type of a single field can say.
-KeyGrantBody = Annotated[KeyGrant, Meta(extra_json_schema={
-    "if": {"required": ["bucket"], "properties": {"bucket": {"minLength": 1}}},
-    "then": _rights_among(BUCKET_RIGHTS), "else": _rights_among(CLUSTER_RIGHTS),
-})]  # fmt: skip
+KeyGrantBody = Annotated[
+    KeyGrant,
+    Meta(
+        extra_json_schema={
+            "if": {"required": ["bucket"], "properties": {"bucket": {"minLength": 1}}},
+            "then": _rights_among(BUCKET_RIGHTS),
+            "else": _rights_among(CLUSTER_RIGHTS),
+        }
+    ),
+]
 
 
 class KeyExpiry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

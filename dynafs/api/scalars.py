@@ -19,10 +19,15 @@ _LABEL, _GROUP = "[a-zA-Z0-9_-]{1,63}", "[0-9a-fA-F]{1,4}"
 _HOST = rf"{_LABEL}(\.{_LABEL})*\.?"
 _PORT = "[1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5]"
 #: RFC 4291 section 2.2, without the mixed form: all eight groups, or "::" for at least one of them.
-_IPV6 = "|".join([
-    f"({_GROUP}:){{7}}{_GROUP}", *(f"({_GROUP}:){{1,{n}}}(:{_GROUP}){{1,{7 - n}}}" for n in range(1, 7)),
-    f"({_GROUP}:){{1,7}}:", f":(:{_GROUP}){{1,7}}", "::",
-])  # fmt: skip
+_IPV6 = "|".join(
+    [
+        f"({_GROUP}:){{7}}{_GROUP}",
+        *(f"({_GROUP}:){{1,{n}}}(:{_GROUP}){{1,{7 - n}}}" for n in range(1, 7)),
+        f"({_GROUP}:){{1,7}}:",
+        f":(:{_GROUP}){{1,7}}",
+        "::",
+    ]
+)
 _ADDRESS = rf"^(({_HOST}|\[({_IPV6})\]):({_PORT}))?$"
 
 Count = Annotated[int, Meta(ge=0, le=1 << 62)]

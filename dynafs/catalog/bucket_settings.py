@@ -145,9 +145,12 @@ class BucketSettings:
                 return settings
             settings = {CREATED: str(created_ms(version)), **settings}
             draft = Version(
-                UNSTAMPED, VersionKind.FILE, self._clock.random_bytes(UPLOAD_ID_SIZE_BYTES), metadata=settings,
+                UNSTAMPED,
+                VersionKind.FILE,
+                self._clock.random_bytes(UPLOAD_ID_SIZE_BYTES),
+                metadata=settings,
                 inline=version.inline,
-            )  # fmt: skip
+            )
             condition = WriteCondition(if_match='""', upload_id=version.upload_id)
             try:
                 await commit(FileName.of_bucket(bucket).key, draft, condition, self._policy)

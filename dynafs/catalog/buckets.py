@@ -99,7 +99,7 @@ class BucketState(NamedTuple):
         metadata = {CREATED: str(created_ms(version)), **version.metadata}
         return Version(
             UNSTAMPED, VersionKind.FILE, version.upload_id, etag=etag, metadata=metadata, inline=version.inline
-        )  # fmt: skip
+        )
 
 
 @lru_cache(maxsize=1000)
@@ -335,8 +335,9 @@ class Buckets:
         if _in_effect(found, n) != _in_effect(wanted, n):
             raise BucketExists(
                 f"bucket {bucket} exists with other consistency settings or chunk size, which cannot be changed",
-                bucket=bucket, policy=msgspec.structs.asdict(self.in_effect(found)),
-            )  # fmt: skip
+                bucket=bucket,
+                policy=msgspec.structs.asdict(self.in_effect(found)),
+            )
         return found
 
     async def _create(self, bucket: str, policy: StoredPolicy, settings: Mapping[str, str]) -> None:

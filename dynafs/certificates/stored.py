@@ -92,9 +92,11 @@ def _warn_of_invalid_authority(authority: x509.Certificate, directory: Path, now
             f"the new {CA_KEY_FILE} to the other nodes and restart them, and give clients the new {CA_FILE}"
         )
         log.warning(
-            "certificate.authority_invalid", valid_from=valid_from.isoformat(), valid_until=valid_until.isoformat(),
+            "certificate.authority_invalid",
+            valid_from=valid_from.isoformat(),
+            valid_until=valid_until.isoformat(),
             next=cure,
-        )  # fmt: skip
+        )
 
 
 def _warn_of_short_domains(domains: tuple[str, ...]) -> None:

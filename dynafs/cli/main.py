@@ -15,10 +15,14 @@ from dynafs.cli.options import DEFAULT_URL, CaOption, JsonOption, TokenOption, U
 from dynafs.cli.output import EXIT_USAGE, fail
 
 app = typer.Typer(
-    name="dynafs", cls=TableGroup, no_args_is_help=True, pretty_exceptions_enable=False, rich_markup_mode=None,
+    name="dynafs",
+    cls=TableGroup,
+    no_args_is_help=True,
+    pretty_exceptions_enable=False,
+    rich_markup_mode=None,
     context_settings={"help_option_names": ["--help", "-h"]},
     help="A replicated file store. Exit codes: 0 done, 1 not found or refused, 2 wrong usage, unreachable or unsafe.",
-)  # fmt: skip
+)
 
 
 def _print_version(wanted: bool) -> None:
@@ -40,11 +44,13 @@ def root(
     data: Annotated[
         Path | None,
         typer.Option(
-            "--data", metavar="DIRECTORY", parser=directory_path,
+            "--data",
+            metavar="DIRECTORY",
+            parser=directory_path,
             help="Take URL, token and CA from the data directory of a node on this machine. Or DYNAFS_DATA.",
         ),
     ] = None,
-) -> None:  # fmt: skip
+) -> None:
     """Accept the shared options before any command."""
     if data is not None and context.invoked_subcommand == "dev":
         fail("put --data after dev", EXIT_USAGE)

@@ -141,17 +141,28 @@ class _SpeedColumn(ProgressColumn):
 def transfer_bar() -> Progress:
     """Return a progress bar for bytes. It shows on a terminal only."""
     return Progress(
-        _NameColumn(), BarColumn(), DownloadColumn(binary_units=True), _SpeedColumn(), TimeRemainingColumn(),
-        console=err, disable=not sys.stderr.isatty(), transient=True,
-    )  # fmt: skip
+        _NameColumn(),
+        BarColumn(),
+        DownloadColumn(binary_units=True),
+        _SpeedColumn(),
+        TimeRemainingColumn(),
+        console=err,
+        disable=not sys.stderr.isatty(),
+        transient=True,
+    )
 
 
 def item_bar() -> Progress:
     """Return a progress bar for countable things. It shows on a terminal only."""
     return Progress(
-        _NameColumn(), BarColumn(), MofNCompleteColumn(), TimeRemainingColumn(),
-        console=err, disable=not sys.stderr.isatty(), transient=True,
-    )  # fmt: skip
+        _NameColumn(),
+        BarColumn(),
+        MofNCompleteColumn(),
+        TimeRemainingColumn(),
+        console=err,
+        disable=not sys.stderr.isatty(),
+        transient=True,
+    )
 
 
 def count_bars(*, is_disabled: bool) -> Progress:

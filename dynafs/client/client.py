@@ -99,9 +99,15 @@ class DynafsClient(
                 sent["Content-Length"] = str(body.size_bytes)
             try:
                 return await self.json(
-                    "PUT", _files(bucket, path), StoredFile,
-                    statuses=(201,), data=body.pieces, headers=sent, query=query, file=FileName(bucket, path),
-                )  # fmt: skip
+                    "PUT",
+                    _files(bucket, path),
+                    StoredFile,
+                    statuses=(201,),
+                    data=body.pieces,
+                    headers=sent,
+                    query=query,
+                    file=FileName(bucket, path),
+                )
             except DynafsError:
                 if body.error is not None:
                     raise body.error from None
@@ -141,9 +147,16 @@ class DynafsClient(
         async def send() -> StoredFile:
             with attempt(on_progress) as note:
                 return await self.put(
-                    bucket, path, file, content_type=content_type, metadata=metadata, if_match=if_match, is_new=is_new,
-                    request_key=request_key, on_progress=note,
-                )  # fmt: skip
+                    bucket,
+                    path,
+                    file,
+                    content_type=content_type,
+                    metadata=metadata,
+                    if_match=if_match,
+                    is_new=is_new,
+                    request_key=request_key,
+                    on_progress=note,
+                )
 
         return await with_retries(send)
 

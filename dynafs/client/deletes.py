@@ -97,11 +97,13 @@ class DeleteCalls(Connection):
         try:
             version_id = None if file.version_id is UNSET else file.version_id
             async with self.request(
-                "DELETE", f"/v1/files/{quoted_name(bucket, file.path)}", statuses=(204,),
+                "DELETE",
+                f"/v1/files/{quoted_name(bucket, file.path)}",
+                statuses=(204,),
                 headers=write_terms(None if file.if_match is UNSET else file.if_match),
                 query=version_query(version_id, bypass_governance=file.bypass_governance),
                 file=FileName(bucket, file.path),
-            ) as response:  # fmt: skip
+            ) as response:
                 return DeleteResult(file.path, response.status, response.headers.get(fields.VERSION_ID, ""))
         except RequestInvalid as error:
             return DeleteResult(file.path, 400, error=ErrorDetail(error.code, error.message), evidence=error.evidence)

@@ -32,9 +32,13 @@ class KeyCalls(Connection):
         key_id: None for a random one. policy: JSON text.
         """
         wanted = NewKey(
-            name=name, grants={bucket: tuple(some) for bucket, some in (grants or {}).items()}, rights=tuple(rights),
-            expires_unix_ms=expires_unix_ms, id=key_id, policy=policy,
-        )  # fmt: skip
+            name=name,
+            grants={bucket: tuple(some) for bucket, some in (grants or {}).items()},
+            rights=tuple(rights),
+            expires_unix_ms=expires_unix_ms,
+            id=key_id,
+            policy=policy,
+        )
         return await self.json("POST", "/v1/keys", MadeKey, statuses=(201,), data=encoded(wanted))
 
     async def keys(self) -> list[Key]:

@@ -127,8 +127,9 @@ class Lock:
             stored = await self._client.put(self._bucket, self._path, data, if_match=etag or None, is_new=not etag)
         except DynafsError as error:
             is_taken = isinstance(error, ServerRefused) and error.remote_code in (
-                PreconditionFailed.code, OutcomeUnknown.code,
-            )  # fmt: skip
+                PreconditionFailed.code,
+                OutcomeUnknown.code,
+            )
             if is_taken or may_pass(error):
                 return False
             raise

@@ -130,9 +130,10 @@ class PartUpload:
                 raise
         if stored.etag != digest.etag():
             raise ContentMismatch(
-                f"{self._file.name}: the bytes of part {part.number} changed on their way", etag=stored.etag,
+                f"{self._file.name}: the bytes of part {part.number} changed on their way",
+                etag=stored.etag,
                 actual=digest.etag(),
-            )  # fmt: skip
+            )
 
     async def _pieces(self, part: Part, digest: ContentDigest) -> AsyncIterator[bytes]:
         start = part.start

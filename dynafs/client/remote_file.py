@@ -54,8 +54,9 @@ class RemoteFile:
         if self._digest is not None and (actual := self._digest.etag()) != self.etag:
             raise ContentMismatch(
                 f"{self._name}: the bytes that arrived are not those of version {self.version}",
-                etag=self.etag, actual=actual,
-            )  # fmt: skip
+                etag=self.etag,
+                actual=actual,
+            )
 
     async def received(self) -> AsyncIterator[bytes]:
         """Yield the bytes of this response without any comparison. Raises ServerUnreachable."""

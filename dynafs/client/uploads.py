@@ -32,9 +32,14 @@ class UploadCalls(Connection):
         number: from 1. size_bytes: any; best a multiple of the upload's `part_unit_bytes`, except for the last part.
         """
         return await self.json(
-            "PUT", f"{_path(upload_id)}/parts/{number}", UploadPart, statuses=(201,), data=pieces,
-            headers={"Content-Length": str(size_bytes)}, file=FileName.of_part(upload_id, number),
-        )  # fmt: skip
+            "PUT",
+            f"{_path(upload_id)}/parts/{number}",
+            UploadPart,
+            statuses=(201,),
+            data=pieces,
+            headers={"Content-Length": str(size_bytes)},
+            file=FileName.of_part(upload_id, number),
+        )
 
     async def complete_upload(self, upload_id: str, *, if_match: str | None = None, is_new: bool = False) -> StoredFile:
         """Make the file out of its parts. A second request returns the same result. if_match, is_new: see
@@ -65,9 +70,14 @@ class UploadCalls(Connection):
         target. These and request_key: see `DynafsClient.put`. content_type, metadata: of the copy, if they differ; to
         change those of a file, copy it to itself. version_id: of the source."""
         wanted = Copy(
-            from_bucket=bucket, from_path=path, to_bucket=to_bucket, to_path=to_path, content_type=content_type,
-            metadata=metadata, from_version_id=UNSET if version_id is None else version_id,
-        )  # fmt: skip
+            from_bucket=bucket,
+            from_path=path,
+            to_bucket=to_bucket,
+            to_path=to_path,
+            content_type=content_type,
+            metadata=metadata,
+            from_version_id=UNSET if version_id is None else version_id,
+        )
         return await self._copy(wanted, write_terms(if_match, is_new=is_new, request_key=request_key))
 
     async def move(

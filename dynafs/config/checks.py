@@ -42,9 +42,18 @@ def check_sections(settings: Settings, problems: Problems) -> None:
         else:
             problems.add(field, f"use {limits.ge:.15g} to {limits.le:.15g}, not {value:.15g}")
     for check in (
-        _check_names, _check_secrets, _check_addresses, _check_public_url, _check_cluster, _check_access, _check_seal,
-        _check_limits, _check_outbound, _check_website, check_encryption,
-    ):  # fmt: skip
+        _check_names,
+        _check_secrets,
+        _check_addresses,
+        _check_public_url,
+        _check_cluster,
+        _check_access,
+        _check_seal,
+        _check_limits,
+        _check_outbound,
+        _check_website,
+        check_encryption,
+    ):
         check(settings, problems)
 
 
@@ -226,9 +235,12 @@ def _optional_addresses(settings: Settings) -> tuple[tuple[str, str], ...]:
     node, http = settings.node, settings.http
     return (
         ("node.advertise", node.advertise),
-        ("node.listen", node.listen), ("http.shared_listen", http.shared_listen), ("http.advertise", http.advertise),
-        *_s3_addresses(settings), ("website.listen", settings.website.listen),
-    )  # fmt: skip
+        ("node.listen", node.listen),
+        ("http.shared_listen", http.shared_listen),
+        ("http.advertise", http.advertise),
+        *_s3_addresses(settings),
+        ("website.listen", settings.website.listen),
+    )
 
 
 def _check_cluster(settings: Settings, problems: Problems) -> None:
@@ -275,8 +287,10 @@ def _check_access(settings: Settings, problems: Problems) -> None:
     if http.insecure:
         return
     for field, address in (
-        ("http.listen", http.listen), ("http.shared_listen", http.shared_listen), *_s3_addresses(settings),
-    ):  # fmt: skip
+        ("http.listen", http.listen),
+        ("http.shared_listen", http.shared_listen),
+        *_s3_addresses(settings),
+    ):
         if is_address(address) and not is_loopback(address):
             if not http.token:
                 problems.add(

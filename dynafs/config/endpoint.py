@@ -58,10 +58,14 @@ def endpoint_of(settings: Settings) -> Endpoint:
     s3 = settings.s3.listen or settings.s3.shared_listen
     ca = CA_FILE if http.has_own_authority else ""
     return Endpoint(
-        url(http.listen), s3 and url(s3), portable(http.token_file), ca,
-        http_url(settings, advertised or _loopback_of(http.listen)), s3_url(settings, advertised or _loopback_of(s3)),
+        url(http.listen),
+        s3 and url(s3),
+        portable(http.token_file),
+        ca,
+        http_url(settings, advertised or _loopback_of(http.listen)),
+        s3_url(settings, advertised or _loopback_of(s3)),
         settings.node.machine and http.shared_listen and url(http.shared_listen),
-    )  # fmt: skip
+    )
 
 
 def _loopback_of(address: str) -> str:

@@ -13,10 +13,15 @@ from dynafs.ring.names import excerpt
 
 #: (section, field)
 PATHS = (
-    ("node", "data_dir"), ("http", "tls_certificate"), ("http", "tls_key"), ("audit", "path"),
-    ("storage", "index_dir"), ("encryption", "master_key_file"), ("encryption", "master_key_previous_file"),
+    ("node", "data_dir"),
+    ("http", "tls_certificate"),
+    ("http", "tls_key"),
+    ("audit", "path"),
+    ("storage", "index_dir"),
+    ("encryption", "master_key_file"),
+    ("encryption", "master_key_previous_file"),
     *((section, f"{field}_file") for section, field in SECRETS.values()),
-)  # fmt: skip
+)
 
 
 def with_expanded_paths(raw: Mapping[str, Any], problems: Problems) -> dict[str, Any]:

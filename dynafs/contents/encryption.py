@@ -102,7 +102,10 @@ class BodyEncryptor:
         key, part, _ = self._sealing
         etag = self._etag or (self._digests.md5.hex() if self._plain_etag is None else self._plain_etag.result())
         draft = msgspec.structs.replace(
-            stored, size_bytes=self._size_bytes, etag=etag, metadata=stored.metadata | self._fields,
+            stored,
+            size_bytes=self._size_bytes,
+            etag=etag,
+            metadata=stored.metadata | self._fields,
             seal=key.seal.with_parts([(part, self._size_bytes)]),
-        )  # fmt: skip
+        )
         return key.concealed(draft, self._clock.random_bytes)

@@ -171,10 +171,15 @@ class Outcomes:
             condition = earlier.condition
         before = await reading
         attempt = Attempt(
-            bucket=name.bucket, path=name.path, digest=digest, upload_id=draft.upload_id,
-            began_unix_ms=self._clock.wall_ms(), before=None if before is None else before.stamp,
-            source=request.source, cause=request.cause,
-        )  # fmt: skip
+            bucket=name.bucket,
+            path=name.path,
+            digest=digest,
+            upload_id=draft.upload_id,
+            began_unix_ms=self._clock.wall_ms(),
+            before=None if before is None else before.stamp,
+            source=request.source,
+            cause=request.cause,
+        )
         begun, began_s = _draft(attempt), self._clock.monotonic_s()
         try:
             await self._store(request.id, begun, condition)
@@ -277,9 +282,7 @@ class Outcomes:
 
 def _draft(attempt: Attempt) -> Version:
     data = msgspec.msgpack.encode(attempt)
-    return Version(
-        UNSTAMPED, VersionKind.FILE, size_bytes=len(data), etag=etag_of([chunk_id_of(data)]), inline=data
-    )  # fmt: skip
+    return Version(UNSTAMPED, VersionKind.FILE, size_bytes=len(data), etag=etag_of([chunk_id_of(data)]), inline=data)
 
 
 def _repeatable(draft: Version) -> Version:

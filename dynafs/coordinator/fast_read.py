@@ -63,7 +63,7 @@ class FastRead:
         "_spare",
         "_view",
         "is_hedged",
-    )  # fmt: skip
+    )
 
     def __init__(self, cluster: Cluster, key: bytes, r: int, hedge_s: float) -> None:
         """hedge_s: time after which an owner counts as slow."""

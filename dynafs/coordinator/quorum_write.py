@@ -27,9 +27,14 @@ from dynafs.wire.messages import StoreRecord, StoreWrites
 
 #: Errors after which no fallback is tried: it would reject the write, too, or must not store it.
 NOT_HINTED = (
-    ChunkMismatch.code, ClockSkewed.code, NewerStored.code, Promised.code, Replaced.code, RingOutdated.code,
+    ChunkMismatch.code,
+    ClockSkewed.code,
+    NewerStored.code,
+    Promised.code,
+    Replaced.code,
+    RingOutdated.code,
     "cancelled",
-)  # fmt: skip
+)
 
 
 class StandIns(msgspec.Struct, frozen=True):

@@ -29,8 +29,9 @@ class SiblingsFound(DynafsError):
         self.stamps = [one.version for one in versions]
         super().__init__(
             f"{name} has {len(versions)} concurrent versions: {', '.join(self.stamps)}; select one of them",
-            versions=msgspec.to_builtins(versions), context=context,
-        )  # fmt: skip
+            versions=msgspec.to_builtins(versions),
+            context=context,
+        )
         self.name, self.versions, self.context = name, list(versions), context
 
 

@@ -21,8 +21,10 @@ class QuorumError(DynafsError):
         reason = f"these failed: {failed}" if failed else f"{len(self.answered)} replied in time"
         super().__init__(
             f"the {request} needs {counted(needed, 'node')}, and {reason}{remark}",
-            needed=needed, answered=self.answered, failures=self.failures,
-        )  # fmt: skip
+            needed=needed,
+            answered=self.answered,
+            failures=self.failures,
+        )
 
 
 def _in_words(code: str) -> str:
@@ -105,8 +107,9 @@ class SessionBehind(DynafsError):
     def __init__(self, name: str) -> None:
         super().__init__(
             f"no node that can be reached has your latest write of {name}; try again in {self.retry_after_s} s",
-            name=name, retry_after_s=self.retry_after_s,
-        )  # fmt: skip
+            name=name,
+            retry_after_s=self.retry_after_s,
+        )
 
 
 class TooManySiblings(DynafsError):
@@ -156,8 +159,9 @@ class ClockSkewed(DynafsError):
     def __init__(self, ahead_ms: int, allowed_ms: int) -> None:
         super().__init__(
             f"a stamp is {ahead_ms} ms ahead of this node's clock, {allowed_ms} ms are allowed: check the clocks",
-            ahead_ms=ahead_ms, allowed_ms=allowed_ms,
-        )  # fmt: skip
+            ahead_ms=ahead_ms,
+            allowed_ms=allowed_ms,
+        )
 
 
 class ReplicaIncomplete(DynafsError):

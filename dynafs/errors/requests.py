@@ -151,8 +151,10 @@ class DigestMismatch(DynafsError):
     def __init__(self, field: str, expected: str, actual: str) -> None:
         super().__init__(
             f"{field}: the body hashes to {actual}, not {expected}; nothing was stored",
-            field=field, expected=expected, actual=actual,
-        )  # fmt: skip
+            field=field,
+            expected=expected,
+            actual=actual,
+        )
 
 
 class BodyIncomplete(DynafsError):
@@ -258,8 +260,12 @@ class QuotaExceeded(DynafsError):
             f"bucket {bucket} may hold {' and '.join(limits)}, and has {counted(files, 'file')} with "
             f"{counted(size_bytes, 'byte')}; delete some (old versions count, too), "
             "or ask an operator for a larger quota",
-            bucket=bucket, files_max=files_max, size_bytes_max=size_bytes_max, files=files, size_bytes=size_bytes,
-        )  # fmt: skip
+            bucket=bucket,
+            files_max=files_max,
+            size_bytes_max=size_bytes_max,
+            files=files,
+            size_bytes=size_bytes,
+        )
 
 
 class NotSupported(DynafsError):
@@ -277,8 +283,9 @@ class RateLimited(DynafsError):
     def __init__(self, what: str, per_s_max: int, retry_after_s: int) -> None:
         super().__init__(
             f"too many {what}: {per_s_max} a second are allowed; try again in {retry_after_s} s",
-            per_s_max=per_s_max, retry_after_s=retry_after_s,
-        )  # fmt: skip
+            per_s_max=per_s_max,
+            retry_after_s=retry_after_s,
+        )
         self.retry_after_s = retry_after_s
 
 

@@ -123,8 +123,10 @@ class RingUndecided(RingError):
         super().__init__(
             f"version {version} of the ring was not decided: a majority of {', '.join(voters)} must reply; it may "
             "still take effect",
-            version=version, voters=list(voters), outcome="unknown",
-        )  # fmt: skip
+            version=version,
+            voters=list(voters),
+            outcome="unknown",
+        )
 
 
 class RingTooSmall(RingError):

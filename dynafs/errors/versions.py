@@ -33,8 +33,10 @@ class VersionLocked(DynafsError):
     def __init__(self, name: str, version_id: str, reason: str) -> None:
         super().__init__(
             f"version {version_id} of {name} is protected by Object Lock: {reason}",
-            name=name, version_id=version_id, reason=reason,
-        )  # fmt: skip
+            name=name,
+            version_id=version_id,
+            reason=reason,
+        )
 
 
 class VersionIsMarker(DynafsError):
@@ -45,8 +47,10 @@ class VersionIsMarker(DynafsError):
     def __init__(self, name: str, version_id: str, modified_unix_ms: int) -> None:
         super().__init__(
             f"version {version_id} of {name} is a delete marker",
-            name=name, version_id=version_id, modified_unix_ms=modified_unix_ms,
-        )  # fmt: skip
+            name=name,
+            version_id=version_id,
+            modified_unix_ms=modified_unix_ms,
+        )
         self.version_id, self.modified_unix_ms = version_id, modified_unix_ms
 
 

@@ -57,9 +57,18 @@ class Event(msgspec.Struct, frozen=True, array_like=True):
             return cls(name, file.bucket, file.path, unix_ms, sequencer, version.version_id, actor)
         etag = version.etag if ETAG_DIGEST in version.metadata or "-" in version.etag else version.etag + NOT_MD5
         return cls(
-            name, file.bucket, file.path, unix_ms, sequencer, version.version_id, actor, version.size_bytes, etag,
-            version.content_type, version.user_metadata,
-        )  # fmt: skip
+            name,
+            file.bucket,
+            file.path,
+            unix_ms,
+            sequencer,
+            version.version_id,
+            actor,
+            version.size_bytes,
+            etag,
+            version.content_type,
+            version.user_metadata,
+        )
 
     @property
     def is_creation(self) -> bool:

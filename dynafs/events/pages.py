@@ -60,9 +60,11 @@ class Backlog(NamedTuple):
         """Return the sum with a later page. Its listing row suffices."""
         facts, oldest_ms = page.metadata, int(page.metadata["oldest"])
         return Backlog(
-            self.events + int(facts["events"]), self.size_bytes + page.size_bytes,
-            min(self.oldest_unix_ms or oldest_ms, oldest_ms), facts["error"] or self.last_error,
-        )  # fmt: skip
+            self.events + int(facts["events"]),
+            self.size_bytes + page.size_bytes,
+            min(self.oldest_unix_ms or oldest_ms, oldest_ms),
+            facts["error"] or self.last_error,
+        )
 
 
 def page_version(time: int, entries: Sequence[msgspec.Raw] = (), oldest_ms: int = 0, error: str = "") -> Version:

@@ -119,6 +119,12 @@ class _Export:
                 raise
             return Entry("incomplete", str(name), "too large for the target's file system")
         return Entry(
-            "renamed" if obstacle else "exported", str(name.file), obstacle, file, version.size_bytes,
-            version.content_type, version.metadata, version_id=version.version_id,
-        )  # fmt: skip
+            "renamed" if obstacle else "exported",
+            str(name.file),
+            obstacle,
+            file,
+            version.size_bytes,
+            version.content_type,
+            version.metadata,
+            version_id=version.version_id,
+        )

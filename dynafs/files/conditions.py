@@ -130,9 +130,13 @@ def parse_date(text: str | None, now_s: float) -> int | None:
         year = _full_year(year, datetime.fromtimestamp(now_s, UTC).year)
     try:
         minute = datetime(
-            year, _MONTHS.index(match["month"]) + 1, int(match["day"]), int(match["hour"]), int(match["minute"]),
+            year,
+            _MONTHS.index(match["month"]) + 1,
+            int(match["day"]),
+            int(match["hour"]),
+            int(match["minute"]),
             tzinfo=UTC,
-        )  # fmt: skip
+        )
         # Second 60 is a leap second.
         return int((minute + timedelta(seconds=second)).timestamp()) if second <= 60 else None
     except (ValueError, OverflowError):

@@ -151,17 +151,27 @@ class Due(NamedTuple):
 
 
 #: A rule does something, and has days or a date, which no type of a single field can say.
-_ONE_ACTION = {"anyOf": [
-    {"required": ["expire_days"], "properties": {"expire_days": {"type": "integer"}, "expire_on": {"type": "null"}}},
-    {"required": ["expire_on"], "properties": {"expire_on": {"type": "string"}, "expire_days": {"type": "null"}}},
-    *(
-        {"required": [name], "properties": {name: kind, "expire_days": {"type": "null"}, "expire_on": {"type": "null"}}}
-        for name, kind in {
-            "abort_uploads_days": {"type": "integer"}, "noncurrent_days": {"type": "integer"},
-            "keep_noncurrent": {"type": "integer"}, "expire_markers": {"type": "boolean"},
-        }.items()
-    ),
-]}  # fmt: skip
+_ONE_ACTION = {
+    "anyOf": [
+        {
+            "required": ["expire_days"],
+            "properties": {"expire_days": {"type": "integer"}, "expire_on": {"type": "null"}},
+        },
+        {"required": ["expire_on"], "properties": {"expire_on": {"type": "string"}, "expire_days": {"type": "null"}}},
+        *(
+            {
+                "required": [name],
+                "properties": {name: kind, "expire_days": {"type": "null"}, "expire_on": {"type": "null"}},
+            }
+            for name, kind in {
+                "abort_uploads_days": {"type": "integer"},
+                "noncurrent_days": {"type": "integer"},
+                "keep_noncurrent": {"type": "integer"},
+                "expire_markers": {"type": "boolean"},
+            }.items()
+        ),
+    ]
+}
 _Rule = Annotated[LifecycleRule, Meta(extra_json_schema=_ONE_ACTION)]
 LifecycleRules = Annotated[tuple[_Rule, ...], Meta(max_length=RULES_MAX, extra_json_schema={"uniqueItems": True})]
 

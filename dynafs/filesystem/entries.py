@@ -40,9 +40,13 @@ def file_entry(path: str, found: Described) -> Entry:
     except ValueError:
         raise AnswerUnexpected(f"{path}: {found.version[:100]!r} is not a version; is it a dynafs node?") from None
     return {
-        "name": path, "size": found.size_bytes, "type": "file", "mtime": modified_s, "etag": found.etag,
+        "name": path,
+        "size": found.size_bytes,
+        "type": "file",
+        "mtime": modified_s,
+        "etag": found.etag,
         "version": found.version,
-    }  # fmt: skip
+    }
 
 
 def folder_entry(path: str) -> Entry:

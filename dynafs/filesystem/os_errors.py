@@ -18,8 +18,13 @@ from dynafs.errors import (
 _BY_CODE = {BucketExists.code: errno.EEXIST, BucketNotEmpty.code: errno.ENOTEMPTY, QuotaExceeded.code: errno.EDQUOT}
 #: 412: the only condition of this package is that there is no such file.
 _BY_STATUS = {
-    400: errno.EINVAL, 401: errno.EACCES, 403: errno.EACCES, 404: errno.ENOENT, 412: errno.EEXIST, 507: errno.ENOSPC,
-}  # fmt: skip
+    400: errno.EINVAL,
+    401: errno.EACCES,
+    403: errno.EACCES,
+    404: errno.ENOENT,
+    412: errno.EEXIST,
+    507: errno.ENOSPC,
+}
 
 
 @contextmanager

@@ -153,9 +153,14 @@ class ReadingFileSystem(AsyncFileSystem):  # type: ignore[misc]
         return await super()._get(rpath, lpath, *arguments, root=root, **options)
 
     async def _get_file(
-        self, rpath: str, lpath: Any = None, callback: Callback = DEFAULT_CALLBACK, outfile: Any = None,
-        root: str | None = None, **_: Any,
-    ) -> None:  # fmt: skip
+        self,
+        rpath: str,
+        lpath: Any = None,
+        callback: Callback = DEFAULT_CALLBACK,
+        outfile: Any = None,
+        root: str | None = None,
+        **_: Any,
+    ) -> None:
         """The local file appears when it is complete. outfile: an open file to write instead. root: see `_get`."""
         path = self._strip_protocol(rpath)
         if outfile is not None or isfilelike(lpath):

@@ -93,10 +93,12 @@ class AccessCheck:
             return ("/",) if name == "s3:delimiter" else context(name)
 
         # All at once, so that they share the reads of the bucket's record.
-        found = await asyncio.gather(*(
-            self._decide(key, one, bucket, path, browsing if one.target == "listing" else context)
-            for one in _USUAL.values()
-        ))  # fmt: skip
+        found = await asyncio.gather(
+            *(
+                self._decide(key, one, bucket, path, browsing if one.target == "listing" else context)
+                for one in _USUAL.values()
+            )
+        )
         allowed = sorted(name for name, one in zip(_USUAL, found, strict=True) if one.is_allowed)
         return PathAccess(
             allowed,

@@ -49,9 +49,18 @@ class Planner:
             await self.check_lock(write)
         marks_missing = marks_missing and (await self._buckets.versioning(name.bucket)).is_versioned
         return Target(
-            name, quorum, policy.keeps_both, condition, request, replaces,
-            lock=lock, marks_missing=marks_missing, recheck=recheck, event=event, actor=actor,
-        )  # fmt: skip
+            name,
+            quorum,
+            policy.keeps_both,
+            condition,
+            request,
+            replaces,
+            lock=lock,
+            marks_missing=marks_missing,
+            recheck=recheck,
+            event=event,
+            actor=actor,
+        )
 
     async def check_lock(self, write: Write) -> None:
         """Refuse the lock of a write before its body is sent. Raises LockNotEnabled, RetentionInvalid."""

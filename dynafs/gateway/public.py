@@ -95,10 +95,16 @@ class PublicGateway:
                 settings = buckets.get(name, {})
                 is_acl = scope == name and given_by(acl_rights(settings, ACL)) == given_by(rights)
                 is_policy = scope == name and LEGACY_POLICY in settings
-                found.append(PublicEntry(
-                    name, "policy" if is_policy else "acl" if is_acl else "grant", [scope], [*rights],
-                    "expiry" if is_expired else "", rules_of(name, settings).has_deny,
-                ))  # fmt: skip
+                found.append(
+                    PublicEntry(
+                        name,
+                        "policy" if is_policy else "acl" if is_acl else "grant",
+                        [scope],
+                        [*rights],
+                        "expiry" if is_expired else "",
+                        rules_of(name, settings).has_deny,
+                    )
+                )
         return sorted(found, key=lambda one: one.bucket)
 
     async def _withdraw_grants(self, buckets: _Buckets, only: str) -> list[PublicEntry]:
@@ -145,10 +151,18 @@ def _stored_in(bucket: str, settings: Mapping[str, str]) -> list[PublicEntry]:
         found.append(PublicEntry(bucket, "file_acls", [bucket], ["get"], rules.acl_block, rules.has_deny))
     for statement, written, resources, actions in openings(bucket, rules.policy) if rules.policy else ():
         is_suspended = rules.is_restricted and statement.is_public
-        found.append(PublicEntry(
-            bucket, "policy", resources, actions, "RestrictPublicBuckets" if is_suspended else "", rules.has_deny,
-            json.dumps(written, ensure_ascii=False), statement.index,
-        ))  # fmt: skip
+        found.append(
+            PublicEntry(
+                bucket,
+                "policy",
+                resources,
+                actions,
+                "RestrictPublicBuckets" if is_suspended else "",
+                rules.has_deny,
+                json.dumps(written, ensure_ascii=False),
+                statement.index,
+            )
+        )
     return found
 
 

@@ -27,9 +27,15 @@ class FragmentRefill:
     """Keeps the slots of one node filled. In a ring without holders it never runs by itself."""
 
     def __init__(
-        self, cluster: Cluster, store: Store, disk: DiskHistory, transfers: Transfers, scrubber: Scrubber,
-        jobs: JobRegistry, settings: HealingSettings,
-    ) -> None:  # fmt: skip
+        self,
+        cluster: Cluster,
+        store: Store,
+        disk: DiskHistory,
+        transfers: Transfers,
+        scrubber: Scrubber,
+        jobs: JobRegistry,
+        settings: HealingSettings,
+    ) -> None:
         self._cluster, self._store, self._disk = cluster, store, disk
         self._transfers, self._scrubber, self._settings = transfers, scrubber, settings
         self.job = jobs.add("fragments", self._run, None, UNLIMITED)

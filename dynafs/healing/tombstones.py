@@ -136,11 +136,12 @@ class TombstoneReaper:
     def _due(self, rows: Sequence[tuple[bytes, bytes]]) -> dict[bytes, bytes]:
         """Return {key: its promise} for the proposed tombstones that may go now."""
         return {
-            key: self._store.promise(key) for key, digest in rows
+            key: self._store.promise(key)
+            for key, digest in rows
             if self._cluster.view.state.step is Step.STABLE
             and record_digest(data := self._settled(key)) == digest
             and self._is_due(key, data)
-        }  # fmt: skip
+        }
 
 
 def _by_node(digests: dict[bytes, bytes], nodes_of: Callable[[bytes], Sequence[str]]) -> dict[str, dict[bytes, bytes]]:

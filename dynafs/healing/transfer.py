@@ -61,9 +61,13 @@ class Transfers:
     """Copies single chunks between this node and others. window: in which all transfers of the node run."""
 
     def __init__(
-        self, cluster: Cluster, store: Store, chunks: ReplicatedChunks, window: Window,
+        self,
+        cluster: Cluster,
+        store: Store,
+        chunks: ReplicatedChunks,
+        window: Window,
         run_apart: Callable[..., Awaitable[Any]],
-    ) -> None:  # fmt: skip
+    ) -> None:
         """run_apart: see `Ground`."""
         self._run_apart, self._computing = run_apart, asyncio.Lock()
         self._cluster, self._store, self.chunks, self.window = cluster, store, chunks, window

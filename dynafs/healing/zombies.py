@@ -43,9 +43,15 @@ class ZombieSweep:
     """Removes the zombies from one node's disk."""
 
     def __init__(
-        self, cluster: Cluster, store: Store, disk: DiskHistory, rescue: RescueGuard, clock: Clock, grace_s: float,
+        self,
+        cluster: Cluster,
+        store: Store,
+        disk: DiskHistory,
+        rescue: RescueGuard,
+        clock: Clock,
+        grace_s: float,
         review: Callable[[], Awaitable[None]],
-    ) -> None:  # fmt: skip
+    ) -> None:
         """grace_s: minimum age of a reaped tombstone. review: see `ReturnReview`."""
         self._review = review
         self._cluster, self._store, self._disk, self._clock, self._grace_s = cluster, store, disk, clock, grace_s

@@ -16,6 +16,8 @@ DEFAULT_CONTENT_SECURITY_POLICY = "default-src 'none'; frame-ancestors 'none'"
 def completed(fields: Mapping[str, str], request_id: str) -> dict[str, str]:
     """Return the header fields of a response of the native API with those that all of them have."""
     return {
-        "Content-Security-Policy": DEFAULT_CONTENT_SECURITY_POLICY, **fields, **COMMON_HEADERS,
+        "Content-Security-Policy": DEFAULT_CONTENT_SECURITY_POLICY,
+        **fields,
+        **COMMON_HEADERS,
         REQUEST_ID: request_id,
-    }  # fmt: skip
+    }

@@ -68,9 +68,14 @@ class Exchange:
             began_s = time.monotonic()
         sent_bytes = 0 if request.method == "HEAD" else _size_bytes(response)
         self.requests.add_response(
-            request.method, request.raw_path, request.request_id, response.status, began_s,
-            request.content.total_bytes, sent_bytes,
-        )  # fmt: skip
+            request.method,
+            request.raw_path,
+            request.request_id,
+            response.status,
+            began_s,
+            request.content.total_bytes,
+            sent_bytes,
+        )
         if self.rates.is_on:
             self.rates.add_bytes(request.client.address, request.get(CALLER), request.content.total_bytes + sent_bytes)
         self._audit.add(request, response.status, refusal)

@@ -26,9 +26,13 @@ WRITE_METHODS = ("PUT", "POST", "DELETE", "PATCH")
 DIGEST_FIELDS = ("content-digest", "repr-digest", "digest", "content-md5", "x-content-blake3")
 #: Digests of a body as S3 has them; they are not checked.
 _FOREIGN_DIGESTS = (
-    "x-amz-content-sha256", "x-amz-checksum-crc32", "x-amz-checksum-crc32c", "x-amz-checksum-crc64nvme",
-    "x-amz-checksum-sha1", "x-amz-checksum-sha256",
-)  # fmt: skip
+    "x-amz-content-sha256",
+    "x-amz-checksum-crc32",
+    "x-amz-checksum-crc32c",
+    "x-amz-checksum-crc64nvme",
+    "x-amz-checksum-sha1",
+    "x-amz-checksum-sha256",
+)
 #: Digests that trailers may announce; trailers are not read.
 _ALL_DIGESTS = frozenset({*DIGEST_FIELDS, *_FOREIGN_DIGESTS})
 
@@ -64,10 +68,13 @@ def conditions_of(headers: Headers) -> Conditions | None:
     if _CONDITIONS.isdisjoint([name.lower() for name in headers]):
         return None
     return Conditions(
-        unmarked(joined(headers, "If-Match")), joined(headers, "If-Unmodified-Since"),
-        unmarked(joined(headers, "If-None-Match")), joined(headers, "If-Modified-Since"),
-        unmarked(headers.get("If-Range")), headers.get("Range"),
-    )  # fmt: skip
+        unmarked(joined(headers, "If-Match")),
+        joined(headers, "If-Unmodified-Since"),
+        unmarked(joined(headers, "If-None-Match")),
+        joined(headers, "If-Modified-Since"),
+        unmarked(headers.get("If-Range")),
+        headers.get("Range"),
+    )
 
 
 def write_condition_of(headers: Headers) -> WriteCondition | None:

@@ -49,9 +49,13 @@ class RequestLog:
         metrics.http.add(method, status, seconds, received_bytes, sent_bytes)
         if self._logs_responses:
             log.debug(
-                "http.answered", method=method, path=redacted(path), status=status,
-                duration_ms=round(1000 * seconds, 2), request=request_id,
-            )  # fmt: skip
+                "http.answered",
+                method=method,
+                path=redacted(path),
+                status=status,
+                duration_ms=round(1000 * seconds, 2),
+                request=request_id,
+            )
 
     def add_failure(self, error: Exception, method: str, path: str, request_id: str) -> DynafsError:
         """Record an unexpected exception; return the error to respond with."""

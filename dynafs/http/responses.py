@@ -97,9 +97,15 @@ def part_headers(headers: MutableMapping[str, str]) -> str:
 def file_version(version: Version) -> FileVersion:
     """Return the JSON form of a version."""
     return FileVersion(
-        version.client_stamp, version.kind.value, version.size_bytes, version.etag, version.content_type,
-        version.modified_ms, version.user_metadata, shown_headers(version),
-    )  # fmt: skip
+        version.client_stamp,
+        version.kind.value,
+        version.size_bytes,
+        version.etag,
+        version.content_type,
+        version.modified_ms,
+        version.user_metadata,
+        shown_headers(version),
+    )
 
 
 _NO_METADATA: dict[str, str] = {}
@@ -109,12 +115,18 @@ def listed_file(path: str, version: Version, siblings: int) -> ListedFile:
     """Return a file as listings show it. siblings: count of the concurrent versions beside this one."""
     has_metadata = bool(version.metadata)
     return ListedFile(
-        path, version.client_stamp, version.kind.value, version.size_bytes, version.etag, version.content_type,
+        path,
+        version.client_stamp,
+        version.kind.value,
+        version.size_bytes,
+        version.etag,
+        version.content_type,
         version.modified_ms,
         version.user_metadata if has_metadata else _NO_METADATA,
         shown_headers(version) if version.seal is not None else version.header_fields if has_metadata else _NO_METADATA,
-        siblings, version.version_id,
-    )  # fmt: skip
+        siblings,
+        version.version_id,
+    )
 
 
 def siblings_response(name: FileName, record: Record, token: str) -> web.Response:

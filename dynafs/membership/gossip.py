@@ -129,12 +129,16 @@ class Gossip:
                 advertise = joined(ip, port)
             gossip = kinship.Cluster(
                 kinship.Config.lan(
-                    name=self._me, bind=joined(bound, port), advertise=advertise, cluster=self._cluster,
+                    name=self._me,
+                    bind=joined(bound, port),
+                    advertise=advertise,
+                    cluster=self._cluster,
                     keys=[self._key, *self._keys[:-1]],
-                    meta=msgspec.to_builtins(self._info), dead_reclaim=RECLAIM_S,
+                    meta=msgspec.to_builtins(self._info),
+                    dead_reclaim=RECLAIM_S,
                     push_pull_interval=SYNC_S,
                 )
-            )  # fmt: skip
+            )
             events = (await gossip.start()).events()
         except (kinship.KinshipError, OSError) as error:
             raise GossipFailed(

@@ -14,9 +14,12 @@ class PeerWatch:
     """Runs callbacks when a peer comes up or goes away."""
 
     def __init__(
-        self, cluster: Cluster, on_up: Sequence[Callable[[], None]], on_down: Callable[[str], None],
+        self,
+        cluster: Cluster,
+        on_up: Sequence[Callable[[], None]],
+        on_down: Callable[[str], None],
         note_missed: Callable[[list[str]], None] = lambda _: None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         """note_missed: called after each check with the peers that are not up."""
         self._cluster, self._on_up, self._on_down, self._note_missed = cluster, on_up, on_down, note_missed
         self._task: asyncio.Task[None] | None = None

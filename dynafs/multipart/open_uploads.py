@@ -49,9 +49,13 @@ class OpenUploads:
         position: bytes | None = b"" if after is None else _position(base, prefix, delimiter, after)
         while position is not None and len(found) <= limit:
             page = await self._lister.page(
-                UPLOADS_BUCKET, base + prefix, "" if folds_here else delimiter, position, limit + 1 - len(found),
+                UPLOADS_BUCKET,
+                base + prefix,
+                "" if folds_here else delimiter,
+                position,
+                limit + 1 - len(found),
                 self._policy,
-            )  # fmt: skip
+            )
             some = [OpenUpload(folded[len(base) :], "") for folded in page.prefixes]
             some += [OpenUpload(*path[len(base) :].split("\0")) for path, _ in page.files]
             some.sort(key=lambda one: one.path.encode())

@@ -48,8 +48,9 @@ def choose_parts(stored: Sequence[ListedPart], completion: Completion) -> list[L
             raise PartTooSmall(
                 "parts",
                 f"part {number} has {version.size_bytes} bytes; all but the last need {completion.part_size_bytes_min}",
-                number=number, etag=version.etag,
-            )  # fmt: skip
+                number=number,
+                etag=version.etag,
+            )
     return chosen
 
 

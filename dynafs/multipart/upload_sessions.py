@@ -271,9 +271,13 @@ class UploadSessions:
             raise RequestUnderWay("the completion of this upload") from None
         version = receipt.version
         done = msgspec.structs.replace(
-            session, result=version.client_stamp, stored_on=receipt.stored_on, size_bytes=version.size_bytes,
-            etag=version.etag, version_id=version.version_id,
-        )  # fmt: skip
+            session,
+            result=version.client_stamp,
+            stored_on=receipt.stored_on,
+            size_bytes=version.size_bytes,
+            etag=version.etag,
+            version_id=version.version_id,
+        )
         try:
             await asyncio.gather(self._store(upload_id, done, context), self._delist(upload_id, session))
         except DynafsError:

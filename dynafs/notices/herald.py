@@ -36,9 +36,15 @@ class Herald:
     """Runs only while a target gets the status, or the metrics are scraped."""
 
     def __init__(
-        self, settings: Settings, cluster: Cluster, store: Store, clock: Clock, targets: Targets, courier: Courier,
+        self,
+        settings: Settings,
+        cluster: Cluster,
+        store: Store,
+        clock: Clock,
+        targets: Targets,
+        courier: Courier,
         verdict: Callable[[], Awaitable[ClusterStatus]],
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._cluster, self._clock, self._targets, self._courier = cluster, clock, targets, courier
         self._verdict, self._cluster_id = verdict, settings.cluster.id
         self._interval_s = settings.outbound.status_delay_s / DELAY_CHECKS

@@ -10,9 +10,15 @@ LINES_MAX = 10
 
 
 def status_message(
-    event: str, cluster: str, message_id: str, unix_ms: int, status: ClusterStatus, *,
-    previous: str = "", replaced: StatusMessage | None = None,
-) -> StatusMessage:  # fmt: skip
+    event: str,
+    cluster: str,
+    message_id: str,
+    unix_ms: int,
+    status: ClusterStatus,
+    *,
+    previous: str = "",
+    replaced: StatusMessage | None = None,
+) -> StatusMessage:
     """Return a message. previous: the verdict of the change before. replaced: its message, if that was not accepted."""
     missed = []
     if replaced is not None:

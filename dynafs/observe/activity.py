@@ -55,10 +55,17 @@ class ActivityLog:
         before, now = self._before, self._requests.totals()
         self._before = now
         times = [after - earlier for earlier, after in zip(before.times, now.times, strict=True)]
-        self._intervals.append(_Interval(
-            self._wall_ms(), sum(times), now.errors - before.errors, now.received_bytes - before.received_bytes,
-            now.sent_bytes - before.sent_bytes, quantile_ms(times, 0.5), quantile_ms(times, 0.99),
-        ))  # fmt: skip
+        self._intervals.append(
+            _Interval(
+                self._wall_ms(),
+                sum(times),
+                now.errors - before.errors,
+                now.received_bytes - before.received_bytes,
+                now.sent_bytes - before.sent_bytes,
+                quantile_ms(times, 0.5),
+                quantile_ms(times, 0.99),
+            )
+        )
 
     @property
     def latest_unix_ms(self) -> int:

@@ -66,9 +66,12 @@ class AuditFile:
         except OSError as error:
             if (suppressed := self._failures.admit("", time.monotonic())) is not None:
                 log.warning(
-                    "audit.failed", path=str(self._path), reason=error.strerror, pending=len(lines),
+                    "audit.failed",
+                    path=str(self._path),
+                    reason=error.strerror,
+                    pending=len(lines),
                     suppressed=suppressed,
-                )  # fmt: skip
+                )
             return False
         del self._pending[: len(lines)]
         self._pending_size_bytes -= sum(map(len, lines))

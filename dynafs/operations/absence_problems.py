@@ -32,9 +32,10 @@ def absence_problems(survey: Survey, rules: HealingRules) -> Iterator[Problem]:
     """Yield what members that are gone hold up. That they are gone is among the problems of the ring."""
     view, state = survey.view, survey.view.state
     gone = [
-        node for node in sorted(view.required)
+        node
+        for node in sorted(view.required)
         if (survey.reports[node].problem or survey.healths[node].is_failed) and node not in state.lost
-    ]  # fmt: skip
+    ]
     gone = [node for node in gone if node not in rules.unmet]
     if able := [node for node in gone if not why_needed(state, node, rules.quorum.needed_at)]:
         text = f"garbage collection and some changes of settings wait for {', '.join(able)}"

@@ -40,9 +40,16 @@ class AbsenceKeeper:
     """Carries out one node's part in putting members out. Methods raise DynafsError."""
 
     def __init__(
-        self, cluster: Cluster, consensus: RingConsensus, disk: DiskHistory, rebuilds: Rebuilds, quorum: QuorumPolicy,
-        clock: Clock, jobs: JobRegistry, settings: HealingSettings,
-    ) -> None:  # fmt: skip
+        self,
+        cluster: Cluster,
+        consensus: RingConsensus,
+        disk: DiskHistory,
+        rebuilds: Rebuilds,
+        quorum: QuorumPolicy,
+        clock: Clock,
+        jobs: JobRegistry,
+        settings: HealingSettings,
+    ) -> None:
         """quorum: the cluster's default."""
         self._cluster, self._consensus, self._disk, self._rebuilds = cluster, consensus, disk, rebuilds
         self._quorum, self._clock, self._out_after_s = quorum, clock, settings.out_after_s

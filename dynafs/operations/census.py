@@ -57,11 +57,24 @@ class Census:
         if (report := self.report) is None:
             return None
         return api.Census(
-            self._cluster.me, self.job.status.runs, report.n, report.is_deep, report.started_unix_ms,
-            report.finished_unix_ms, report.partitions, report.files, report.chunks, report.deleted,
+            self._cluster.me,
+            self.job.status.runs,
+            report.n,
+            report.is_deep,
+            report.started_unix_ms,
+            report.finished_unix_ms,
+            report.partitions,
+            report.files,
+            report.chunks,
+            report.deleted,
             [api.MissingCopies(one.path, one.what, one.copies, one.nodes, one.fragments) for one in report.lacking],
-            report.silent, report.is_whole, report.missing_references, report.noncurrent, report.forms, report.survives,
-        )  # fmt: skip
+            report.silent,
+            report.is_whole,
+            report.missing_references,
+            report.noncurrent,
+            report.forms,
+            report.survives,
+        )
 
     async def _count(self, job: Job) -> None:
         n = self._cluster.ring.n

@@ -129,21 +129,42 @@ class Changes:
     async def _summarize_cluster(self) -> object:
         view, reports, healths, hints = await self._health.take()
         nodes = [
-            (node, one.problem, one.version, one.epoch, one.is_draining, one.is_whole, one.started_ms, one.transfers,
-             one.stored_bytes // STORED_STEP_BYTES, _rounded(one.stored_bytes), one.disk.dead_bytes, one.coding,
-             _rounded(one.disk.saved_bytes or 0), one.disk.space and _rounded(one.disk.space.free_bytes))
+            (
+                node,
+                one.problem,
+                one.version,
+                one.epoch,
+                one.is_draining,
+                one.is_whole,
+                one.started_ms,
+                one.transfers,
+                one.stored_bytes // STORED_STEP_BYTES,
+                _rounded(one.stored_bytes),
+                one.disk.dead_bytes,
+                one.coding,
+                _rounded(one.disk.saved_bytes or 0),
+                one.disk.space and _rounded(one.disk.space.free_bytes),
+            )
             for node, one in reports.items()
-        ]  # fmt: skip
+        ]
         own = [(one.directories, one.watermark, one.problems, one.census, one.behind) for one in healths.values()]
         return view.version, nodes, hints, self._newcomers.waiting, own
 
     async def _summarize_jobs(self, node: str) -> object:
         # Rates and counts of runs change all the time.
         jobs = [
-            (one.name, one.state, one.is_paused, one.items, one.mended, one.failures, one.last_error,
-             one.bytes_per_s_max)
+            (
+                one.name,
+                one.state,
+                one.is_paused,
+                one.items,
+                one.mended,
+                one.failures,
+                one.last_error,
+                one.bytes_per_s_max,
+            )
             for one in (await self._jobs.statuses(node)).jobs
-        ]  # fmt: skip
+        ]
         return jobs, await self._summarize_cluster()
 
     async def _summarize_activity(self) -> object:

@@ -48,9 +48,15 @@ def planned_code(plan: Plan, reports: Mapping[str, NodeReport]) -> PlannedCode:
     after_bytes = sum(size.converted_bytes(after, node) for node in after.zones)
     survives = tolerance_of(after if after.code else replace(after, holders=()), reports)
     return PlannedCode(
-        plan.before.code, after.code, tolerance_of(plan.before, reports), survives, before_bytes, after_bytes,
-        len(plan.slot_moves), list(_effects(plan, before_bytes, after_bytes)),
-    )  # fmt: skip
+        plan.before.code,
+        after.code,
+        tolerance_of(plan.before, reports),
+        survives,
+        before_bytes,
+        after_bytes,
+        len(plan.slot_moves),
+        list(_effects(plan, before_bytes, after_bytes)),
+    )
 
 
 def _effects(plan: Plan, before_bytes: int, after_bytes: int) -> Iterator[str]:

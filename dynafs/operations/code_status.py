@@ -24,10 +24,13 @@ def code_status(view: RingView, reports: Mapping[str, NodeReport]) -> CodeStatus
     transfers = [one.transfer_of("conversion") for one in unfinished.values()]
     times = [one.left_s for one in transfers if one and one.left_s is not None]
     return CodeStatus(
-        view.ring.code, tolerance_of(view.reading_ring, reports), is_converted=view.is_coding and not unfinished,
+        view.ring.code,
+        tolerance_of(view.reading_ring, reports),
+        is_converted=view.is_coding and not unfinished,
         left_bytes=None if None in left.values() else sum(filter(None, left.values())),
-        left_s=None if waits else max(times, default=None), waits=waits,
-    )  # fmt: skip
+        left_s=None if waits else max(times, default=None),
+        waits=waits,
+    )
 
 
 def _left_bytes(view: RingView, report: NodeReport) -> int | None:

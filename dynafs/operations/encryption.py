@@ -52,9 +52,13 @@ class EncryptionControl:
         """Return the state of the cluster's keys, and of each member's."""
         reports, stored = await self._surveyor.ask(), self._keyring.stored
         return EncryptionStatus(
-            self._keyring.is_on, stored.is_for_all, stored.fingerprint, len(stored.wrapped), stored.is_pending,
+            self._keyring.is_on,
+            stored.is_for_all,
+            stored.fingerprint,
+            len(stored.wrapped),
+            stored.is_pending,
             [NodeMasterKey(node, _state_of(one, stored), one.master_key.present) for node, one in reports.items()],
-        )  # fmt: skip
+        )
 
     async def turn_on(self, saved: str, *, for_all: bool | None = None) -> None:
         """Allow encrypted files. saved: fingerprint of the operator's copy. for_all: None leaves that as it is."""

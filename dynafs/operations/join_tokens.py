@@ -58,9 +58,16 @@ class JoinTokens:
     """The join tokens of one node."""
 
     def __init__(
-        self, settings: Settings, cluster: Cluster, store: Store, clock: Clock, newcomers: Newcomers, trust: NodeTrust,
-        addresses: Callable[[], Mapping[str, str]], generation: Callable[[], str],
-    ) -> None:  # fmt: skip
+        self,
+        settings: Settings,
+        cluster: Cluster,
+        store: Store,
+        clock: Clock,
+        newcomers: Newcomers,
+        trust: NodeTrust,
+        addresses: Callable[[], Mapping[str, str]],
+        generation: Callable[[], str],
+    ) -> None:
         """addresses: returns {member: HOST:PORT}. generation: returns that of this node's disk."""
         self._settings, self._cluster, self._store, self._clock = settings, cluster, store, clock
         self._newcomers, self._trust, self._addresses, self._generation = newcomers, trust, addresses, generation
@@ -146,11 +153,13 @@ class JoinTokens:
         addresses = self._addresses()
         others = [addresses[node] for node in self._cluster.others if node != newcomer and node in addresses]
         return Grant(
-            settings.cluster.id, settings.cluster.secret, settings.http.token,
+            settings.cluster.id,
+            settings.cluster.secret,
+            settings.http.token,
             tuple(dict.fromkeys([self._address, *others])),
             {name: getattr(settings.cluster, name) for name in SHARED_SETTINGS},
             authority_in(Path(settings.node.data_dir), now).pem,
-        )  # fmt: skip
+        )
 
     @property
     def _address(self) -> str:
@@ -162,9 +171,10 @@ class JoinTokens:
         decode = msgspec.msgpack.Decoder(dict[bytes, _Entry]).decode
         entries = decode_stored("join tokens", decode, stored) if stored else {}
         return {
-            token_id: entry for token_id, entry in entries.items()
+            token_id: entry
+            for token_id, entry in entries.items()
             if entry.expires_unix_ms > now_ms and entry.generation == self._generation()
-        }  # fmt: skip
+        }
 
     async def _record(self, token_id: bytes, entry: _Entry) -> None:
         await self._store.put_fact(LEDGER_FACT, msgspec.msgpack.encode(self._ledger() | {token_id: entry}))

@@ -254,8 +254,9 @@ def _away(reports: Mapping[str, NodeReport], but: Sequence[str] = ()) -> list[st
     """Return the nodes that do not serve or lack fragments, each with the reason."""
     return [
         f"{node} {_why_away(one)}"
-        for node, one in sorted(reports.items()) if node not in but and not (one.is_serving and one.is_intact)
-    ]  # fmt: skip
+        for node, one in sorted(reports.items())
+        if node not in but and not (one.is_serving and one.is_intact)
+    ]
 
 
 def _why_away(report: NodeReport) -> str:

@@ -137,11 +137,16 @@ class HealthSurvey:
         if census is not None and not request.lists_lacking:
             census = msgspec.structs.replace(census, lacking=[])
         health = NodeHealth(
-            own.directories(), bool(own.store.progress.failure), own.store.reached_mark(), own.problems(),
+            own.directories(),
+            bool(own.store.progress.failure),
+            own.store.reached_mark(),
+            own.problems(),
             [job.status for job in own.jobs.by_name.values() if _is_notable(job.status)],
-            census, self._clock.wall_ms() - census.started_unix_ms if census else 0, list(own.refused()),
+            census,
+            self._clock.wall_ms() - census.started_unix_ms if census else 0,
+            list(own.refused()),
             sorted(own.behind),
-        )  # fmt: skip
+        )
         return Answer(Report(), msgspec.msgpack.encode(health))
 
     async def take(self) -> Survey:

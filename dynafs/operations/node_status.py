@@ -129,19 +129,33 @@ class StatusSurvey:
             await self._count_chunks()
         state, status = self._cluster.view.state, self._status
         unreached = tuple(node for node in request.nodes[:NODES_MAX] if not self._cluster.is_up(node))
-        return Answer(NodeStatus(
-            state.version, state.ring.epoch, self.stored_bytes(), self._clock.wall_ms(), unreached,
-            status.is_draining, self._disk.is_serving and self._cluster.me not in state.away, status.started_ms,
-            status.http, not self._cluster.is_member and bool((await self._store.scan_records(b"", 1)).rows),
-            is_voting=self._register.is_voting,
-            disk=disk_status(self._store, self._dead_bytes()),
-            disk_problem=disk_problem(self._cluster, self._disk), reaped_ms=self._disk.reaped_ms,
-            is_checked=self._disk.checked_by.issuperset(self._cluster.witnesses),
-            is_full=self._store.reached_mark() in ("hard", "reserve"), transfers=self._transfers(),
-            location=status.location, coding=self._coding(),
-            backend_problem=backend_problem() if request.needs_forms else "", waits_for_room=self._waits_for_room(),
-            master_key=status.master_key, lost_before=self._disk.lost_before,
-        ))  # fmt: skip
+        return Answer(
+            NodeStatus(
+                state.version,
+                state.ring.epoch,
+                self.stored_bytes(),
+                self._clock.wall_ms(),
+                unreached,
+                status.is_draining,
+                self._disk.is_serving and self._cluster.me not in state.away,
+                status.started_ms,
+                status.http,
+                not self._cluster.is_member and bool((await self._store.scan_records(b"", 1)).rows),
+                is_voting=self._register.is_voting,
+                disk=disk_status(self._store, self._dead_bytes()),
+                disk_problem=disk_problem(self._cluster, self._disk),
+                reaped_ms=self._disk.reaped_ms,
+                is_checked=self._disk.checked_by.issuperset(self._cluster.witnesses),
+                is_full=self._store.reached_mark() in ("hard", "reserve"),
+                transfers=self._transfers(),
+                location=status.location,
+                coding=self._coding(),
+                backend_problem=backend_problem() if request.needs_forms else "",
+                waits_for_room=self._waits_for_room(),
+                master_key=status.master_key,
+                lost_before=self._disk.lost_before,
+            )
+        )
 
     async def _count_chunks(self) -> None:
         """Count for as long as the caller waits. The next request, or compaction, continues."""
@@ -240,11 +254,25 @@ class StatusSurvey:
         status, middle_ms = answer.message, (asked_ms + self._clock.wall_ms()) // 2
         offset_ms = status.wall_ms - middle_ms
         return NodeReport(
-            status.version, status.epoch, status.stored_bytes, offset_ms, unreached=status.unreached,
-            is_draining=status.is_draining, is_whole=status.is_whole, started_ms=status.started_ms,
-            http=status.http, has_old_records=status.has_old_records, is_voting=status.is_voting, disk=status.disk,
-            disk_problem=status.disk_problem, location=Location(*status.location), coding=status.coding,
+            status.version,
+            status.epoch,
+            status.stored_bytes,
+            offset_ms,
+            unreached=status.unreached,
+            is_draining=status.is_draining,
+            is_whole=status.is_whole,
+            started_ms=status.started_ms,
+            http=status.http,
+            has_old_records=status.has_old_records,
+            is_voting=status.is_voting,
+            disk=status.disk,
+            disk_problem=status.disk_problem,
+            location=Location(*status.location),
+            coding=status.coding,
             transfers=tuple(RunningTransfer(*msgspec.structs.astuple(one)) for one in status.transfers),
-            is_full=status.is_full, backend_problem=status.backend_problem, waits_for_room=status.waits_for_room,
-            is_returning=node in self._cluster.view.away, master_key=status.master_key,
-        )  # fmt: skip
+            is_full=status.is_full,
+            backend_problem=status.backend_problem,
+            waits_for_room=status.waits_for_room,
+            is_returning=node in self._cluster.view.away,
+            master_key=status.master_key,
+        )

@@ -101,9 +101,10 @@ class NodeTrust:
         """Return {peer: its key} for those that still try to connect and would still be refused."""
         keys, since_s = self._keys, asyncio.get_running_loop().time() - self._retry_s
         return {
-            node: key for node, key in sorted(keys.refused.items())
+            node: key
+            for node, key in sorted(keys.refused.items())
             if key and node != self._me and keys.refused_at_s[node] > since_s and keys.problem(node, key)
-        }  # fmt: skip
+        }
 
     def _remedy(self, node: str) -> str:
         state = self._consensus.state

@@ -17,9 +17,15 @@ from dynafs.ring.transition import RingState
 
 
 def plan_report(
-    state: RingState, plan: Plan, reports: Mapping[str, NodeReport], *, seen_by: str, w: int, size: PartitionSize,
+    state: RingState,
+    plan: Plan,
+    reports: Mapping[str, NodeReport],
+    *,
+    seen_by: str,
+    w: int,
+    size: PartitionSize,
     quorums: Sequence[PlannedQuorum] = (),
-) -> RingPlan:  # fmt: skip
+) -> RingPlan:
     """Return what the staged changes would take. reports: of the nodes before and after the plan."""
     nodes, coding = _planned_nodes(plan, size), planned_code(plan, reports) if plan.after.holders else None
     short = shortages(plan, reports)
@@ -30,13 +36,29 @@ def plan_report(
         *(code_warnings(plan, coding, reports) if coding else ()),
     ]
     return RingPlan(
-        seen_by, state.version, state.step, state.newest.epoch, plan.hash, [str(change) for change in state.staged],
-        plan.after.partition_count, plan.after.n, w, len(plan.moves), plan.moves_min,
-        sum(one.incoming_bytes for one in nodes), round(plan.imbalance, 4), warnings,
-        nodes, _planned_transfers(plan), _planned_losses(plan),
+        seen_by,
+        state.version,
+        state.step,
+        state.newest.epoch,
+        plan.hash,
+        [str(change) for change in state.staged],
+        plan.after.partition_count,
+        plan.after.n,
+        w,
+        len(plan.moves),
+        plan.moves_min,
+        sum(one.incoming_bytes for one in nodes),
+        round(plan.imbalance, 4),
+        warnings,
+        nodes,
+        _planned_transfers(plan),
+        _planned_losses(plan),
         {change.newcomer: fingerprint(change.key) for change in state.staged if change.newcomer},
-        plan.before.n, list(quorums), coding, short,
-    )  # fmt: skip
+        plan.before.n,
+        list(quorums),
+        coding,
+        short,
+    )
 
 
 def _planned_nodes(plan: Plan, size: PartitionSize) -> list[PlannedNode]:
@@ -45,12 +67,18 @@ def _planned_nodes(plan: Plan, size: PartitionSize) -> list[PlannedNode]:
     incoming, slots = (Counter(move.to for move in moves) for moves in (plan.moves, plan.slot_moves))
     return [
         PlannedNode(
-            node, member.zone, member.weight, before.get(node, 0), after.get(node, 0), incoming[node],
+            node,
+            member.zone,
+            member.weight,
+            before.get(node, 0),
+            after.get(node, 0),
+            incoming[node],
             incoming[node] * size.copy_bytes + slots[node] * size.slot_bytes,
-            plan.before.slot_loads[node], plan.after.slot_loads[node],
+            plan.before.slot_loads[node],
+            plan.after.slot_loads[node],
         )
         for node, member in sorted(members.items())
-    ]  # fmt: skip
+    ]
 
 
 def _planned_transfers(plan: Plan) -> list[PlannedTransfer]:

@@ -29,9 +29,15 @@ class Rebuilds:
     """Proposes those changes, on the one node that looks after absences."""
 
     def __init__(
-        self, cluster: Cluster, consensus: RingConsensus, surveyor: StatusSurvey, maintenance: Maintenance,
-        clock: Clock, settings: HealingSettings, run_apart: Callable[..., Awaitable[Plan]],
-    ) -> None:  # fmt: skip
+        self,
+        cluster: Cluster,
+        consensus: RingConsensus,
+        surveyor: StatusSurvey,
+        maintenance: Maintenance,
+        clock: Clock,
+        settings: HealingSettings,
+        run_apart: Callable[..., Awaitable[Plan]],
+    ) -> None:
         """run_apart: see `Ground`; the plan of a large cluster takes seconds."""
         self._run_apart = run_apart
         self._cluster, self._consensus, self._surveyor, self._maintenance = cluster, consensus, surveyor, maintenance

@@ -25,9 +25,15 @@ class RingChanges:
     """Changes the ring for an operator, or for a machine with a new disk. Methods raise DynafsError."""
 
     def __init__(
-        self, cluster: Cluster, consensus: RingConsensus, surveyor: StatusSurvey, maintenance: Maintenance,
-        newcomers: Newcomers, trust: NodeTrust, addresses: Callable[[], Mapping[str, str]],
-    ) -> None:  # fmt: skip
+        self,
+        cluster: Cluster,
+        consensus: RingConsensus,
+        surveyor: StatusSurvey,
+        maintenance: Maintenance,
+        newcomers: Newcomers,
+        trust: NodeTrust,
+        addresses: Callable[[], Mapping[str, str]],
+    ) -> None:
         """addresses: returns {member: HOST:PORT}."""
         self._cluster, self._consensus, self._surveyor, self._maintenance = cluster, consensus, surveyor, maintenance
         self._newcomers, self._trust, self._addresses = newcomers, trust, addresses

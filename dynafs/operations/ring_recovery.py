@@ -163,10 +163,17 @@ class RingRecovery:
         lost = sorted(node for node in before.nodes if node not in survivors)
         contents = repr((state.version, state.newest.digest, lost, keys))
         return RecoveryPlan(
-            self._cluster.me, blake3(contents.encode()).hexdigest(HASH_SIZE_BYTES), sorted(survivors), lost, keys,
-            len(left), left.count(0), sum(0 < count < enough for count in left), is_under_way=state is before,
+            self._cluster.me,
+            blake3(contents.encode()).hexdigest(HASH_SIZE_BYTES),
+            sorted(survivors),
+            lost,
+            keys,
+            len(left),
+            left.count(0),
+            sum(0 < count < enough for count in left),
+            is_under_way=state is before,
             partitions_undecodable=_undecodable(state.ring, survivors),
-        )  # fmt: skip
+        )
 
 
 def _check_needed(state: RingState, survivors: Mapping[str, NodeReport], needed: Callable[[int], int]) -> None:

@@ -137,8 +137,9 @@ class Siblings:
             return
         joins = [
             Change("join", one.node, "", me.weight, me.zone, one.address, one.key, machine=me.machine, disk=one.disk)
-            for one in siblings if one.can_join and self._is_new(one.node)
-        ]  # fmt: skip
+            for one in siblings
+            if one.can_join and self._is_new(one.node)
+        ]
         if not self.is_founding:
             await self._join(joins)
         elif any(one.can_join for one in siblings):

@@ -30,11 +30,20 @@ class TargetControl:
         for name, target in targets.items():
             events, changes = backlogs.get(name, Backlog()), self._status_backlog(name)
             oldest_ms = min(filter(None, (events.oldest_unix_ms, changes.oldest_unix_ms)), default=0)
-            found.append(TargetStatus(
-                name, target.shown_url, target_arn(name), bool(target.secret), target.is_unreadable,
-                users.get(name, []), events.events + changes.events, oldest_ms, events.last_error or changes.last_error,
-                target.gets_status,
-            ))  # fmt: skip
+            found.append(
+                TargetStatus(
+                    name,
+                    target.shown_url,
+                    target_arn(name),
+                    bool(target.secret),
+                    target.is_unreadable,
+                    users.get(name, []),
+                    events.events + changes.events,
+                    oldest_ms,
+                    events.last_error or changes.last_error,
+                    target.gets_status,
+                )
+            )
         return found
 
     async def status(self, name: str) -> TargetStatus:

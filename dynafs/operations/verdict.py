@@ -71,12 +71,20 @@ def verdict_of(
     verdict = "unknown" if refusal else problems[0].level if problems else "healthy"
     survives = None if refusal else _survives(survey, census)
     return ClusterStatus(
-        seen_by, verdict, SUMMARIES.get(verdict) or _calm_summary(survives, has_warnings=bool(problems)), problems,
-        next_step if problems else _advice(survey, standards, waiting), view.reading_ring.n, survives,
-        _disks(survey), capacity_of(view, reports), list(_background(survey)), not view.is_stable,
+        seen_by,
+        verdict,
+        SUMMARIES.get(verdict) or _calm_summary(survives, has_warnings=bool(problems)),
+        problems,
+        next_step if problems else _advice(survey, standards, waiting),
+        view.reading_ring.n,
+        survives,
+        _disks(survey),
+        capacity_of(view, reports),
+        list(_background(survey)),
+        not view.is_stable,
         code_status(view, reports),
         LatestCensus(census.seen_by, census.finished_unix_ms, census.is_whole) if census else None,
-    )  # fmt: skip
+    )
 
 
 def _next_step(problems: Sequence[Problem], survey: Survey) -> str:

@@ -148,10 +148,18 @@ class Chunks(Protocol):
     """The chunks of one node."""
 
     def put_chunk(
-        self, chunk_id: bytes, upload_id: bytes, key: bytes, body: Body, *,
-        is_verified: bool = False, hint: Hint | None = None, keeps_release: bool = False, checksum: int | None = None,
+        self,
+        chunk_id: bytes,
+        upload_id: bytes,
+        key: bytes,
+        body: Body,
+        *,
+        is_verified: bool = False,
+        hint: Hint | None = None,
+        keeps_release: bool = False,
+        checksum: int | None = None,
         is_followed: bool = False,
-    ) -> Future[None]:  # fmt: skip
+    ) -> Future[None]:
         """Store a chunk unless an intact copy is here, a reference as `confirm_reference` does, and an optional hint.
         Fails with ChunkMismatch if the body matches neither the checksum (see StoreChunk) nor the id."""
         ...

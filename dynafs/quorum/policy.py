@@ -93,8 +93,10 @@ class QuorumPolicy:
                 "r,w",
                 f"r={self.r} and w={self.w} do not overlap on {self.n} copies, so a read could miss a confirmed write; "
                 f"r + w must be above {self.n}",
-                n=self.n, r=self.r, w=self.w,
-            )  # fmt: skip
+                n=self.n,
+                r=self.r,
+                w=self.w,
+            )
 
     def override(self, r: int | None, w: int | None, n: int = 0) -> "QuorumPolicy":
         """Return the policy of one request. n: the ring's number of copies, if it may differ from the policy's.
@@ -110,9 +112,12 @@ class QuorumPolicy:
             # Numbers that were valid before n was raised stay valid, as lower bounds.
             if value is not None and not min(chosen, least) <= value <= now.n:
                 raise PolicyRefused(
-                    name, f"use {least} (the bucket's {name}) to {now.n} (the number of copies), not {value}",
-                    n=now.n, r=now.r, w=now.w,
-                )  # fmt: skip
+                    name,
+                    f"use {least} (the bucket's {name}) to {now.n} (the number of copies), not {value}",
+                    n=now.n,
+                    r=now.r,
+                    w=now.w,
+                )
         return self.asking(r, w)
 
 

@@ -87,9 +87,14 @@ class ChunkService:
         check_key(key)
         if not request.hint_for:
             return self._store.put_chunk(
-                chunk_id, upload_id, key, body, checksum=request.checksum, keeps_release=request.keeps_release,
+                chunk_id,
+                upload_id,
+                key,
+                body,
+                checksum=request.checksum,
+                keeps_release=request.keeps_release,
                 is_followed=request.is_followed,
-            )  # fmt: skip
+            )
         requested = Hint(
             request.hint_for, key, chunk_id, upload_id, size_bytes=len(body), is_counted=request.is_counted
         )

@@ -8,19 +8,37 @@ from dynafs.wire.messages.ring import AskAbsences, ReportFailedDisk
 
 #: Requests that a rollback cannot make wrong: chunks are verified, and ring states have versions.
 UNAFFECTED = (
-    ReportPosition | ReportRequest | messages.OperatorRequest | messages.AskStatus | messages.AskIntroduction
-    | messages.ReadRing | messages.LearnRing | messages.ReadChunk | messages.StoreChunk | messages.CountHints
-    | AskAbsences | ReportFailedDisk | PrefetchChunks
-)  # fmt: skip
+    ReportPosition
+    | ReportRequest
+    | messages.OperatorRequest
+    | messages.AskStatus
+    | messages.AskIntroduction
+    | messages.ReadRing
+    | messages.LearnRing
+    | messages.ReadChunk
+    | messages.StoreChunk
+    | messages.CountHints
+    | AskAbsences
+    | ReportFailedDisk
+    | PrefetchChunks
+)
 #: Requests whose reply says that this node holds a durable copy.
 CONFIRMING = (
-    messages.StoreRecord | messages.StoreChunk | messages.StatChunks | messages.ScanRecords | messages.CompareRecords
+    messages.StoreRecord
+    | messages.StoreChunk
+    | messages.StatChunks
+    | messages.ScanRecords
+    | messages.CompareRecords
     | messages.StoreWrites
-)  # fmt: skip
+)
 COMMITS = messages.CommitVersion | messages.CommitIf | messages.CommitChange
 READS = (
-    messages.ReadRecord | messages.PrepareRecord | messages.ListRecords | messages.ListRanges | messages.ReadRows
+    messages.ReadRecord
+    | messages.PrepareRecord
+    | messages.ListRecords
+    | messages.ListRanges
+    | messages.ReadRows
     | messages.ConfirmRecords
-)  # fmt: skip
+)
 #: Requests that are combined with an earlier reply of this node into a quorum.
 QUORUM = READS | messages.StoreRecord | messages.StoreWrites

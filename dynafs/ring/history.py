@@ -38,10 +38,13 @@ def extended(history: Sequence[Past], before: RingState, after: RingState, now_m
         old = after.ring if is_moving else before.ring
         pasts.append(
             Past(
-                after.newest.epoch, "moving" if is_moving else "reached", differences(old, after.newest),
-                now_ms, 0 if is_moving else now_ms,
+                after.newest.epoch,
+                "moving" if is_moving else "reached",
+                differences(old, after.newest),
+                now_ms,
+                0 if is_moving else now_ms,
             )
-        )  # fmt: skip
+        )
     return tuple(pasts[-PASTS_MAX:])
 
 

@@ -18,9 +18,13 @@ def count_short(owner_lists: Iterable[Sequence[str]], serving: Collection[str], 
 
 
 def reason_of(
-    when: str, owner_lists: Iterable[Sequence[str]], serving: Collection[str], needed: int, away: Sequence[str],
+    when: str,
+    owner_lists: Iterable[Sequence[str]],
+    serving: Collection[str],
+    needed: int,
+    away: Sequence[str],
     pieces: str = "copies",
-) -> str:  # fmt: skip
+) -> str:
     """Return the reason why these nodes alone are not enough, empty if they are.
 
     when: start of the sentence. away: nodes that do not serve now, each with its reason.

@@ -339,9 +339,10 @@ class RingState:
             raise RingError("a recovery cannot be cancelled: the lost members are expelled")
         if self.step is not Step.MOVING:
             raise RingError(
-                "no ring change is under way" if self.step is Step.STABLE
+                "no ring change is under way"
+                if self.step is Step.STABLE
                 else "reads already use the new ring, so it cannot be cancelled; stage the opposite changes instead"
-            )  # fmt: skip
+            )
         return self._ended_at(self.ring)
 
     def advanced(self) -> "RingState":
@@ -354,10 +355,16 @@ class RingState:
 
     def _ended_at(self, ring: Ring) -> "RingState":
         return replace(
-            self, version=self.version + 1, ring=ring, step=Step.STABLE, next_ring=None, is_recovery=False,
-            is_forced=False, away={node: one for node, one in self.away.items() if node in ring.zones},
+            self,
+            version=self.version + 1,
+            ring=ring,
+            step=Step.STABLE,
+            next_ring=None,
+            is_recovery=False,
+            is_forced=False,
+            away={node: one for node, one in self.away.items() if node in ring.zones},
             home=self.home if ring.vacated else None,
-        )  # fmt: skip
+        )
 
     def is_known_to_enough(self, knowing: Collection[str], r: int) -> bool:
         """Return whether no read quorum of old owners is left without this version, in any partition.

@@ -30,8 +30,22 @@ class GatewayServices(RequestServices):
         self.authorizer = Authorizer(self.bucket_access, self.bucket_policies, self.gateway, self.clock)
         self.authorize = self.authorizer.authorize
         catalog = Catalog(
-            self.cluster, self.clock, self.gateway, self.buckets, self.bucket_settings, self.file_acls, self.quotas,
-            self.public_access, self.bucket_deleter, self.access_keys, self.versioning, self.bucket_policies,
-            self.upgrade, self.notifications, self.upgrade_7, self.keyring, self.blocked_encryption,
-        )  # fmt: skip
+            self.cluster,
+            self.clock,
+            self.gateway,
+            self.buckets,
+            self.bucket_settings,
+            self.file_acls,
+            self.quotas,
+            self.public_access,
+            self.bucket_deleter,
+            self.access_keys,
+            self.versioning,
+            self.bucket_policies,
+            self.upgrade,
+            self.notifications,
+            self.upgrade_7,
+            self.keyring,
+            self.blocked_encryption,
+        )
         self.provisioner = Provisioner(catalog, self.authorize)

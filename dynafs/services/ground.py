@@ -62,10 +62,16 @@ class GroundServices:
         name, store, clock = settings.node.name, ground.store, ground.clock
         self.dispatcher = Dispatcher()
         self.gate = DiskGate(
-            name, store, self.disk, ground.peers, ground.membership, self.dispatcher.handle,
+            name,
+            store,
+            self.disk,
+            ground.peers,
+            ground.membership,
+            self.dispatcher.handle,
             lambda peer: self.rollbacks.wait_checked(peer),  # noqa: PLW0108  created below
-            ground.limits, self.register,
-        )  # fmt: skip
+            ground.limits,
+            self.register,
+        )
         calls = Calls(name, self.gate, self.gate.handle, settings.timeouts.request_s)
         self.consensus = RingConsensus(name, self.register, calls.call, clock)
         self.cluster = Cluster(calls, self.register, self.consensus, ground.membership, ground.limits)

@@ -47,36 +47,68 @@ class HealingServices(GatewayServices):
         self._compose_healing()
         self._compose_fragments()
         self._serve(
-            self.record_service, self._rows, self._manifests, self._reference_service, self._trees, self.refill,
-            self.reaper, self._scan_schedule, self.shared_pass, self._fragments,
-        )  # fmt: skip
+            self.record_service,
+            self._rows,
+            self._manifests,
+            self._reference_service,
+            self._trees,
+            self.refill,
+            self.reaper,
+            self._scan_schedule,
+            self.shared_pass,
+            self._fragments,
+        )
 
     def _compose_replica(self) -> None:
         """Create what answers peers."""
         store, clock, healing, fence = self._store, self.clock, self.settings.healing, self.fence
         former = FormerRecords(store, self.disk, fence, self.records, self.own_quorum, clock, self.settings)
         self.record_service = RecordService(
-            store, self.stamps, fence, self._hints, self._promises, self.references.on_replaced,
-            self._promised.free_later, former.check,
-        )  # fmt: skip
+            store,
+            self.stamps,
+            fence,
+            self._hints,
+            self._promises,
+            self.references.on_replaced,
+            self._promised.free_later,
+            former.check,
+        )
         self._rows = RowService(store, fence, self.settings.limits.listing_rows_max)
         self._manifests = ManifestService(store, fence, self._hints)
         self._reference_service = ReferenceService(
-            store, clock, fence, healing.reference_age_s,
+            store,
+            clock,
+            fence,
+            healing.reference_age_s,
             partial(self.jobs.run_soon, "collection", self.cluster.limits.collect_soon_s),
-        )  # fmt: skip
+        )
         #: merges a record that other owners already have into the local one
         self._merge = partial(self.record_service.merge_record, is_old=True)
         founding = Founding(self.cluster, self.register, self.settings)
         merge = partial(self._merge, origin=Origin.REFILL)
         review = self._review_services = ReviewServices(
-            self.cluster, self.consensus, store, merge, self.records, self.buckets, self._modes, self.files,
-            self._claims, self.settings.cluster.max_clock_skew_ms, self.disk, self._rescue.keep_old_disk,
-        )  # fmt: skip
+            self.cluster,
+            self.consensus,
+            store,
+            merge,
+            self.records,
+            self.buckets,
+            self._modes,
+            self.files,
+            self._claims,
+            self.settings.cluster.max_clock_skew_ms,
+            self.disk,
+            self._rescue.keep_old_disk,
+        )
         zombies = ZombieSweep(
-            self.cluster, store, self.disk, self._rescue, clock, healing.tombstone_grace_s,
+            self.cluster,
+            store,
+            self.disk,
+            self._rescue,
+            clock,
+            healing.tombstone_grace_s,
             lambda: ReturnReview(review).run(),
-        )  # fmt: skip
+        )
         self._transfers = Transfers(self.cluster, store, self.chunks, self.window, self._ground.run_apart)
         bulk = self._bulk_refill = BulkRefill(self.cluster, store, self.disk, self._transfers, merge, self.jobs)
         self._trees = TreeService(store, fence, self._promises, bulk.is_fetching)
@@ -91,9 +123,20 @@ class HealingServices(GatewayServices):
         self.handoff = Handoff(self.cluster, store, self._hints, self._rescue, self._transfers, clock, jobs, healing)
         self.expiry = LeftoverKeeper(self.cluster, store, self.files, self.committer, jobs, self.own_quorum)
         self.lifecycle = LifecycleKeeper(
-            self.cluster, store, self.lister, self.buckets, self.bucket_settings, self.files, self.uploads,
-            self.committer, jobs, self.own_quorum, self.versions, self.upgrade, self.announcer,
-        )  # fmt: skip
+            self.cluster,
+            store,
+            self.lister,
+            self.buckets,
+            self.bucket_settings,
+            self.files,
+            self.uploads,
+            self.committer,
+            jobs,
+            self.own_quorum,
+            self.versions,
+            self.upgrade,
+            self.announcer,
+        )
         self.reaper = TombstoneReaper(self.cluster, store, self.disk, self._promises, clock, healing.tombstone_grace_s)
         transfers, is_refilling = self._transfers, self._bulk_refill.is_fetching
         self.anti_entropy = AntiEntropy(
@@ -101,18 +144,35 @@ class HealingServices(GatewayServices):
         )
         self.histories = HistoryRepair(self.buckets, self.lister, self.records, self.committer, store, jobs)
         self.walker = RecordWalk(
-            self.cluster, store, self.handoff, self.reaper, self.files, transfers, clock, jobs, healing.walk_interval_s,
-            self.histories, self._check_window,
-        )  # fmt: skip
+            self.cluster,
+            store,
+            self.handoff,
+            self.reaper,
+            self.files,
+            transfers,
+            clock,
+            jobs,
+            healing.walk_interval_s,
+            self.histories,
+            self._check_window,
+        )
         self.walker.align_while_idle(lambda: self.stamps.stored_max)
         self.scrubber = Scrubber(store, self.chunks, jobs, healing.scrub_period_s)
         reader = UseReader(self.cluster, store, self.chunks)
         schedule = self._scan_schedule = ScanSchedule(self.cluster, store, clock, partial(jobs.run_soon, "collection"))
         self.shared_pass = SharedPass(self.cluster, reader, self.fence, self._hints, schedule, self.throttle, clock)
         self.collector = GarbageCollector(
-            self.cluster, store, reader, schedule, self.handoff, self._rescue, clock, jobs, healing,
+            self.cluster,
+            store,
+            reader,
+            schedule,
+            self.handoff,
+            self._rescue,
+            clock,
+            jobs,
+            healing,
             HiddenVersions(self.cluster, self.buckets, self.records),
-        )  # fmt: skip
+        )
         self.compactor = Compactor(store, jobs, healing.compaction_interval_s)
 
     def _compose_fragments(self) -> None:

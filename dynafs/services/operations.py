@@ -67,10 +67,20 @@ class OperationServices(HealingServices):
         self.target_control = TargetControl(self.notifications, self.event_queues, self.herald.ledger.backlog)
         self.target_sealing = TargetSealing(self.targets)
         self._serve(
-            self.rebalancer, self.surveyor, self.maintenance, self.activity, self.node_jobs, self.audit, self.key_usage,
-            self.restart_checks, self._range_counter, self.health, Mailboxes(self.event_feed), self.herald.ledger,
+            self.rebalancer,
+            self.surveyor,
+            self.maintenance,
+            self.activity,
+            self.node_jobs,
+            self.audit,
+            self.key_usage,
+            self.restart_checks,
+            self._range_counter,
+            self.health,
+            Mailboxes(self.event_feed),
+            self.herald.ledger,
             self.trust,
-        )  # fmt: skip
+        )
         self.register.observe(self._on_ring_learned)
 
     def _compose_operations(self) -> None:
@@ -84,14 +94,29 @@ class OperationServices(HealingServices):
         puller = PartitionPull(jobs, self.cluster, store, self._merge, self._transfers)
         promises = PromiseSettlement(self.cluster, store, self._promises, self._decider, self.buckets.quorum_of)
         self.rebalancer = Rebalancer(
-            self.cluster, self.register, self.consensus, policies, puller, promises, jobs, self._ground.keys,
+            self.cluster,
+            self.register,
+            self.consensus,
+            policies,
+            puller,
+            promises,
+            jobs,
+            self._ground.keys,
             self.histories.request,
-        )  # fmt: skip
+        )
         self.disk.observe(self.rebalancer.on_disk_lost)
         self.surveyor = StatusSurvey(
-            self.cluster, store, clock, self.status, self.disk, self.register, lambda: self.compactor.dead_bytes,
-            jobs.transfers, self._coding_status, puller.waits_for_room,
-        )  # fmt: skip
+            self.cluster,
+            store,
+            clock,
+            self.status,
+            self.disk,
+            self.register,
+            lambda: self.compactor.dead_bytes,
+            jobs.transfers,
+            self._coding_status,
+            puller.waits_for_room,
+        )
         self.maintenance = Maintenance(
             self.cluster, self.status, self.surveyor, policies, self._hints, self.inspector, jobs
         )
@@ -108,22 +133,45 @@ class OperationServices(HealingServices):
         )
         self.newcomers = Newcomers(self.cluster, self._ground.gossip, jobs)
         self.join_tokens = JoinTokens(
-            self.settings, self.cluster, store, clock, self.newcomers, self.trust, lambda: self.addresses,
-            lambda: self.disk.generation,
-        )  # fmt: skip
-        self.ring_changes = RingChanges(
-            self.cluster, self.consensus, self.surveyor, self.maintenance, self.newcomers, self.trust,
+            self.settings,
+            self.cluster,
+            store,
+            clock,
+            self.newcomers,
+            self.trust,
             lambda: self.addresses,
-        )  # fmt: skip
+            lambda: self.disk.generation,
+        )
+        self.ring_changes = RingChanges(
+            self.cluster,
+            self.consensus,
+            self.surveyor,
+            self.maintenance,
+            self.newcomers,
+            self.trust,
+            lambda: self.addresses,
+        )
         self.siblings = Siblings(self.cluster, self.consensus, self.ring_changes, self.trust, self.status)
         self.recovery = RingRecovery(
-            self.cluster, self.register, self.consensus, self.disk, self.surveyor, policies, self.newcomers, self.trust,
+            self.cluster,
+            self.register,
+            self.consensus,
+            self.disk,
+            self.surveyor,
+            policies,
+            self.newcomers,
+            self.trust,
             self._ground.connect,
-        )  # fmt: skip
+        )
         own = OwnHealth(
-            store, jobs, self.own_problems, self._directories, self.census.result, self.trust.refused,
+            store,
+            jobs,
+            self.own_problems,
+            self._directories,
+            self.census.result,
+            self.trust.refused,
             self.anti_entropy.behind,
-        )  # fmt: skip
+        )
         self.health = HealthSurvey(self.cluster, clock, self.surveyor, self.inspector, own)
         self.changes = Changes(self.health, self.newcomers, self.node_jobs, self.activity.log, self.usage)
         wake = (self.handoff.on_peer_up, self.anti_entropy.on_peer_up, self.rebalancer.on_peer_up)
@@ -182,9 +230,13 @@ class OperationServices(HealingServices):
         too_old = self.cluster.known_older(WIRE_7_SINCE)
         standards = Standards(self.own_quorum, skew_ms, self.absences.is_on, self.cluster.unmet, too_old)
         return verdict_of(
-            survey, standards, seen_by=self.cluster.me, more=more, waiting=self.newcomers.joinable,
+            survey,
+            standards,
+            seen_by=self.cluster.me,
+            more=more,
+            waiting=self.newcomers.joinable,
             refusal=refusal_problem(refusal) if refusal else None,
-        )  # fmt: skip
+        )
 
     def _directories(self) -> dict[str, Directory]:
         own = Directory(sendable(str(Path(self.settings.node.data_dir).absolute())))

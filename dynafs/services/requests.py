@@ -104,9 +104,17 @@ class RequestServices(GroundServices):
         lease_terms = LeaseTerms.of(self.cluster.limits)
         claims = self._claims = Claims(self.cluster, self.references, self.chunks, self.sending, lease_terms)
         chunker = ChunkerServices(
-            self.chunks, self.references, clock, self.sending,
-            cluster.inline_limit_bytes, limits.upload_chunks_in_flight, lease_terms, self.seats, store.spool, claims,
-        )  # fmt: skip
+            self.chunks,
+            self.references,
+            clock,
+            self.sending,
+            cluster.inline_limit_bytes,
+            limits.upload_chunks_in_flight,
+            lease_terms,
+            self.seats,
+            store.spool,
+            claims,
+        )
         #: quorum of the cluster's own records
         self.own_quorum = self.buckets.own_quorum
         self.usage = UsageReader(self.cluster)
@@ -116,16 +124,31 @@ class RequestServices(GroundServices):
         self._compose_notifications()
         self._compose_events()
         self.outcomes = Outcomes(
-            self.records, self.committer, self.buckets.quorum_of, clock, self.own_quorum, self.cluster.limits,
+            self.records,
+            self.committer,
+            self.buckets.quorum_of,
+            clock,
+            self.own_quorum,
+            self.cluster.limits,
             self.announcer,
-        )  # fmt: skip
+        )
         publisher = Publisher(self.committer, self.files, self.outcomes, self.quotas, clock, self.announcer)
         self.uploader = Uploader(self.committer, publisher, chunker, self.cluster.limits.inline_commit_s)
         self._compose_access()
         self.assembly = AssemblyServices(
-            self.files, self.chunks, self.references, self.committer, BackdatedDeleter(self.cluster, clock), publisher,
-            self.outcomes, self.quotas, clock, cluster.inline_limit_bytes, lease_terms, claims,
-        )  # fmt: skip
+            self.files,
+            self.chunks,
+            self.references,
+            self.committer,
+            BackdatedDeleter(self.cluster, clock),
+            publisher,
+            self.outcomes,
+            self.quotas,
+            clock,
+            cluster.inline_limit_bytes,
+            lease_terms,
+            claims,
+        )
         self.keyring = Keyring(self.cluster, self.register, self.bucket_settings, settings)
         self.blocked_encryption = BlockedEncryption(self.bucket_settings, self.upgrade_8)
         self.file_keys = FileKeys(self.keyring, self.blocked_encryption, self.upgrade_7, clock)
@@ -134,9 +157,15 @@ class RequestServices(GroundServices):
         )
         self.open_uploads = OpenUploads(self.lister, self.own_quorum)
         self.bucket_deleter = BucketDeleter(
-            self.cluster, self.buckets, self.committer, self.lister, self.public_access, clock, self.own_quorum,
+            self.cluster,
+            self.buckets,
+            self.committer,
+            self.lister,
+            self.public_access,
+            clock,
+            self.own_quorum,
             self.uploads.end_all,
-        )  # fmt: skip
+        )
 
     def _compose_notifications(self) -> None:
         """Create what stores targets of events and notification rules."""
@@ -153,10 +182,13 @@ class RequestServices(GroundServices):
         self.event_feed = EventFeed()
         self.courier = Courier(self.targets, self._ground.webhooks, clock)
         self.event_queues = Queues(
-            self._store, Pages(self.cluster, self.records, clock, quorum),
+            self._store,
+            Pages(self.cluster, self.records, clock, quorum),
             lambda queue, entry: self.announcer.deliver(queue, entry),  # noqa: PLW0108  created below
-            clock, self.lister, quorum,
-        )  # fmt: skip
+            clock,
+            self.lister,
+            quorum,
+        )
         judge = IntentJudge(self.buckets, self.records, self.versions)
         self.announcer: Announcer = Announcer(
             self.notifications, self.event_feed, self.event_queues, judge, self.courier, clock, self.cluster.limits

@@ -49,9 +49,20 @@ REPEAT_S = 0.5
 CLIENT_DELAY_S = 0.0005
 #: Errors that guarantee that a write did not happen.
 NOT_WRITTEN = (
-    BucketClosing, ChunkUnavailable, ClockSkewed, Overloaded, PreconditionFailed, ReadQuorumLost, RequestInvalid,
-    NotFound, StoreError, TooManySiblings, ClocksDisagree, LockNotEnabled, VersionIsMarker,
-)  # fmt: skip
+    BucketClosing,
+    ChunkUnavailable,
+    ClockSkewed,
+    Overloaded,
+    PreconditionFailed,
+    ReadQuorumLost,
+    RequestInvalid,
+    NotFound,
+    StoreError,
+    TooManySiblings,
+    ClocksDisagree,
+    LockNotEnabled,
+    VersionIsMarker,
+)
 #: Size limit of a context token that leaves room for two or three actors.
 FEW_ACTORS_SIZE_BYTES = 64
 

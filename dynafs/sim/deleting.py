@@ -49,7 +49,9 @@ async def delete_many(client: SimClient, node: str, targets: Sequence[Target]) -
             raise entry.outcome
         return Receipt(entry.outcome, [])
 
-    return await asyncio.gather(*(
-        client.record_write(node, target, None, partial(receipt_of, entry))
-        for target, entry in zip(targets, entries, strict=True)
-    ))  # fmt: skip
+    return await asyncio.gather(
+        *(
+            client.record_write(node, target, None, partial(receipt_of, entry))
+            for target, entry in zip(targets, entries, strict=True)
+        )
+    )

@@ -14,11 +14,32 @@ from dynafs.sim.errors import SimulationLeak
 
 #: (module or class, name) of functions whose results differ between two runs of one seed
 LEAKS: tuple[tuple[Any, str], ...] = (
-    (time, "time"), (time, "time_ns"), (time, "monotonic"), (time, "monotonic_ns"), (time, "perf_counter"),
-    (time, "sleep"), (os, "urandom"), (uuid, "uuid4"), (uuid, "uuid1"), (threading.Thread, "start"),
-    *((random, name) for name in ("random", "randrange", "randint", "choice", "choices", "shuffle", "uniform",
-                                  "sample", "randbytes", "getrandbits")),
-)  # fmt: skip
+    (time, "time"),
+    (time, "time_ns"),
+    (time, "monotonic"),
+    (time, "monotonic_ns"),
+    (time, "perf_counter"),
+    (time, "sleep"),
+    (os, "urandom"),
+    (uuid, "uuid4"),
+    (uuid, "uuid1"),
+    (threading.Thread, "start"),
+    *(
+        (random, name)
+        for name in (
+            "random",
+            "randrange",
+            "randint",
+            "choice",
+            "choices",
+            "shuffle",
+            "uniform",
+            "sample",
+            "randbytes",
+            "getrandbits",
+        )
+    ),
+)
 
 
 @contextmanager

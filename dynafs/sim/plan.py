@@ -246,10 +246,19 @@ def _draw_guests(seed: int, names: list[str], duration_s: float) -> tuple[dict[s
     for at_s in sorted(rng.uniform(0, duration_s) for _ in range(40)):
         kind = rng.choices(kinds, (2, 2, 2, 3, 1, 1))[0]
         size, part_size = rng.choice(SIZES_BYTES), rng.choice(PART_SIZES_BYTES) if kind == "upload" else 0
-        steps.append(Step(
-            round(at_s, 3), kind, rng.choice(names), bucket, f"hot{rng.randrange(2)}", size, part_size_bytes=part_size,
-            source=f"hot{rng.randrange(3)}", abort_after_s=rng.choice([0.0, -0.02, -0.002, 0.01]) if part_size else 0.0,
-        ))  # fmt: skip
+        steps.append(
+            Step(
+                round(at_s, 3),
+                kind,
+                rng.choice(names),
+                bucket,
+                f"hot{rng.randrange(2)}",
+                size,
+                part_size_bytes=part_size,
+                source=f"hot{rng.randrange(3)}",
+                abort_after_s=rng.choice([0.0, -0.02, -0.002, 0.01]) if part_size else 0.0,
+            )
+        )
     return {bucket: tuple(steps)}, bucket if bucket == "aging" else ""
 
 
@@ -289,10 +298,21 @@ def _draw_client(
         delimiter = ""
         if kind == "list":
             path, delimiter = rng.choice([("", ""), ("", "/"), ("cold/", ""), ("cold/", "/"), ("h", "")])
-        steps.append(Step(
-            round(at_s, 3), kind, home or rng.choice(names), bucket, path, size, start if kind == "part" else 0,
-            start + rng.randrange(size) if kind == "part" else 0, r, w, delimiter,
-        ))  # fmt: skip
+        steps.append(
+            Step(
+                round(at_s, 3),
+                kind,
+                home or rng.choice(names),
+                bucket,
+                path,
+                size,
+                start if kind == "part" else 0,
+                start + rng.randrange(size) if kind == "part" else 0,
+                r,
+                w,
+                delimiter,
+            )
+        )
         at_s += rng.expovariate(1 / think_s)
     return tuple(steps)
 

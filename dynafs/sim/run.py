@@ -221,9 +221,15 @@ async def _act(world: World, history: History, number: int, steps: tuple[Step, .
             case "upload":
                 nodes = [step.node, *(name for name in world.names if name != step.node)]
                 await put_in_parts(
-                    client, history, nodes, target, f"c{number}.{index}", step.size_bytes, step.part_size_bytes,
+                    client,
+                    history,
+                    nodes,
+                    target,
+                    f"c{number}.{index}",
+                    step.size_bytes,
+                    step.part_size_bytes,
                     step.abort_after_s,
-                )  # fmt: skip
+                )
             case "copy":
                 await copy(client, step.node, target, step.source, f"c{number}.{index}")
             case "drop":

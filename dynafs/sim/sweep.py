@@ -94,10 +94,15 @@ def _run_some(
 
 
 def sweep(
-    seeds: range, scenario: str | None = None, plant: str | None = None,
-    *, minutes: float | None = None, jobs: int | None = None, console: Console | None = None,
+    seeds: range,
+    scenario: str | None = None,
+    plant: str | None = None,
+    *,
+    minutes: float | None = None,
+    jobs: int | None = None,
+    console: Console | None = None,
     workload: Workload = Workload.FILES,
-) -> Sweep:  # fmt: skip
+) -> Sweep:
     """Run seeds in order on `jobs` processes (default: all cores) until all passed or one failed.
 
     Stops early when `minutes` are over or at Ctrl-C; runs that have started are finished.

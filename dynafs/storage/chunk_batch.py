@@ -316,9 +316,13 @@ class ChunkBatch:
             unused = Reference(move.chunk_id, bytes(16), b"", 0)
             reference = next(self._references_to(move.chunk_id), unused)
             self.entries[move.chunk_id] = Entry(
-                reference.upload_id, reference.key, move.body, is_moved=True,
-                plain_size_bytes=move.plain_size_bytes, sums=move.sums,
-            )  # fmt: skip
+                reference.upload_id,
+                reference.key,
+                move.body,
+                is_moved=True,
+                plain_size_bytes=move.plain_size_bytes,
+                sums=move.sums,
+            )
 
     def _quarantine(self, write: Quarantine) -> None:
         if write.chunk_id in self.entries or self._stored_place(write.chunk_id) != write.place:

@@ -106,9 +106,17 @@ class ChunkTable:
         """Store a chunk unless an intact copy is here, a reference as `confirm_reference` does, and an optional hint.
         Fails with ChunkMismatch if the body matches neither the checksum (see StoreChunk) nor the id."""
         write = PutChunk(
-            chunk_id, self._loop.create_future(), upload_id, key, body, is_verified, hint, keeps_release, checksum,
+            chunk_id,
+            self._loop.create_future(),
+            upload_id,
+            key,
+            body,
+            is_verified,
+            hint,
+            keeps_release,
+            checksum,
             is_followed,
-        )  # fmt: skip
+        )
         try:
             self._marks.check(is_for_others=hint is not None)
         except StoreFull as error:

@@ -131,11 +131,15 @@ class SegmentTable:
         busy = 0 if self._timer is None else self._files.new.number
         return [
             SegmentUsage(
-                number, size_bytes, *live.get(number, NOTHING), *self._sample_of(number, size_bytes),
-                is_open=number in growing, is_busy=number in growing and number == busy,
+                number,
+                size_bytes,
+                *live.get(number, NOTHING),
+                *self._sample_of(number, size_bytes),
+                is_open=number in growing,
+                is_busy=number in growing and number == busy,
             )
             for number, size_bytes in sorted(sizes.items())
-        ]  # fmt: skip
+        ]
 
     def _sample_of(self, segment: int, size_bytes: int) -> Sample:
         known = self._samples.get(segment)

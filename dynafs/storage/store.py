@@ -55,9 +55,15 @@ class LocalStore:
             settings.compression == "auto" and disk.root.compresses_by_default
         )
         self.chunks = ChunkTable(
-            disk, self.marks, self.progress, self._loader, settings.segment_size_bytes_max, wall_ms,
-            is_synced=is_synced, is_compressing=self.is_compressing,
-        )  # fmt: skip
+            disk,
+            self.marks,
+            self.progress,
+            self._loader,
+            settings.segment_size_bytes_max,
+            wall_ms,
+            is_synced=is_synced,
+            is_compressing=self.is_compressing,
+        )
         self._bind_records(self.records)
         self._bind_chunks(self.chunks)
         self._bind_segments(self.chunks.segments)

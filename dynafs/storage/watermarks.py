@@ -102,8 +102,9 @@ class Watermarks:
             disk = "index device" if self._index_used >= self._marks[level] else "disk"
             raise StoreFull(
                 f"the {disk} has reached its {level} mark ({self._marks[level]:.0%}); free some space to write again",
-                mark=level, free_bytes=self._free_bytes,
-            )  # fmt: skip
+                mark=level,
+                free_bytes=self._free_bytes,
+            )
 
     def may_force(self, size_bytes: int) -> bool:
         """Return whether a write that frees no space may pass the reserve mark."""

@@ -89,9 +89,18 @@ class FrameDecoder:
     """
 
     __slots__ = (
-        "_body", "_body_filled", "_buffer", "_end", "_head", "_is_proved", "_pending", "_start", "_view",
-        "body_size_bytes_max", "head_size_bytes_max",
-    )  # fmt: skip
+        "_body",
+        "_body_filled",
+        "_buffer",
+        "_end",
+        "_head",
+        "_is_proved",
+        "_pending",
+        "_start",
+        "_view",
+        "body_size_bytes_max",
+        "head_size_bytes_max",
+    )
     #: as in SealedDecoder: any byte is a sign of life
     has_progressed = True
 

@@ -105,10 +105,14 @@ def test_every_struct_has_a_schema() -> None:
     """The OpenAPI document is made from them; the limits of numbers stand in it."""
     rooms = (buckets, errors, files, jobs, nodes, placement, ring, ring_changes)
     found = [
-        one for room in rooms for one in vars(room).values()
-        if isinstance(one, type) and issubclass(one, msgspec.Struct) and one.__module__ == room.__name__
+        one
+        for room in rooms
+        for one in vars(room).values()
+        if isinstance(one, type)
+        and issubclass(one, msgspec.Struct)
+        and one.__module__ == room.__name__
         and not one.__name__.startswith("_")
-    ]  # fmt: skip
+    ]
     _, components = msgspec.json.schema_components([*found, ring_changes.RingChange])
     assert {one.__name__ for one in found} <= set(components)
     assert components["SetWeight"]["properties"]["weight"]["maximum"] == 1e6

@@ -34,11 +34,21 @@ async def typed(path: Path, lines: Sequence[str]) -> list[str]:
 async def test_what_is_typed_runs_in_the_node(cluster) -> None:
     """Values, names that persist, statements of several lines, and awaited calls, of this node and its peers."""
     path = socket_path("n1", cluster.path)
-    shown = await typed(path, [
-        "settings.node.name", "x = 20", "x + 1", "_ + 1", "for i in range(2):", "    print('line', i)", "",
-        "from dynafs.wire.messages import ReadRing", "(await ask('n2', ReadRing())).message.version",
-        "await asyncio.sleep(0)",
-    ])  # fmt: skip
+    shown = await typed(
+        path,
+        [
+            "settings.node.name",
+            "x = 20",
+            "x + 1",
+            "_ + 1",
+            "for i in range(2):",
+            "    print('line', i)",
+            "",
+            "from dynafs.wire.messages import ReadRing",
+            "(await ask('n2', ReadRing())).message.version",
+            "await asyncio.sleep(0)",
+        ],
+    )
     assert shown == ["'n1'\n", "", "21\n", "22\n", "line 0\nline 1\n", "", "1\n", ""]
 
 
@@ -61,11 +71,18 @@ async def test_terminal_never_waits_in_vain(cluster) -> None:
     """A cancelled task and text that JSON cannot represent are answered, too."""
     path = socket_path("n1", cluster.path)
     shown = await asyncio.wait_for(
-        typed(path, [
-            "gone = asyncio.get_running_loop().create_future()", "gone.cancel()", "await gone",
-            "print(chr(0xd800) + 'x')", "1",
-        ]), 20,
-    )  # fmt: skip
+        typed(
+            path,
+            [
+                "gone = asyncio.get_running_loop().create_future()",
+                "gone.cancel()",
+                "await gone",
+                "print(chr(0xd800) + 'x')",
+                "1",
+            ],
+        ),
+        20,
+    )
     assert "CancelledError" in shown[2]
     assert shown[3:] == ["\\ud800x\n", "1\n"]
 

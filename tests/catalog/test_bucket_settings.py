@@ -16,10 +16,13 @@ async def test_changes_at_the_same_time_keep_each_other(cluster, monkeypatch: py
     await services[0].buckets.find_or_make("b")
     assert dict(await services[1].bucket_settings.find("b")) == {}
     text = msgspec.json.encode("".join(map(chr, range(0x100)))).decode()
-    await asyncio.gather(*(
-        one.bucket_settings.change("b", f"{name}-{number}", text)
-        for one, name in zip(services, names, strict=True) for number in range(3)
-    ))  # fmt: skip
+    await asyncio.gather(
+        *(
+            one.bucket_settings.change("b", f"{name}-{number}", text)
+            for one, name in zip(services, names, strict=True)
+            for number in range(3)
+        )
+    )
     await services[2].bucket_settings.change("b", "n1-0", "")
     clock = cluster.nodes["n2"].clock
     now_s = clock.monotonic_s()

@@ -107,8 +107,12 @@ async def test_buckets_can_have_their_own_policy(cluster, session: ClientSession
     async with session.put(url, json={"w": 2}) as response:
         assert (response.status, (await response.json())["error"]["code"]) == (409, "bucket_exists")
     for policy, status in (
-        ({"w": 1, "r": 1}, 409), ({"w": 9}, 409), ({"chunk_size_bytes": 5}, 400), ({"color": "red"}, 400), ([1], 400),
-    ):  # fmt: skip
+        ({"w": 1, "r": 1}, 409),
+        ({"w": 9}, 409),
+        ({"chunk_size_bytes": 5}, 400),
+        ({"color": "red"}, 400),
+        ([1], 400),
+    ):
         async with session.put(f"{cluster.url()}/v1/buckets/other", json=policy) as response:
             assert response.status == status, await response.text()
     async with session.put(cluster.file_url("wide/f"), data=bytes(200_000)) as response:

@@ -82,9 +82,10 @@ async def test_concurrent_switches_take_effect_in_some_order(cluster):
     await put(cluster)
     assert len(set(await asyncio.gather(*(one.versioning.set_mode("demo", ENABLED) for one in nodes)))) == 1
     results = await asyncio.gather(
-        nodes[0].versioning.set_mode("demo", SUSPENDED), nodes[1].versioning.set_lock("demo", None),
+        nodes[0].versioning.set_mode("demo", SUSPENDED),
+        nodes[1].versioning.set_lock("demo", None),
         return_exceptions=True,
-    )  # fmt: skip
+    )
     (winner,) = (one for one in results if not isinstance(one, BucketStateInvalid))
     assert [await one.buckets.versioning("demo") for one in nodes] == [winner] * 3
 

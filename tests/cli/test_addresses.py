@@ -94,9 +94,12 @@ async def start(tmp_path):
     async def starter(*assignments, name="a", join=None, advertised=NAME):
         port, s3_port, data = free_port(), free_port(), tmp_path / name
         own = (
-            f"node.name={name}", f"node.listen=127.0.0.1:{free_port(also=[100])}", f"http.listen=127.0.0.1:{port}",
-            f"s3.listen=127.0.0.1:{s3_port}", *([f"http.advertise={advertised}:{port}"] if advertised else []),
-        )  # fmt: skip
+            f"node.name={name}",
+            f"node.listen=127.0.0.1:{free_port(also=[100])}",
+            f"http.listen=127.0.0.1:{port}",
+            f"s3.listen=127.0.0.1:{s3_port}",
+            *([f"http.advertise={advertised}:{port}"] if advertised else []),
+        )
         launch = Launch(data=data, assignments=(*QUICK, *own, *assignments), advertise="127.0.0.1", join=join)
         nodes.append(Node(await asyncio.to_thread(launch.prepare)))
         await nodes[-1].start()

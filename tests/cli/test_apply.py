@@ -90,8 +90,10 @@ async def test_the_documented_file_applies_once(store, tmp_path):
     async with DynafsClient(store.nodes.url(), is_ring_aware=False) as visitor:
         assert await visitor.get("photos", "thumbnails/a") == b"a"
     assert (await store.apply(EXAMPLE.replace("500GiB", "1TiB"))).splitlines() == [
-        '- buckets.photos.quota.size_bytes_max = "500GiB"', '+ buckets.photos.quota.size_bytes_max = "1TiB"', "applied",
-    ]  # fmt: skip
+        '- buckets.photos.quota.size_bytes_max = "500GiB"',
+        '+ buckets.photos.quota.size_bytes_max = "1TiB"',
+        "applied",
+    ]
     assert "1.0 TiB" in await store.run("quota", "photos")
     await store.nodes.stop()
     audit = next(tmp_path.rglob("audit.log")).read_text()
@@ -283,9 +285,22 @@ async def test_prune_removes_nothing_that_was_created_during_its_question(store)
     await store.apply(EXAMPLE)
     Path("store.toml").write_text("[buckets.photos]")
     process = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "dynafs", "apply", "-f", Path("store.toml").absolute(), "--prune",
-        "--url", store.nodes.url(), "--token", TOKEN, cwd=ROOT, stdin=PIPE, stdout=PIPE, stderr=STDOUT,
-    )  # fmt: skip
+        sys.executable,
+        "-m",
+        "dynafs",
+        "apply",
+        "-f",
+        Path("store.toml").absolute(),
+        "--prune",
+        "--url",
+        store.nodes.url(),
+        "--token",
+        TOKEN,
+        cwd=ROOT,
+        stdin=PIPE,
+        stdout=PIPE,
+        stderr=STDOUT,
+    )
     await process.stdout.readuntil(b"Apply these changes?")
     await store.run("key", "create", "meanwhile")
     before = await store.run("export")

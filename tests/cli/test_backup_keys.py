@@ -70,9 +70,11 @@ async def test_locking_a_bucket_names_the_key_that_created_it(url):
         "buckets.given = { object_lock = true, owner = 'maker' }\n"
     )
     for line, wanted in (
-        ("object-lock maker-1 on --yes", ["maker-1"]), ("object-lock boss-1 on --yes", []),
-        ("apply -f spec.toml", ["given", "maker-2"]), ("apply -f spec.toml", []),
-    ):  # fmt: skip
+        ("object-lock maker-1 on --yes", ["maker-1"]),
+        ("object-lock boss-1 on --yes", []),
+        ("apply -f spec.toml", ["given", "maker-2"]),
+        ("apply -f spec.toml", []),
+    ):
         code, _, err = await dynafs(*line.split(), url=url)
         assert (code, sorted(re.findall(r"owns the locked bucket (\S+),", err))) == (0, wanted), err
 

@@ -43,9 +43,14 @@ async def typed(client, line, answer=""):
     os.write(parents[0], f"{answer}\n".encode())
     path = f"{Path(sys.executable).parent}:{os.defpath}"
     process = await asyncio.create_subprocess_exec(
-        "bash", "-c", line, env={**os.environ, "DYNAFS_URL": client.url, "PATH": path, "TERM": "dumb"},
-        stdin=children[0], stdout=children[1], stderr=children[2],
-    )  # fmt: skip
+        "bash",
+        "-c",
+        line,
+        env={**os.environ, "DYNAFS_URL": client.url, "PATH": path, "TERM": "dumb"},
+        stdin=children[0],
+        stdout=children[1],
+        stderr=children[2],
+    )
     for child in children:
         os.close(child)
     try:
@@ -124,9 +129,11 @@ async def test_files_without_a_version_of_that_time_are_summed_up(client, tmp_pa
     await store(client, {f"{number:02}": b"x" for number in range(12)}, "late")
     await client.set_versioning("late", "enabled")
     for words, wanted in (
-        (["restore", "late"], 1), (["restore", "late", "-n"], 1), (["ls", "late"], 0),
+        (["restore", "late"], 1),
+        (["restore", "late", "-n"], 1),
+        (["ls", "late"], 0),
         (["get", "-r", "late", tmp_path / "past"], 2),
-    ):  # fmt: skip
+    ):
         code, _, err = await dynafs(*words, "--at", then, url=client.url)
         assert (code, err.count("not kept")) == (wanted, 1)
         assert "12 files ('00', '01', '02' and 9 more): their versions of that time are not kept" in err

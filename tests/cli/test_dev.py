@@ -31,9 +31,17 @@ def dev_port(nodes: int) -> int:
 
 async def start_dev(*arguments: object, cwd: Path) -> asyncio.subprocess.Process:
     return await asyncio.create_subprocess_exec(
-        sys.executable, "-P", "-m", "dynafs", "dev", *map(str, arguments), cwd=cwd, start_new_session=True,
-        stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.PIPE,
-    )  # fmt: skip
+        sys.executable,
+        "-P",
+        "-m",
+        "dynafs",
+        "dev",
+        *map(str, arguments),
+        cwd=cwd,
+        start_new_session=True,
+        stdout=asyncio.subprocess.PIPE,
+        stderr=asyncio.subprocess.PIPE,
+    )
 
 
 @pytest.fixture
@@ -124,8 +132,9 @@ async def test_response_of_another_process_does_not_count_as_ready(tmp_path: Pat
     port = dev_port(1)
     await foreign_server(port)
     (tmp_path / "n1").mkdir()
-    process = await asyncio.create_subprocess_exec(sys.executable, "-c", "import sys; sys.stdin.read(); sys.exit(3)",
-        stdin=asyncio.subprocess.PIPE)  # fmt: skip
+    process = await asyncio.create_subprocess_exec(
+        sys.executable, "-c", "import sys; sys.stdin.read(); sys.exit(3)", stdin=asyncio.subprocess.PIPE
+    )
     waiting = asyncio.create_task(_wait_ready(port, tmp_path, {1: process}))
     # It accepts nothing: a server would be closed while it still sets up the last probe's connection, and leak that.
     with socket.socket(socket.AF_UNIX) as prompt:
@@ -183,8 +192,9 @@ def test_settings_files_are_never_readable_by_others(tmp_path: Path, open_umask:
         assert file.read() == b""
         file.close()
     assert {path.name: stat.S_IMODE(path.stat().st_mode) for path in data.iterdir()} == {
-        "dev.json": 0o600, "n1.toml": 0o600,
-    }  # fmt: skip
+        "dev.json": 0o600,
+        "n1.toml": 0o600,
+    }
     prepare(1, dev_port(1), tmp_path / "fresh")
     assert stat.S_IMODE((tmp_path / "fresh").stat().st_mode) == 0o700
 
@@ -228,9 +238,13 @@ async def test_cluster_with_tls(tmp_path: Path) -> None:
 
     async def run(*arguments: str, data: bytes = b"") -> str:
         command = await asyncio.create_subprocess_exec(
-            *own_command(*arguments), env=environment, cwd=tmp_path, stdin=asyncio.subprocess.PIPE,
-            stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT,
-        )  # fmt: skip
+            *own_command(*arguments),
+            env=environment,
+            cwd=tmp_path,
+            stdin=asyncio.subprocess.PIPE,
+            stdout=asyncio.subprocess.PIPE,
+            stderr=asyncio.subprocess.STDOUT,
+        )
         out, _ = await command.communicate(data)
         assert command.returncode == 0, out.decode()
         return out.decode()

@@ -16,10 +16,14 @@ from tests.support.local_cluster import shares_cluster
 async def shell(script: str, url: str) -> tuple[int, str, str]:
     """Run a script in which `dynafs` is the command; return exit code, standard output and error."""
     process = await asyncio.create_subprocess_exec(
-        "bash", "-c", f'dynafs() {{ "$PYTHON" -m dynafs "$@"; }}; {script}',
+        "bash",
+        "-c",
+        f'dynafs() {{ "$PYTHON" -m dynafs "$@"; }}; {script}',
         env={**os.environ, "PYTHON": sys.executable, "DYNAFS_URL": url},
-        stdin=asyncio.subprocess.DEVNULL, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.PIPE,
-    )  # fmt: skip
+        stdin=asyncio.subprocess.DEVNULL,
+        stdout=asyncio.subprocess.PIPE,
+        stderr=asyncio.subprocess.PIPE,
+    )
     out, err = await asyncio.wait_for(process.communicate(), 60)
     return process.returncode, out.decode(), err.decode()
 

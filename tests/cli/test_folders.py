@@ -109,14 +109,22 @@ async def test_folders_are_moved_copied_measured_and_deleted(cluster) -> None:
     assert (code, "file not found: demo/none" in err) == (1, True), err
     code, out, _ = await dynafs("du", "demo", "--json", url=url)
     assert [(row["name"], row["files"], row["size_bytes"]) for row in json.loads(out)] == [
-        ("demo/c/", 1, 3000), ("demo/new/", 3, 10_000), ("demo/x/", 1, 2000),
-    ]  # fmt: skip
+        ("demo/c/", 1, 3000),
+        ("demo/new/", 3, 10_000),
+        ("demo/x/", 1, 2000),
+    ]
     _, out, _ = await dynafs("du", url=url)
     assert "total" in out
     code, out, _ = await dynafs("tree", "demo/new", url=url)
     assert out.splitlines() == [
-        "demo/", "  new/", "    a/", "      1  2.9 KiB", "      ab  2.0 KiB", "      b/", "        2  4.9 KiB",
-    ]  # fmt: skip
+        "demo/",
+        "  new/",
+        "    a/",
+        "      1  2.9 KiB",
+        "      ab  2.0 KiB",
+        "      b/",
+        "        2  4.9 KiB",
+    ]
     code, out, _ = await dynafs("rm", "-r", "demo/new", url=url)
     assert (code, out, await names(url, "demo")) == (0, "3 files deleted\n", ["c/1", "x/ab"])
     assert (await dynafs("rm", "-r", "demo/new", url=url))[0] == 1

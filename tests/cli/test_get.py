@@ -176,11 +176,18 @@ async def test_signals_leave_nothing(here: Path, number: signal.Signals, code: i
     head = b'HTTP/1.1 200 OK\r\nX-Dynafs-Version: 1-n1-0\r\nETag: "x"\r\nContent-Length: 99\r\n\r\n'
     async with answering(head + b"some", hold=True) as other:
         process = await asyncio.create_subprocess_exec(
-            sys.executable, "-m", "dynafs", "get", "demo/x", str(here / "x"), "--url", other,
+            sys.executable,
+            "-m",
+            "dynafs",
+            "get",
+            "demo/x",
+            str(here / "x"),
+            "--url",
+            other,
             stderr=asyncio.subprocess.PIPE,
             # Under nohup the command would inherit that the signal is ignored, and respect it.
             preexec_fn=lambda: signal.signal(number, signal.SIG_DFL),
-        )  # fmt: skip
+        )
         async with asyncio.timeout(30):
             while not (drafts := list(here.iterdir())) or drafts[0].stat().st_size == 0:
                 await asyncio.sleep(0.02)

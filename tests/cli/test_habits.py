@@ -46,20 +46,39 @@ async def run(cluster, tmp_path, monkeypatch):
 
 async def test_commands_that_read_print_the_same_for_a_url(run) -> None:
     for line in (
-        "ls {}", "ls {}photos", "ls {}photos/2026/", "ls --recursive {}photos/", "stat {}photos/lake.jpg", "du {}",
-        "du {}photos/", "tree {}photos", "quota {}photos", "lifecycle {}photos/", "versioning {}photos/",
-        "object-lock {}photos", "public list {}photos/", "ring locate {}photos/lake.jpg", "rm -n -r {}photos/2026/",
-    ):  # fmt: skip
+        "ls {}",
+        "ls {}photos",
+        "ls {}photos/2026/",
+        "ls --recursive {}photos/",
+        "stat {}photos/lake.jpg",
+        "du {}",
+        "du {}photos/",
+        "tree {}photos",
+        "quota {}photos",
+        "lifecycle {}photos/",
+        "versioning {}photos/",
+        "object-lock {}photos",
+        "public list {}photos/",
+        "ring locate {}photos/lake.jpg",
+        "rm -n -r {}photos/2026/",
+    ):
         assert await run(line.format("s3://")) == await run(line.format("")), line
     assert await run("ls dynafs://photos") == await run("ls S3://photos") == await run("ls photos")
 
 
 async def test_commands_that_write_take_urls(run) -> None:
     for line in (
-        "mb s3://new/", "put big.bin s3://new", "put big.bin s3://new/one/", "put -r docs s3://new/",
-        "cp s3://photos/lake.jpg s3://new", "cp s3://photos/lake.jpg new/copy.jpg", "mv s3://new/copy.jpg s3://new/two/",
-        "cp --recursive s3://photos/2026/ s3://new/three", "rm s3://new/big.bin", "lock s3://new/lock -- true",
-    ):  # fmt: skip
+        "mb s3://new/",
+        "put big.bin s3://new",
+        "put big.bin s3://new/one/",
+        "put -r docs s3://new/",
+        "cp s3://photos/lake.jpg s3://new",
+        "cp s3://photos/lake.jpg new/copy.jpg",
+        "mv s3://new/copy.jpg s3://new/two/",
+        "cp --recursive s3://photos/2026/ s3://new/three",
+        "rm s3://new/big.bin",
+        "lock s3://new/lock -- true",
+    ):
         await run(line)
     paths = ["docs/a.txt", "lake.jpg", "one/big.bin", "three/b.txt", "two/copy.jpg"]
     assert [file["path"] for file in json.loads(await run("ls -r --json new"))] == paths
@@ -150,10 +169,19 @@ async def test_cp_stays_within_the_cluster_where_local_files_have_the_same_names
 
 async def test_folders_without_r_name_the_option(run) -> None:
     for line, code in {
-        "put docs photos/": 2, "put docs/ s3://photos/docs": 2, "get photos/2026/": 2, "get s3://photos": 2,
-        "get photos/2026": 1, "get photos/2026/ out": 1, "cp photos/2026/ photos/x/": 1, "mv photos/2026 photos/x": 1,
-        "cp s3://photos/ s3://other/": 2, "rm s3://photos/2026/": 1, "rm photos/2026": 1, "rm photos": 2,
-    }.items():  # fmt: skip
+        "put docs photos/": 2,
+        "put docs/ s3://photos/docs": 2,
+        "get photos/2026/": 2,
+        "get s3://photos": 2,
+        "get photos/2026": 1,
+        "get photos/2026/ out": 1,
+        "cp photos/2026/ photos/x/": 1,
+        "mv photos/2026 photos/x": 1,
+        "cp s3://photos/ s3://other/": 2,
+        "rm s3://photos/2026/": 1,
+        "rm photos/2026": 1,
+        "rm photos": 2,
+    }.items():
         assert "add -r" in await run(line, code), line
     assert "-r" not in await run("get photos/202", 1)
 

@@ -69,9 +69,12 @@ async def test_image_starts_with_credentials_and_buckets_from_its_environment(tm
     (tmp_path / "secret").touch(0o600)
     (tmp_path / "secret").write_text(f"{secret}\n")
     variables |= port_variables() | {
-        "DYNAFS_DATA": str(data), "DYNAFS_LISTEN": "127.0.0.1", "DYNAFS_BUCKETS": "first, second",
-        "DYNAFS_ACCESS_KEY_ID": "app", "DYNAFS_SECRET_ACCESS_KEY_FILE": str(tmp_path / "secret"),
-    }  # fmt: skip
+        "DYNAFS_DATA": str(data),
+        "DYNAFS_LISTEN": "127.0.0.1",
+        "DYNAFS_BUCKETS": "first, second",
+        "DYNAFS_ACCESS_KEY_ID": "app",
+        "DYNAFS_SECRET_ACCESS_KEY_FILE": str(tmp_path / "secret"),
+    }
     async with serving(tmp_path / "log", *arguments, event="node.started", **variables), ClientSession() as session:
         url = f"http://{variables['DYNAFS_HTTP_LISTEN']}"
         while not (await session.get(f"{url}/readyz")).ok:

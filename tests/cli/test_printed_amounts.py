@@ -74,10 +74,13 @@ def test_times() -> None:
         unix_s = unix_ms // 1000
         assert past_ms(iso_time(unix_ms), NOW_MS) == unix_ms
         for text in (
-            local_time(unix_ms), http_date(unix_s), call.iso_time(unix_ms), Checkpoint(unix_ms, "", Path()).time,
+            local_time(unix_ms),
+            http_date(unix_s),
+            call.iso_time(unix_ms),
+            Checkpoint(unix_ms, "", Path()).time,
             datetime.fromtimestamp(unix_s, UTC).isoformat(" "),  # the end of a key
             time.strftime("%a %b %e %H:%M:%S %Z %Y", time.localtime(unix_s)),
-        ):  # fmt: skip
+        ):
             assert past_ms(text, NOW_MS) == unix_s * 1000, text
 
 

@@ -155,9 +155,17 @@ def test_content_type_is_that_of_the_outermost_format(name: str, content_type: s
 async def test_ctrl_c_ends_a_put_that_waits_for_its_source(cluster) -> None:
     """Also while standard input is open and silent; nothing is stored."""
     process = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "dynafs", "put", "-", "demo/x", "--url", cluster.url(),
-        stdin=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.PIPE,
-    )  # fmt: skip
+        sys.executable,
+        "-m",
+        "dynafs",
+        "put",
+        "-",
+        "demo/x",
+        "--url",
+        cluster.url(),
+        stdin=asyncio.subprocess.PIPE,
+        stderr=asyncio.subprocess.PIPE,
+    )
     process.stdin.write(b"some")
     async with DynafsClient(cluster.url()) as client, asyncio.timeout(30):
         while [name async for name in client.buckets()] != ["demo"]:

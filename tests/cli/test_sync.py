@@ -31,9 +31,14 @@ async def test_only_differences_move(cluster, tmp_path: Path, monkeypatch: pytes
     code, out, _ = await dynafs("sync", "--delete", "--dry-run", there, "demo/x", url=url)
     assert (code, out.splitlines()) == (
         0,
-        ["delete   a.txt", "replace  deep/c d.txt", "replace  deep/\u00e9.txt", "add      new/one",
-         "would be 1 added, 2 replaced, 1 deleted, 1 unchanged; 16 B"],
-    )  # fmt: skip
+        [
+            "delete   a.txt",
+            "replace  deep/c d.txt",
+            "replace  deep/\u00e9.txt",
+            "add      new/one",
+            "would be 1 added, 2 replaced, 1 deleted, 1 unchanged; 16 B",
+        ],
+    )
     assert await names(url, "demo") == before
     assert (await dynafs("sync", there, "demo/x", url=url))[0] == 0
     assert "x/a.txt" in await names(url, "demo")

@@ -90,10 +90,19 @@ async def test_names_are_escaped_on_a_terminal(cluster, tmp_path: Path) -> None:
     async with DynafsClient(cluster.url()) as client:
         await client.put("demo", EVIL, os.urandom(200_000), metadata={"note": "x"}, content_type="a/b")
     for arguments in (
-        ("ls", "demo"), ("stat", f"demo/{EVIL}"), ("get", f"demo/{EVIL}", tmp_path / "x"), ("explain", f"demo/{EVIL}"),
-        ("get", "evil/\\[/x]"), ("get", f"demo/{EVIL}2"), ("get", "demo/x", "y", EVIL), (EVIL,), ("scrub", EVIL),
-        ("put", tmp_path / "x", f"demo/{EVIL}"), ("ring", "stage", "zone", "n1", EVIL), ("serve", "--config", EVIL),
-    ):  # fmt: skip
+        ("ls", "demo"),
+        ("stat", f"demo/{EVIL}"),
+        ("get", f"demo/{EVIL}", tmp_path / "x"),
+        ("explain", f"demo/{EVIL}"),
+        ("get", "evil/\\[/x]"),
+        ("get", f"demo/{EVIL}2"),
+        ("get", "demo/x", "y", EVIL),
+        (EVIL,),
+        ("scrub", EVIL),
+        ("put", tmp_path / "x", f"demo/{EVIL}"),
+        ("ring", "stage", "zone", "n1", EVIL),
+        ("serve", "--config", EVIL),
+    ):
         assert_harmless(await on_terminal(*arguments, url=cluster.url()))
 
 
@@ -124,9 +133,14 @@ async def on_terminal(*arguments: object, url: str, module: tuple[str, ...] = ("
     """Run the command on a new terminal; return its output."""
     parent, child = pty.openpty()
     process = await asyncio.create_subprocess_exec(
-        sys.executable, *module, *map(str, arguments), env={**os.environ, "DYNAFS_URL": url, "TERM": "xterm"},
-        stdin=child, stdout=child, stderr=child,
-    )  # fmt: skip
+        sys.executable,
+        *module,
+        *map(str, arguments),
+        env={**os.environ, "DYNAFS_URL": url, "TERM": "xterm"},
+        stdin=child,
+        stdout=child,
+        stderr=child,
+    )
     os.close(child)
     output = await asyncio.to_thread(read_all, parent)
     await process.wait()

@@ -84,10 +84,12 @@ async def test_one_version(client, run, tmp_path) -> None:
 
 
 async def test_keep_leaves_other_rules_alone(client, run) -> None:
-    others = Lifecycle((
-        LifecycleRule(id="disabled", is_enabled=False, expire_days=1),
-        LifecycleRule(id="logs", prefix="logs/", noncurrent_days=2),
-    ))  # fmt: skip
+    others = Lifecycle(
+        (
+            LifecycleRule(id="disabled", is_enabled=False, expire_days=1),
+            LifecycleRule(id="logs", prefix="logs/", noncurrent_days=2),
+        )
+    )
     await client.set_lifecycle("demo", others)
     assert "stay 30d after" in await run("versioning demo on --keep 30d")
     assert "removes them: logs" in await run("versioning demo --keep 2w")

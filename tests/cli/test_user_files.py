@@ -108,9 +108,13 @@ async def test_local_paths_of_transfers(cluster, home: Path) -> None:
     url = cluster.url()
     make_folder(home, {"in/a": b"a"})
     for command in (
-        "put ~/in/a demo/put", "put -r ~/in demo/", "sync ~/in demo/sync", "get demo/put ~/", "get -r demo/in ~/got",
+        "put ~/in/a demo/put",
+        "put -r ~/in demo/",
+        "sync ~/in demo/sync",
+        "get demo/put ~/",
+        "get -r demo/in ~/got",
         "sync demo/sync ~/synced",
-    ):  # fmt: skip
+    ):
         code, _, err = await dynafs(*command.split(), url=url)
         assert code == 0, err
     assert {(home / name).read_bytes() for name in ("put", "got/a", "synced/a")} == {b"a"}

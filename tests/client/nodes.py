@@ -107,6 +107,13 @@ def description(*nodes: tuple[str, str], **changes: object) -> dict[str, object]
         for i, (http, instance) in enumerate(nodes, 1)
     ]
     return {
-        "seen_by": "n1", "version": 1, "step": "stable", "epoch": 1, "partitions": 1, "n": len(rows), "nodes": rows,
-        "owners": [list(range(len(rows)))], **changes,
-    }  # fmt: skip
+        "seen_by": "n1",
+        "version": 1,
+        "step": "stable",
+        "epoch": 1,
+        "partitions": 1,
+        "n": len(rows),
+        "nodes": rows,
+        "owners": [list(range(len(rows)))],
+        **changes,
+    }

@@ -95,10 +95,24 @@ async def test_listings_that_do_not_advance_end() -> None:
                 with pytest.raises(AnswerUnexpected, match="does not advance"):
                     await CALLS[call](client)
     found = {
-        "bucket": "b", "path": "x", "version": "1", "kind": "file", "size_bytes": 1, "etag": "", "content_type": "",
-        "modified_unix_ms": 0, "metadata": {}, "headers": {}, "siblings": [], "is_inline": False,
-        "chunk_size_bytes": None, "chunk_count": 10, "record": {}, "chunks": [], "next": 5,
-    }  # fmt: skip
+        "bucket": "b",
+        "path": "x",
+        "version": "1",
+        "kind": "file",
+        "size_bytes": 1,
+        "etag": "",
+        "content_type": "",
+        "modified_unix_ms": 0,
+        "metadata": {},
+        "headers": {},
+        "siblings": [],
+        "is_inline": False,
+        "chunk_size_bytes": None,
+        "chunk_count": 10,
+        "record": {},
+        "chunks": [],
+        "next": 5,
+    }
     async with answering(json_answer(json.dumps(found).encode())) as url, DynafsClient(url) as client:
         assert (await client.stat("b", "x")).next == 5
         with pytest.raises(AnswerUnexpected, match="do not advance"):
@@ -140,10 +154,17 @@ async def test_evidence_may_have_any_names() -> None:
 
 async def test_any_bytes_are_an_error_of_the_tree() -> None:
     """The client raises no exception but DynafsError, whatever it receives."""
-    for data in (b"", b"\r\n\r\n", b"HTTP/1.1", b"HTTP/1.1 200 OK\r\nContent-Length: x\r\n\r\n", b"HTTP/9 999 \r\n\r\n",
-                 b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n", b"\0" * 100,
-                 b"HTTP/1.1 200 OK\r\nX: " + b"y" * 100_000 + b"\r\n\r\n",
-                 b"HTTP/1.1 200 OK\r\nContent-Encoding: gzip\r\nContent-Length: 3\r\n\r\nabc"):  # fmt: skip
+    for data in (
+        b"",
+        b"\r\n\r\n",
+        b"HTTP/1.1",
+        b"HTTP/1.1 200 OK\r\nContent-Length: x\r\n\r\n",
+        b"HTTP/9 999 \r\n\r\n",
+        b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n",
+        b"\0" * 100,
+        b"HTTP/1.1 200 OK\r\nX: " + b"y" * 100_000 + b"\r\n\r\n",
+        b"HTTP/1.1 200 OK\r\nContent-Encoding: gzip\r\nContent-Length: 3\r\n\r\nabc",
+    ):
         async with answering(data) as url, DynafsClient(url) as client:
             for call in (client.jobs, lambda: _all(client.list("b")), lambda: client.put("b", "x", b"x")):
                 with pytest.raises(DynafsError):

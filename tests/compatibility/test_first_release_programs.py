@@ -20,12 +20,24 @@ async def test_results_are_the_dictionaries_of_their_json(cluster, session) -> N
         stored = await client.put("demo", "a/b", bytes(100_000), metadata={"by": "me"}, w=3)
         await take_census(client, lambda _: None)
         results = [
-            stored, *[row async for row in client.list("demo")], *[row async for row in client.list("demo", "", "/")],
-            await client.stat("demo", "a/b"), await client.explain("demo", "a/b"), await client.locate("demo", "a/b"),
-            await client.ring(), await client.ring_plan(), await client.ring_status(), await client.ring_history(),
-            await client.transfers(), await client.throttle_ring(0), await client.jobs(), await client.hints(),
-            await client.act_on_node("n1", "resume"), await client.act_on_job("scrub", "pause"), await client.census(),
-        ]  # fmt: skip
+            stored,
+            *[row async for row in client.list("demo")],
+            *[row async for row in client.list("demo", "", "/")],
+            await client.stat("demo", "a/b"),
+            await client.explain("demo", "a/b"),
+            await client.locate("demo", "a/b"),
+            await client.ring(),
+            await client.ring_plan(),
+            await client.ring_status(),
+            await client.ring_history(),
+            await client.transfers(),
+            await client.throttle_ring(0),
+            await client.jobs(),
+            await client.hints(),
+            await client.act_on_node("n1", "resume"),
+            await client.act_on_job("scrub", "pause"),
+            await client.census(),
+        ]
     for result in results:
         plain = json.loads(msgspec.json.encode(result))
         assert {name: result[name] for name in result} == dict(result) == {**result} == result == plain

@@ -62,12 +62,15 @@ class Files:
         """Each edge begins and ends a range; then all ranges between edges are read at once."""
         body, rng = b"".join(parts), self._rng
         assert (version.size_bytes, version.seal is None) == (len(body), self._write.encryption is None)
-        edges = sorted({
-            min(max(start + edge + step, 0), len(body))
-            for start, part in zip(accumulate(map(len, parts), initial=0), parts, strict=False)
-            for edge in (0, BLOCK, 16 * BLOCK, MIB, CHUNK, 4 * MIB, len(part)) if edge <= len(part)
-            for step in (-1, 0, 1)
-        })  # fmt: skip
+        edges = sorted(
+            {
+                min(max(start + edge + step, 0), len(body))
+                for start, part in zip(accumulate(map(len, parts), initial=0), parts, strict=False)
+                for edge in (0, BLOCK, 16 * BLOCK, MIB, CHUNK, 4 * MIB, len(part))
+                if edge <= len(part)
+                for step in (-1, 0, 1)
+            }
+        )
         requests = [[(0, len(body))], list(zip(edges[::2], edges[1::2], strict=False))]
         for edge in edges:
             length = rng.choice([1, 2, BLOCK, BLOCK + 1])

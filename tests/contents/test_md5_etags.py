@@ -54,8 +54,10 @@ async def test_etag_is_the_md5_of_the_body(cluster, session: ClientSession, size
 async def test_wrong_digests_are_found_in_threads_too(cluster) -> None:
     """The MD5 that the client announces and the one of the ETag are the same hash."""
     data = random.Random(1).randbytes(3 * CHUNK + 7)
-    right = (ExpectedDigest("a", "md5", hashlib.md5(data).digest()),
-             ExpectedDigest("b", "sha-256", hashlib.sha256(data).digest()))  # fmt: skip
+    right = (
+        ExpectedDigest("a", "md5", hashlib.md5(data).digest()),
+        ExpectedDigest("b", "sha-256", hashlib.sha256(data).digest()),
+    )
     await store(cluster, "a", data, None, expected=right)
     with pytest.raises(DigestMismatch):
         await store(cluster, "a", data[:-1] + b"\0", None, expected=right)

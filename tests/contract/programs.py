@@ -33,9 +33,12 @@ async def rclone(*arguments: object, **remotes: Deployment) -> str:
     environment = {"RCLONE_CONFIG": "/dev/null", "RCLONE_RETRIES": "1", "AWS_EC2_METADATA_DISABLED": "true"}
     for name, remote in remotes.items():
         settings = {
-            "type": "s3", "provider": "Other", "endpoint": remote.s3_url, "access_key_id": remote.admin.key_id,
+            "type": "s3",
+            "provider": "Other",
+            "endpoint": remote.s3_url,
+            "access_key_id": remote.admin.key_id,
             "secret_access_key": remote.admin.secret,
-        }  # fmt: skip
+        }
         environment |= {f"rclone_config_{name}_{key}".upper(): value for key, value in settings.items()}
     done = await asyncio.to_thread(
         subprocess.run, [program, *map(str, arguments)], env=environment, capture_output=True, text=True

@@ -31,9 +31,14 @@ class Temporary(NamedTuple):
 def boto(service: str, url: str, key_id: str, secret: str, token: str | None = None, **config: object):
     """Return a client that keeps no connection open, and leaves all validation to the node."""
     client = boto3.client(
-        service, "us-east-1", endpoint_url=url, aws_access_key_id=key_id, aws_secret_access_key=secret,
-        aws_session_token=token, config=Config(retries={"max_attempts": 0}, parameter_validation=False, **config),
-    )  # fmt: skip
+        service,
+        "us-east-1",
+        endpoint_url=url,
+        aws_access_key_id=key_id,
+        aws_secret_access_key=secret,
+        aws_session_token=token,
+        config=Config(retries={"max_attempts": 0}, parameter_validation=False, **config),
+    )
     client.meta.events.register("before-send", lambda request, **_: request.headers.update(Connection="close"))
     return client
 

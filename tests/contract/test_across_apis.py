@@ -170,9 +170,12 @@ async def test_s3_get_head_and_attributes(deployment, filled):
     s3, etags = deployment.admin.s3, await s3_etags(deployment, filled.bucket)
     for file in filled.files:
         wanted = {
-            "ContentLength": len(file.data), "ContentType": file.written.content_type, "ETag": etags[file.path],
-            "Metadata": file.written.metadata, "LastModified": file.modified,
-        }  # fmt: skip
+            "ContentLength": len(file.data),
+            "ContentType": file.written.content_type,
+            "ETag": etags[file.path],
+            "Metadata": file.written.metadata,
+            "LastModified": file.modified,
+        }
         got = await s3.get_object(**file.key)
         assert got["Body"] == file.data, file
         for answer in (got, await s3.head_object(**file.key)):

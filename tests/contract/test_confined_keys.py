@@ -76,10 +76,15 @@ async def test_command(one, tmp_path) -> None:
     local.mkdir()
     (local / "file").write_bytes(os.urandom(200_000))
     for arguments in (
-        ("sync", local, home), ("put", local / "file", f"{home}/second"), ("mv", f"{home}/second", f"{home}/file"),
-        ("ls", home), ("du", home), ("get", f"{home}/file", tmp_path / "one"), ("get", "-r", home, tmp_path / "back"),
+        ("sync", local, home),
+        ("put", local / "file", f"{home}/second"),
+        ("mv", f"{home}/second", f"{home}/file"),
+        ("ls", home),
+        ("du", home),
+        ("get", f"{home}/file", tmp_path / "one"),
+        ("get", "-r", home, tmp_path / "back"),
         ("rm", "-r", "--yes", home),
-    ):  # fmt: skip
+    ):
         await command(one.deployment, *arguments, user=one.user)
     assert contents(tmp_path / "back") == contents(local)
     assert await command(one.deployment, "ls", f"{home}/") == []

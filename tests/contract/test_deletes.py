@@ -140,15 +140,29 @@ async def test_versions_and_locks(deployment) -> None:
     bypass = FileToDelete("governed", governed.version_id, bypass_governance=True)
     purger = await deployment.user({bucket: ["purge"]})
     assert outcomes(await purger.client.delete_many(bucket, [bypass, "free"])) == [(403, "forbidden")] * 2
-    results = await client.delete_many(bucket, [
-        "free", FileToDelete("free", free.version_id), FileToDelete("governed", governed.version_id), bypass,
-        FileToDelete("held", held.version_id, bypass_governance=True), FileToDelete("held", ""),
-        FileToDelete("held", bypass_governance=True), "missing",
-    ])  # fmt: skip
+    results = await client.delete_many(
+        bucket,
+        [
+            "free",
+            FileToDelete("free", free.version_id),
+            FileToDelete("governed", governed.version_id),
+            bypass,
+            FileToDelete("held", held.version_id, bypass_governance=True),
+            FileToDelete("held", ""),
+            FileToDelete("held", bypass_governance=True),
+            "missing",
+        ],
+    )
     assert outcomes(results) == [
-        (204, ""), (204, ""), (403, "version_locked"), (204, ""), (403, "version_locked"), (400, "version_id_invalid"),
-        (400, "request_invalid"), (404, "not_found"),
-    ]  # fmt: skip
+        (204, ""),
+        (204, ""),
+        (403, "version_locked"),
+        (204, ""),
+        (403, "version_locked"),
+        (400, "version_id_invalid"),
+        (400, "request_invalid"),
+        (404, "not_found"),
+    ]
     left = [(one.path, one.version_id, one.is_delete_marker) async for one in client.list_versions(bucket)]
     assert left == [("free", results[0].version_id, True), ("held", held.version_id, False)]
     line = (await deployment.audit_lines(bucket))[-1]

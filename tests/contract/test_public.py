@@ -83,9 +83,13 @@ async def served(site, bucket):
         *((method, url) for method in ("GET", "HEAD", "PUT") for url in (f"{native}/files/{file}", f"{s3}/{FILE}")),
         *(("GET", f"{native}/{kind}/{bucket}?prefix=dir/") for kind in ("files", "versions", "archives")),
         *(("GET", f"{s3}?{query}") for query in ("prefix=dir/", "list-type=2", "versions", "uploads", "location")),
-        ("GET", f"{native}/metadata/{file}"), ("GET", f"{native}/buckets/{bucket}"), ("GET", f"{s3}/{FILE}?tagging"),
-        ("POST", f"{s3}/{FILE}?uploads"), ("DELETE", f"{s3}/dir/other"), ("DELETE", f"{native}/files/{bucket}/dir/o"),
-    ]  # fmt: skip
+        ("GET", f"{native}/metadata/{file}"),
+        ("GET", f"{native}/buckets/{bucket}"),
+        ("GET", f"{s3}/{FILE}?tagging"),
+        ("POST", f"{s3}/{FILE}?uploads"),
+        ("DELETE", f"{s3}/dir/other"),
+        ("DELETE", f"{native}/files/{bucket}/dir/o"),
+    ]
     found = []
     for method, url in requests:
         # On a new connection, so that each request is offered to the fast path.
@@ -139,11 +143,14 @@ async def test_acls_and_grants_are_listed_and_withdrawn(site):
     assert all(before)
     entries = (await run(site, "public", "list", "--json"))["entries"]
     assert [(one["bucket"], *one["places"], ",".join(one["rights"]), one["source"]) for one in entries] == [
-        ("by-acl", "by-acl", "read,write", "acl"), ("folder", "folder/dir/", "get", "grant"),
-        ("granted", "granted", "admin", "grant"), ("later", "later/it's/", "read", "grant"),
-        ("logs-*", "logs-*", "list", "grant"), ("logs-1", "logs-*", "list", "grant"),
+        ("by-acl", "by-acl", "read,write", "acl"),
+        ("folder", "folder/dir/", "get", "grant"),
+        ("granted", "granted", "admin", "grant"),
+        ("later", "later/it's/", "read", "grant"),
+        ("logs-*", "logs-*", "list", "grant"),
+        ("logs-1", "logs-*", "list", "grant"),
         ("logs-2", "logs-*", "list", "grant"),
-    ]  # fmt: skip
+    ]
     assert (await run(site, "public", "close", "--dry-run", "--json"))["withdrawn"] == entries
     assert [await served(site, bucket) for bucket in buckets] == before
 
@@ -175,9 +182,11 @@ async def test_suspended_access_is_marked_and_does_not_return(site):
     await site.admin.client.expire_key("anonymous", 1)
     entries = (await site.admin.client.public_access()).entries
     assert [(one.bucket, one.source, one.suspended_by) for one in entries] == [
-        ("address", "policy", ""), ("blocked", "acl", "IgnorePublicAcls"),
-        ("blocked", "policy", "RestrictPublicBuckets"), ("expired", "acl", "expiry"),
-    ]  # fmt: skip
+        ("address", "policy", ""),
+        ("blocked", "acl", "IgnorePublicAcls"),
+        ("blocked", "policy", "RestrictPublicBuckets"),
+        ("expired", "acl", "expiry"),
+    ]
     assert [bool(await served(site, bucket)) for bucket in ("address", "blocked", "expired")] == [True, False, False]
     assert "put-bucket-acl --bucket blocked --acl public-read\n" in await run(site, "public", "close")
     await site.admin.client.expire_key("anonymous", 0)

@@ -45,11 +45,14 @@ async def test_with_two_of_three_nodes_away_reads_and_writes_are_rejected(make_c
     await cluster.stop("n2", "n3")
     started = time.monotonic()
     for method, path, code in (
-        ("GET", "demo/a", "read_quorum_lost"), ("GET", "demo/none", "read_quorum_lost"),
-        ("GET", "nobucket/x", "read_quorum_lost"), ("GET", "demo", "read_quorum_lost"),
-        ("PUT", "demo/large", "write_quorum_lost"), ("PUT", "demo/small", "write_quorum_lost"),
+        ("GET", "demo/a", "read_quorum_lost"),
+        ("GET", "demo/none", "read_quorum_lost"),
+        ("GET", "nobucket/x", "read_quorum_lost"),
+        ("GET", "demo", "read_quorum_lost"),
+        ("PUT", "demo/large", "write_quorum_lost"),
+        ("PUT", "demo/small", "write_quorum_lost"),
         ("DELETE", "demo/a", "read_quorum_lost"),
-    ):  # fmt: skip
+    ):
         body = {"demo/large": contents, "demo/small": b"x"}.get(path)
         async with session.request(method, cluster.file_url(path), data=body) as response:
             error = (await response.json())["error"]

@@ -24,12 +24,14 @@ def test_days_end_at_midnight_and_never_early() -> None:
 def test_earliest_rule_for_the_path_counts() -> None:
     """Disabled rules and those of other prefixes do not."""
     on = date(1970, 1, 1) + timedelta(days=20_002)
-    rules = Lifecycle((
-        LifecycleRule(id="all", expire_days=9),
-        LifecycleRule(id="logs", prefix="logs/", expire_days=1),
-        LifecycleRule(id="off", prefix="logs/", expire_days=1, abort_uploads_days=1, is_enabled=False),
-        LifecycleRule(id="date", prefix="logs/a/", expire_on=on),
-    ))  # fmt: skip
+    rules = Lifecycle(
+        (
+            LifecycleRule(id="all", expire_days=9),
+            LifecycleRule(id="logs", prefix="logs/", expire_days=1),
+            LifecycleRule(id="off", prefix="logs/", expire_days=1, abort_uploads_days=1, is_enabled=False),
+            LifecycleRule(id="date", prefix="logs/a/", expire_on=on),
+        )
+    )
     assert rules.file_due("logs", NOON) == Due(20_010 * DAY_MS, "all")
     assert rules.file_due("logs/x", NOON) == Due(20_002 * DAY_MS, "logs")
     assert rules.file_due("logs/a/x", NOON + 5 * DAY_MS) == Due(20_002 * DAY_MS, "date")

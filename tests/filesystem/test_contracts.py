@@ -107,8 +107,11 @@ def test_marker_that_is_stored_during_the_move_of_its_folder_stays(fs, folder: s
 def test_folder_is_no_file(fs, folder: str, tmp_path) -> None:
     fs.pipe_file(f"{folder}/x", b"x")
     for method, *arguments in (
-        (fs.modified, folder), (fs.open, folder), (fs.cat_file, "demo"), (fs.get_file, f"{folder}/x", str(tmp_path)),
-    ):  # fmt: skip
+        (fs.modified, folder),
+        (fs.open, folder),
+        (fs.cat_file, "demo"),
+        (fs.get_file, f"{folder}/x", str(tmp_path)),
+    ):
         with pytest.raises(IsADirectoryError):
             method(*arguments)
     with pytest.raises(FileExistsError):

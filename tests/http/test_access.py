@@ -27,12 +27,41 @@ def outcome(settings: HttpSettings, host: str | None, method: str = "GET", **hea
 @pytest.mark.parametrize("settings", [LOCAL, PUBLIC], ids=["loopback", "insecure"])
 def test_without_a_token_only_own_names_and_addresses_pass(settings: HttpSettings) -> None:
     """Names have no case and may end in a dot; an address proves that no foreign name leads here."""
-    for host in ("localhost", "LOCALHOST:23080", "localhost.:1", "127.0.0.1", "127.0.0.1:9", "[::1]", "[::1]:8080",
-                 "10.1.2.3", "[2001:DB8::1]", "store.example", "STORE.example.:80", "n1.internal", None):  # fmt: skip
+    for host in (
+        "localhost",
+        "LOCALHOST:23080",
+        "localhost.:1",
+        "127.0.0.1",
+        "127.0.0.1:9",
+        "[::1]",
+        "[::1]:8080",
+        "10.1.2.3",
+        "[2001:DB8::1]",
+        "store.example",
+        "STORE.example.:80",
+        "n1.internal",
+        None,
+    ):
         assert outcome(settings, host) is None, host
-    for host in ("evil.example", "evil.example:9", "localhost.evil.example", "", ":80", "127.0.0.1.evil.example", "::1",
-                 "localhost:x", "localhost/", "a@localhost", "[::1", "[localhost]", "127.0.0.1:99999", "x" * 5000,
-                 "loc\u212aalhost", "store.example..", "local host"):  # fmt: skip
+    for host in (
+        "evil.example",
+        "evil.example:9",
+        "localhost.evil.example",
+        "",
+        ":80",
+        "127.0.0.1.evil.example",
+        "::1",
+        "localhost:x",
+        "localhost/",
+        "a@localhost",
+        "[::1",
+        "[localhost]",
+        "127.0.0.1:99999",
+        "x" * 5000,
+        "loc\u212aalhost",
+        "store.example..",
+        "local host",
+    ):
         assert outcome(settings, host) is OriginRefused, host
     assert outcome(settings, "evil.example:9", Origin="http://evil.example:9") is OriginRefused
 
@@ -40,19 +69,29 @@ def test_without_a_token_only_own_names_and_addresses_pass(settings: HttpSetting
 def test_origin_is_compared_as_a_place() -> None:
     """Case, a trailing dot, brackets and default ports make no difference; everything else does."""
     for origin, host in (
-        ("http://localhost:8080", "LOCALHOST:8080"), ("HTTP://Localhost.:8080", "localhost:8080"),
-        ("http://store.example", "store.example:80"), ("http://store.example:80", "store.example"),
-        ("https://store.example", "store.example:443"), ("https://store.example", "store.example"),
+        ("http://localhost:8080", "LOCALHOST:8080"),
+        ("HTTP://Localhost.:8080", "localhost:8080"),
+        ("http://store.example", "store.example:80"),
+        ("http://store.example:80", "store.example"),
+        ("https://store.example", "store.example:443"),
+        ("https://store.example", "store.example"),
         ("http://[::1]:8080", "[0:0:0:0:0:0:0:1]:8080"),
-    ):  # fmt: skip
+    ):
         assert outcome(LOCAL, host, "PUT", Origin=origin) is None, (origin, host)
     for origin, host in (
-        ("null", "localhost"), ("", "localhost"), ("http://", "localhost"), ("localhost", "localhost"),
-        ("http://localhost:8081", "localhost:8080"), ("http://store.example:443", "store.example"),
-        ("https://store.example", "store.example:80"), ("file://localhost", "localhost"),
-        ("http://evil.example", "localhost"), ("http://localhost@evil.example", "localhost"),
-        ("http://localhost, http://evil.example", "localhost"), ("http://localhost:8080", None),
-    ):  # fmt: skip
+        ("null", "localhost"),
+        ("", "localhost"),
+        ("http://", "localhost"),
+        ("localhost", "localhost"),
+        ("http://localhost:8081", "localhost:8080"),
+        ("http://store.example:443", "store.example"),
+        ("https://store.example", "store.example:80"),
+        ("file://localhost", "localhost"),
+        ("http://evil.example", "localhost"),
+        ("http://localhost@evil.example", "localhost"),
+        ("http://localhost, http://evil.example", "localhost"),
+        ("http://localhost:8080", None),
+    ):
         for settings in (LOCAL, PUBLIC, TOKEN):
             refused = outcome(settings, host, "PUT", Origin=origin, Authorization="Bearer s3cret")
             assert refused is OriginRefused, (origin, host)
@@ -95,9 +134,12 @@ def test_any_host_has_one_form_or_none(text: str) -> None:
 def test_absolute_targets_are_taken_apart() -> None:
     """Authority, path and query, without fragment."""
     for target, parts in {
-        "http://h:1/a//b?x=/y": ("h:1", "/a//b?x=/y"), "HTTPS://h": ("h", "/"), "http://h?q": ("h", "/?q"),
-        "http://h/a%2F..?#f": ("h", "/a%2F..?"), "http://[::1]:2/#f": ("[::1]:2", "/"),
-    }.items():  # fmt: skip
+        "http://h:1/a//b?x=/y": ("h:1", "/a//b?x=/y"),
+        "HTTPS://h": ("h", "/"),
+        "http://h?q": ("h", "/?q"),
+        "http://h/a%2F..?#f": ("h", "/a%2F..?"),
+        "http://[::1]:2/#f": ("[::1]:2", "/"),
+    }.items():
         assert origin_form(target) == parts
     for target in ("http:///x", "http://a@b/", "ftp://h/", "h:80", "http://h:x/", "http://", "javascript://h/"):
         with pytest.raises(RequestInvalid):

@@ -108,9 +108,11 @@ async def test_latest_entries_omit_what_changes_nothing_unless_it_is_refused(gua
     async with session.get(f"{url}/audit", headers=RIGHT) as response:
         latest = [(one["path"], one["status"]) for one in (await response.json())["entries"]]
     assert latest == [
-        ("/v1/policies/validate", 401), ("/v1/spec", 200), ("/v1/buckets/work/versioning", 200),
+        ("/v1/policies/validate", 401),
+        ("/v1/spec", 200),
+        ("/v1/buckets/work/versioning", 200),
         ("/v1/buckets/work", 201),
-    ]  # fmt: skip
+    ]
     assert len(await lines_of(guarded)) == 11
 
 

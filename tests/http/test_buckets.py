@@ -73,8 +73,10 @@ async def test_command_shows_sizes_without_listing_files(cluster: LocalCluster) 
     assert await usage("-s", "photos/c") == {"photos/c": (1, 200)}
     _, out, _ = await dynafs("ls", url=url)
     assert [line.split() for line in out.splitlines()] == [
-        ["0", "B", "empty/"], ["195.3", "KiB", "films/"], ["600", "B", "photos/"],
-    ]  # fmt: skip
+        ["0", "B", "empty/"],
+        ["195.3", "KiB", "films/"],
+        ["600", "B", "photos/"],
+    ]
 
 
 async def test_sizes_are_unknown_while_no_owner_of_some_files_is_up(make_cluster, session: ClientSession) -> None:

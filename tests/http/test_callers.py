@@ -104,10 +104,20 @@ async def test_schemes_of_the_token(guarded, session: ClientSession) -> None:
     """The scheme has no case and any number of spaces follow it; Basic takes the token as the password."""
     basic = [b64encode(text.encode()).decode() for text in (f"token:{TOKEN}", f":{TOKEN}", f"admin:{TOKEN}")]
     for text, status in {
-        f"Bearer {TOKEN}": 200, f"bearer {TOKEN}": 200, f"BEARER   {TOKEN}": 200, f"Basic {basic[0]}": 200,
-        f"Basic {basic[1]}": 200, f"Basic {basic[2]}": 401, TOKEN: 200, "Bearer": 401, f"Bearer{TOKEN}": 401,
-        f"Basic {TOKEN}": 401, f"Bearer {TOKEN} x": 401, f"Bearer Bearer {TOKEN}": 401, f"Bearer {TOKEN.upper()}": 401,
-    }.items():  # fmt: skip
+        f"Bearer {TOKEN}": 200,
+        f"bearer {TOKEN}": 200,
+        f"BEARER   {TOKEN}": 200,
+        f"Basic {basic[0]}": 200,
+        f"Basic {basic[1]}": 200,
+        f"Basic {basic[2]}": 401,
+        TOKEN: 200,
+        "Bearer": 401,
+        f"Bearer{TOKEN}": 401,
+        f"Basic {TOKEN}": 401,
+        f"Bearer {TOKEN} x": 401,
+        f"Bearer Bearer {TOKEN}": 401,
+        f"Bearer {TOKEN.upper()}": 401,
+    }.items():
         async with session.get(f"{guarded.url()}/v1/ring", headers={"Authorization": text}) as response:
             assert response.status == status, text
 
@@ -178,9 +188,13 @@ async def test_plain_reads_need_a_key(guarded, session: ClientSession) -> None:
     writer = await make_key(session, guarded.url(), grants={"photos": ["write"]})
     for _ in range(2):  # the second time the keys were read a moment ago
         for headers, status in (
-            ({}, 401), (bearer("wrong"), 401), (bearer(f"{reader}x"), 401), (bearer(writer), 403),
-            (bearer(reader), 200), (bearer(TOKEN), 200),
-        ):  # fmt: skip
+            ({}, 401),
+            (bearer("wrong"), 401),
+            (bearer(f"{reader}x"), 401),
+            (bearer(writer), 403),
+            (bearer(reader), 200),
+            (bearer(TOKEN), 200),
+        ):
             async with session.get(url, headers=headers) as response:
                 assert response.status == status
 
@@ -199,13 +213,17 @@ async def test_uploads_and_copies_need_rights_in_their_buckets(guarded, session:
         upload = f"{url}/v1/uploads/{(await response.json())['id']}"
     copy = {"from_bucket": "photos", "from_path": "a", "to_bucket": "films", "to_path": "a"}
     for method, path, body, key, status in (
-        ("POST", f"{url}/v1/uploads", new, reader, 403), ("PUT", f"{upload}/parts/1", None, reader, 403),
-        ("GET", upload, None, reader, 403), ("POST", f"{upload}/complete", None, editor, 403),
-        ("DELETE", upload, None, editor, 403), ("DELETE", upload, None, writer, 204),
-        ("POST", f"{url}/v1/copies", copy, reader, 403), ("POST", f"{url}/v1/copies", copy, writer, 403),
+        ("POST", f"{url}/v1/uploads", new, reader, 403),
+        ("PUT", f"{upload}/parts/1", None, reader, 403),
+        ("GET", upload, None, reader, 403),
+        ("POST", f"{upload}/complete", None, editor, 403),
+        ("DELETE", upload, None, editor, 403),
+        ("DELETE", upload, None, writer, 204),
+        ("POST", f"{url}/v1/copies", copy, reader, 403),
+        ("POST", f"{url}/v1/copies", copy, writer, 403),
         ("POST", f"{url}/v1/copies", {**copy, "is_move": True}, editor, 403),
         ("POST", f"{url}/v1/copies", copy, editor, 201),
-    ):  # fmt: skip
+    ):
         async with session.request(method, path, json=body, headers=bearer(key)) as response:
             assert response.status == status, (method, path, key)
 
@@ -252,9 +270,14 @@ async def test_signed_url_with_other_fields(guarded, session: ClientSession, eve
         signed = (await response.json())["url"]
     reader = await make_key(session, url, grants={"photos": ["read"]})
     for headers, more, status in (
-        (bearer(reader), "", 200), (bearer(reader), "", 200), (bearer(TOKEN), "", 200), (bearer("wrong"), "", 401),
-        ({}, "&r=1", 401), ({}, "&x=1" * 40, 400), ({}, "&x=%ff", 400),
-    ):  # fmt: skip
+        (bearer(reader), "", 200),
+        (bearer(reader), "", 200),
+        (bearer(TOKEN), "", 200),
+        (bearer("wrong"), "", 401),
+        ({}, "&r=1", 401),
+        ({}, "&x=1" * 40, 400),
+        ({}, "&x=%ff", 400),
+    ):
         async with session.get(URL(f"{url}{signed}{more}", encoded=True), headers=headers) as response:
             assert response.status == status, (headers, more)
     assert "signature" in str(events)
@@ -337,8 +360,9 @@ def test_memory_is_shared_by_key_whatever_its_addresses() -> None:
     request = make_mocked_request("GET", "/", client_max_size=0)
     address = share_of(request)
     for caller, share in (
-        (Caller(AccessKey(id="backup"), "secret"), "backup"), (UNKNOWN, address),
+        (Caller(AccessKey(id="backup"), "secret"), "backup"),
+        (UNKNOWN, address),
         (Caller(AccessKey(id=TOKEN_ID), "secret"), address),
-    ):  # fmt: skip
+    ):
         request[CALLER] = caller
         assert share_of(request) == share

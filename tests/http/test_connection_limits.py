@@ -261,9 +261,11 @@ def serve(settings: Path, descriptors: tuple[int, int]) -> subprocess.Popen:
     """Start a node with limits (soft, hard) of its descriptors."""
     return subprocess.Popen(
         [sys.executable, "-m", "dynafs", "serve", "--config", str(settings)],
-        stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
         preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, descriptors),  # noqa: PLW1509
-    )  # fmt: skip
+    )
 
 
 def test_node_refuses_to_start_without_enough_descriptors(tmp_path: Path) -> None:

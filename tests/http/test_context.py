@@ -61,10 +61,19 @@ async def test_context_that_the_cluster_did_not_issue_is_a_clients_mistake(clust
     assert (await put(session, cluster.file_url("both/other"), b"other"))[0] == 201
     foreign = await token_of(session, cluster.file_url("both/other"))
     claims = [
-        made_up({"zz": far}), made_up({"zz": 2**63}), made_up({"zz": 2**64 - 1}), made_up({"zz": -1}), made_up({}),
-        base64.urlsafe_b64encode(msgspec.msgpack.encode({"zz": far})).decode(), foreign, "", "!", "AAAA", "A" * 9000,
+        made_up({"zz": far}),
+        made_up({"zz": 2**63}),
+        made_up({"zz": 2**64 - 1}),
+        made_up({"zz": -1}),
+        made_up({}),
+        base64.urlsafe_b64encode(msgspec.msgpack.encode({"zz": far})).decode(),
+        foreign,
+        "",
+        "!",
+        "AAAA",
+        "A" * 9000,
         "\N{SNOWMAN}",
-    ]  # fmt: skip
+    ]
     for path in ("both/f", "last/f", "strong/f"):
         url = cluster.file_url(path)
         assert (await put(session, url, b"first"))[0] == 201
@@ -135,11 +144,17 @@ def bombed() -> bytes:
     context = {f"made up {number:0100}": 2**40 + number for number in range(2000)}
     versions = [
         Version(
-            Stamp((1_700_000_000_000 + number) << 16, f"n{number}-0123456789abcdef"), VersionKind.FILE, bytes(16),
-            len(body), "text/plain", etag_of([chunk_id_of(body)]), inline=body, keeps_both=True,
+            Stamp((1_700_000_000_000 + number) << 16, f"n{number}-0123456789abcdef"),
+            VersionKind.FILE,
+            bytes(16),
+            len(body),
+            "text/plain",
+            etag_of([chunk_id_of(body)]),
+            inline=body,
+            keeps_both=True,
         )
         for number, body in ((1, b"one"), (2, b"two"))
-    ]  # fmt: skip
+    ]
     return encode_record(Record.of(context, versions))
 
 
@@ -149,9 +164,11 @@ async def test_record_with_very_many_actors_stays_usable(cluster, session: Clien
     await make_bucket(session, cluster.url())
     for path in ("f1", "f2", "f3"):
         await asyncio.gather(
-            *(node.services.record_service.merge_record(FileName("both", path).key, bombed()) for node in
-              cluster.nodes.values())
-        )  # fmt: skip
+            *(
+                node.services.record_service.merge_record(FileName("both", path).key, bombed())
+                for node in cluster.nodes.values()
+            )
+        )
     for name, path in zip(cluster.names, ("f1", "f2", "f3"), strict=True):
         url = cluster.file_url(f"both/{path}", name)
         async with session.get(url) as response:

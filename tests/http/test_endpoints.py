@@ -19,12 +19,14 @@ ADVERTISING = {"advertise": "a.example:7400"}
 
 
 def settings_of(advertise="", s3=None, **http):
-    return parse_settings({
-        "node": {"data_dir": "unused", "advertise": advertise},
-        "cluster": {"n": 1, "secret": "s" * 16},
-        "http": {"listen": "0.0.0.0:8080", "token": TOKEN, "allow_plain": True, **http},
-        "s3": {"listen": "0.0.0.0:8480", **(s3 or {})},
-    })  # fmt: skip
+    return parse_settings(
+        {
+            "node": {"data_dir": "unused", "advertise": advertise},
+            "cluster": {"n": 1, "secret": "s" * 16},
+            "http": {"listen": "0.0.0.0:8080", "token": TOKEN, "allow_plain": True, **http},
+            "s3": {"listen": "0.0.0.0:8480", **(s3 or {})},
+        }
+    )
 
 
 @pytest.mark.parametrize(
@@ -63,9 +65,13 @@ async def test_only_callers_with_a_key_are_told(make_cluster, session):
     url, key = f"{cluster.url()}/v1/session", {"Authorization": f"Bearer {TOKEN}"}
     assert (await (await session.get(url)).json())["endpoints"] is None
     assert (await (await session.get(url, headers=key)).json())["endpoints"] == {
-        "url": cluster.url(), "s3_url": f"http://127.0.0.1:{s3_port}", "s3_region": "us-east-1", "s3_domains": [],
-        "is_s3_url_guessed": False, "has_own_authority": False,
-    }  # fmt: skip
+        "url": cluster.url(),
+        "s3_url": f"http://127.0.0.1:{s3_port}",
+        "s3_region": "us-east-1",
+        "s3_domains": [],
+        "is_s3_url_guessed": False,
+        "has_own_authority": False,
+    }
     forwarded = {"X-Forwarded-Host": "files.example", "X-Forwarded-Proto": "https"}
     found = (await (await session.get(url, headers=key | forwarded)).json())["endpoints"]
     assert (found["url"], found["is_s3_url_guessed"]) == ("https://files.example", True)
@@ -79,9 +85,13 @@ async def test_s3_clients_at_the_port_of_the_console_are_sent_on(make_cluster, s
     wanted = f"S3 clients use port {s3_port}" if has_s3 else "set s3.listen"
     for version in ("s3v4", "s3", UNSIGNED):
         client = boto3.client(
-            "s3", "us-east-1", endpoint_url=cluster.url(), aws_access_key_id="a", aws_secret_access_key="b",
+            "s3",
+            "us-east-1",
+            endpoint_url=cluster.url(),
+            aws_access_key_id="a",
+            aws_secret_access_key="b",
             config=Config(signature_version=version),
-        )  # fmt: skip
+        )
         with closing(client) as s3:
             for call in (s3.list_buckets, partial(s3.put_object, Bucket="photos", Key="a", Body=b"a")):
                 with pytest.raises(ClientError, match=f"InvalidRequest.*{wanted}"):

@@ -77,9 +77,12 @@ async def test_headers_of_a_part_are_honoured_or_refused(cluster, session: Clien
     good = (
         "Content-MD5: " + base64.b64encode(hashlib.md5(b"A").digest()).decode(),
         "X-Content-Blake3: " + blake3(b"A").hexdigest(),
-        "X-Meta-Color: blue", "Content-Type: text/plain", "Content-Transfer-Encoding: binary", "Content-Length: 1",
+        "X-Meta-Color: blue",
+        "Content-Type: text/plain",
+        "Content-Transfer-Encoding: binary",
+        "Content-Length: 1",
         "Content-Encoding: gzip",
-    )  # fmt: skip
+    )
     status, _ = await post(session, url, form(part('name="f"; filename="a"', b"A", *good)))
     assert status == 201
     async with session.get(cluster.file_url("demo/a")) as response:
@@ -87,10 +90,13 @@ async def test_headers_of_a_part_are_honoured_or_refused(cluster, session: Clien
         assert response.headers["Content-Encoding"] == "gzip"
         assert "Content-Disposition" not in response.headers
     for header, expected in (
-        ("Content-MD5: " + base64.b64encode(bytes(16)).decode(), 422), ("X-Content-Blake3: nonsense", 400),
-        ("Content-Transfer-Encoding: base64", 400), ("If-None-Match: *", 412),
-        ("Content-Range: bytes 0-0/1", 400), ("X-Dynafs-Context: nonsense", 400),
-    ):  # fmt: skip
+        ("Content-MD5: " + base64.b64encode(bytes(16)).decode(), 422),
+        ("X-Content-Blake3: nonsense", 400),
+        ("Content-Transfer-Encoding: base64", 400),
+        ("If-None-Match: *", 412),
+        ("Content-Range: bytes 0-0/1", 400),
+        ("X-Dynafs-Context: nonsense", 400),
+    ):
         body = form(part('name="f"; filename="first"', b"1"), part('name="f"; filename="a"', b"new", header))
         status, reply = await post(session, url, body)
         assert (status, reply["error"]["field"]) == (expected, header.partition(":")[0])

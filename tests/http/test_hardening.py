@@ -186,16 +186,35 @@ async def test_jobs_are_shown_paused_and_hurried(cluster, session: ClientSession
     url = f"{cluster.url()}/v1/jobs"
     async with session.get(url) as response:
         states = {job["name"]: job["state"] for job in (await response.json())["jobs"]}
-        jobs = ("handoff", "anti-entropy", "walk", "scrub", "collection", "compaction", "census", "ring", "expiry",
-                "lifecycle", "recount", "refill", "fragments", "conversion", "absences", "return")  # fmt: skip
+        jobs = (
+            "handoff",
+            "anti-entropy",
+            "walk",
+            "scrub",
+            "collection",
+            "compaction",
+            "census",
+            "ring",
+            "expiry",
+            "lifecycle",
+            "recount",
+            "refill",
+            "fragments",
+            "conversion",
+            "absences",
+            "return",
+        )
         assert states == dict.fromkeys(jobs, "idle")
     async with session.post(f"{url}/scrub/pause") as response:
         assert (response.status, (await response.json())["is_paused"]) == (202, True)
     async with session.post(f"{url}/scrub/start") as response:
         assert (response.status, (await response.json())["is_paused"]) == (202, False)
     for path, method, status in (
-        ("/dance/start", "POST", 404), ("/scrub/dance", "POST", 404), ("/scrub/start", "GET", 405), ("", "POST", 405),
+        ("/dance/start", "POST", 404),
+        ("/scrub/dance", "POST", 404),
+        ("/scrub/start", "GET", 405),
+        ("", "POST", 405),
         ("?x=1", "GET", 400),
-    ):  # fmt: skip
+    ):
         async with session.request(method, url + path) as response:
             assert response.status == status, await response.text()

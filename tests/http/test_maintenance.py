@@ -80,11 +80,15 @@ async def test_node_that_is_needed_is_not_drained(cluster: LocalCluster, session
 async def test_orders_that_cannot_be_followed_say_so(cluster: LocalCluster, session: ClientSession) -> None:
     """Unknown nodes, actions and flags; a node that cannot restart itself; an invalid rate."""
     for path, status, part in (
-        ("nodes/n9/drain", 404, "n9"), ("nodes/n9/resume", 404, "n9"), ("nodes/n2/explode", 404, "route"),
-        ("nodes/n2/drain?for_restart=maybe", 400, "for_restart"), ("nodes/n2/resume?for_restart=true", 400, "unknown"),
-        ("nodes/n2/restart", 503, "dynafs serve"), ("ring/throttle", 400, "bytes_per_s_max"),
+        ("nodes/n9/drain", 404, "n9"),
+        ("nodes/n9/resume", 404, "n9"),
+        ("nodes/n2/explode", 404, "route"),
+        ("nodes/n2/drain?for_restart=maybe", 400, "for_restart"),
+        ("nodes/n2/resume?for_restart=true", 400, "unknown"),
+        ("nodes/n2/restart", 503, "dynafs serve"),
+        ("ring/throttle", 400, "bytes_per_s_max"),
         ("ring/throttle?bytes_per_s_max=-1", 400, "whole number"),
-    ):  # fmt: skip
+    ):
         got, reply = await act(session, cluster, path)
         assert (got, part in reply["error"]["message"]) == (status, True), (path, reply)
     async with session.get(f"{cluster.url()}/v1/nodes/n2/drain") as response:

@@ -34,9 +34,10 @@ async def test_only_people_get_a_page_for_an_unknown_address(make_cluster, sessi
     await cluster.launch("n1")
     browser, script = {"Accept": "text/html,application/xhtml+xml,*/*;q=0.8"}, {"Accept": "*/*"}
     for path, headers, kind in (
-        ("/nowhere", browser, "text/html"), ("/nowhere", script, "application/json"),
+        ("/nowhere", browser, "text/html"),
+        ("/nowhere", script, "application/json"),
         ("/v1/nowhere", browser, "application/json"),
-    ):  # fmt: skip
+    ):
         async with session.get(cluster.url() + path, headers=headers) as response:
             assert (response.status, response.content_type) == (404, kind)
     async with session.get(f"{cluster.url()}/healthz", headers=browser) as response:

@@ -146,6 +146,7 @@ async def test_plain_writes_are_audited_counted_and_limited(make_cluster, sessio
     async with session.get(f"{cluster.url()}/v1/audit") as response:
         entries = [one for one in (await response.json())["entries"] if one["path"].startswith("/v1/files/")]
     assert [(one["path"], one["status"], one["size_bytes"], one.get("error", "")) for one in entries] == [
-        ("/v1/files/d/b", 403, 4, "quota_exceeded"), ("/v1/files/d/a", 201, 4, ""),
-    ]  # fmt: skip
+        ("/v1/files/d/b", 403, 4, "quota_exceeded"),
+        ("/v1/files/d/a", 201, 4, ""),
+    ]
     assert await responses_to_puts(session, cluster.url()) - before == {"200": 1, "201": 1, "403": 1}

@@ -53,10 +53,12 @@ def test_reference_has_the_limits() -> None:
     """As they are in the code."""
     json_size_bytes_max = JsonBody(Quota, "").size_bytes_max
     for limit in (
-        f"more than {RANGE_COUNT_MAX} ranges", f"at most {CONTENT_TYPE_SIZE_BYTES_MAX} characters",
-        f"at most {METADATA_SIZE_BYTES_MAX} bytes together", f"At most {json_size_bytes_max} bytes of UTF-8",
+        f"more than {RANGE_COUNT_MAX} ranges",
+        f"at most {CONTENT_TYPE_SIZE_BYTES_MAX} characters",
+        f"at most {METADATA_SIZE_BYTES_MAX} bytes together",
+        f"At most {json_size_bytes_max} bytes of UTF-8",
         f"{LARGE >> 10} KiB",
-    ):  # fmt: skip
+    ):
         assert limit in TEXT.replace("\n", " ")
 
 

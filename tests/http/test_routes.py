@@ -54,9 +54,14 @@ def test_no_two_routes_share_a_method_and_a_path() -> None:
 def test_only_probes_and_logins_are_open_and_only_operators_change_the_cluster() -> None:
     """The right that each route needs, by the kind of route."""
     assert {route.path for route in ROUTES if route.action.right is Right.OPEN} == {
-        "/v1/login", "/v1/login/{provider}", "/v1/login/{provider}/finish",
-        "/healthz", "/readyz", "/v1/session", "/v1/session/access",
-    }  # fmt: skip
+        "/v1/login",
+        "/v1/login/{provider}",
+        "/v1/login/{provider}/finish",
+        "/healthz",
+        "/readyz",
+        "/v1/session",
+        "/v1/session/access",
+    }
     for route in ROUTES:
         if route.method not in ("GET", "HEAD"):
             # A quota protects the cluster from the users of a bucket.

@@ -206,5 +206,7 @@ def test_slow_error_is_retryable_and_names_the_rate() -> None:
     """A program can act on it."""
     error = BodyTooSlow("too slow", rate_min="16384 bytes/s")
     assert (error.code, error.retryable, json.dumps(error.evidence)) == (
-        "body_too_slow", True, '{"rate_min": "16384 bytes/s"}',
-    )  # fmt: skip
+        "body_too_slow",
+        True,
+        '{"rate_min": "16384 bytes/s"}',
+    )

@@ -19,9 +19,13 @@ async def test_cookies_links_and_signatures(tmp_path, host_header):
     s3_address = f"127.0.0.1:{free_port()}"
     cluster = LocalCluster(tmp_path, 1, 1, 1, 1, http={"token": TOKEN, "allow_plain": True}, s3={"listen": s3_address})
     signer = boto3.client(
-        "s3", "us-east-1", endpoint_url=f"https://{HOST}", aws_access_key_id="app", aws_secret_access_key=SECRET,
+        "s3",
+        "us-east-1",
+        endpoint_url=f"https://{HOST}",
+        aws_access_key_id="app",
+        aws_secret_access_key=SECRET,
         config=Config(signature_version="s3v4"),
-    )  # fmt: skip
+    )
     await cluster.launch("n1")
     try:
         async with ClientSession(headers={host_header: HOST, "X-Forwarded-Proto": "https"}) as proxy:

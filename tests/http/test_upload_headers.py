@@ -43,9 +43,15 @@ async def test_header_fields_of_a_file_come_back(cluster, session: ClientSession
     """With GET, HEAD and ranges, byte for byte, and apart from metadata in JSON; what guards browsers is ours."""
     contents = zlib.compress(b"<b>hello</b>" * 9)
     sent = {
-        **KEPT, "X-Meta-Content-Encoding": "mine", "Content-Security-Policy": "none", "X-Content-Type-Options": "no",
-        "X-Dynafs-Version": "1", "ETag": '"mine"', "Last-Modified": "never", "X-Request-Id": "mine",
-    }  # fmt: skip
+        **KEPT,
+        "X-Meta-Content-Encoding": "mine",
+        "Content-Security-Policy": "none",
+        "X-Content-Type-Options": "no",
+        "X-Dynafs-Version": "1",
+        "ETag": '"mine"',
+        "Last-Modified": "never",
+        "X-Request-Id": "mine",
+    }
     async with session.put(cluster.file_url("demo/f"), data=contents, headers=sent) as response:
         assert response.status == 201
         etag = response.headers["ETag"]
@@ -167,10 +173,17 @@ async def test_lines_of_one_name_are_one_list(cluster) -> None:
     """None of them is lost; and a media type may have tabs where it may have spaces."""
     port = cluster.http_ports["n1"]
     fields = [
-        ("X-Meta-A", "1"), ("x-meta-a", "2"), ("Content-Encoding", "gzip"), ("Content-Encoding", "br"),
-        ("Content-Language", "de"), ("Content-Language", "en"), ("Cache-Control", "public"), ("Cache-Control", ""),
-        ("Cache-Control", "max-age=1"), ("Content-Type", "text/plain;\tcharset=utf-8"),
-    ]  # fmt: skip
+        ("X-Meta-A", "1"),
+        ("x-meta-a", "2"),
+        ("Content-Encoding", "gzip"),
+        ("Content-Encoding", "br"),
+        ("Content-Language", "de"),
+        ("Content-Language", "en"),
+        ("Cache-Control", "public"),
+        ("Cache-Control", ""),
+        ("Cache-Control", "max-age=1"),
+        ("Content-Type", "text/plain;\tcharset=utf-8"),
+    ]
     assert (await ask(port, "PUT", PATH, *fields, body=b"x")).status == 201
     answer = await ask(port, "GET", PATH)
     assert answer.value("X-Meta-a") == "1, 2"

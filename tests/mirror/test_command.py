@@ -35,10 +35,18 @@ async def fill(store):
     for key in ODD_KEYS:
         await s3.put_object(Bucket="plain", Key=key, Body=b"" if key.endswith("/") else key.encode())
     await s3.put_object(
-        Bucket="plain", Key="page", Body=gzip.compress(b"text"), ContentEncoding="gzip", ContentType="text/html",
-        CacheControl="no-cache", ContentDisposition='inline; filename="é"', ContentLanguage="de", Expires=TOMORROW,
-        Metadata={"by": "=?UTF-8?B?w6k=?=", "two": "a  b"}, Tagging="a%20b=c%2Bd&empty=",
-    )  # fmt: skip
+        Bucket="plain",
+        Key="page",
+        Body=gzip.compress(b"text"),
+        ContentEncoding="gzip",
+        ContentType="text/html",
+        CacheControl="no-cache",
+        ContentDisposition='inline; filename="é"',
+        ContentLanguage="de",
+        Expires=TOMORROW,
+        Metadata={"by": "=?UTF-8?B?w6k=?=", "two": "a  b"},
+        Tagging="a%20b=c%2Bd&empty=",
+    )
     await store.multipart("plain", "parts", b"a" * (5 * MIB + 1), b"b", Tagging="big=yes")
     await s3.put_bucket_tagging(Bucket="plain", Tagging=TAGS)
     rules = [{"AllowedOrigins": ["*"], "AllowedMethods": ["GET"]}]

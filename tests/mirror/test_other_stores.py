@@ -170,9 +170,11 @@ async def test_filters_of_mc_reach_dynafs_and_return(minio, there, bucket):
 async def test_no_filter_of_dynafs_is_wider_in_another_store(here, minio, garage, bucket):
     name, tag = minio.bucket_name(), {"Key": "a", "Value": "1"}
     filters = {
-        "not empty": {"ObjectSizeGreaterThan": 0}, "small": {"ObjectSizeLessThan": 9}, "tagged": {"Tag": tag},
+        "not empty": {"ObjectSizeGreaterThan": 0},
+        "small": {"ObjectSizeLessThan": 9},
+        "tagged": {"Tag": tag},
         "both": {"And": {"Prefix": "p/", "Tags": [tag | {"Key": key} for key in "bc"]}},
-    }  # fmt: skip
+    }
     await here.create(name)
     await set_rules(here, name, *(rule(one, Filter=selection) for one, selection in filters.items()))
     for store in (minio, garage):

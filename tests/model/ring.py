@@ -109,8 +109,11 @@ class RingChange:
         old = tuple(range(quorum.n))
         self._nodes, self._quorum, self._old, self._new = nodes, quorum, old, new
         self._views = [
-            View(0, old, (old,)), View(1, old, (old, new)), View(2, new, (old, new)), View(3, new, (new,)),
-        ]  # fmt: skip
+            View(0, old, (old,)),
+            View(1, old, (old, new)),
+            View(2, new, (old, new)),
+            View(3, new, (new,)),
+        ]
         #: the version that a majority has agreed on; each node learns it at some time
         self._decided = 0
         #: {new owner: old owners whose version it has pulled}

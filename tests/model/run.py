@@ -113,10 +113,12 @@ class Run:
         self._refilling: tuple[int, list[int], list[Running]] | None = None
         self._has_lost = False
         shares = (
-            (profile.merges, self._merge), (profile.restarts, self._restart),
+            (profile.merges, self._merge),
+            (profile.restarts, self._restart),
             (0.25, self._move) if is_moving else (profile.lost_disks, self._lose_disk),
-            (0.01, self._stop_coordinator), (0.01 * profile.calm, self._lose_message),
-        )  # fmt: skip
+            (0.01, self._stop_coordinator),
+            (0.01 * profile.calm, self._lose_message),
+        )
         limits = accumulate(share for share, _ in shares)
         #: (limit, event): the first whose limit is above a random number happens
         self._events = [(limit, event) for limit, (_, event) in zip(limits, shares, strict=True)]
@@ -287,7 +289,13 @@ def _draw_plans(draw: random.Random, profile: Profile) -> list[Planned]:
         order = draw.choice(("brbrr", "brwrr", "brbrrr", "bbrrrr", "brcrr", "bccrr"))
     else:
         kinds = (
-            "bbr", "bbrrr", "bbwrrr", "bbwccrr", "bccr", "bwccccrr", "bdccrr",
-        )  # fmt: skip
+            "bbr",
+            "bbrrr",
+            "bbwrrr",
+            "bbwccrr",
+            "bccr",
+            "bwccccrr",
+            "bdccrr",
+        )
         order = "".join(draw.choices(draw.choice(kinds), k=draw.randint(3, 6)))
     return [Planned(kind, draw.randint(0, 4), 0 if kind == "d" else value) for value, kind in enumerate(order, 1)]

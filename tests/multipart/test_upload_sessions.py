@@ -21,9 +21,15 @@ CHUNK = 64 << 10
 async def begin(services: Services, path: str, began_unix_ms: int | None = None, **fields: object) -> str:
     """Begin an upload to the bucket "s"."""
     session = UploadSession(
-        bucket="s", path=path, content_type="video/mp4", chunk_size_bytes=CHUNK, has_md5_etags=True, is_listed=True,
-        began_unix_ms=began_unix_ms or services.clock.wall_ms(), **fields,
-    )  # fmt: skip
+        bucket="s",
+        path=path,
+        content_type="video/mp4",
+        chunk_size_bytes=CHUNK,
+        has_md5_etags=True,
+        is_listed=True,
+        began_unix_ms=began_unix_ms or services.clock.wall_ms(),
+        **fields,
+    )
     await services.buckets.find_or_make("s")
     return await services.uploads.begin(session)
 
@@ -87,8 +93,10 @@ async def test_open_uploads_are_listed_by_path_and_time(cluster) -> None:
     services, other = cluster.nodes["n1"].services, cluster.nodes["n2"].services
     now_ms = services.clock.wall_ms()
     long = "z" * 1024
-    ids = [await begin(services, path, now_ms + later) for path, later in
-           (("b/2", 2), ("b/2", 1), ("b", 0), ("b/1", 0), ("c", 0), ("d", 0), (long, 0))]  # fmt: skip
+    ids = [
+        await begin(services, path, now_ms + later)
+        for path, later in (("b/2", 2), ("b/2", 1), ("b", 0), ("b/1", 0), ("c", 0), ("d", 0), (long, 0))
+    ]
     await put(services, ids[4], 1, b"x")
     await complete(services, ids[4], Completion())
     await services.uploads.abort(ids[5])
@@ -117,10 +125,12 @@ async def test_open_uploads_are_folded_by_their_paths_alone(cluster, delimiter: 
     services = cluster.nodes["n1"].services
     paths = ["-x", "0", "7a", "7b", "x", "xa", "xay", "xa-", "z7", "z70"]
     ids = {path: await begin(services, path) for path in paths}
-    expected = list(dict.fromkeys(
-        OpenUpload(path[: path.index(delimiter) + 1], "") if delimiter in path else OpenUpload(path, ids[path])
-        for path in sorted(paths)
-    ))  # fmt: skip
+    expected = list(
+        dict.fromkeys(
+            OpenUpload(path[: path.index(delimiter) + 1], "") if delimiter in path else OpenUpload(path, ids[path])
+            for path in sorted(paths)
+        )
+    )
     for most in (1, 2, 3, 10):
         found, after, is_truncated = list[OpenUpload](), None, True
         while is_truncated:

@@ -31,8 +31,10 @@ async def test_full_files_are_renamed_and_the_oldest_is_deleted(tmp_path: Path) 
         file.add(b"%d" % number * 59 + b"\n")
         await file.close()
     assert {one.name: one.read_bytes()[:1] for one in tmp_path.iterdir()} == {
-        "audit.log": b"5", "audit.log.1": b"4", "audit.log.2": b"3",
-    }  # fmt: skip
+        "audit.log": b"5",
+        "audit.log.1": b"4",
+        "audit.log.2": b"3",
+    }
     assert {stat.S_IMODE(one.stat().st_mode) for one in tmp_path.iterdir()} == {0o600}
     single = AuditFile(tmp_path / "single", size_bytes_max=10, files_max=1)
     for line in (b"first line\n", b"second line\n"):

@@ -26,9 +26,12 @@ def test_every_line_of_the_log_is_json() -> None:
     done = subprocess.run([sys.executable, "-c", SCRIPT], capture_output=True, text=True, check=True)
     events = [json.loads(line) for line in done.stderr.splitlines()]
     assert [(e["event"], e["level"]) for e in events] == [
-        ("library.warned", "warning"), ("library.warned", "warning"), ("gossip.troubled", "warning"),
-        ("library.failed", "error"), ("node.started", "info"),
-    ]  # fmt: skip
+        ("library.warned", "warning"),
+        ("library.warned", "warning"),
+        ("gossip.troubled", "warning"),
+        ("library.failed", "error"),
+        ("node.started", "info"),
+    ]
     assert {e["node"] for e in events} == {"n1"}
     assert "a library is\nunhappy" in events[0]["message"]
     assert (events[1]["logger"], events[1]["message"]) == ("aiohttp.server", "odd thing")

@@ -106,7 +106,8 @@ async def test_bugs_that_nobody_awaits_are_reported(events: list[dict]) -> None:
     await asyncio.sleep(0.01)
     loop.set_exception_handler(None)
     assert reports(events) == [
-        ("repair", "KeyError: 'k'"), ("round", "ValueError"),
+        ("repair", "KeyError: 'k'"),
+        ("round", "ValueError"),
         ("event loop", "ZeroDivisionError: integer division or modulo by zero"),
-    ]  # fmt: skip
+    ]
     assert not work.is_full

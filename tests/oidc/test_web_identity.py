@@ -154,11 +154,22 @@ async def test_bad_tokens_get_amazons_codes(site):
     signed = site.provider.signed
     head, body, signature = signed().split(".")
     for token in (
-        "not-a-token", "a.b.c", "W10.W10.", f"{head}.{body}.", f"eyJhbGciOiJub25lIn0.{body}.",
-        f"{head}.{signed(sub='u1').split('.')[1]}.{signature}", signed(jwk.OctKey.generate_key(), "HS256"),
-        signed(jwk.ECKey.generate_key(), "ES256"), signed(aud="dynafs2"), signed(aud=None), signed(exp=None),
-        signed(iss=f"{site.provider.issuer}/other"), signed(sub=""), signed(sub=1), signed(nbf=time.time() + 3600),
-    ):  # fmt: skip
+        "not-a-token",
+        "a.b.c",
+        "W10.W10.",
+        f"{head}.{body}.",
+        f"eyJhbGciOiJub25lIn0.{body}.",
+        f"{head}.{signed(sub='u1').split('.')[1]}.{signature}",
+        signed(jwk.OctKey.generate_key(), "HS256"),
+        signed(jwk.ECKey.generate_key(), "ES256"),
+        signed(aud="dynafs2"),
+        signed(aud=None),
+        signed(exp=None),
+        signed(iss=f"{site.provider.issuer}/other"),
+        signed(sub=""),
+        signed(sub=1),
+        signed(nbf=time.time() + 3600),
+    ):
         assert await site.refusal(token) == "InvalidIdentityToken", token
     assert await site.refusal(signed(exp=time.time() - 1)) == "ExpiredTokenException"
     assert await site.refusal(signed(padding="x" * 20_000)) == "ValidationError"

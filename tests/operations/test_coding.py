@@ -101,9 +101,11 @@ async def test_released_reference_does_not_delay_the_conversion(cluster) -> None
             await client.put("files", "twin", BODY, w=3)
             ids = [piece.chunk_id for one in stores for piece in await one.scan_chunks(b"", 100)]
             twins = [
-                (one, found) for one in stores for found in await one.references_to(sorted(set(ids)), 100, b"")
+                (one, found)
+                for one in stores
+                for found in await one.references_to(sorted(set(ids)), 100, b"")
                 if found.key.endswith(b"twin")
-            ]  # fmt: skip
+            ]
             await client.delete("files", "twin")
             for one, found in twins:
                 await until(lambda one=one, found=found: one.reference(found.chunk_id, found.upload_id).is_released)

@@ -161,6 +161,8 @@ async def test_steps_in_names_lead_nowhere(open_page: OpenPage) -> None:
     }"""
     names = ["../../keys/victim", "..", "a/./b", "a/b c"]
     assert await page.evaluate(script, names) == [
-        "/v1/files/drop/..%2F..%2Fkeys%2Fvictim", "/v1/files/drop/..%00", "/v1/files/drop/a%2F.%2Fb",
+        "/v1/files/drop/..%2F..%2Fkeys%2Fvictim",
+        "/v1/files/drop/..%00",
+        "/v1/files/drop/a%2F.%2Fb",
         "/v1/files/drop/a/b%20c",
-    ]  # fmt: skip
+    ]

@@ -160,9 +160,12 @@ async def test_the_sandbox_runs_no_script(browser, tmp_path):
             await page.request.put("/v1/files/site/large", data=bytes(5 << 20), headers=bearer(endpoint))
             # Without unusual fields, a read takes the fast path.
             for path, fields in (
-                ("page.html", {}), ("page.html", {"Range": "bytes=0-5"}), ("page.html", {"If-None-Match": "*"}),
-                ("large", {}), ("missing", {}),
-            ):  # fmt: skip
+                ("page.html", {}),
+                ("page.html", {"Range": "bytes=0-5"}),
+                ("page.html", {"If-None-Match": "*"}),
+                ("large", {}),
+                ("missing", {}),
+            ):
                 async with http.get(f"/site/{path}", headers=fields) as response:
                     for name in ("content-security-policy", "x-content-type-options"):
                         assert response.headers[name] == native[name], (path, fields)

@@ -64,9 +64,17 @@ async def serve_release(cluster, tmp_path):
     config.chmod(0o600)
     code = release("0b0fedb", tmp_path)
     return await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "dynafs", "serve", "--config", config, cwd=code,
-        env={**os.environ, "PYTHONPATH": str(code)}, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT,
-    )  # fmt: skip
+        sys.executable,
+        "-m",
+        "dynafs",
+        "serve",
+        "--config",
+        config,
+        cwd=code,
+        env={**os.environ, "PYTHONPATH": str(code)},
+        stdout=asyncio.subprocess.PIPE,
+        stderr=asyncio.subprocess.STDOUT,
+    )
 
 
 async def count_up(cluster, at, is_over):

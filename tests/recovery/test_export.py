@@ -116,8 +116,10 @@ async def test_multipart_files_siblings_and_empty_buckets(single, session, out) 
     await single.stop()
     code, report = await export(out, single.path / "n1")
     assert {one["file"]: (out / one["file"]).read_bytes() for one in report} == {
-        "demo/twins": b"two", "_renamed/1-demo_twins": b"one", "parts/joined": b"".join(parts),
-    }  # fmt: skip
+        "demo/twins": b"two",
+        "_renamed/1-demo_twins": b"one",
+        "parts/joined": b"".join(parts),
+    }
     assert (code, report[-1]["metadata"]["by"], (out / "vacant").is_dir()) == (0, "me", True)
 
 

@@ -35,8 +35,9 @@ def test_index_lists_every_page() -> None:
     folder = ROOT / "dynafs/docs"
     listed = {
         (index.parent / link).resolve()
-        for index in folder.rglob("README.md") for link in re.findall(r"\]\(([\w/.-]+\.md)\)", index.read_text())
-    }  # fmt: skip
+        for index in folder.rglob("README.md")
+        for link in re.findall(r"\]\(([\w/.-]+\.md)\)", index.read_text())
+    }
     assert {*folder.rglob("*.md")} - {folder / "README.md", folder / "operating/upgrade-notes.md"} <= listed
 
 

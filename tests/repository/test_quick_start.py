@@ -24,7 +24,12 @@ def test_quick_start_stores_files_and_reads_them_back(pytestconfig, tmp_path):
     script = "ip link set lo up\n" + "".join(blocks).replace("/tmp/", "~/") + "kill $! && wait $!"
     path = f"{Path(sys.executable).parent}:{Path(aws).parent}:/usr/sbin:/usr/bin:/sbin:/bin"
     done = subprocess.run(
-        [*ISOLATED, "bash", "-ec", script], cwd=pytestconfig.rootpath, env={"HOME": str(tmp_path), "PATH": path},
-        capture_output=True, text=True, timeout=180, check=False,
-    )  # fmt: skip
+        [*ISOLATED, "bash", "-ec", script],
+        cwd=pytestconfig.rootpath,
+        env={"HOME": str(tmp_path), "PATH": path},
+        capture_output=True,
+        text=True,
+        timeout=180,
+        check=False,
+    )
     assert (done.returncode, re.findall("equal$", done.stdout, re.MULTILINE)) == (0, ["equal"] * 2), done

@@ -43,9 +43,15 @@ def run(shell: list[str], script: str, folder: Path, **variables: object) -> str
     # `set -e` overlooks a failure to the left of `&&`.
     script = re.sub(r"^(.* && .*)$", r"\1 || exit", script, flags=re.MULTILINE)
     done = subprocess.run(
-        [*shell, "-exo", "pipefail", "-c", script], cwd=folder, env={name: str(one) for name, one in variables.items()},
-        stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=500, check=False,
-    )  # fmt: skip
+        [*shell, "-exo", "pipefail", "-c", script],
+        cwd=folder,
+        env={name: str(one) for name, one in variables.items()},
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        timeout=500,
+        check=False,
+    )
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
 
@@ -73,13 +79,20 @@ def test_install_gives_a_command_from_a_clone_a_git_url_and_a_wheel(tmp_path):
     check = "(cd ~ && ~/dynafs-env/bin/dynafs --version)\npip uninstall --yes dynafs\n"
     ways = ("Install", "From a git URL", "On other machines")
     output = run(
-        ["bash"], "".join(commands("install.md", way) + check for way in ways), ROOT,
-        HOME=tmp_path, PATH=f"{Path(sys.executable).parent}:{SYSTEM_PATH}", PYTHONPATH=dependencies,
+        ["bash"],
+        "".join(commands("install.md", way) + check for way in ways),
+        ROOT,
+        HOME=tmp_path,
+        PATH=f"{Path(sys.executable).parent}:{SYSTEM_PATH}",
+        PYTHONPATH=dependencies,
         # Without a host, the URL would need the upgrade of pip.
         REPOSITORY_URL=f"file://localhost{ROOT}",
         # pip stores these values in the options `build_isolation` and `compile`.
-        PIP_NO_BUILD_ISOLATION=0, PIP_NO_COMPILE=0, PIP_NO_INDEX=1, PIP_DISABLE_PIP_VERSION_CHECK=1,
-    )  # fmt: skip
+        PIP_NO_BUILD_ISOLATION=0,
+        PIP_NO_COMPILE=0,
+        PIP_NO_INDEX=1,
+        PIP_DISABLE_PIP_VERSION_CHECK=1,
+    )
     assert output.count("Successfully installed dynafs") == len(ways)
 
 

@@ -37,8 +37,10 @@ def test_repeated_and_missed_states_are_handled() -> None:
     assert extended(history, FOUNDED, one, 9) == history
     two = moving(one.advanced().advanced(), Change("leave", "n4"))
     assert [(past.epoch, past.outcome) for past in extended(history, one, two, 2)] == [
-        (1, "founded"), (2, "reached"), (3, "moving"),
-    ]  # fmt: skip
+        (1, "founded"),
+        (2, "reached"),
+        (3, "moving"),
+    ]
     late = extended((), FOUNDED, two.advanced().advanced(), 5)
     assert late[-1] == Past(3, "reached", ("n4 left", "zone of n1 from z to attic"), 5, 5)
 

@@ -38,8 +38,12 @@ def test_changes_are_folded_in_their_order() -> None:
         ],
     )
     assert {(m.node, m.zone, m.weight) for m in after} == {
-        ("n1", "default", 1.0), ("n3", "z3", 1.0), ("n4", "z0", 1.0), ("n5", "z9", 3.0), ("n6", "attic", 1.0),
-    }  # fmt: skip
+        ("n1", "default", 1.0),
+        ("n3", "z3", 1.0),
+        ("n4", "z0", 1.0),
+        ("n5", "z9", 3.0),
+        ("n6", "attic", 1.0),
+    }
     assert [m.node for m in after] == sorted(m.node for m in after)
 
 

@@ -23,8 +23,10 @@ LAYOUTS = st.lists(st.lists(st.integers(1, 3), min_size=1, max_size=3), min_size
 def members_of(layout):
     return tuple(
         Member(f"m{m}-{d}{i}", f"m{m}", machine=f"m{m}", disk=str(d))
-        for m, disks in enumerate(layout) for d, count in enumerate(disks) for i in range(count)
-    )  # fmt: skip
+        for m, disks in enumerate(layout)
+        for d, count in enumerate(disks)
+        for i in range(count)
+    )
 
 
 @given(LAYOUTS, LAYOUTS, st.integers(1, 3))

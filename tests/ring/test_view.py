@@ -22,9 +22,11 @@ def test_view_follows_the_steps() -> None:
     assert [view.version for view in views] == [1, 2, 3, 4]
     assert [view.reading_ring.epoch for view in views] == [1, 1, 2, 2]
     assert [sorted(view.nodes) for view in views] == [
-        ["n1", "n2", "n3", "n4"], ["n1", "n2", "n3", "n4", "n5"], ["n1", "n2", "n3", "n4", "n5"],
+        ["n1", "n2", "n3", "n4"],
+        ["n1", "n2", "n3", "n4", "n5"],
+        ["n1", "n2", "n3", "n4", "n5"],
         ["n2", "n3", "n4", "n5"],
-    ]  # fmt: skip
+    ]
     assert views[1].addresses == {"n5": "host:1"}
     assert views[1].zones["n5"] == "y"
     for partition in range(16):

@@ -40,9 +40,14 @@ class S3Client:
     ) -> None:
         config = Config(**{"retries": {"max_attempts": 1}, "read_timeout": 30, **settings})
         self.boto = boto3.client(
-            "s3", endpoint_url=url, aws_access_key_id=key_id, aws_secret_access_key=secret, region_name=region,
-            config=config, verify=None if verify is None else str(verify),
-        )  # fmt: skip
+            "s3",
+            endpoint_url=url,
+            aws_access_key_id=key_id,
+            aws_secret_access_key=secret,
+            region_name=region,
+            config=config,
+            verify=None if verify is None else str(verify),
+        )
 
     async def get_object(self, **wanted: Any) -> dict[str, Any]:
         """Return the response with the whole body."""

@@ -40,9 +40,15 @@ def bash(login, tmp_path):
 
     async def run(*commands):
         process = await asyncio.create_subprocess_exec(
-            "bash", "-euc", "\n".join(commands), cwd=tmp_path, env=environment, stdin=asyncio.subprocess.DEVNULL,
-            stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT,
-        )  # fmt: skip
+            "bash",
+            "-euc",
+            "\n".join(commands),
+            cwd=tmp_path,
+            env=environment,
+            stdin=asyncio.subprocess.DEVNULL,
+            stdout=asyncio.subprocess.PIPE,
+            stderr=asyncio.subprocess.STDOUT,
+        )
         output = (await process.communicate())[0].decode()
         assert process.returncode == 0, output
         return output

@@ -121,8 +121,9 @@ async def _check_repeated_write(s3) -> None:
     assert (await s3.get_object(Bucket="own", Key="once"))["Body"] == b"of another client"
     s3.boto.meta.events.unregister("before-send.s3", _repeat)
     assert await _refusal(s3.put_object(Bucket="own", Key="once", Body=b"mine", IfNoneMatch="*")) == (
-        "PreconditionFailed", 412,
-    )  # fmt: skip
+        "PreconditionFailed",
+        412,
+    )
     await s3.delete_object(Bucket="own", Key="once")
 
 
@@ -234,8 +235,9 @@ async def _check_scripts_of_pages(server, s3) -> None:
             fields = {"Origin": origin, "Access-Control-Request-Method": "PUT"}
             async with session.options(url, headers=fields) as response:
                 assert (response.status, response.headers.get("Access-Control-Allow-Origin")) == (
-                    status, origin if status == 200 else None,
-                )  # fmt: skip
+                    status,
+                    origin if status == 200 else None,
+                )
             async with session.put(url, data=b"1", headers={"Origin": origin}) as response:
                 assert response.headers.get("Access-Control-Allow-Origin") == (origin if status == 200 else None)
 

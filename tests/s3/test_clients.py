@@ -30,11 +30,18 @@ async def test_clients_store_copy_and_read_files(start_s3, tmp_path: Path, has_t
     (home / "rclone").write_text(f'#!/bin/sh\nunset AWS_CA_BUNDLE\nexec {rclone} "$@"\n')
     (home / "rclone").chmod(0o700)
     environment = {
-        "PATH": f"{home}:{Path(sys.executable).parent}:/usr/bin:/bin", "HOME": str(home), "LANG": "C.UTF-8",
-        "AWS_ENDPOINT_URL": server.url, "AWS_REGION": "us-east-1", "AWS_ACCESS_KEY_ID": "dev",
-        "AWS_SECRET_ACCESS_KEY": SECRET, "RCLONE_CONFIG_DYNAFS_TYPE": "s3", "RCLONE_CONFIG_DYNAFS_PROVIDER": "Other",
-        "RCLONE_CONFIG_DYNAFS_ENV_AUTH": "true", "RCLONE_CONFIG_DYNAFS_ENDPOINT": server.url,
-    }  # fmt: skip
+        "PATH": f"{home}:{Path(sys.executable).parent}:/usr/bin:/bin",
+        "HOME": str(home),
+        "LANG": "C.UTF-8",
+        "AWS_ENDPOINT_URL": server.url,
+        "AWS_REGION": "us-east-1",
+        "AWS_ACCESS_KEY_ID": "dev",
+        "AWS_SECRET_ACCESS_KEY": SECRET,
+        "RCLONE_CONFIG_DYNAFS_TYPE": "s3",
+        "RCLONE_CONFIG_DYNAFS_PROVIDER": "Other",
+        "RCLONE_CONFIG_DYNAFS_ENV_AUTH": "true",
+        "RCLONE_CONFIG_DYNAFS_ENDPOINT": server.url,
+    }
     if has_tls:
         environment |= dict.fromkeys(("AWS_CA_BUNDLE", "SSL_CERT_FILE", "RCLONE_CA_CERT"), str(server.authority))
     for name in ("s3cmd", "minio-py", "obstore", "rclone"):

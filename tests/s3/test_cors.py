@@ -43,10 +43,17 @@ async def test_rules_of_a_bucket(start_s3) -> None:
 
         # Browsers ask without a signature.
         found = await ask("OPTIONS", "own/x", PAGE, Method="PUT", Headers="x-amz-date, X-Amz-Acl")
-        assert found == (200, {
-            "Allow-Origin": PAGE, "Allow-Methods": "PUT, POST", "Allow-Headers": "x-amz-date, X-Amz-Acl",
-            "Allow-Credentials": "true", "Expose-Headers": "ETag", "Max-Age": "60",
-        })  # fmt: skip
+        assert found == (
+            200,
+            {
+                "Allow-Origin": PAGE,
+                "Allow-Methods": "PUT, POST",
+                "Allow-Headers": "x-amz-date, X-Amz-Acl",
+                "Allow-Credentials": "true",
+                "Expose-Headers": "ETag",
+                "Max-Age": "60",
+            },
+        )
         for path, origin, fields in (
             ("own/x", PAGE, {"Method": "PUT", "Headers": "x-amz-date, authorization"}),
             ("own/x", PAGE, {"Method": "DELETE"}),
@@ -66,9 +73,14 @@ async def test_rules_of_a_bucket(start_s3) -> None:
         await s3.delete_bucket_cors(Bucket="own")
         assert await ask("OPTIONS", "own/x", PAGE, Method="PUT") == (403, {})
     with pytest.raises(ClientError, match="at most 8192 bytes"):
-        await s3.put_bucket_cors(Bucket="own", CORSConfiguration={"CORSRules": [
-            {"AllowedMethods": ["GET"], "AllowedOrigins": [f"https://{number:0100}"]} for number in range(99)
-        ]})  # fmt: skip
+        await s3.put_bucket_cors(
+            Bucket="own",
+            CORSConfiguration={
+                "CORSRules": [
+                    {"AllowedMethods": ["GET"], "AllowedOrigins": [f"https://{number:0100}"]} for number in range(99)
+                ]
+            },
+        )
 
 
 @pytest.mark.parametrize(
@@ -99,9 +111,13 @@ def test_wildcards_stand_for_any_text() -> None:
 async def test_a_native_edit_keeps_the_rules_that_s3_has_set(own, session) -> None:
     server, client = own
     rule = {
-        "ID": "all", "AllowedOrigins": [PAGE], "AllowedMethods": ["PUT", "GET"], "AllowedHeaders": ["X-*"],
-        "ExposeHeaders": ["ETag"], "MaxAgeSeconds": 0,
-    }  # fmt: skip
+        "ID": "all",
+        "AllowedOrigins": [PAGE],
+        "AllowedMethods": ["PUT", "GET"],
+        "AllowedHeaders": ["X-*"],
+        "ExposeHeaders": ["ETag"],
+        "MaxAgeSeconds": 0,
+    }
     await client.put_bucket_cors(Bucket="own", CORSConfiguration={"CORSRules": [rule]})
     url, headers = f"{server.cluster.url()}/v1/buckets/own/cors", {"Authorization": f"Bearer {TOKEN}"}
     async with session.get(url, headers=headers) as response:

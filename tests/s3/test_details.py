@@ -197,10 +197,13 @@ async def test_a_multipart_file_can_be_read_part_by_part(s3, file, multipart) ->
             **file, ObjectAttributes=["ObjectParts"], MaxParts=1, PartNumberMarker=marker
         )
         assert page["ObjectParts"] == {
-            "TotalPartsCount": 2, "PartNumberMarker": marker, "NextPartNumberMarker": number, "MaxParts": 1,
+            "TotalPartsCount": 2,
+            "PartNumberMarker": marker,
+            "NextPartNumberMarker": number,
+            "MaxParts": 1,
             "IsTruncated": part is not parts[-1],
             "Parts": [{"PartNumber": number, "Size": len(read["Body"]), "ChecksumSHA256": checksum}],
-        }  # fmt: skip
+        }
     assert await refusal(s3.get_object(**file, PartNumber=len(parts) + 1)) == ("InvalidPart", 400)
 
 

@@ -84,9 +84,12 @@ async def test_policies_see_the_body(store, key, name, right, wrong):
     (url, s3), bucket = store, f"guarded-{name}"
     await s3.create_bucket(Bucket=bucket)
     statement = {
-        "Effect": "Deny", "Principal": "*", "Action": "s3:PutObject", "Resource": f"arn:aws:s3:::{bucket}/*",
+        "Effect": "Deny",
+        "Principal": "*",
+        "Action": "s3:PutObject",
+        "Resource": f"arn:aws:s3:::{bucket}/*",
         "Condition": {"StringNotEquals": {key: "a"}},
-    }  # fmt: skip
+    }
     # The condition of a write comes with its completion.
     statements = [statement, statement | {"Condition": {"Null": {"s3:if-none-match": "true"}}}]
     await s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Version": "2012-10-17", "Statement": statements}))

@@ -51,11 +51,21 @@ async def test_forms_of_boto3(page) -> None:
     server, client = page
     new = await server.client(rights={"own": ("admin",)}, signature_version="s3v4")
     for signer, status in ((client, "201"), (new, "200"), (new, "204"), (new, "999")):
-        extra = {"success_action_status": status, "x-amz-meta-by": "me", "Content-Type": "image/png", "acl": "private",
-                 "tagging": "<Tagging><TagSet><Tag><Key>a</Key><Value>1</Value></Tag></TagSet></Tagging>"}  # fmt: skip
-        conditions = [{"success_action_status": status}, ["starts-with", "$x-amz-meta-by", ""], {"acl": "private"},
-                      ["starts-with", "$Content-Type", "image/"], ["content-length-range", 1, 9],
-                      ["starts-with", "$tagging", ""]]  # fmt: skip
+        extra = {
+            "success_action_status": status,
+            "x-amz-meta-by": "me",
+            "Content-Type": "image/png",
+            "acl": "private",
+            "tagging": "<Tagging><TagSet><Tag><Key>a</Key><Value>1</Value></Tag></TagSet></Tagging>",
+        }
+        conditions = [
+            {"success_action_status": status},
+            ["starts-with", "$x-amz-meta-by", ""],
+            {"acl": "private"},
+            ["starts-with", "$Content-Type", "image/"],
+            ["content-length-range", 1, 9],
+            ["starts-with", "$tagging", ""],
+        ]
         form = await signer.generate_presigned_post("own", "in/${filename}", Fields=extra, Conditions=conditions)
         found, headers, text = await send(
             form["url"], {**form["fields"], "x-ignore-me": "1", "x-amz-checksum-crc32": CRC32}

@@ -28,9 +28,14 @@ def rule(selection, name="r", **actions):
 async def test_filters_come_back_as_written_and_invalid_ones_change_nothing(own):
     _, s3 = own
     filters = [
-        ALL, {"Tag": A}, {"ObjectSizeGreaterThan": 0}, {"ObjectSizeLessThan": 1}, {"And": {"Tags": [A]}},
-        {"And": {"Prefix": "", "Tags": [A]}}, {"And": {"Prefix": "p"}},
-    ]  # fmt: skip
+        ALL,
+        {"Tag": A},
+        {"ObjectSizeGreaterThan": 0},
+        {"ObjectSizeLessThan": 1},
+        {"And": {"Tags": [A]}},
+        {"And": {"Prefix": "", "Tags": [A]}},
+        {"And": {"Prefix": "p"}},
+    ]
     rules = [rule(one, str(number)) for number, one in enumerate(filters)]
     await put_rules(s3, *rules)
     for refused, code in (

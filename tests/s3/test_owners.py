@@ -41,10 +41,15 @@ async def _check_stranger(two) -> None:
     assert await refusal(two.create_bucket(**bucket)) == ("BucketAlreadyExists", 409)
     await two.create_bucket(Bucket="shared-2")
     for request in (
-        two.get_object(**file), two.put_object(**file), two.list_objects_v2(**bucket), two.delete_bucket(**bucket),
-        two.put_bucket_acl(**bucket, ACL="public-read"), two.copy_object(Bucket="shared-2", Key="y", CopySource=file),
-        two.create_bucket(Bucket="other"), two.get_object(Bucket="other", Key="x"),
-    ):  # fmt: skip
+        two.get_object(**file),
+        two.put_object(**file),
+        two.list_objects_v2(**bucket),
+        two.delete_bucket(**bucket),
+        two.put_bucket_acl(**bucket, ACL="public-read"),
+        two.copy_object(Bucket="shared-2", Key="y", CopySource=file),
+        two.create_bucket(Bucket="other"),
+        two.get_object(Bucket="other", Key="x"),
+    ):
         assert await refusal(request) == DENIED
     assert await refusal(two.get_object(Bucket="shared-none", Key="x")) == MISSING
 

@@ -61,23 +61,40 @@ async def test_whole_files_are_sent_as_in_the_general_way(start_s3, taken: list[
         await client.put_object(Bucket="own", Key=name, Body=os.urandom(size), Metadata={"a": "b"}, Tagging="x=y")
     port, url = urlsplit(server.url).port, f"http://127.0.0.1:{urlsplit(server.url).port}/own"
     for data, is_taken in (
-        (signed("GET", f"{url}/small"), True), (signed("HEAD", f"{url}/small"), True),
-        (signed("GET", f"{url}/chunk"), True), (signed("HEAD", f"{url}/chunks"), True),
-        (signed("GET", f"{url}/chunks"), False), (signed("GET", f"{url}/none"), True),
+        (signed("GET", f"{url}/small"), True),
+        (signed("HEAD", f"{url}/small"), True),
+        (signed("GET", f"{url}/chunk"), True),
+        (signed("HEAD", f"{url}/chunks"), True),
+        (signed("GET", f"{url}/chunks"), False),
+        (signed("GET", f"{url}/none"), True),
         (signed("HEAD", f"{url}/none"), True),
-        (signed("GET", f"{url}/small?x-id=GetObject"), True), (signed("GET", f"{url}/small?acl"), False),
+        (signed("GET", f"{url}/small?x-id=GetObject"), True),
+        (signed("GET", f"{url}/small?acl"), False),
         (signed("GET", f"{url}/small?response-content-type=x%2Fy"), True),
-        (presigned(client, "small"), True), (presigned(client, "none"), True),
-        (signed("GET", f"{url}/small?partNumber=1"), False), (signed("GET", f"{url}2/small"), False),
+        (presigned(client, "small"), True),
+        (presigned(client, "none"), True),
+        (signed("GET", f"{url}/small?partNumber=1"), False),
+        (signed("GET", f"{url}2/small"), False),
         (signed("GET", url), False),
-        *((signed(method, f"{url}/{name}", Range=f"bytes={wanted}"), is_taken) for method, name, wanted, is_taken in (
-            ("GET", "small", "1-2", True), ("GET", "small", "0-99", True), ("GET", "chunk", "0-", True),
-            ("GET", "chunk", "-5", True), ("GET", "chunks", f"{MIB - 9}-{MIB + 9}", True),
-            ("GET", "chunks", f"1-{MIB}", True), ("GET", "chunks", f"0-{MIB}", False), ("GET", "small", "10-", False),
-            ("GET", "small", "1-2,5-6", False), ("GET", "small", "x", False), ("HEAD", "small", "1-2", False),
-        )),
-        (signed("GET", f"{url}/small", "wrong"), False), (b"GET /own/small HTTP/1.1\r\nHost: a\r\n\r\n", False),
-    ):  # fmt: skip
+        *(
+            (signed(method, f"{url}/{name}", Range=f"bytes={wanted}"), is_taken)
+            for method, name, wanted, is_taken in (
+                ("GET", "small", "1-2", True),
+                ("GET", "small", "0-99", True),
+                ("GET", "chunk", "0-", True),
+                ("GET", "chunk", "-5", True),
+                ("GET", "chunks", f"{MIB - 9}-{MIB + 9}", True),
+                ("GET", "chunks", f"1-{MIB}", True),
+                ("GET", "chunks", f"0-{MIB}", False),
+                ("GET", "small", "10-", False),
+                ("GET", "small", "1-2,5-6", False),
+                ("GET", "small", "x", False),
+                ("HEAD", "small", "1-2", False),
+            )
+        ),
+        (signed("GET", f"{url}/small", "wrong"), False),
+        (b"GET /own/small HTTP/1.1\r\nHost: a\r\n\r\n", False),
+    ):
         taken.clear()
         whole = await responses(port, data)
         assert taken == [is_taken], data

@@ -52,8 +52,9 @@ async def test_header_fields_in_the_query_count(own) -> None:
         assert (status, "<Code>BadDigest</Code>" in text) == (400, True)
         await s3.delete_object(Bucket="own", Key="note")
     for url in (
-        old_url(s3, ServerSideEncryption="AES256"), new_url(target, **{"x-amz-server-side-encryption": "AES256"}),
-    ):  # fmt: skip
+        old_url(s3, ServerSideEncryption="AES256"),
+        new_url(target, **{"x-amz-server-side-encryption": "AES256"}),
+    ):
         assert (await send(url))[0] == 501
     for name, value in (("Content-Type", "text/html"), ("X-Amz-Meta-By", "you")):
         assert (await send(old_url(s3), **{name: value}))[0] == 403

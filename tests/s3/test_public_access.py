@@ -146,9 +146,12 @@ async def _check_other_keys(server, s3) -> None:
     other = await server.client("other", rights={})
     assert (await other.get_object(Bucket="own", Key="x"))["Body"] == b"text"
     for request in (
-        other.get_bucket_acl(Bucket="own"), other.get_bucket_policy(Bucket="own"), other.get_bucket_cors(Bucket="own"),
-        other.get_object_tagging(Bucket="own", Key="x"), other.put_bucket_acl(Bucket="own", ACL="private"),
-    ):  # fmt: skip
+        other.get_bucket_acl(Bucket="own"),
+        other.get_bucket_policy(Bucket="own"),
+        other.get_bucket_cors(Bucket="own"),
+        other.get_object_tagging(Bucket="own", Key="x"),
+        other.put_bucket_acl(Bucket="own", ACL="private"),
+    ):
         assert await refusal(request) == ("AccessDenied", 403)
     await s3.put_bucket_acl(Bucket="own", ACL="private")
 
@@ -179,10 +182,14 @@ async def _open_operations(server) -> set[tuple[str, str, str]]:
                     found.add((method, kind, subresource))
         native = server.cluster.url()
         for method, path, same in (
-            ("GET", "files/own/x", ("GET", "object", "")), ("HEAD", "files/own/x", ("HEAD", "object", "")),
-            ("GET", "files/own", ("GET", "bucket", "")), ("PUT", "files/own/x", None), ("DELETE", "files/own/x", None),
-            ("DELETE", "buckets/own", None), ("GET", "keys", None),
-        ):  # fmt: skip
+            ("GET", "files/own/x", ("GET", "object", "")),
+            ("HEAD", "files/own/x", ("HEAD", "object", "")),
+            ("GET", "files/own", ("GET", "bucket", "")),
+            ("PUT", "files/own/x", None),
+            ("DELETE", "files/own/x", None),
+            ("DELETE", "buckets/own", None),
+            ("GET", "keys", None),
+        ):
             async with session.request(method, f"{native}/v1/{path}") as response:
                 assert (response.status == 200) is (same in found), (method, path, await response.text())
                 assert response.status in (200, 401)
@@ -238,9 +245,10 @@ async def _check_mistakes_in_blocks(s3) -> None:
     """They are refused, since the client would believe that the bucket is protected."""
     own, event = {"Bucket": "own"}, "before-call.s3.PutPublicAccessBlock"
     for switch, is_valid in (
-        ("<BlockPublicAcls>yes</BlockPublicAcls>", False), ("<BlockPublicACLs>true</BlockPublicACLs>", False),
+        ("<BlockPublicAcls>yes</BlockPublicAcls>", False),
+        ("<BlockPublicACLs>true</BlockPublicACLs>", False),
         ("<BlockPublicAcls> 1 </BlockPublicAcls>", True),
-    ):  # fmt: skip
+    ):
         s3.boto.meta.events.register(event, partial(_write_block, switch), unique_id="block")
         request = s3.put_public_access_block(**own, PublicAccessBlockConfiguration={})
         if is_valid:
@@ -274,9 +282,12 @@ async def _check_ownership(s3) -> None:
     assert found["OwnershipControls"] == enforced["OwnershipControls"]
     file = {**own, "Key": "x", "ACL": "public-read"}
     for request in (
-        s3.put_bucket_acl(**own, ACL="public-read"), s3.put_object_acl(**file), s3.put_object(**file, Body=b"text"),
-        s3.copy_object(**file, CopySource="own/x", MetadataDirective="REPLACE"), s3.create_multipart_upload(**file),
-    ):  # fmt: skip
+        s3.put_bucket_acl(**own, ACL="public-read"),
+        s3.put_object_acl(**file),
+        s3.put_object(**file, Body=b"text"),
+        s3.copy_object(**file, CopySource="own/x", MetadataDirective="REPLACE"),
+        s3.create_multipart_upload(**file),
+    ):
         assert await refusal(request) == ("AccessControlListNotSupported", 400)
     await s3.put_object(**file | {"ACL": "bucket-owner-full-control"}, Body=b"text")
     await s3.put_bucket_acl(**own, ACL="private")

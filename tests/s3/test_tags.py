@@ -71,9 +71,13 @@ async def _check_writes_with_tags(s3) -> None:
 async def _check_refusals(s3) -> None:
     name = {"Bucket": "own", "Key": "parts"}
     for tags in (
-        {str(number): "" for number in range(11)}, {"x" * 129: ""}, {"x": "y" * 257}, {"a?": "1"},
-        {"a": "<"}, {"aws:a": "1"},
-    ):  # fmt: skip
+        {str(number): "" for number in range(11)},
+        {"x" * 129: ""},
+        {"x": "y" * 257},
+        {"a?": "1"},
+        {"a": "<"},
+        {"aws:a": "1"},
+    ):
         assert await refusal(s3.put_object_tagging(**name, Tagging=tagging(**tags))) == ("InvalidTag", 400), tags
     twice = {"TagSet": [{"Key": "a", "Value": "1"}] * 2}
     assert await refusal(s3.put_object_tagging(**name, Tagging=twice)) == ("InvalidTag", 400)

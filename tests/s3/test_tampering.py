@@ -36,9 +36,17 @@ def changed_targets(request):
     for method in ("GET", "PUT", "POST", "DELETE"):
         yield request._replace(method=method)
     for new in (
-        other(path), f"{path}/", f"/{path}", f"{path}%20", f"{path}/../../bbb/k", path.upper(),
-        path.replace("k", "%6B"), path.replace("k", "%256B"), "%2F".join(path.rsplit("/", 1)), path.removesuffix("k"),
-    ):  # fmt: skip
+        other(path),
+        f"{path}/",
+        f"/{path}",
+        f"{path}%20",
+        f"{path}/../../bbb/k",
+        path.upper(),
+        path.replace("k", "%6B"),
+        path.replace("k", "%256B"),
+        "%2F".join(path.rsplit("/", 1)),
+        path.removesuffix("k"),
+    ):
         yield request._replace(path=new)
     for new in HOSTS:
         yield request.with_header("Host", new)
@@ -194,7 +202,9 @@ async def test_native_signed_urls(two_buckets):
     requests = [
         Raw.of(method, url + sign_url("tester", SECRET, method, f"/v1/files/{path}", expires_s, query), body=body)
         for method, path, query, body in (
-            ("GET", "aaa/k", {}, b""), ("PUT", "aaa/k", {}, b"new"), ("GET", "bbb", {"prefix": "aaa"}, b""),
+            ("GET", "aaa/k", {}, b""),
+            ("PUT", "aaa/k", {}, b"new"),
+            ("GET", "bbb", {"prefix": "aaa"}, b""),
         )
-    ]  # fmt: skip
+    ]
     await check(server, url, requests, native_changes)

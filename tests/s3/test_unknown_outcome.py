@@ -20,8 +20,13 @@ async def test_an_unknown_outcome_is_not_reported_as_already_exists(own, monkeyp
 
     monkeypatch.setattr(Committer, "commit_if", hidden)
     store = S3Store(
-        "own", endpoint=server.url, access_key_id="tester", secret_access_key=SECRET, region="eu-here-1",
-        client_options={"allow_http": True}, retry_config={"max_retries": 0},
-    )  # fmt: skip
+        "own",
+        endpoint=server.url,
+        access_key_id="tester",
+        secret_access_key=SECRET,
+        region="eu-here-1",
+        client_options={"allow_http": True},
+        retry_config={"max_retries": 0},
+    )
     with pytest.raises(GenericError, match="whether this one took effect"):
         await store.put_async("lock", b"mine", mode="create")

@@ -61,9 +61,17 @@ async def test_a_request_for_a_part_does_not_get_the_list_of_parts(two_buckets):
 async def test_what_clients_add_keeps_working(two_buckets):
     server, _ = two_buckets
     for query in (
-        "x-id={}", "versionId=null", "x-user=me", "traceparent=00-ab-cd-01&tracestate=a", "trace_id=1&requestId=2",
-        "X-Amzn-Trace-Id=1", "_=1", "utm_source=mail", "response-content-type=a%2Fb", "Cache-Control=no-cache",
-    ):  # fmt: skip
+        "x-id={}",
+        "versionId=null",
+        "x-user=me",
+        "traceparent=00-ab-cd-01&tracestate=a",
+        "trace_id=1&requestId=2",
+        "X-Amzn-Trace-Id=1",
+        "_=1",
+        "utm_source=mail",
+        "response-content-type=a%2Fb",
+        "Cache-Control=no-cache",
+    ):
         for method, status in (("PUT", 200), ("GET", 200), ("DELETE", 204)):
             request = signed("v4-query", method, "/aaa/new?" + query.format(f"{method.title()}Object"))
             assert (await request.send(server.url)).status == status, request

@@ -31,11 +31,15 @@ class Machine:
         self.peer_port = free_port(NODES_MAX, also=range(100, 100 + NODES_MAX))
         self.url, self.token = f"http://127.0.0.1:{self.port}", TOKEN
         self.variables = port_variables() | {
-            "DYNAFS_HTTP_LISTEN": f"127.0.0.1:{self.port}", "DYNAFS_S3_LISTEN": f"127.0.0.1:{self.s3_port}",
-            "DYNAFS_NODE_LISTEN": f"127.0.0.1:{self.peer_port}", "DYNAFS_HTTP_TOKEN": TOKEN,
-            "DYNAFS_NODE_NAME": name, "DYNAFS_NODE_ZONE": name, "DYNAFS_CLUSTER_PARTITIONS": "32",
+            "DYNAFS_HTTP_LISTEN": f"127.0.0.1:{self.port}",
+            "DYNAFS_S3_LISTEN": f"127.0.0.1:{self.s3_port}",
+            "DYNAFS_NODE_LISTEN": f"127.0.0.1:{self.peer_port}",
+            "DYNAFS_HTTP_TOKEN": TOKEN,
+            "DYNAFS_NODE_NAME": name,
+            "DYNAFS_NODE_ZONE": name,
+            "DYNAFS_CLUSTER_PARTITIONS": "32",
             "DYNAFS_TIMEOUTS_PING_TIMEOUT_S": "20",
-        }  # fmt: skip
+        }
 
     async def start(self, disks, *options, event="machine.started") -> None:
         """Start with an empty log, and wait for an event."""

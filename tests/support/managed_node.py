@@ -11,10 +11,11 @@ from tests.support.ports import free_port
 def port_variables():
     """Return variables for reserved ports, and for a disk that may be nearly full."""
     return {
-        "DYNAFS_HTTP_LISTEN": f"127.0.0.1:{free_port()}", "DYNAFS_S3_LISTEN": f"127.0.0.1:{free_port()}",
+        "DYNAFS_HTTP_LISTEN": f"127.0.0.1:{free_port()}",
+        "DYNAFS_S3_LISTEN": f"127.0.0.1:{free_port()}",
         "DYNAFS_NODE_LISTEN": f"127.0.0.1:{free_port(also=[100])}",
         **{f"DYNAFS_STORAGE_{mark}_MARK": "1" for mark in ("SOFT", "HARD", "RESERVE")},
-    }  # fmt: skip
+    }
 
 
 @asynccontextmanager

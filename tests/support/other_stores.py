@@ -89,10 +89,19 @@ def running_minio(program: str, work: Path, **settings: str) -> Iterator[MinIO]:
     """Run an empty MinIO during the block."""
     store = MinIO("minio", work, "us-east-1", "minio-root", "root-password")
     with store.running(
-        program, "server", "--address", store.address, str(store.work / "data"),
-        MINIO_ROOT_USER=store.key_id, MINIO_ROOT_PASSWORD=store.secret, MINIO_UPDATE="off", MINIO_BROWSER="off",
-        MINIO_CI_CD="1", MINIO_KMS_SECRET_KEY=f"{KMS_KEY}:{b64encode(bytes(range(32))).decode()}", **settings,
-    ):  # fmt: skip
+        program,
+        "server",
+        "--address",
+        store.address,
+        str(store.work / "data"),
+        MINIO_ROOT_USER=store.key_id,
+        MINIO_ROOT_PASSWORD=store.secret,
+        MINIO_UPDATE="off",
+        MINIO_BROWSER="off",
+        MINIO_CI_CD="1",
+        MINIO_KMS_SECRET_KEY=f"{KMS_KEY}:{b64encode(bytes(range(32))).decode()}",
+        **settings,
+    ):
         wait_for(f"{store.url}/minio/health/cluster")
         yield store
 

@@ -85,9 +85,14 @@ class Service:
 
 
 def credentials(
-    node: str, secret: bytes | list[bytes] = b"secret", cluster: str = "c", wire_version: int = WIRE_VERSION,
-    identity: Identity | None = None, judge: Judge = lambda *_: "", **settings: object
-) -> Credentials:  # fmt: skip
+    node: str,
+    secret: bytes | list[bytes] = b"secret",
+    cluster: str = "c",
+    wire_version: int = WIRE_VERSION,
+    identity: Identity | None = None,
+    judge: Judge = lambda *_: "",
+    **settings: object,
+) -> Credentials:
     me = Hello(wire_version, cluster, node, "control", b"ring")
     secrets = [secret] if isinstance(secret, bytes) else secret
     return Credentials(me, secrets, SystemClock(), PeerSettings(**settings), identity, judge)

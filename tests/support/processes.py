@@ -91,10 +91,16 @@ class ProcessCluster:
         for name in names or self.names:
             with self.log(name).open("ab") as log:
                 self.processes[name] = await start_command(
-                    "serve", "--config", self.configs[name], stdout=log, stderr=log,
-                    variables=self._variables | self.environment.get(name, {}), source=source, is_forked=self.is_forked,
+                    "serve",
+                    "--config",
+                    self.configs[name],
+                    stdout=log,
+                    stderr=log,
+                    variables=self._variables | self.environment.get(name, {}),
+                    source=source,
+                    is_forked=self.is_forked,
                     python=self.python,
-                )  # fmt: skip
+                )
 
     async def wait_ready(self, *names: str) -> None:
         """Wait until nodes serve a quorum. Raises NodeEnded, TimeoutError."""

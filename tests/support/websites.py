@@ -58,9 +58,13 @@ class Sites:
 async def serving_sites(path):
     port, s3_address = free_port(), f"127.0.0.1:{free_port()}"
     cluster = LocalCluster(
-        path, **SINGLE, **ENCRYPTION, http={"token": TOKEN, "allowed_hosts": (CONSOLE,)}, s3={"listen": s3_address},
+        path,
+        **SINGLE,
+        **ENCRYPTION,
+        http={"token": TOKEN, "allowed_hosts": (CONSOLE,)},
+        s3={"listen": s3_address},
         website={"listen": f"127.0.0.1:{port}", "domains": (DOMAIN,)},
-    )  # fmt: skip
+    )
     await cluster.launch("n1")
     try:
         with closing(S3Cluster(cluster, f"http://{s3_address}", None)) as server:

@@ -52,8 +52,10 @@ def meet(caller, listener):
 
 @given(SECONDS, PERIODS, SECONDS, SECONDS, PERIODS, SECONDS)
 def test_waits_outlast_the_work_of_every_node(t1, grace1, ping1, t2, grace2, ping2):
-    nodes = [node("n1", request_s=t1, grace_s=grace1, ping_interval_s=ping1),
-             node("n2", request_s=t2, grace_s=grace2, ping_interval_s=ping2)]  # fmt: skip
+    nodes = [
+        node("n1", request_s=t1, grace_s=grace1, ping_interval_s=ping1),
+        node("n2", request_s=t2, grace_s=grace2, ping_interval_s=ping2),
+    ]
     meet(*nodes)
     both = [one.announced.limits for one in nodes]
     for waiter in both:

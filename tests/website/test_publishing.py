@@ -33,12 +33,21 @@ async def test_a_configuration_reads_back_as_it_was_sent(sites, given):
 async def test_a_wrong_configuration_changes_nothing(sites):
     bucket = await sites.publish({})
     for wrong in (
-        {}, {"ErrorDocument": {"Key": "a"}}, {"IndexDocument": {"Suffix": "a/b"}}, DOCUMENTS | ELSEWHERE,
-        {"RedirectAllRequestsTo": {"Protocol": "https"}}, redirecting(), redirecting(51, HostName="a"),
-        redirecting(HostName="http://a"), redirecting(Protocol="ftp"), redirecting(ReplaceKeyWith="a\nb"),
-        redirecting(HostName="a", HttpRedirectCode="200"), redirecting(ReplaceKeyWith="a", ReplaceKeyPrefixWith=""),
-        redirecting(9, ReplaceKeyWith="a" * 1000), redirecting(ReplaceKeyWith="a" * 1025),
-    ):  # fmt: skip
+        {},
+        {"ErrorDocument": {"Key": "a"}},
+        {"IndexDocument": {"Suffix": "a/b"}},
+        DOCUMENTS | ELSEWHERE,
+        {"RedirectAllRequestsTo": {"Protocol": "https"}},
+        redirecting(),
+        redirecting(51, HostName="a"),
+        redirecting(HostName="http://a"),
+        redirecting(Protocol="ftp"),
+        redirecting(ReplaceKeyWith="a\nb"),
+        redirecting(HostName="a", HttpRedirectCode="200"),
+        redirecting(ReplaceKeyWith="a", ReplaceKeyPrefixWith=""),
+        redirecting(9, ReplaceKeyWith="a" * 1000),
+        redirecting(ReplaceKeyWith="a" * 1025),
+    ):
         refused = await refusal(sites.s3.put_bucket_website(Bucket=bucket, WebsiteConfiguration=wrong))
         assert refused == ("InvalidArgument", 400), wrong
     assert await configuration_of(sites, bucket) == DOCUMENTS

@@ -70,9 +70,12 @@ def hosts(**website):
 
 def test_host_names():
     expected = {
-        "BLOG.sites.test.:81": "blog", "a.b.sites.test": "a", "a.c.sites.test": "a.c", "mysites.test": "mysites.test",
+        "BLOG.sites.test.:81": "blog",
+        "a.b.sites.test": "a",
+        "a.c.sites.test": "a.c",
+        "mysites.test": "mysites.test",
         **dict.fromkeys(("", ".sites.test", "127.0.0.1", "[::1]:81", "localhost", "Node.test.:81", "a@b", "$keys")),
-    }  # fmt: skip
+    }
     assert {host: hosts().bucket(host) for host in expected} == expected
     proxied = hosts(public_url="https://sites.test")
     assert proxied.urls("a.org") == ("https://a.org/", "https://a.org.sites.test/")

@@ -21,13 +21,25 @@ async def test_paths(sites):
     ]
     bucket = await sites.publish(PAGES | odd | {"old/a": "hidden"}, DOCUMENTS | {"RoutingRules": rules})
     expected = {
-        "/": (200, "home"), "/?list-type=2&acl": (200, "home"), "/docs/": (200, "docs"), "/empty": (200, ""),
-        "/docs?a=%26": (302, "/docs/?a=%26"), "/a+b%20c%2541": (200, "odd"), "/nothing": (404, "lost"),
-        "/nothing/": (404, "lost"), "/v1/keys": (404, "lost"), "/old/a": (301, "/docs/a"), "/d": (301, "//b/d"),
-        "//other.test": (302, "/%2Fother.test/"), "/%2Fother.test/": (200, "slash"),
-        "/\\other.test": (302, "/%5Cother.test/"), "/%ff": (400, "built-in"), "/%00": (400, "built-in"),
-        "/" + "a" * 1024: (404, "lost"), "/" + "a" * 1025: (400, "built-in"),
-    }  # fmt: skip
+        "/": (200, "home"),
+        "/?list-type=2&acl": (200, "home"),
+        "/docs/": (200, "docs"),
+        "/empty": (200, ""),
+        "/docs?a=%26": (302, "/docs/?a=%26"),
+        "/a+b%20c%2541": (200, "odd"),
+        "/nothing": (404, "lost"),
+        "/nothing/": (404, "lost"),
+        "/v1/keys": (404, "lost"),
+        "/old/a": (301, "/docs/a"),
+        "/d": (301, "//b/d"),
+        "//other.test": (302, "/%2Fother.test/"),
+        "/%2Fother.test/": (200, "slash"),
+        "/\\other.test": (302, "/%5Cother.test/"),
+        "/%ff": (400, "built-in"),
+        "/%00": (400, "built-in"),
+        "/" + "a" * 1024: (404, "lost"),
+        "/" + "a" * 1025: (400, "built-in"),
+    }
     assert {path: await sites.shows(bucket, path) for path in expected} == expected
     assert (await sites.fetch(bucket)).headers["Content-Type"].startswith("text/html")
 

@@ -18,6 +18,8 @@ schemathesis.openapi.format("past-time", st.sampled_from(["0s", "2h", "yesterday
 # The pattern of each header field picks the values that it takes.
 schemathesis.openapi.format(
     "digest",
-    _base64(32).map("sha-256=:{}:".format) | _base64(32).map("sha-256={}".format) | _base64(16)
+    _base64(32).map("sha-256=:{}:".format)
+    | _base64(32).map("sha-256={}".format)
+    | _base64(16)
     | st.binary(min_size=32, max_size=32).map(bytes.hex),
-)  # fmt: skip
+)

@@ -54,9 +54,15 @@ async def _check(folder: Path, options: list[str]) -> int:
     try:
         await cluster.start()
         process = await asyncio.create_subprocess_exec(
-            TOOL / "bin/schemathesis", "--config-file", CONFIG, "run", f"{cluster.url('n1')}/openapi.json", *options,
-            cwd=folder, env={**os.environ, "PYTHONPATH": str(ROOT)},
-        )  # fmt: skip
+            TOOL / "bin/schemathesis",
+            "--config-file",
+            CONFIG,
+            "run",
+            f"{cluster.url('n1')}/openapi.json",
+            *options,
+            cwd=folder,
+            env={**os.environ, "PYTHONPATH": str(ROOT)},
+        )
         return await process.wait()
     finally:
         await cluster.stop()

@@ -43,9 +43,13 @@ class Load:
             body = (name.encode().ljust(64) + self._filler)[:SIZE_BYTES]
             headers = {"Content-Length": str(SIZE_BYTES)}
             request = client.request(
-                "PUT", f"/v1/files/{BUCKET}/{name}", statuses=(201,), data=body, headers=headers,
+                "PUT",
+                f"/v1/files/{BUCKET}/{name}",
+                statuses=(201,),
+                data=body,
+                headers=headers,
                 file=FileName(BUCKET, name),
-            )  # fmt: skip
+            )
             try:
                 async with request as response:
                     await response.read()

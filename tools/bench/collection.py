@@ -43,8 +43,10 @@ FILL_FILES, DELETERS, IDLE_RUNS = 100, 32, 3
 #: Age of the references: a walk renews them, as it does every six hours.
 AGE_MS = 7 * 3_600_000
 HEALING: dict[str, object] = {
-    "collection_interval_s": 0.5, "collection_grace_s": 2.0, "anti_entropy_after_return_s": 3600.0,
-}  # fmt: skip
+    "collection_interval_s": 0.5,
+    "collection_grace_s": 2.0,
+    "anti_entropy_after_return_s": 3600.0,
+}
 MIB = 1 << 20
 
 Figures = dict[str, float]
@@ -67,9 +69,15 @@ def file_writes(
     if not is_owned(file_hash(key)):
         return
     version = Version(
-        Stamp(hybrid_time(since_ms), "fill-00000000"), VersionKind.FILE, upload_id, chunks * CHUNK_SIZE_BYTES,
-        "text/plain", etag_of(ids), {}, manifest=Manifest(CHUNK_SIZE_BYTES, b"".join(ids)),
-    )  # fmt: skip
+        Stamp(hybrid_time(since_ms), "fill-00000000"),
+        VersionKind.FILE,
+        upload_id,
+        chunks * CHUNK_SIZE_BYTES,
+        "text/plain",
+        etag_of(ids),
+        {},
+        manifest=Manifest(CHUNK_SIZE_BYTES, b"".join(ids)),
+    )
     yield store.put_record(key, encode_record(Record.of({}, [version])))
 
 

@@ -38,8 +38,10 @@ COPIES, FILL_FILES = 3, 4000
 DELETED = 20
 GRACE_S, IDLE_S, POLL_S = 8.0, 3.0, 1.0
 HEALING: dict[str, object] = {
-    "collection_interval_s": GRACE_S / 6, "collection_grace_s": GRACE_S, "anti_entropy_after_return_s": 3600.0,
-}  # fmt: skip
+    "collection_interval_s": GRACE_S / 6,
+    "collection_grace_s": GRACE_S,
+    "anti_entropy_after_return_s": 3600.0,
+}
 SCANS = "first", "later"
 
 

@@ -87,8 +87,9 @@ def _measure(clusters: dict[int, DynafsStore], chosen: argparse.Namespace) -> di
             found[size, through].append(one)
             print(
                 f"round {number + 1} {size:>3} nodes {through:<10} {one.rate:>8.1f} /s {one.cpu_ms:>7.3f} ms CPU, "
-                f"{100 * one.forwarded:.0f} % forwarded, {one.failed:.0f} failed", file=sys.stderr,
-            )  # fmt: skip
+                f"{100 * one.forwarded:.0f} % forwarded, {one.failed:.0f} failed",
+                file=sys.stderr,
+            )
     return found
 
 
@@ -113,9 +114,11 @@ def _run(cluster: DynafsStore, through: str, connections: int, seconds: float, s
         load.communicate()
     done = max(sum(one["done"] for one in counts), 1)
     return Figures(
-        done / max(one["took_s"] for one in counts), 1000 * spent_s / done,
-        sum(one["forwarded"] for one in counts) / done, sum(one["failed"] for one in counts),
-    )  # fmt: skip
+        done / max(one["took_s"] for one in counts),
+        1000 * spent_s / done,
+        sum(one["forwarded"] for one in counts) / done,
+        sum(one["failed"] for one in counts),
+    )
 
 
 def _table(found: dict[tuple[int, str], list[Figures]], idle: dict[int, float]) -> str:

@@ -76,9 +76,13 @@ class NodeJob:
         while True:
             now = self.status()
             cost = Cost(
-                time.monotonic() - began_s, cpu_s(self._pids) - spent_s, (read_bytes(self._pids) - read) / 2**20,
-                now.runs - before.runs, now.items - before.items, now.mended - before.mended,
-            )  # fmt: skip
+                time.monotonic() - began_s,
+                cpu_s(self._pids) - spent_s,
+                (read_bytes(self._pids) - read) / 2**20,
+                now.runs - before.runs,
+                now.items - before.items,
+                now.mended - before.mended,
+            )
             if is_done(cost) or cost.took_s >= limit_s:
                 self.order("pause")
                 return cost

@@ -37,9 +37,13 @@ PEER_OFFSET = 500
 #: Tombstones per batch, and concurrent PUTs of the files behind them.
 BATCH, PUTS_AT_ONCE = 500, 16
 QUERIES = (
-    {"limit": "1"}, {"limit": "1000"}, {"limit": "1", "delimiter": "/"}, {"limit": "1000", "delimiter": "/"},
-    {"limit": "1", "prefix": "f/"}, {"limit": "1000", "prefix": "f/", "delimiter": "/"},
-)  # fmt: skip
+    {"limit": "1"},
+    {"limit": "1000"},
+    {"limit": "1", "delimiter": "/"},
+    {"limit": "1000", "delimiter": "/"},
+    {"limit": "1", "prefix": "f/"},
+    {"limit": "1000", "prefix": "f/", "delimiter": "/"},
+)
 
 
 def settings_of(index: int, port: int, data: Path) -> Settings:

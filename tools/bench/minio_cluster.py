@@ -59,10 +59,13 @@ class MinIO:
     def _launch(self, port: int) -> None:
         drives = [f"http://{self._places[one].address}:{one}{self._work.absolute()}/{one}" for one in PORTS]
         environment = {
-            "HOME": str(self._work), "MINIO_ROOT_USER": SIGNER.key_id, "MINIO_ROOT_PASSWORD": SIGNER.secret,
-            "MINIO_UPDATE": "off", "MINIO_BROWSER": "off",
+            "HOME": str(self._work),
+            "MINIO_ROOT_USER": SIGNER.key_id,
+            "MINIO_ROOT_PASSWORD": SIGNER.secret,
+            "MINIO_UPDATE": "off",
+            "MINIO_BROWSER": "off",
             "MINIO_CI_CD": "1",  # allows drives on the root file system
-        }  # fmt: skip
+        }
         program = os.environ.get(_PROGRAM) or server_program()
         command = [*self._places[port].enter, program, "server", "--address", f":{port}", *drives]
         with (self._work / f"{port}.log").open("ab") as log:

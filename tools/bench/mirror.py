@@ -51,9 +51,11 @@ class Sites:
         (work / "aws").write_text(profiles)
         (work / "rclone").write_text(remotes)
         self.environment = {name: value for name, value in os.environ.items() if name in ("PATH", "PYTHONPATH")} | {
-            "HOME": str(work), "AWS_CONFIG_FILE": str(work / "aws"), "RCLONE_CONFIG": str(work / "rclone"),
+            "HOME": str(work),
+            "AWS_CONFIG_FILE": str(work / "aws"),
+            "RCLONE_CONFIG": str(work / "rclone"),
             "AWS_EC2_METADATA_DISABLED": "true",
-        }  # fmt: skip
+        }
 
     def run(self, *command: str) -> Run:
         """Run a program to its end."""

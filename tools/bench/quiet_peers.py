@@ -86,9 +86,14 @@ class QuietPeer:
                 return Answer(RingReply(self._version), self._document)
             case AskIntroduction():
                 introduction = Introduction(
-                    cluster.n, cluster.r, cluster.w, cluster.partitions, self._digest, self._gossip.port,
+                    cluster.n,
+                    cluster.r,
+                    cluster.w,
+                    cluster.partitions,
+                    self._digest,
+                    self._gossip.port,
                     self._addresses,
-                )  # fmt: skip
+                )
                 return Answer(introduction, self._document)
             case PullRecords():
                 return Answer(PulledRecords(None, knows_other=False, generation=self._name), NO_ROWS)

@@ -43,9 +43,12 @@ class Signer(NamedTuple):
         if self.is_presigned:
             digest = UNSIGNED
             query += [
-                ("X-Amz-Algorithm", ALGORITHM), ("X-Amz-Credential", credential), ("X-Amz-Date", time),
-                ("X-Amz-Expires", "3600"), ("X-Amz-SignedHeaders", ";".join(sorted(signed))),
-            ]  # fmt: skip
+                ("X-Amz-Algorithm", ALGORITHM),
+                ("X-Amz-Credential", credential),
+                ("X-Amz-Date", time),
+                ("X-Amz-Expires", "3600"),
+                ("X-Amz-SignedHeaders", ";".join(sorted(signed))),
+            ]
             query += token.items()
         else:
             signed |= {"x-amz-content-sha256": digest, "x-amz-date": time}

@@ -99,9 +99,15 @@ def _rows(buckets: list[str], numbers: range, size_bytes: int, began_time: int) 
         contents = blake3(b"%d" % number).digest(size_bytes)
         chunk_id = chunk_id_of(contents)
         version = Version(
-            Stamp(began_time + number, "fill-00000000"), VersionKind.FILE, chunk_id[:16], size_bytes,
-            "text/plain", etag_of([chunk_id]), {}, contents,
-        )  # fmt: skip
+            Stamp(began_time + number, "fill-00000000"),
+            VersionKind.FILE,
+            chunk_id[:16],
+            size_bytes,
+            "text/plain",
+            etag_of([chunk_id]),
+            {},
+            contents,
+        )
         key = FileName(buckets[number % len(buckets)], path_of(number // len(buckets))).key
         yield key, encode_record(Record.of({}, [version]))
 

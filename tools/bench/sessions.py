@@ -24,12 +24,25 @@ from tools.bench.policies import LOAD, PATHS, Variant, compare, urls_of
 from tools.bench.s3_requests import BUCKET, REGION, Signer
 
 ARN = f"arn:aws:s3:::{BUCKET}"
-POLICY = json.dumps({"Version": "2012-10-17", "Statement": [
-    {"Effect": "Allow", "Action": ["s3:GetObject", "s3:PutObject", "s3:DeleteObject"], "Resource": f"{ARN}/files/*"},
-    {"Effect": "Allow", "Action": "s3:ListBucket", "Resource": ARN,
-     "Condition": {"StringLike": {"s3:prefix": "files/*"}}},
-    {"Effect": "Allow", "Action": "s3:GetBucketLocation", "Resource": ARN},
-]})  # fmt: skip
+POLICY = json.dumps(
+    {
+        "Version": "2012-10-17",
+        "Statement": [
+            {
+                "Effect": "Allow",
+                "Action": ["s3:GetObject", "s3:PutObject", "s3:DeleteObject"],
+                "Resource": f"{ARN}/files/*",
+            },
+            {
+                "Effect": "Allow",
+                "Action": "s3:ListBucket",
+                "Resource": ARN,
+                "Condition": {"StringLike": {"s3:prefix": "files/*"}},
+            },
+            {"Effect": "Allow", "Action": "s3:GetBucketLocation", "Resource": ARN},
+        ],
+    }
+)
 
 
 def assume_role(url: str, key: Signer) -> Signer:

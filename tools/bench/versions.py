@@ -66,10 +66,16 @@ def version_after(older: int) -> Version:
     """Return the head of a file that has this many older versions."""
     number = FIRST_NUMBER + older
     return Version(
-        Stamp(number, "fill-00000000"), VersionKind.FILE, older.to_bytes(16), len(SMALL_BODY), "text/plain",
-        etag_of([chunk_id_of(SMALL_BODY)]), {}, SMALL_BODY,
+        Stamp(number, "fill-00000000"),
+        VersionKind.FILE,
+        older.to_bytes(16),
+        len(SMALL_BODY),
+        "text/plain",
+        etag_of([chunk_id_of(SMALL_BODY)]),
+        {},
+        SMALL_BODY,
         history=History(number, number, older=older, first=FIRST_NUMBER),
-    )  # fmt: skip
+    )
 
 
 def records_of(path: str, count: int) -> Iterator[tuple[bytes, bytes]]:

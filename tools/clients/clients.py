@@ -47,9 +47,20 @@ from tools.clients.shell import PAGES, ClientFailed, Shell, blocks
 
 #: Each has a tuple CLIENTS.
 PROGRAMS = (
-    command_lines, mc, restic, pgbackrest, libraries, data_tools, docker_registry, terraform, terraform_aws,
-    file_systems, proxy, versions, encryption,
-)  # fmt: skip
+    command_lines,
+    mc,
+    restic,
+    pgbackrest,
+    libraries,
+    data_tools,
+    docker_registry,
+    terraform,
+    terraform_aws,
+    file_systems,
+    proxy,
+    versions,
+    encryption,
+)
 CLIENTS: Mapping[str, Client] = {client.name: client for module in PROGRAMS for client in module.CLIENTS}
 #: The node that clients use.
 OWN_NODE = 1

@@ -13,9 +13,12 @@ SIZES = (0, 1, 65535, 65537, 1048575, 1048577, 20_000_001)
 ODD_NAME = "a b+c%2Fd ü.txt"
 #: {column of the table of names in the documentation: key}
 ODD_KEYS = {
-    "a+b %2F": "a+b %2F.txt", "ü": "ü/ö.txt", "a//b": "a//b.txt", "a/../b": "a/../b.txt",
+    "a+b %2F": "a+b %2F.txt",
+    "ü": "ü/ö.txt",
+    "a//b": "a//b.txt",
+    "a/../b": "a/../b.txt",
     "control characters": "a\tb\x01c.txt",
-}  # fmt: skip
+}
 #: What the table says about a key that comes back.
 WORKS = "yes"
 

@@ -47,9 +47,14 @@ class Shell:
         # In a file: a pipe would stay open as long as something runs in the background.
         with tempfile.TemporaryFile("w+") as output:
             process = subprocess.Popen(
-                command, cwd=self.work, env=self.environment, stdout=output, stderr=output, stdin=subprocess.DEVNULL,
+                command,
+                cwd=self.work,
+                env=self.environment,
+                stdout=output,
+                stderr=output,
+                stdin=subprocess.DEVNULL,
                 start_new_session=True,
-            )  # fmt: skip
+            )
             try:
                 code = process.wait(COMMAND_TIMEOUT_S)
             except subprocess.TimeoutExpired:
@@ -68,9 +73,14 @@ class Shell:
         """Run a command during the block; its output goes to the file `background.log`."""
         with (self.work / "background.log").open("ab") as log:
             process = subprocess.Popen(
-                command, cwd=self.work, env=self.environment, stdout=log, stderr=log, stdin=subprocess.DEVNULL,
+                command,
+                cwd=self.work,
+                env=self.environment,
+                stdout=log,
+                stderr=log,
+                stdin=subprocess.DEVNULL,
                 start_new_session=True,
-            )  # fmt: skip
+            )
         try:
             yield
         finally:
@@ -160,10 +170,14 @@ class Shell:
     def _s3(self) -> Any:
         fields = self.environment
         return boto3.client(
-            "s3", endpoint_url=fields["AWS_ENDPOINT_URL"], aws_access_key_id=fields["AWS_ACCESS_KEY_ID"],
-            aws_secret_access_key=fields["AWS_SECRET_ACCESS_KEY"], region_name=fields["AWS_REGION"],
-            verify=fields.get("AWS_CA_BUNDLE"), config=Config(retries={"mode": "standard", "max_attempts": 10}),
-        )  # fmt: skip
+            "s3",
+            endpoint_url=fields["AWS_ENDPOINT_URL"],
+            aws_access_key_id=fields["AWS_ACCESS_KEY_ID"],
+            aws_secret_access_key=fields["AWS_SECRET_ACCESS_KEY"],
+            region_name=fields["AWS_REGION"],
+            verify=fields.get("AWS_CA_BUNDLE"),
+            config=Config(retries={"mode": "standard", "max_attempts": 10}),
+        )
 
 
 def _end_group(process: subprocess.Popen[bytes]) -> None:

@@ -76,10 +76,21 @@ def _make_secrets(work: Path) -> None:
     for name in ("cluster-secret", "http-token"):
         (work / "secrets" / name).write_text(secrets.token_hex(32))
     run(
-        "openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=dynafs",
-        "-addext", "subjectAltName=DNS:*.dynafs-peers.storage.svc.cluster.local",
-        "-keyout", work / "tls/tls.key", "-out", work / "tls/tls.crt",
-    )  # fmt: skip
+        "openssl",
+        "req",
+        "-x509",
+        "-newkey",
+        "rsa:2048",
+        "-nodes",
+        "-subj",
+        "/CN=dynafs",
+        "-addext",
+        "subjectAltName=DNS:*.dynafs-peers.storage.svc.cluster.local",
+        "-keyout",
+        work / "tls/tls.key",
+        "-out",
+        work / "tls/tls.crt",
+    )
     shutil.copy(work / "tls/tls.crt", work / "tls/ca.crt")
 
 

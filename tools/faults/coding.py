@@ -49,9 +49,12 @@ WAIT_S_MAX = 180.0
 NO_QUORUM = ": 503 |^entries of a batch delete: .* needs 2 nodes"
 #: Collection must have its chance to remove something that is in use.
 HEALING: dict[str, object] = {
-    "handoff_interval_s": 5.0, "anti_entropy_interval_s": 30.0, "anti_entropy_after_return_s": 1.0,
-    "collection_interval_s": 10.0, "collection_grace_s": 30.0,
-}  # fmt: skip
+    "handoff_interval_s": 5.0,
+    "anti_entropy_interval_s": 30.0,
+    "anti_entropy_after_return_s": 1.0,
+    "collection_interval_s": 10.0,
+    "collection_grace_s": 30.0,
+}
 
 
 class Steps:

@@ -51,9 +51,13 @@ class Docker:
 
     def __init__(self) -> None:
         self.environment = {
-            **os.environ, "DOCKER_HOST": f"unix://{RUN}/docker.sock", "DOCKER_BUILDKIT": "1",
-            "COMPOSE_DOCKER_CLI_BUILD": "1", "DYNAFS_SECRETS": str(SECRETS), "PATH": f"/usr/bin:{os.environ['PATH']}",
-        }  # fmt: skip
+            **os.environ,
+            "DOCKER_HOST": f"unix://{RUN}/docker.sock",
+            "DOCKER_BUILDKIT": "1",
+            "COMPOSE_DOCKER_CLI_BUILD": "1",
+            "DYNAFS_SECRETS": str(SECRETS),
+            "PATH": f"/usr/bin:{os.environ['PATH']}",
+        }
         self.daemon: subprocess.Popen | None = None
 
     def run(self, *command: str, ok: bool = True) -> str:

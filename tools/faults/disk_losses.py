@@ -84,9 +84,22 @@ async def wrk(cluster: ProcessCluster, method: str, seconds: int) -> float:
     """Load n1, n3 and n4 with files of 4 KiB over 8 connections; return the 99th percentile in milliseconds."""
     hosts = [cluster.url(name).removeprefix("http://") for name in ("n1", "n3", "n4")]
     process = await asyncio.create_subprocess_exec(
-        "wrk", "-t2", "-c8", f"-d{seconds}s", "-s", str(LOAD_SCRIPT), f"http://{hosts[0]}", "--",
-        method, "4096", str(KEYS), f"s{time.monotonic_ns()}", "/v1/files/wrk/", *hosts, stdout=subprocess.PIPE,
-    )  # fmt: skip
+        "wrk",
+        "-t2",
+        "-c8",
+        f"-d{seconds}s",
+        "-s",
+        str(LOAD_SCRIPT),
+        f"http://{hosts[0]}",
+        "--",
+        method,
+        "4096",
+        str(KEYS),
+        f"s{time.monotonic_ns()}",
+        "/v1/files/wrk/",
+        *hosts,
+        stdout=subprocess.PIPE,
+    )
     output = (await process.communicate())[0].decode()
     line = next((line for line in output.splitlines() if line.startswith("RESULT ")), None)
     check("wrk ran", line)

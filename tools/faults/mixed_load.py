@@ -147,9 +147,13 @@ class S3Client(_MixedClient):
         self._signer = S3SigV4Auth(key, "s3", "us-east-1")
 
     async def _send(
-        self, method: str, target: str, body: bytes | None = None, headers: Mapping[str, str] | None = None,
+        self,
+        method: str,
+        target: str,
+        body: bytes | None = None,
+        headers: Mapping[str, str] | None = None,
         node: str = "",
-    ) -> Reply:  # fmt: skip
+    ) -> Reply:
         node = node or self._node()
         request = AWSRequest(method, self._url_of(node) + target, dict(headers or {}), body)
         self._signer.add_auth(request)

@@ -51,7 +51,7 @@ HEADS = {
     "trickle": b"PUT /v1/files/strangers/%d HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1000000\r\n\r\nx",
     "unread": b"GET /v1/files/strangers/large HTTP/1.1\r\nHost: localhost\r\n\r\n",
     "seats": b"PUT /v1/files/huge/%d HTTP/1.1\r\nHost: localhost\r\nContent-Length: 99999999\r\n\r\nx",
-}  # fmt: skip
+}
 
 
 class Silent(asyncio.Protocol):
@@ -110,8 +110,10 @@ class Strangers:
         with contextlib.suppress(OSError):
             _, one = await asyncio.get_running_loop().create_connection(
                 lambda: Silent(head, is_upload=self.kind in ("trickle", "seats")),
-                "127.0.0.1", port, local_addr=(STRANGER, 0),
-            )  # fmt: skip
+                "127.0.0.1",
+                port,
+                local_addr=(STRANGER, 0),
+            )
             self.held.add(one)
 
     async def leave(self) -> None:

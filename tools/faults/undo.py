@@ -68,9 +68,13 @@ class Drill:
     async def store(self, number: int) -> None:
         """Write a file's original version."""
         await self.client.put(
-            BUCKET, path_of(number), self._contents(number), content_type=f"application/x-{number}",
-            metadata={"number": str(number)}, headers={"Cache-Control": f"max-age={number}"},
-        )  # fmt: skip
+            BUCKET,
+            path_of(number),
+            self._contents(number),
+            content_type=f"application/x-{number}",
+            metadata={"number": str(number)},
+            headers={"Cache-Control": f"max-age={number}"},
+        )
         if number % TAGGED_EVERY == 0:
             await asyncio.to_thread(
                 self.s3.put_object_tagging, Bucket=BUCKET, Key=path_of(number), Tagging={"TagSet": _tags(number)}
@@ -98,9 +102,20 @@ class Drill:
     async def restore(self, at: str) -> None:
         """Run the command against n1, and kill that node as soon as the first file is back."""
         command = await asyncio.create_subprocess_exec(
-            sys.executable, "-m", "dynafs", "restore", BUCKET, "--at", at, "--json", "--url", self._cluster.url("n1"),
-            stdout=asyncio.subprocess.PIPE, env=os.environ | {"DYNAFS_TOKEN": self._token}, cwd=ROOT,
-        )  # fmt: skip
+            sys.executable,
+            "-m",
+            "dynafs",
+            "restore",
+            BUCKET,
+            "--at",
+            at,
+            "--json",
+            "--url",
+            self._cluster.url("n1"),
+            stdout=asyncio.subprocess.PIPE,
+            env=os.environ | {"DYNAFS_TOKEN": self._token},
+            cwd=ROOT,
+        )
         ended, began_s = asyncio.create_task(command.communicate()), time.monotonic()
         while not ended.done() and await self.client.get(BUCKET, path_of(0)) == b"damaged":  # noqa: ASYNC110
             await asyncio.sleep(0.02)

@@ -39,9 +39,13 @@ def stranger(rng: random.Random, cluster: str) -> bytes:
         return rng.randbytes(rng.randrange(200))
     exchange = CallerHandshake(rng.randbytes(16), rng.randbytes(32), hello(cluster, "n9"), "").first("")
     messages = [
-        exchange, Exchange(rng.randbytes(rng.choice((0, 32, 48, 900)))), PlainHello(2),
-        Proof(rng.randbytes(rng.choice((0, 16, 32, 900)))), Welcome(), Refusal(text(rng)),
-    ]  # fmt: skip
+        exchange,
+        Exchange(rng.randbytes(rng.choice((0, 32, 48, 900)))),
+        PlainHello(2),
+        Proof(rng.randbytes(rng.choice((0, 16, 32, 900)))),
+        Welcome(),
+        Refusal(text(rng)),
+    ]
     sent = b"".join(
         _framed(
             rng, FrameKind.HELLO, msgspec.msgpack.encode(_plain(one)) if rng.random() < 0.2 else encode_handshake(one)

@@ -8,9 +8,13 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 _FIELDS = (
-    "ContentType", "CacheControl", "Metadata", "ObjectLockMode", "ObjectLockRetainUntilDate",
+    "ContentType",
+    "CacheControl",
+    "Metadata",
+    "ObjectLockMode",
+    "ObjectLockRetainUntilDate",
     "ObjectLockLegalHoldStatus",
-)  # fmt: skip
+)
 #: {operation: the field of its response}
 _SETTINGS = {
     "get_bucket_versioning": "Status",

@@ -33,9 +33,14 @@ SECRETS = USERS | {name: secret for name, (_, secret) in ACCOUNTS.items()}
 BUCKETS = ("home", "site", "history", "vault")
 #: Each has the files `a.jpg` and `b.txt`.
 FOLDERS = (
-    "home/ann.lee@example.com/", "home/bob/", "site/public/", "site/drafts/", "history/docs/", "history/secret/",
+    "home/ann.lee@example.com/",
+    "home/bob/",
+    "site/public/",
+    "site/drafts/",
+    "history/docs/",
+    "history/secret/",
     "vault/",
-)  # fmt: skip
+)
 
 
 def _statement(effect: str, actions: str, resources: str, **condition: object) -> dict[str, object]:
@@ -128,15 +133,24 @@ def fill(s3: Any) -> None:
         s3.put_object(Bucket=bucket, Key=f"{prefix}empty/")
         for number, name in enumerate(("a.jpg", "b.txt", "a.jpg")):
             s3.put_object(
-                Bucket=bucket, Key=prefix + name, Body=f"{folder} {number}".encode(), Tagging=f"kind={name[2:]}",
-                Metadata={"number": str(number)}, ContentType="text/plain", CacheControl="max-age=60",
-            )  # fmt: skip
+                Bucket=bucket,
+                Key=prefix + name,
+                Body=f"{folder} {number}".encode(),
+                Tagging=f"kind={name[2:]}",
+                Metadata={"number": str(number)},
+                ContentType="text/plain",
+                CacheControl="max-age=60",
+            )
     s3.put_object(Bucket="site", Key="large ü+%.bin", Body=random.Random(1).randbytes(20 << 20))
     for key in ("deleted", "restored"):
         s3.put_object(Bucket="history", Key=key, Body=b"first")
         s3.delete_object(Bucket="history", Key=key)
     s3.put_object(Bucket="history", Key="restored", Body=b"second")
     s3.put_object(
-        Bucket="vault", Key="held", Body=b"evidence", ObjectLockLegalHoldStatus="ON", ObjectLockMode="COMPLIANCE",
+        Bucket="vault",
+        Key="held",
+        Body=b"evidence",
+        ObjectLockLegalHoldStatus="ON",
+        ObjectLockMode="COMPLIANCE",
         ObjectLockRetainUntilDate=datetime.now(UTC).replace(microsecond=0) + timedelta(days=9),
-    )  # fmt: skip
+    )

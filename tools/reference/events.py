@@ -32,10 +32,14 @@ def events_page() -> str:
         levels[event].add(level)
         fields[event] |= names
     rows = [
-        (code(event), ", ".join(sorted(levels[event], key=HEAVIEST.index)), sentence(text.removesuffix(" (debug)")),
-         ", ".join(map(code, sorted(fields[event]))))
+        (
+            code(event),
+            ", ".join(sorted(levels[event], key=HEAVIEST.index)),
+            sentence(text.removesuffix(" (debug)")),
+            ", ".join(map(code, sorted(fields[event]))),
+        )
         for event, text in sorted(CATALOGUE.items())
-    ]  # fmt: skip
+    ]
     return page("Log events", SOURCE, INTRODUCTION, table(["event", "level", "what happened", "fields"], rows))
 
 

@@ -30,8 +30,10 @@ def routes_page() -> str:
     document = msgspec.json.decode(openapi.document(ROUTES, LIMITS))
     operations = [
         (f"{method.upper()} {path}", item[method])
-        for path, item in document["paths"].items() for method in METHODS if method in item
-    ]  # fmt: skip
+        for path, item in document["paths"].items()
+        for method in METHODS
+        if method in item
+    ]
     overview = table(["route", "does"], [(code(name), prose(one["summary"])) for name, one in operations])
     schemas = document["components"]["schemas"]
     bodies = [_body(name, schema) for name, schema in sorted(schemas.items()) if schema.get("properties")]
@@ -51,8 +53,9 @@ def _operation(name: str, operation: Schema) -> str:
         parts.append(f"Body: {_content(body)}.")
     answers = [
         (code(status), prose(one["description"]), _content(one))
-        for status, one in sorted(operation["responses"].items()) if status != "default"
-    ]  # fmt: skip
+        for status, one in sorted(operation["responses"].items())
+        if status != "default"
+    ]
     return "\n\n".join([*parts, table(["status", "meaning", "body"], answers)])
 
 

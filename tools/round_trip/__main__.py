@@ -93,9 +93,11 @@ class RoundTrip:
 
     def _mirror(self, source: Store, target: Store) -> Any:
         environment = {name: value for name, value in os.environ.items() if not name.startswith("AWS_")} | {
-            "AWS_CONFIG_FILE": str(self._work / "config"), "AWS_SHARED_CREDENTIALS_FILE": os.devnull,
-            "AWS_EC2_METADATA_DISABLED": "true", "XDG_CACHE_HOME": str(self._work / "cache"),
-        }  # fmt: skip
+            "AWS_CONFIG_FILE": str(self._work / "config"),
+            "AWS_SHARED_CREDENTIALS_FILE": os.devnull,
+            "AWS_EC2_METADATA_DISABLED": "true",
+            "XDG_CACHE_HOME": str(self._work / "cache"),
+        }
         words = ["dynafs", "mirror", f"{source.profile}:", f"{target.profile}:", "--verify", "--json"]
         done = subprocess.run(
             [sys.executable, "-m", *words], env=environment, capture_output=True, text=True, check=False

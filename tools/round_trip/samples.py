@@ -57,9 +57,11 @@ def _settings(s3: Any, kind: str) -> None:
     if kind != "garage":
         s3.put_bucket_tagging(Bucket="files", Tagging={"TagSet": [{"Key": "team", "Value": "x"}]})
         statement = {
-            "Effect": "Allow", "Principal": {"AWS": ["*"]}, "Action": ["s3:GetObject"],
+            "Effect": "Allow",
+            "Principal": {"AWS": ["*"]},
+            "Action": ["s3:GetObject"],
             "Resource": ["arn:aws:s3:::files/public/*"],
-        }  # fmt: skip
+        }
         s3.put_bucket_policy(Bucket="files", Policy=json.dumps({"Version": "2012-10-17", "Statement": [statement]}))
 
 
@@ -73,6 +75,10 @@ def _histories(s3: Any) -> None:
                 s3.put_object(Bucket="history", Key=key, Body=step.encode(), Metadata={"step": step})
     until = (datetime.now(UTC) + timedelta(days=1)).replace(microsecond=0)
     s3.put_object(
-        Bucket="history", Key="locked", Body=b"kept", ObjectLockMode="GOVERNANCE", ObjectLockRetainUntilDate=until,
+        Bucket="history",
+        Key="locked",
+        Body=b"kept",
+        ObjectLockMode="GOVERNANCE",
+        ObjectLockRetainUntilDate=until,
         ObjectLockLegalHoldStatus="ON",
-    )  # fmt: skip
+    )

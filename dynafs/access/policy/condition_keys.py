@@ -36,10 +36,23 @@ _HEADERS = (
     "website-redirect-location",
 )  # fmt: skip
 _STRINGS = (
-    "aws:principaltype", "aws:referer", "aws:useragent", "aws:userid", "aws:username", "s3:authtype", "s3:delimiter",
-    "s3:if-match", "s3:if-none-match", "s3:object-lock-legal-hold", "s3:object-lock-mode", "s3:prefix",
-    "s3:requestobjecttagkeys", "s3:signatureversion", "s3:versionid", *(f"s3:x-amz-{name}" for name in _HEADERS),
-)  # fmt: skip
+    "aws:principaltype",
+    "aws:referer",
+    "aws:useragent",
+    "aws:userid",
+    "aws:username",
+    "s3:authtype",
+    "s3:delimiter",
+    "s3:if-match",
+    "s3:if-none-match",
+    "s3:object-lock-legal-hold",
+    "s3:object-lock-mode",
+    "s3:prefix",
+    "s3:requestobjecttagkeys",
+    "s3:signatureversion",
+    "s3:versionid",
+    *(f"s3:x-amz-{name}" for name in _HEADERS),
+)
 #: {key: the types that it has besides String}
 _KINDS: dict[str, tuple[Kind, ...]] = {
     **dict.fromkeys((*_STRINGS, *JWT_KEYS), ()),
@@ -108,8 +121,11 @@ def parse_address(text: str) -> IPv4Address | IPv6Address:
 
 
 _PARSERS: dict[Kind, Callable[[str], object]] = {
-    "Numeric": parse_number, "Date": parse_date, "Bool": parse_bool, "Ip": parse_address,
-}  # fmt: skip
+    "Numeric": parse_number,
+    "Date": parse_date,
+    "Bool": parse_bool,
+    "Ip": parse_address,
+}
 
 
 def context_of(given: Mapping[str, str | Sequence[str]]) -> RequestContext:

@@ -69,8 +69,13 @@ _COMPILERS: dict[str, tuple[Kind, _Compiler]] = {
     **{f"Date{name}": ("Date", partial(_compares, parse_date, order)) for name, order in _ORDERS.items()},
 }
 _NEGATED = (
-    "StringNotEquals", "StringNotEqualsIgnoreCase", "StringNotLike", "NumericNotEquals", "DateNotEquals", "NotIpAddress"
-)  # fmt: skip
+    "StringNotEquals",
+    "StringNotEqualsIgnoreCase",
+    "StringNotLike",
+    "NumericNotEquals",
+    "DateNotEquals",
+    "NotIpAddress",
+)
 
 
 class Operator(NamedTuple):

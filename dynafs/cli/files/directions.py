@@ -42,9 +42,14 @@ class Up:
     has_folders = False
 
     def __init__(
-        self, client: DynafsClient, folder: Folder, files: dict[str, LocalFile], checksums: Checksums,
-        listed: Mapping[str, ListedFile], policy: BucketPolicy,
-    ) -> None:  # fmt: skip
+        self,
+        client: DynafsClient,
+        folder: Folder,
+        files: dict[str, LocalFile],
+        checksums: Checksums,
+        listed: Mapping[str, ListedFile],
+        policy: BucketPolicy,
+    ) -> None:
         """listed: the folder's files, by name."""
         self._client, self._folder, self._files, self._checksums = client, folder, files, checksums
         self._listed, self._policy = listed, policy
@@ -124,9 +129,14 @@ class Down:
     has_folders = True
 
     def __init__(
-        self, client: DynafsClient, folder: Folder, root: Path, checksums: Checksums, listed: Mapping[str, ListedFile],
+        self,
+        client: DynafsClient,
+        folder: Folder,
+        root: Path,
+        checksums: Checksums,
+        listed: Mapping[str, ListedFile],
         check: Callable[[str], None],
-    ) -> None:  # fmt: skip
+    ) -> None:
         """listed: the folder's files and folder markers, by name. check: raises if a local file has to stay."""
         self._check = check
         self._listed, self._marked = listed, {root / name for name in listed if is_marker(name)}
@@ -177,8 +187,10 @@ async def upload_tree(
         found = Findings(
             source={name: file.size_bytes for name, file in local.files.items()},
             target={name for name in remote if name not in local.folders and not local.protects(name)},
-            equal=equal.difference(apart), skipped=local.skipped, failed=local.failed | apart,
-        )  # fmt: skip
+            equal=equal.difference(apart),
+            skipped=local.skipped,
+            failed=local.failed | apart,
+        )
         kind = SparingUp if wish.spares_changes else Up
         return await mirror(kind(client, folder, local.files, checksums, remote, policy or _NEW_BUCKET), found, wish)
     finally:
@@ -219,10 +231,12 @@ def _plan_download(
     # A link that is equal now would dangle or change with what it leads to, so it becomes a file of its own.
     affected = links_through(root, equal & local.links, changing)
     return Findings(
-        source={name: file.size_bytes for name, file in remote.items()}, target=target,
-        equal=equal.difference(failed, affected), failed=failed,
+        source={name: file.size_bytes for name, file in remote.items()},
+        target=target,
+        equal=equal.difference(failed, affected),
+        failed=failed,
         skipped={name: reason for name, reason in local.skipped.items() if wish.deletes and name not in target},
-    )  # fmt: skip
+    )
 
 
 def _make_folders(root: Path, markers: Mapping[str, ListedFile], wish: Wish) -> dict[str, str]:

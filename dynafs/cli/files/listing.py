@@ -152,9 +152,12 @@ def _print_outcome(found: Outcome) -> None:
 
 def _print_stat(found: FileMetadata) -> None:
     rows = {
-        "size": f"{human_size(found.size_bytes)} ({found.size_bytes} bytes)", "type": found.content_type,
-        "version": found.version, "etag": found.etag, "chunks": found.chunk_count,
-    }  # fmt: skip
+        "size": f"{human_size(found.size_bytes)} ({found.size_bytes} bytes)",
+        "type": found.content_type,
+        "version": found.version,
+        "etag": found.etag,
+        "chunks": found.chunk_count,
+    }
     if found.version_id:
         rows["version id"] = found.version_id
     if found.version_id or sys.stdout.isatty():

@@ -101,11 +101,15 @@ async def mirror(direction: Direction, found: Findings, wish: Wish) -> tuple[Rep
     done = [name for name in changes if name not in failed]
     replaced = [name for name in done if name in found.target]
     report = Report(
-        is_dry_run=wish.is_dry_run, deleted=[name for name in deletes if name not in failed],
-        replaced=replaced, added=[name for name in done if name not in found.target],
-        unchanged=len(found.equal), size_bytes=sum(found.source[name] for name in done), skipped=found.skipped,
+        is_dry_run=wish.is_dry_run,
+        deleted=[name for name in deletes if name not in failed],
+        replaced=replaced,
+        added=[name for name in done if name not in found.target],
+        unchanged=len(found.equal),
+        size_bytes=sum(found.source[name] for name in done),
+        skipped=found.skipped,
         failed=failed,
-    )  # fmt: skip
+    )
     return report, code
 
 
@@ -127,8 +131,9 @@ def siblings_of(remote: Mapping[str, ListedFile]) -> dict[str, str]:
     """Return {name: reason} of files with concurrent versions, between which a person has to choose."""
     return {
         name: f"{file.siblings + 1} concurrent versions; `dynafs get` explains how to choose one"
-        for name, file in remote.items() if file.siblings
-    }  # fmt: skip
+        for name, file in remote.items()
+        if file.siblings
+    }
 
 
 def show_report(report: Report, code: int, *, as_json: bool) -> None:

@@ -25,15 +25,28 @@ LIFETIME_S = 7 * 24 * 3600
 
 
 async def upload_file(
-    client: DynafsClient, file: Path, bucket: str, path: str, on_progress: Callable[[int], object],
-    *, if_match: str | None = None, is_new: bool = False,
-) -> StoredFile:  # fmt: skip
+    client: DynafsClient,
+    file: Path,
+    bucket: str,
+    path: str,
+    on_progress: Callable[[int], object],
+    *,
+    if_match: str | None = None,
+    is_new: bool = False,
+) -> StoredFile:
     """Store a local file, as `DynafsClient.upload` does, and go on with an earlier upload of it. Raises likewise."""
     place = _place_of(file, f"{bucket}/{path}")
     stored = await client.upload(
-        bucket, path, file, content_type=guess_content_type(path), resume=_find(place),
-        on_begin=lambda upload_id: _keep(place, upload_id), on_progress=on_progress, if_match=if_match, is_new=is_new,
-    )  # fmt: skip
+        bucket,
+        path,
+        file,
+        content_type=guess_content_type(path),
+        resume=_find(place),
+        on_begin=lambda upload_id: _keep(place, upload_id),
+        on_progress=on_progress,
+        if_match=if_match,
+        is_new=is_new,
+    )
     with suppress(OSError):
         place.unlink()
     return stored

@@ -49,9 +49,13 @@ async def warn_of_bucket_policy(client: DynafsClient, bucket: str, policy: Polic
 
 def _access_key(key: Key) -> AccessKey:
     return AccessKey(
-        id=key.id, expires_unix_ms=key.expires_unix_ms, grants=key.grants, rights=key.rights, policy=key.policy,
+        id=key.id,
+        expires_unix_ms=key.expires_unix_ms,
+        grants=key.grants,
+        rights=key.rights,
+        policy=key.policy,
         username=key.username,
-    )  # fmt: skip
+    )
 
 
 @asynccontextmanager

@@ -16,8 +16,10 @@ from dynafs.cli.terminal import out
 from dynafs.files.versioning import DefaultRetention, RetentionMode
 
 _STATUS: dict[str | None, Literal["enabled", "suspended"] | UnsetType] = {
-    "on": "enabled", "suspend": "suspended", None: UNSET,
-}  # fmt: skip
+    "on": "enabled",
+    "suspend": "suspended",
+    None: UNSET,
+}
 
 
 @connected

@@ -19,9 +19,15 @@ _PARAMETERS = ("s3:prefix", "s3:delimiter")
 #: MinIO has further types for service accounts.
 _UNTRANSLATABLE = ("aws:principaltype",)
 _SAME_VALUES = (
-    "aws:currenttime", "aws:epochtime", "aws:referer", "aws:useragent", "aws:userid", "aws:username", "s3:max-keys",
+    "aws:currenttime",
+    "aws:epochtime",
+    "aws:referer",
+    "aws:useragent",
+    "aws:userid",
+    "aws:username",
+    "s3:max-keys",
     *_PARAMETERS,
-)  # fmt: skip
+)
 _TAGS = "dynafs matches the name of a tag in any case"
 _SIGNATURES = "dynafs also has a native API, whose requests have no S3 signature"
 #: {beginning of a key: how its values differ}

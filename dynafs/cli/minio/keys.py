@@ -112,9 +112,12 @@ class KeyImport:
             note(f"is denied everything until you set a policy, as its own cannot be stored: {error.reason}")
             policy = policy_text(Statement(is_allow=False, origin="too large"))
         return KeySpec(
-            name=(MARK + name)[:NAME_SIZE_MAX], secret=holder.secret_key, expires=expires, policy=policy,
+            name=(MARK + name)[:NAME_SIZE_MAX],
+            secret=holder.secret_key,
+            expires=expires,
+            policy=policy,
             username="" if user == key_id else user,
-        )  # fmt: skip
+        )
 
     def _statements_of(self, user: str) -> list[Statement]:
         if user not in self._archive.users:

@@ -28,9 +28,11 @@ _REQUIRE_ENCRYPTION = typer.Option(
     "--require-encryption", help="Copy nothing into a bucket of TARGET that does not encrypt by default."
 )
 _STATE = typer.Option(
-    "--state", metavar="DIRECTORY", parser=directory_path,
+    "--state",
+    metavar="DIRECTORY",
+    parser=directory_path,
     help="Where to remember what was copied; default: ~/.cache/dynafs/mirror.",
-)  # fmt: skip
+)
 _METRICS_FILE = typer.Option(
     "--metrics-file", metavar="FILE", parser=user_path, help="Write Prometheus metrics here after each pass."
 )

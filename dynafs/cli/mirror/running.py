@@ -85,11 +85,17 @@ def _progress(report: Report) -> Iterator[None]:
 
 
 def _print_json(report: Report, options: Options, last_complete: str | None) -> None:
-    print_json({
-        "is_complete": not report.errors, "is_dry_run": options.dry_run, "last_complete_pass": last_complete,
-        "counts": {name: report.counts[name] for name in get_args(Count)}, "errors": report.errors,
-        "notes": list(report.notes.values()), "never_carried": NEVER_CARRIED,
-    })  # fmt: skip
+    print_json(
+        {
+            "is_complete": not report.errors,
+            "is_dry_run": options.dry_run,
+            "last_complete_pass": last_complete,
+            "counts": {name: report.counts[name] for name in get_args(Count)},
+            "errors": report.errors,
+            "notes": list(report.notes.values()),
+            "never_carried": NEVER_CARRIED,
+        }
+    )
 
 
 def _print_text(report: Report, options: Options, last_complete: str | None) -> None:

@@ -26,31 +26,43 @@ ConfigOption = Annotated[
 DataOption = Annotated[
     Path | None,
     typer.Option(
-        "--data", metavar="DIRECTORY", parser=directory_path,
+        "--data",
+        metavar="DIRECTORY",
+        parser=directory_path,
         help="Directory for the node's data and secrets. Default without --config: DYNAFS_DATA.",
     ),
-]  # fmt: skip
+]
 DisksOption = Annotated[
     list[Path] | None,
     typer.Option(
-        "--data", metavar="DIRECTORY", parser=directory_path,
+        "--data",
+        metavar="DIRECTORY",
+        parser=directory_path,
         help="Directory for data and secrets; repeat it for each disk. Default without --config: DYNAFS_DATA.",
     ),
-]  # fmt: skip
+]
 NodesOption = Annotated[
     int,
     typer.Option(
-        "--nodes-per-disk", metavar="N", envvar="DYNAFS_NODES_PER_DISK", min=1, max=MACHINE_NODES_MAX,
+        "--nodes-per-disk",
+        metavar="N",
+        envvar="DYNAFS_NODES_PER_DISK",
+        min=1,
+        max=MACHINE_NODES_MAX,
         help="Run N nodes in each --data, to use more cores.",
     ),
-]  # fmt: skip
+]
 CopiesOption = Annotated[
     int | None,
     typer.Option(
-        "--copies", metavar="N", envvar="DYNAFS_COPIES", min=1, max=COPIES_MAX,
+        "--copies",
+        metavar="N",
+        envvar="DYNAFS_COPIES",
+        min=1,
+        max=COPIES_MAX,
         help="With --data: copies of every file in a new cluster, on as many disks. Default: one per disk, up to 3.",
     ),
-]  # fmt: skip
+]
 InsecureOption = Annotated[
     bool, typer.Option("--insecure", help="Allow a public address without a token or without TLS.")
 ]
@@ -67,24 +79,32 @@ ListenOption = Annotated[
 OffsetOption = Annotated[
     int,
     typer.Option(
-        "--port-offset", metavar="N", envvar="DYNAFS_PORT_OFFSET", min=0, max=PORT_OFFSET_MAX,
+        "--port-offset",
+        metavar="N",
+        envvar="DYNAFS_PORT_OFFSET",
+        min=0,
+        max=PORT_OFFSET_MAX,
         help="With --data: add N to the ports 8080 (HTTP), 8480 (S3), 7400 (peers) and 7500 (gossip).",
     ),
-]  # fmt: skip
+]
 AdvertiseOption = Annotated[
     str,
     typer.Option(
-        "--advertise", metavar="HOST", envvar="DYNAFS_ADVERTISE",
+        "--advertise",
+        metavar="HOST",
+        envvar="DYNAFS_ADVERTISE",
         help="With --data: where other machines reach this one. Opens all ports, with HTTPS; remembered.",
     ),
-]  # fmt: skip
+]
 JoinOption = Annotated[
     str | None,
     typer.Option(
-        "--join", metavar="TOKEN", envvar="DYNAFS_JOIN_TOKEN",
+        "--join",
+        metavar="TOKEN",
+        envvar="DYNAFS_JOIN_TOKEN",
         help="With --data: join the cluster that issued this token (dynafs join-token); @FILE reads it from a file.",
     ),
-]  # fmt: skip
+]
 SetOption = Annotated[
     list[str] | None, typer.Option("--set", metavar="SECTION.FIELD=VALUE", help="Override a setting; repeatable.")
 ]
@@ -96,10 +116,19 @@ def _directories(context: typer.Context, config: Path | None) -> list[Path]:
 
 
 def launch_of(
-    context: typer.Context, data: Path | None, config: Path | None, assignments: list[str] | None = None,
-    name: str = "", listen: str = "", port_offset: int = 0, plain_http: bool = False, insecure: bool = False,
-    advertise: str = "", join: str | None = None, copies: int | None = None,
-) -> "Launch":  # fmt: skip
+    context: typer.Context,
+    data: Path | None,
+    config: Path | None,
+    assignments: list[str] | None = None,
+    name: str = "",
+    listen: str = "",
+    port_offset: int = 0,
+    plain_http: bool = False,
+    insecure: bool = False,
+    advertise: str = "",
+    join: str | None = None,
+    copies: int | None = None,
+) -> "Launch":
     """Return the launch for a command's options; exit if they do not fit together."""
     from dynafs.cli.nodes.launch import Launch  # noqa: PLC0415
 
@@ -161,9 +190,19 @@ def serve(
     data = data or _directories(context, config)
     first = next(iter(data), None)
     launch = launch_of(
-        context, first, config, assignments, name, listen, port_offset, plain_http, insecure, advertise, join,
+        context,
+        first,
+        config,
+        assignments,
+        name,
+        listen,
+        port_offset,
+        plain_http,
+        insecure,
+        advertise,
+        join,
         copies,
-    )  # fmt: skip
+    )
     if check:
         run_check(launch, data, nodes_per_disk, with_peers=True, as_json=as_json)
     elif as_json:
@@ -203,9 +242,19 @@ def check_config(
     data = data or _directories(context, file or config)
     first = next(iter(data), None)
     launch = launch_of(
-        context, first, file or config, assignments, name, listen, port_offset, plain_http, insecure, advertise, join,
+        context,
+        first,
+        file or config,
+        assignments,
+        name,
+        listen,
+        port_offset,
+        plain_http,
+        insecure,
+        advertise,
+        join,
         copies,
-    )  # fmt: skip
+    )
     run_check(launch, data, nodes_per_disk, with_peers=False, as_json=as_json)
 
 

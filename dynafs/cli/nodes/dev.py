@@ -80,9 +80,13 @@ async def _start(config: Path, log: Path) -> asyncio.subprocess.Process:
     log_fd = os.open(log, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
     try:
         return await asyncio.create_subprocess_exec(
-            *own_command("serve", "--config", str(config)), env=own_environment(),
-            stdin=asyncio.subprocess.DEVNULL, stdout=log_fd, stderr=log_fd, start_new_session=True,
-        )  # fmt: skip
+            *own_command("serve", "--config", str(config)),
+            env=own_environment(),
+            stdin=asyncio.subprocess.DEVNULL,
+            stdout=log_fd,
+            stderr=log_fd,
+            start_new_session=True,
+        )
     finally:
         os.close(log_fd)
 

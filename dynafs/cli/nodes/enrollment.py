@@ -81,10 +81,12 @@ class Enrollment:
         write_durably(managed.data / CA_KEY_FILE, grant.authority)
         managed.write_json(JOIN_FILE, token.id)
         (managed.path / ACCESS_KEY_FILE).unlink(missing_ok=True)  # of an interrupted start as a founder
-        managed.keep({
-            "node": {"name": node.name, "advertise": split_address(node.advertise)[0]},
-            "cluster": {**grant.cluster, "id": grant.cluster_id, "seeds": grant.seeds},
-        })  # fmt: skip
+        managed.keep(
+            {
+                "node": {"name": node.name, "advertise": split_address(node.advertise)[0]},
+                "cluster": {**grant.cluster, "id": grant.cluster_id, "seeds": grant.seeds},
+            }
+        )
 
     @property
     def _has_cluster(self) -> bool:

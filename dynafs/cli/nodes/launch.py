@@ -81,9 +81,11 @@ class Launch(msgspec.Struct, frozen=True):
         """Return the options of `dynafs serve` for this launch, without the join token and the copies."""
         named = {"data": self.data, "config": self.config, "listen": self.listen, "advertise": self.advertise}
         return [
-            *(f"--{name}={value}" for name, value in named.items() if value), f"--port-offset={self.port_offset}",
-            *(f"--set={one}" for one in self.assignments), *(["--insecure"] if self.is_insecure else []),
-        ]  # fmt: skip
+            *(f"--{name}={value}" for name, value in named.items() if value),
+            f"--port-offset={self.port_offset}",
+            *(f"--set={one}" for one in self.assignments),
+            *(["--insecure"] if self.is_insecure else []),
+        ]
 
     def given(self) -> Settings:
         """Return what --config, variables and options set, without validation and without reading `data`."""

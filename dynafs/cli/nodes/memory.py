@@ -17,15 +17,22 @@ def warn_of_memory_limit(settings: Settings, nodes: int = 1) -> None:
     """Log a warning if so many nodes with these settings may need more memory than this process is allowed."""
     limits, storage = settings.limits, settings.storage
     budgets = (
-        limits.upload_seat_bytes, limits.upload_send_bytes, limits.download_bytes, limits.receive_bytes,
-        storage.cache_size_bytes, storage.write_buffer_size_bytes,
-    )  # fmt: skip
+        limits.upload_seat_bytes,
+        limits.upload_send_bytes,
+        limits.download_bytes,
+        limits.receive_bytes,
+        storage.cache_size_bytes,
+        storage.write_buffer_size_bytes,
+    )
     needed_bytes = nodes * (FIXED_BYTES + sum(budgets))
     if (limit_bytes := min(_limits_bytes(), default=needed_bytes)) < needed_bytes:
         get_logger().warning(
-            "node.memory_limit_low", limit=human_size(limit_bytes), needed=human_size(needed_bytes), nodes=nodes,
+            "node.memory_limit_low",
+            limit=human_size(limit_bytes),
+            needed=human_size(needed_bytes),
+            nodes=nodes,
             next="raise the limit, run fewer nodes, or lower the budgets in [limits]",
-        )  # fmt: skip
+        )
 
 
 def _limits_bytes() -> Iterator[int]:

@@ -80,18 +80,22 @@ class Seat(msgspec.Struct, frozen=True):
         Node 1 keeps the peer ports of a single node, which can therefore grow into a machine.
         """
         node, shift = machine.node, self.number - 1
-        tables = merged({
-            "node": {
-                "machine": self.roster.machine, "disk": self.volume.disk, "listen": _shifted(node.listen, shift),
-                "advertise": _shifted(node.advertise, shift),
-                "gossip_port": node.gossip_port and node.gossip_port + shift,
-            },
-            "http": {
-                "shared_listen": machine.http.shared_listen or machine.http.listen,
-                "listen": _shifted(machine.http.listen, self.number),
-            },
-            "s3": {"shared_listen": machine.s3.shared_listen or machine.s3.listen, "listen": ""},
-        })  # fmt: skip
+        tables = merged(
+            {
+                "node": {
+                    "machine": self.roster.machine,
+                    "disk": self.volume.disk,
+                    "listen": _shifted(node.listen, shift),
+                    "advertise": _shifted(node.advertise, shift),
+                    "gossip_port": node.gossip_port and node.gossip_port + shift,
+                },
+                "http": {
+                    "shared_listen": machine.http.shared_listen or machine.http.listen,
+                    "listen": _shifted(machine.http.listen, self.number),
+                },
+                "s3": {"shared_listen": machine.s3.shared_listen or machine.s3.listen, "listen": ""},
+            }
+        )
         if not machine.cluster.members:
             # They find each other even if the machine's address has changed.
             firsts = [first for first, one in self.roster.volumes.items() if one.path and first != self.number]

@@ -27,10 +27,13 @@ SavedKeyOption = Annotated[
 ]
 _SAVE = "Save a copy of the master key away from the nodes: without it, all encrypted files are lost."
 _STATES = {
-    "ok": "has master key {}", "missing": "has no master key", "wrong": "has the wrong master key, {}",
-    "keyless": "is keyless by its settings", "down": "does not answer",
+    "ok": "has master key {}",
+    "missing": "has no master key",
+    "wrong": "has the wrong master key, {}",
+    "keyless": "is keyless by its settings",
+    "down": "does not answer",
     "rotating": "has the new master key {}, and needs the previous one until `dynafs encryption rotate`",
-}  # fmt: skip
+}
 
 
 @encryption_app.command("new-key")

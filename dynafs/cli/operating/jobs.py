@@ -153,9 +153,16 @@ def _print_table(rows: Iterable[JobStatus]) -> None:
         state = "paused" if job.is_paused else job.state
         rate, limit = (f"{human_size(one)}/s" if one else "" for one in (job.bytes_per_s, job.bytes_per_s_max))
         table.add_row(
-            job.name, state, str(job.runs), str(job.items), str(job.mended), str(job.queued),
-            rate, "none" if job.bytes_per_s_max == BYTES_PER_S_MAX else limit, f"{job.share:.0%}",
-        )  # fmt: skip
+            job.name,
+            state,
+            str(job.runs),
+            str(job.items),
+            str(job.mended),
+            str(job.queued),
+            rate,
+            "none" if job.bytes_per_s_max == BYTES_PER_S_MAX else limit,
+            f"{job.share:.0%}",
+        )
     out.print(table)
     for job in jobs:
         if job.progress is not None:

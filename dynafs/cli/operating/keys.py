@@ -88,11 +88,14 @@ def create(
     made = _report_made(
         connection,
         lambda client: client.make_key(
-            name, grants=grants, rights=parse_cluster_rights(cluster) if cluster else (),
-            expires_unix_ms=_end_unix_ms(expires or "never", "--expires"), key_id=key_id,
+            name,
+            grants=grants,
+            rights=parse_cluster_rights(cluster) if cluster else (),
+            expires_unix_ms=_end_unix_ms(expires or "never", "--expires"),
+            key_id=key_id,
         ),
         for_s3=for_s3,
-    )  # fmt: skip
+    )
     connection.talk(lambda client: warn_of_given(client, AccessKey(id=made.key.id, grants=made.key.grants)))
 
 

@@ -25,10 +25,12 @@ async def preflight(client: DynafsClient, members: list[MemberStatus] | None = N
     """Check these members, or all, and report on standard error. Raises RestartRefused with all their problems."""
     release = await client.node_version()
     if release == FIRST_RELEASE:
-        raise RestartRefused([
-            f"the nodes run dynafs {release}, whose wire version 2 no later release speaks",
-            "stop all nodes, then start them with the new version: see dynafs/docs/reference/upgrade-notes.md",
-        ])  # fmt: skip
+        raise RestartRefused(
+            [
+                f"the nodes run dynafs {release}, whose wire version 2 no later release speaks",
+                "stop all nodes, then start them with the new version: see dynafs/docs/reference/upgrade-notes.md",
+            ]
+        )
     checks: list[RestartCheck] = []
 
     async def check(member: MemberStatus) -> None:

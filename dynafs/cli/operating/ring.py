@@ -51,9 +51,19 @@ def _round_trip(nodes: Iterable[MemberStatus]) -> str:
 
 def _print_machines(machines: list[MachineStatus], nodes: list[MemberStatus]) -> None:
     table = Table(
-        "machine", "state", "zone", "nodes", "disks", "share", "used", "free", "size", "rtt",
-        box=None, pad_edge=False,
-    )  # fmt: skip
+        "machine",
+        "state",
+        "zone",
+        "nodes",
+        "disks",
+        "share",
+        "used",
+        "free",
+        "size",
+        "rtt",
+        box=None,
+        pad_edge=False,
+    )
     for one in machines:
         is_down = one.down == one.nodes
         state = "down" if is_down else "drained" if one.is_draining else "degraded" if one.down else "up"
@@ -79,16 +89,33 @@ def _print_machines(machines: list[MachineStatus], nodes: list[MemberStatus]) ->
 
 def _print_nodes(nodes: list[MemberStatus]) -> None:
     table = Table(
-        "node", "state", "zone", "weight", "copies", "share", "stored", "epoch", "clock", "dead", "rtt",
-        box=None, pad_edge=False,
-    )  # fmt: skip
+        "node",
+        "state",
+        "zone",
+        "weight",
+        "copies",
+        "share",
+        "stored",
+        "epoch",
+        "clock",
+        "dead",
+        "rtt",
+        box=None,
+        pad_edge=False,
+    )
     for node in nodes:
         dead = "?" if node.dead_bytes is None else human_size(node.dead_bytes)
         reported = (human_size(node.bytes), str(node.epoch), f"{node.clock_offset_ms:+d} ms", dead)
         table.add_row(
-            node.node, _state_in_words(node.state), node.zone, f"{node.weight:g}", str(node.partitions),
-            f"{node.share:.1%}", *(("?",) * len(reported) if node.problem else reported), _round_trip([node]),
-        )  # fmt: skip
+            node.node,
+            _state_in_words(node.state),
+            node.zone,
+            f"{node.weight:g}",
+            str(node.partitions),
+            f"{node.share:.1%}",
+            *(("?",) * len(reported) if node.problem else reported),
+            _round_trip([node]),
+        )
     out.print(table)
 
 

@@ -39,10 +39,13 @@ NewNodeArgument = Annotated[str, typer.Argument(metavar="NODE", help="A new node
 ZoneOption = Annotated[
     str,
     typer.Option(
-        "--zone", metavar="ZONE", help="Its failure domain; default: what its settings say.", show_default=False,
+        "--zone",
+        metavar="ZONE",
+        help="Its failure domain; default: what its settings say.",
+        show_default=False,
         callback=optional_zone_callback,
     ),
-]  # fmt: skip
+]
 WeightOption = Annotated[
     float,
     typer.Option(
@@ -52,10 +55,13 @@ WeightOption = Annotated[
 AddressOption = Annotated[
     str,
     typer.Option(
-        "--address", metavar="HOST:PORT", help="Its address for peers; default: what it reports once it runs.",
-        show_default=False, callback=optional_address_callback,
+        "--address",
+        metavar="HOST:PORT",
+        help="Its address for peers; default: what it reports once it runs.",
+        show_default=False,
+        callback=optional_address_callback,
     ),
-]  # fmt: skip
+]
 
 
 def add_staging_commands(app: typer.Typer) -> None:
@@ -224,11 +230,15 @@ def _print_nodes(found: RingPlan) -> None:
     table = Table("node", "zone", "weight", "copies", *slots, "to fetch", box=None, pad_edge=False)
     for node in found.nodes:
         table.add_row(
-            node.node, node.zone, f"{node.weight:g}", f"{node.before} -> {node.after}",
+            node.node,
+            node.zone,
+            f"{node.weight:g}",
+            f"{node.before} -> {node.after}",
             *([f"{node.slots_before} -> {node.slots_after}"] if slots else ()),
-            f"{node.incoming} copies, {human_size(node.incoming_bytes)}" if node.incoming
+            f"{node.incoming} copies, {human_size(node.incoming_bytes)}"
+            if node.incoming
             else human_size(node.incoming_bytes),
-        )  # fmt: skip
+        )
     out.print(table)
 
 

@@ -110,9 +110,13 @@ class Connection:
             socket_factory=_probed_socket,
         )
         self._session = aiohttp.ClientSession(
-            headers={"Accept-Encoding": "identity"}, timeout=timeout, auto_decompress=False, connector=connector,
-            max_headers=HEADERS_MAX, max_field_size=HEADER_SIZE_BYTES_MAX,
-        )  # fmt: skip
+            headers={"Accept-Encoding": "identity"},
+            timeout=timeout,
+            auto_decompress=False,
+            connector=connector,
+            max_headers=HEADERS_MAX,
+            max_field_size=HEADER_SIZE_BYTES_MAX,
+        )
         # aiohttp repeats a PUT or DELETE when the connection breaks. A write with an unknown outcome must not be sent
         # twice: the second could undo what others wrote in between. There is no public switch; a test guards this one.
         self._session._retry_connection = False  # noqa: SLF001
@@ -194,9 +198,13 @@ class Connection:
             async with watch.deadline:
                 body = watch.sending(request.data()) if callable(request.data) else request.data
                 response = await session.request(
-                    request.method, URL(base + request.target, encoded=True), data=body, headers=request.headers,
-                    allow_redirects=False, timeout=timeout,
-                )  # fmt: skip
+                    request.method,
+                    URL(base + request.target, encoded=True),
+                    data=body,
+                    headers=request.headers,
+                    allow_redirects=False,
+                    timeout=timeout,
+                )
         except aiohttp.ClientResponseError as error:
             raise AnswerUnexpected(f"{base} does not speak HTTP; is it a dynafs node?", url=base) from error
         except UnicodeError as error:
@@ -243,8 +251,9 @@ class Connection:
         what = f"{response.method} {response.url.raw_path}"
         return AnswerUnexpected(
             f"unexpected response from {self.base_of(response)} to {what}: {reason}{hint or '; is it a dynafs node?'}",
-            url=self.base_of(response), status=response.status,
-        )  # fmt: skip
+            url=self.base_of(response),
+            status=response.status,
+        )
 
     async def _error_of(self, response: aiohttp.ClientResponse) -> DynafsError:
         """Return the error that an unexpected status stands for."""

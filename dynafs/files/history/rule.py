@@ -129,11 +129,16 @@ class Rule:
         note = Note(before.null_id, is_removed=True) if is_null and before.null_id else None
         number = before.revision
         history = History(
-            number, number, is_null, not draft.is_file, lock,
+            number,
+            number,
+            is_null,
+            not draft.is_file,
+            lock,
             older=max(before.older + head.is_version - (note is not None), 0),
             null_id=internal_id(number, draft.upload_id) if is_null else before.null_id,
-            note=note, first=before.first or number,
-        )  # fmt: skip
+            note=note,
+            first=before.first or number,
+        )
         version, is_kept = replace(draft, history=history), head.is_version and not (is_null and before.is_null)
         return Step(version, version, row_of(head) if is_kept else None)
 
@@ -158,9 +163,11 @@ class Rule:
         row_id, before = target.internal_id, self._next
         # The current version may have a row, too: from an overwrite that failed, or from when it was noncurrent.
         history = replace(
-            before, older=max(before.older - 1, 0), note=Note(row_id, is_removed=True),
+            before,
+            older=max(before.older - 1, 0),
+            note=Note(row_id, is_removed=True),
             null_id="" if before.null_id == row_id else before.null_id,
-        )  # fmt: skip
+        )
         if not self._is_current(target):
             return Step(replace(self._head, history=history), target)
         if successor is None:

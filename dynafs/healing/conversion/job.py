@@ -41,9 +41,16 @@ class Conversion:
     """Gives one node's chunks the form that the ring asks for. Until a code is first used, it never runs by itself."""
 
     def __init__(
-        self, cluster: Cluster, consensus: RingConsensus, store: Store, pieces: PieceConverter, window: Window,
-        compactor: Compactor, jobs: JobRegistry, settings: HealingSettings,
-    ) -> None:  # fmt: skip
+        self,
+        cluster: Cluster,
+        consensus: RingConsensus,
+        store: Store,
+        pieces: PieceConverter,
+        window: Window,
+        compactor: Compactor,
+        jobs: JobRegistry,
+        settings: HealingSettings,
+    ) -> None:
         self._cluster, self._consensus, self._store, self._pieces = cluster, consensus, store, pieces
         self._window, self._compactor, self._settings = window, compactor, settings
         self.job = jobs.add("conversion", self._run, None, UNLIMITED)

@@ -105,10 +105,15 @@ class AuditLog:
         """Add the line of a request, if it gets one."""
         if request.method not in READ_METHODS or is_refusal(status, error):
             sent = Sent(
-                request.request_id, request.get(CALLER), request.client.address, request.method,
-                request.raw_path.partition("?")[0], request.content.total_bytes, request.get(DETAILS),
+                request.request_id,
+                request.get(CALLER),
+                request.client.address,
+                request.method,
+                request.raw_path.partition("?")[0],
+                request.content.total_bytes,
+                request.get(DETAILS),
                 request.get(SUBJECT),
-            )  # fmt: skip
+            )
             self.add_line(sent, status, error)
 
     def add_line(self, sent: Sent, status: int, error: DynafsError | None = None) -> None:
@@ -127,11 +132,23 @@ class AuditLog:
                     return
                 suppressed = admitted
         entry = AuditEntry(
-            datetime.now(UTC), sent.request_id, "" if sent.caller is None else sent.caller.key.id, sent.address,
-            sent.method, _loggable(sent.path), status, sent.size_bytes, "" if error is None else error.code,
-            _without_secrets(sent.details), suppressed, subject.operation, _loggable(subject.bucket),
-            _loggable(subject.file), _loggable(subject.source), subject.deleted,
-        )  # fmt: skip
+            datetime.now(UTC),
+            sent.request_id,
+            "" if sent.caller is None else sent.caller.key.id,
+            sent.address,
+            sent.method,
+            _loggable(sent.path),
+            status,
+            sent.size_bytes,
+            "" if error is None else error.code,
+            _without_secrets(sent.details),
+            suppressed,
+            subject.operation,
+            _loggable(subject.bucket),
+            _loggable(subject.file),
+            _loggable(subject.source),
+            subject.deleted,
+        )
         if sent.caller is not None and isinstance(sent.caller.key, SessionKey):
             session = sent.caller.key.session
             entry.session, entry.session_name = session.id, session.terms.name

@@ -29,9 +29,16 @@ REQUEST_TAG, METADATA = "s3:requestobjecttag", "s3:x-amz-meta-"
 LOCK = "s3:object-lock-"
 #: What the beginning of a multipart upload settles for all its steps.
 SETTLED = (
-    REQUEST_TAG, LOCK, DIRECTIVE, "s3:x-amz-acl", "s3:x-amz-grant-", "s3:x-amz-server-side-", "s3:x-amz-storage-class",
-    "s3:x-amz-website-", METADATA,
-)  # fmt: skip
+    REQUEST_TAG,
+    LOCK,
+    DIRECTIVE,
+    "s3:x-amz-acl",
+    "s3:x-amz-grant-",
+    "s3:x-amz-server-side-",
+    "s3:x-amz-storage-class",
+    "s3:x-amz-website-",
+    METADATA,
+)
 #: Describes the steps of a multipart upload that precede its completion.
 NO_CREATION: Facts = {CREATES_FILE: ("false",)}
 

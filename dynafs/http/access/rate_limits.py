@@ -56,12 +56,14 @@ class RateLimits:
     def __init__(self, settings: HttpSettings) -> None:
         address, key = "requests of this address", "requests with this key"
         self._requests = (
-            Rate(address, settings.requests_per_s_per_address_max), Rate(key, settings.requests_per_s_per_key_max),
-        )  # fmt: skip
+            Rate(address, settings.requests_per_s_per_address_max),
+            Rate(key, settings.requests_per_s_per_key_max),
+        )
         address, key = "bytes of this address", "bytes with this key"
         self._bytes = (
-            Rate(address, settings.bytes_per_s_per_address_max), Rate(key, settings.bytes_per_s_per_key_max),
-        )  # fmt: skip
+            Rate(address, settings.bytes_per_s_per_address_max),
+            Rate(key, settings.bytes_per_s_per_key_max),
+        )
         #: whether there is any limit
         self.is_on = any(rate.per_s for rate in (*self._requests, *self._bytes))
 

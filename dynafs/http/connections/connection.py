@@ -47,15 +47,38 @@ class ClientConnection(web.RequestHandler):
     """One accepted connection."""
 
     __slots__ = (
-        "_end", "_events", "_handshake", "_head_size_bytes", "_header_timer", "_is_admitted", "_is_busy", "_is_cut",
-        "_is_ending", "_is_half_closed", "_limits", "_next_id", "_payload", "_settings", "_size_bytes_max", "_socket",
-        "_stall_timer", "_unread_size_bytes", "address", "has_large_headers", "tls_version",
-    )  # fmt: skip
+        "_end",
+        "_events",
+        "_handshake",
+        "_head_size_bytes",
+        "_header_timer",
+        "_is_admitted",
+        "_is_busy",
+        "_is_cut",
+        "_is_ending",
+        "_is_half_closed",
+        "_limits",
+        "_next_id",
+        "_payload",
+        "_settings",
+        "_size_bytes_max",
+        "_socket",
+        "_stall_timer",
+        "_unread_size_bytes",
+        "address",
+        "has_large_headers",
+        "tls_version",
+    )
 
     def __init__(
-        self, server: web.Server, limits: ConnectionLimits, events: ConnectionEvents, settings: HttpSettings,
-        next_id: Callable[[], str], **options: Any,
-    ) -> None:  # fmt: skip
+        self,
+        server: web.Server,
+        limits: ConnectionLimits,
+        events: ConnectionEvents,
+        settings: HttpSettings,
+        next_id: Callable[[], str],
+        **options: Any,
+    ) -> None:
         """next_id: returns an id for a response. options: of aiohttp's RequestHandler."""
         super().__init__(server, **options)
         self._limits, self._events, self._settings, self._next_id = limits, events, settings, next_id
@@ -133,10 +156,15 @@ class ClientConnection(web.RequestHandler):
         self._stop_timers()
         status, own_fields, body = self._rendered(error)
         fields = {
-            **own_fields, **COMMON_HEADERS, "Content-Security-Policy": DEFAULT_CONTENT_SECURITY_POLICY,
-            REQUEST_ID: self._next_id(), "Date": formatdate(usegmt=True), "Content-Length": str(len(body)),
-            "Connection": "close", **(headers or {}),
-        }  # fmt: skip
+            **own_fields,
+            **COMMON_HEADERS,
+            "Content-Security-Policy": DEFAULT_CONTENT_SECURITY_POLICY,
+            REQUEST_ID: self._next_id(),
+            "Date": formatdate(usegmt=True),
+            "Content-Length": str(len(body)),
+            "Connection": "close",
+            **(headers or {}),
+        }
         head = f"HTTP/1.1 {status} {HTTPStatus(status).phrase}\r\n" + "".join(
             f"{n}: {v}\r\n" for n, v in fields.items()
         )

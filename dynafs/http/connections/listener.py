@@ -70,9 +70,14 @@ class Listener:
     """The ports of one API."""
 
     def __init__(
-        self, handler: Handler, make_request: RequestFactory, connect: Connect, certificate: ServerCertificate | None,
-        handshake_timeout_s: float, shutdown_s: float,
-    ) -> None:  # fmt: skip
+        self,
+        handler: Handler,
+        make_request: RequestFactory,
+        connect: Connect,
+        certificate: ServerCertificate | None,
+        handshake_timeout_s: float,
+        shutdown_s: float,
+    ) -> None:
         """certificate: None without TLS. shutdown_s: for requests under way."""
         self._server = _Server(handler, make_request, connect)
         self._runner = web.ServerRunner(self._server, shutdown_timeout=shutdown_s)
@@ -150,13 +155,20 @@ def connecting(
 ) -> Connect:
     """Return what makes connections of a kind, within the node's limits."""
     return partial(
-        kind, limits=limits, events=events, settings=settings, next_id=requests.next_id, access_log=None,
-        auto_decompress=False, keepalive_timeout=settings.idle_timeout_s,
+        kind,
+        limits=limits,
+        events=events,
+        settings=settings,
+        next_id=requests.next_id,
+        access_log=None,
+        auto_decompress=False,
+        keepalive_timeout=settings.idle_timeout_s,
         max_line_size=settings.header_size_bytes_max,
         # The limits differ, so that the parser's error shows which of the two was exceeded.
         max_field_size=settings.header_size_bytes_max + 1,
-        read_bufsize=READ_BUFFER_SIZE_BYTES, lingering_time=LINGER_S,
-    )  # fmt: skip
+        read_bufsize=READ_BUFFER_SIZE_BYTES,
+        lingering_time=LINGER_S,
+    )
 
 
 def request_factory(kind: Callable[..., ClientRequest], requests: RequestLog) -> RequestFactory:

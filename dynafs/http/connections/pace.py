@@ -14,8 +14,17 @@ class Pace:
     many seconds, bytes let it catch up at the least rate, and it is never ahead: a burst buys no pause.
     """
 
-    __slots__ = ("_lag_s", "_rate_bytes_per_s", "_since_s", "_stall_timeout_s", "_timeout", "_waited_s", "_window_s",
-                 "address", "is_cut")  # fmt: skip
+    __slots__ = (
+        "_lag_s",
+        "_rate_bytes_per_s",
+        "_since_s",
+        "_stall_timeout_s",
+        "_timeout",
+        "_waited_s",
+        "_window_s",
+        "address",
+        "is_cut",
+    )
 
     def __init__(self, address: str, settings: HttpSettings) -> None:
         """address: of the client, without its port."""

@@ -155,14 +155,24 @@ class BucketRoutes:
                 versioning = await self._versioning(name)
                 settings = await services.bucket_settings.shown(name)
                 access_rules = rules_of(name, settings)
-                found.append(Bucket(
-                    name, services.buckets.in_effect(policy), quota, files, size_bytes, lifecycle, public,
-                    versioning.status, versioning.object_lock,
-                    has_public_folders=bool(everyone and everyone.folders_in(name)),
-                    has_public_policy=admits_visitors(name, access_rules), has_deny=access_rules.has_deny,
-                    has_public_files=access_rules.has_public_files,
-                    website_urls=self._sites.urls(name) if WEBSITE in settings else UNSET,
-                ))  # fmt: skip
+                found.append(
+                    Bucket(
+                        name,
+                        services.buckets.in_effect(policy),
+                        quota,
+                        files,
+                        size_bytes,
+                        lifecycle,
+                        public,
+                        versioning.status,
+                        versioning.object_lock,
+                        has_public_folders=bool(everyone and everyone.folders_in(name)),
+                        has_public_policy=admits_visitors(name, access_rules),
+                        has_deny=access_rules.has_deny,
+                        has_public_files=access_rules.has_public_files,
+                        website_urls=self._sites.urls(name) if WEBSITE in settings else UNSET,
+                    )
+                )
             elif not isinstance(policy, NotFound):
                 raise policy
         return found

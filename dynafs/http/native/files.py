@@ -80,10 +80,14 @@ class FileRoutes:
         """Return the fields and the body of the response for a stored file. session: of the request."""
         version = written.receipt.version
         fields = {
-            "Content-Type": "application/json", "ETag": f'"{version.etag}"', VERSION: version.client_stamp,
-            **owners_header(self._services, name), "Location": file_url(name), **version_id_field(version),
+            "Content-Type": "application/json",
+            "ETag": f'"{version.etag}"',
+            VERSION: version.client_stamp,
+            **owners_header(self._services, name),
+            "Location": file_url(name),
+            **version_id_field(version),
             **session_field(session, name, version.stamp, is_available=written.is_available),
-        }  # fmt: skip
+        }
         return fields, msgspec.json.encode(stored_file(name, written.receipt)) + b"\n"
 
     async def get(self, call: Call[FileName, ReadQuery, None]) -> web.StreamResponse:
@@ -151,10 +155,15 @@ class FileRoutes:
         written = await services.gateway.delete(write)
         subject_of(call.request).deleted.append(str(name))
         version = written.receipt.version
-        return ReadyResponse(204, {
-            VERSION: version.client_stamp, **owners_header(services, name), **version_id_field(version),
-            **session_field(session, name, version.stamp, is_available=written.is_available),
-        })  # fmt: skip
+        return ReadyResponse(
+            204,
+            {
+                VERSION: version.client_stamp,
+                **owners_header(services, name),
+                **version_id_field(version),
+                **session_field(session, name, version.stamp, is_available=written.is_available),
+            },
+        )
 
 
 def _chosen(name: FileName, record: Record, text: str | None) -> Version:

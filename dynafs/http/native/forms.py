@@ -37,10 +37,19 @@ from dynafs.wire.session_token import OwnWrite
 _OF_ONE_FILE = {
     name.lower(): name
     for name in (
-        "Content-MD5", "Repr-Digest", "Content-Digest", "Digest", "X-Content-Blake3", "Content-Range", CONTEXT,
-        "Content-Disposition", "Content-Language", "Expires", ENCRYPTION,
+        "Content-MD5",
+        "Repr-Digest",
+        "Content-Digest",
+        "Digest",
+        "X-Content-Blake3",
+        "Content-Range",
+        CONTEXT,
+        "Content-Disposition",
+        "Content-Language",
+        "Expires",
+        ENCRYPTION,
     )
-}  # fmt: skip
+}
 #: Transfer encodings that leave the bytes as they are; others have no place in HTTP (RFC 7578 section 4.7).
 _PLAIN_ENCODINGS = ("binary", "8bit", "7bit", "identity")
 

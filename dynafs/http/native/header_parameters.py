@@ -34,10 +34,11 @@ SPEC_FORMATS = (
 #: Of writes that may be repeated.
 REPEATABLE = (
     HeaderField(
-        FIELD, "with the same value within a day, the same request takes effect once and gets the same result",
+        FIELD,
+        "with the same value within a day, the same request takes effect once and gets the same result",
         {"type": "string", "pattern": rf"^[!#-\[\]-~]{{1,{KEY_LENGTH_MAX}}}$"},
     ),
-)  # fmt: skip
+)
 RANGE = (
     HeaderField("Range", f"bytes; at most {RANGE_COUNT_MAX} ranges", _TEXT),
     HeaderField("If-Range", "the whole unless it is the ETag", _TEXT),
@@ -50,7 +51,8 @@ STORED = tuple(
 #: The examples are of an empty body. An empty list is as good as no field (RFC 9110 section 5.6.1).
 DIGESTS = tuple(
     HeaderField(
-        name, "digest of the body; 422 when it does not match",
+        name,
+        "digest of the body; 422 when it does not match",
         {"type": "string", "format": "digest", "pattern": f"^{pattern}$", "examples": [example]},
     )
     for name, pattern, example in (
@@ -60,4 +62,4 @@ DIGESTS = tuple(
         ("Repr-Digest", f"(sha-256=:{_SHA256}:)?", f"sha-256=:{_EMPTY_SHA256}:"),
         ("X-Content-Blake3", "[0-9a-fA-F]{64}", "af1349b9f5f9a1a6a0404dea36dcc9499bcb25c9adc112b7cc9a93cae41f3262"),
     )
-)  # fmt: skip
+)

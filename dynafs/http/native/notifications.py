@@ -45,10 +45,19 @@ class NotificationRoutes:
 
 def _message(event: Event) -> bytes:
     shown = FileEvent(
-        event.name, event.bucket, event.path, event.unix_ms, f"{event.sequencer:016X}", event.version_id,
-        event.actor.principal, event.actor.address, event.size_bytes if event.is_creation else None, event.etag,
-        event.content_type, event.metadata,
-    )  # fmt: skip
+        event.name,
+        event.bucket,
+        event.path,
+        event.unix_ms,
+        f"{event.sequencer:016X}",
+        event.version_id,
+        event.actor.principal,
+        event.actor.address,
+        event.size_bytes if event.is_creation else None,
+        event.etag,
+        event.content_type,
+        event.metadata,
+    )
     return b"data: %s\n\n" % msgspec.json.encode(shown)
 
 

@@ -41,8 +41,10 @@ PATH_PARAMETERS: Mapping[str, tuple[Any, str]] = {
 _REFERENCE = "#/components/schemas/{name}"
 _BYTES = {"type": "string", "format": "binary"}
 _FORM_SCHEMA = {
-    "type": "object", "required": ["file"], "properties": {"file": {"type": "array", "minItems": 1, "items": _BYTES}},
-}  # fmt: skip
+    "type": "object",
+    "required": ["file"],
+    "properties": {"file": {"type": "array", "minItems": 1, "items": _BYTES}},
+}
 
 
 class _Content(msgspec.Struct, omit_defaults=True):
@@ -107,9 +109,17 @@ def document(routes: Iterable[AnyRoute], limits: Mapping[str, int]) -> msgspec.R
         paths.setdefault(route.path, {})[route.method.lower()] = _operation(route, schemas, limits)
     info = {"title": "dynafs", "version": __version__, "description": "Quorum-replicated file store"}
     security = {"token": {"type": "http", "scheme": "bearer"}}
-    return msgspec.Raw(msgspec.json.encode(_Document(
-        "3.1.0", info, paths, {"schemas": components, "securitySchemes": security}, [{}, {"token": []}],
-    )))  # fmt: skip
+    return msgspec.Raw(
+        msgspec.json.encode(
+            _Document(
+                "3.1.0",
+                info,
+                paths,
+                {"schemas": components, "securitySchemes": security},
+                [{}, {"token": []}],
+            )
+        )
+    )
 
 
 def _body_schemas(routes: Iterable[AnyRoute]) -> tuple[dict[Any, Schema], dict[str, Schema]]:

@@ -189,10 +189,15 @@ def _attributes(wanted: Copy) -> Attributes:
 
 def _shown(wanted: str, session: UploadSession, parts: list[tuple[int, Version]]) -> Upload:
     return Upload(
-        wanted, session.bucket, session.path, session.content_type, session.chunk_size_bytes,
-        session.began_unix_ms + LIFETIME_S * 1000, [_part(number, version) for number, version in parts],
+        wanted,
+        session.bucket,
+        session.path,
+        session.content_type,
+        session.chunk_size_bytes,
+        session.began_unix_ms + LIFETIME_S * 1000,
+        [_part(number, version) for number, version in parts],
         _result(session) if session.result else None,
-    )  # fmt: skip
+    )
 
 
 def _part(number: int, version: Version) -> UploadPart:

@@ -24,9 +24,16 @@ async def write_of(
     seen = context_of(headers, access.services.context_tokens, name)
     condition, creates_bucket = write_condition_of(headers), await access.may_create_bucket(name)
     return Write(
-        name, condition, request, seen, quorum, creates_bucket, recheck=access.permit.recheck, actor=access.actor,
+        name,
+        condition,
+        request,
+        seen,
+        quorum,
+        creates_bucket,
+        recheck=access.permit.recheck,
+        actor=access.actor,
         encryption=encryption_of(headers) if ENCRYPTION in headers else None,
-    )  # fmt: skip
+    )
 
 
 def encryption_of(headers: Headers) -> Encryption | None:

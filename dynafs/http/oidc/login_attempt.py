@@ -34,10 +34,15 @@ class LoginAttempt:
         """Return where the user logs in."""
         challenge = base64.urlsafe_b64encode(sha256(self.verifier.encode()).digest()).decode().rstrip("=")
         query = {
-            "response_type": "code", "client_id": provider.client_id, "redirect_uri": self.redirect_uri,
-            "scope": " ".join(dict.fromkeys(("openid", *provider.scopes))), "state": self.state, "nonce": self.nonce,
-            "code_challenge": challenge, "code_challenge_method": "S256",
-        }  # fmt: skip
+            "response_type": "code",
+            "client_id": provider.client_id,
+            "redirect_uri": self.redirect_uri,
+            "scope": " ".join(dict.fromkeys(("openid", *provider.scopes))),
+            "state": self.state,
+            "nonce": self.nonce,
+            "code_challenge": challenge,
+            "code_challenge_method": "S256",
+        }
         return f"{endpoint}{'&' if '?' in endpoint else '?'}{urlencode(query, quote_via=quote)}"
 
     def has_state(self, state: str) -> bool:

@@ -168,9 +168,15 @@ class ProviderClient:
     ) -> T:
         try:
             async with aiohttp.request(
-                "POST" if form else "GET", url, data=form, headers=headers, ssl=self._tls, allow_redirects=False,
-                timeout=aiohttp.ClientTimeout(TIMEOUT_S), proxy=proxy_for(self._outbound, url),
-            ) as response:  # fmt: skip
+                "POST" if form else "GET",
+                url,
+                data=form,
+                headers=headers,
+                ssl=self._tls,
+                allow_redirects=False,
+                timeout=aiohttp.ClientTimeout(TIMEOUT_S),
+                proxy=proxy_for(self._outbound, url),
+            ) as response:
                 if response.status not in ((200, 400, 401) if form else (200,)):
                     advice = _NOT_PUBLIC if response.status in (401, 403) and not (form or headers) else ""
                     raise ProviderUnavailable(

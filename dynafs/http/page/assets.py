@@ -71,8 +71,9 @@ class Page:
         self._assets = _own_assets() if assets is None else assets
         modules = "\n".join(
             f'<link rel="modulepreload" href="{ASSETS_PREFIX}BUILD/{path}">'
-            for path in sorted(self._assets) if path.endswith(".js")
-        )  # fmt: skip
+            for path in sorted(self._assets)
+            if path.endswith(".js")
+        )
         page = self._assets["index.html"].data.replace(MODULES_MARK, modules.encode())
         page = page.replace(BUILD_MARK, self._assets.build.encode())
         pattern, warning = html.escape(S3_BUCKET_PATTERN.pattern), html.escape(NOT_FOR_S3.replace("`", ""))

@@ -27,9 +27,16 @@ class DirectConnection(ClientConnection):
     """One accepted connection."""
 
     __slots__ = (
-        "_direct", "_idle_since_s", "_idle_timer", "_is_between_requests", "_is_closing", "_last_bytes", "_left_count",
-        "_take", "_unparsed",
-    )  # fmt: skip
+        "_direct",
+        "_idle_since_s",
+        "_idle_timer",
+        "_is_between_requests",
+        "_is_closing",
+        "_last_bytes",
+        "_left_count",
+        "_take",
+        "_unparsed",
+    )
 
     def __init__(self, server: web.Server, take: Callable[[bytes], Respond | None], **options: Any) -> None:
         """take: returns what responds to the plain request that some bytes are, None when they are anything else.

@@ -35,9 +35,14 @@ PLAIN_FIELDS = frozenset({
 })  # fmt: skip
 _READ_FIELDS = PLAIN_FIELDS | {"range"}
 _S3_FIELDS = _READ_FIELDS | {
-    "amz-sdk-invocation-id", "amz-sdk-request", "x-amz-checksum-mode", "x-amz-content-sha256", "x-amz-date",
-    "x-amz-security-token", "x-dynafs-exact-values",
-}  # fmt: skip
+    "amz-sdk-invocation-id",
+    "amz-sdk-request",
+    "x-amz-checksum-mode",
+    "x-amz-content-sha256",
+    "x-amz-date",
+    "x-amz-security-token",
+    "x-dynafs-exact-values",
+}
 
 
 class PlainRead(NamedTuple):

@@ -81,10 +81,16 @@ class BucketOperations:
             check_has_acl(settings, "InvalidBucketAclWithObjectOwnership")
         if call.request.body_exists:
             settings |= _settings_in(await call.document(services, "CreateBucketConfiguration"))
-        await _authorize_settings(call, {
-            Action.PUT_BUCKET_ACL: bool(public), Action.PUT_VERSIONING: has_lock, Action.PUT_OBJECT_LOCK: has_lock,
-            Action.PUT_BUCKET_TAGS: TAGS in settings, Action.PUT_OWNERSHIP: bool(given_ownership(call.headers)),
-        })  # fmt: skip
+        await _authorize_settings(
+            call,
+            {
+                Action.PUT_BUCKET_ACL: bool(public),
+                Action.PUT_VERSIONING: has_lock,
+                Action.PUT_OBJECT_LOCK: has_lock,
+                Action.PUT_BUCKET_TAGS: TAGS in settings,
+                Action.PUT_OWNERSHIP: bool(given_ownership(call.headers)),
+            },
+        )
         try:
             await services.buckets.find_open(bucket)
         except NotFound:

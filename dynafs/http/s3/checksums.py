@@ -70,10 +70,13 @@ class _XXHash:
 
 
 _OWN: Mapping[str, Callable[[], Checksum]] = {
-    "crc32": partial(_Crc, zlib.crc32, 4), "crc32c": partial(_Crc, crc32c, 4),
-    "md5": partial(hashlib.md5, usedforsecurity=False), "sha1": partial(hashlib.sha1, usedforsecurity=False),
-    "sha256": hashlib.sha256, "sha512": hashlib.sha512,
-}  # fmt: skip
+    "crc32": partial(_Crc, zlib.crc32, 4),
+    "crc32c": partial(_Crc, crc32c, 4),
+    "md5": partial(hashlib.md5, usedforsecurity=False),
+    "sha1": partial(hashlib.sha1, usedforsecurity=False),
+    "sha256": hashlib.sha256,
+    "sha512": hashlib.sha512,
+}
 
 
 def new_checksum(algorithm: str) -> Checksum:
@@ -103,8 +106,10 @@ def check_type(kind: str, algorithm: str) -> None:
     """Raise S3Error unless files in parts can have this type of checksum. algorithm: in lower case; both may be
     empty."""
     is_possible = {
-        "": True, "FULL_OBJECT": not algorithm or algorithm in LINEAR, "COMPOSITE": algorithm != "crc64nvme",
-    }  # fmt: skip
+        "": True,
+        "FULL_OBJECT": not algorithm or algorithm in LINEAR,
+        "COMPOSITE": algorithm != "crc64nvme",
+    }
     if not is_possible.get(kind, False):
         raise S3Error("InvalidRequest", f"The {kind[:50]} checksum type cannot be used with this algorithm")
 

@@ -11,14 +11,40 @@ from typing import NamedTuple
 from dynafs.http.s3.checksums import SIZES_BYTES
 
 #: Handlers look these up by name. None of them is refused by `unsupported`, or stored as metadata.
-ROUTINE = frozenset({
-    "accept", "accept-encoding", "accept-language", "amz-sdk-invocation-id", "amz-sdk-request", "authorization",
-    "connection", "content-length", "content-md5", "content-type", "date", "expect", "host", "transfer-encoding",
-    "user-agent", "via", "x-amz-checksum-mode", "x-amz-content-sha256", "x-amz-date", "x-amz-decoded-content-length",
-    "x-amz-sdk-checksum-algorithm", "x-amz-trailer", "x-amz-user-agent", "x-forwarded-for", "x-forwarded-host",
-    "x-forwarded-port", "x-forwarded-proto", "x-real-ip", "x-amz-security-token",
-    *(f"x-amz-checksum-{one}" for one in SIZES_BYTES),
-})  # fmt: skip
+ROUTINE = frozenset(
+    {
+        "accept",
+        "accept-encoding",
+        "accept-language",
+        "amz-sdk-invocation-id",
+        "amz-sdk-request",
+        "authorization",
+        "connection",
+        "content-length",
+        "content-md5",
+        "content-type",
+        "date",
+        "expect",
+        "host",
+        "transfer-encoding",
+        "user-agent",
+        "via",
+        "x-amz-checksum-mode",
+        "x-amz-content-sha256",
+        "x-amz-date",
+        "x-amz-decoded-content-length",
+        "x-amz-sdk-checksum-algorithm",
+        "x-amz-trailer",
+        "x-amz-user-agent",
+        "x-forwarded-for",
+        "x-forwarded-host",
+        "x-forwarded-port",
+        "x-forwarded-proto",
+        "x-real-ip",
+        "x-amz-security-token",
+        *(f"x-amz-checksum-{one}" for one in SIZES_BYTES),
+    }
+)
 #: Cached lists of names. The limit of a header section bounds the size of each.
 CACHED_MAX = 64
 

@@ -63,10 +63,13 @@ class ListingQuery(NamedTuple):
     def heading(self, bucket: str, *, is_truncated: bool) -> Mapping[str, Any]:
         """Return the elements that every page of files or versions has."""
         return {
-            "Name": bucket, "Prefix": self.encode(self.prefix), "MaxKeys": self.keys_max,
-            "Delimiter": self.encode(self.delimiter) if self.delimiter else None, "EncodingType": self.encoding,
+            "Name": bucket,
+            "Prefix": self.encode(self.prefix),
+            "MaxKeys": self.keys_max,
+            "Delimiter": self.encode(self.delimiter) if self.delimiter else None,
+            "EncodingType": self.encoding,
             "IsTruncated": is_truncated,
-        }  # fmt: skip
+        }
 
 
 class _Page(NamedTuple):
@@ -95,11 +98,16 @@ class ListingOperations:
         has_next = page.is_truncated and query.delimiter
         # Client libraries decode all fields of this version but the prefix.
         prefix = query.encode(query.prefix) if _CONTROL.search(query.prefix) else query.prefix
-        return xml_response("ListBucketResult", {
-            **query.heading(call.bucket, is_truncated=page.is_truncated),
-            "Prefix": prefix, "Marker": query.encode(marker),
-            "NextMarker": query.encode(page.last) if has_next else None, **_contents(query, page, has_owner=True),
-        })  # fmt: skip
+        return xml_response(
+            "ListBucketResult",
+            {
+                **query.heading(call.bucket, is_truncated=page.is_truncated),
+                "Prefix": prefix,
+                "Marker": query.encode(marker),
+                "NextMarker": query.encode(page.last) if has_next else None,
+                **_contents(query, page, has_owner=True),
+            },
+        )
 
     async def list_objects_v2(self, call: S3Call) -> web.StreamResponse:
         """List files, version 2."""
@@ -110,12 +118,17 @@ class ListingOperations:
         # An empty token stands for the beginning.
         page = await self._page(call, query, _position_in(token) if token else query.position_of(start))
         token_after = _token(query.position_of(page.last)) if page.is_truncated else None
-        return xml_response("ListBucketResult", {
-            **query.heading(call.bucket, is_truncated=page.is_truncated),
-            "KeyCount": len(page.entries), "ContinuationToken": token,
-            "NextContinuationToken": token_after, "StartAfter": query.encode(start) if start else None,
-            **_contents(query, page, has_owner=fields.get("fetch-owner") == "true"),
-        })  # fmt: skip
+        return xml_response(
+            "ListBucketResult",
+            {
+                **query.heading(call.bucket, is_truncated=page.is_truncated),
+                "KeyCount": len(page.entries),
+                "ContinuationToken": token,
+                "NextContinuationToken": token_after,
+                "StartAfter": query.encode(start) if start else None,
+                **_contents(query, page, has_owner=fields.get("fetch-owner") == "true"),
+            },
+        )
 
     async def _page(self, call: S3Call, query: ListingQuery, after: bytes) -> _Page:
         services = self._services
@@ -158,10 +171,15 @@ def _contents(query: ListingQuery, page: _Page, *, has_owner: bool) -> Mapping[s
 def _prefixes(query: ListingQuery, page: _Page) -> Markup:
     """Return an element for every common prefix, rendered here like `_files`."""
     shown = escaped if query.encoding is None else query.encode
-    return Markup("".join([
-        f"<CommonPrefixes><Prefix>{shown(key)}</Prefix></CommonPrefixes>"
-        for key, version in page.entries if version is None
-    ]))  # fmt: skip
+    return Markup(
+        "".join(
+            [
+                f"<CommonPrefixes><Prefix>{shown(key)}</Prefix></CommonPrefixes>"
+                for key, version in page.entries
+                if version is None
+            ]
+        )
+    )
 
 
 def _files(query: ListingQuery, page: _Page, *, has_owner: bool) -> Markup:
@@ -172,12 +190,17 @@ def _files(query: ListingQuery, page: _Page, *, has_owner: bool) -> Markup:
     # Encoded keys have nothing that XML has to escape.
     shown = escaped if query.encoding is None else query.encode
     owner = OWNER_ELEMENT if has_owner else ""
-    return Markup("".join([
-        f"<Contents><Key>{shown(key)}</Key><LastModified>{iso_time(version.modified_ms)}</LastModified>"
-        f"{page.described[key]}<Size>{version.size_bytes}</Size>{owner}"
-        "<StorageClass>STANDARD</StorageClass></Contents>"
-        for key, version in page.entries if version is not None
-    ]))  # fmt: skip
+    return Markup(
+        "".join(
+            [
+                f"<Contents><Key>{shown(key)}</Key><LastModified>{iso_time(version.modified_ms)}</LastModified>"
+                f"{page.described[key]}<Size>{version.size_bytes}</Size>{owner}"
+                "<StorageClass>STANDARD</StorageClass></Contents>"
+                for key, version in page.entries
+                if version is not None
+            ]
+        )
+    )
 
 
 def _token(position: bytes) -> str:

@@ -36,15 +36,39 @@ OVERRIDES = {
     "response-expires": "Expires",
 }
 #: Query fields that are arguments of an operation, unlike subresources, which select one.
-PARAMETERS = frozenset({
-    "bucket-region", "continuation-token", "delimiter", "encoding-type", "fetch-owner", "key-marker", "marker",
-    "max-buckets", "max-keys", "max-parts", "max-uploads", "part-number-marker", "partNumber", "prefix", "start-after",
-    "upload-id-marker", "version-id-marker", "versionId", "x-id", *OVERRIDES,
-})  # fmt: skip
+PARAMETERS = frozenset(
+    {
+        "bucket-region",
+        "continuation-token",
+        "delimiter",
+        "encoding-type",
+        "fetch-owner",
+        "key-marker",
+        "marker",
+        "max-buckets",
+        "max-keys",
+        "max-parts",
+        "max-uploads",
+        "part-number-marker",
+        "partNumber",
+        "prefix",
+        "start-after",
+        "upload-id-marker",
+        "version-id-marker",
+        "versionId",
+        "x-id",
+        *OVERRIDES,
+    }
+)
 V2_PREFIX = "AWS "
 V4_QUERY_FIELDS = (
-    "X-Amz-Algorithm", "X-Amz-Credential", "X-Amz-Date", "X-Amz-Expires", "X-Amz-SignedHeaders", "X-Amz-Signature",
-)  # fmt: skip
+    "X-Amz-Algorithm",
+    "X-Amz-Credential",
+    "X-Amz-Date",
+    "X-Amz-Expires",
+    "X-Amz-SignedHeaders",
+    "X-Amz-Signature",
+)
 #: The presigned URLs of one key differ only in their time and signature.
 QUERY_FIELDS_CACHED_MAX = 64
 _SIGNING = frozenset({*V4_QUERY_FIELDS, "AWSAccessKeyId", "Signature", "Expires"})
@@ -126,9 +150,19 @@ def parse_request(method: str, target: str, headers: Headers, domains: tuple[str
         raw_bucket, _, key = key.partition("/")
         bucket = _name_in(raw_bucket)
     return S3Request(
-        method, path, bucket, _name_in(key), bool(host_bucket), tuple(hosts), query, pairs, headers, frozenset(hoisted),
-        scheme, names,
-    )  # fmt: skip
+        method,
+        path,
+        bucket,
+        _name_in(key),
+        bool(host_bucket),
+        tuple(hosts),
+        query,
+        pairs,
+        headers,
+        frozenset(hoisted),
+        scheme,
+        names,
+    )
 
 
 def _scheme_of(headers: Headers, pairs: Sequence[tuple[str, str]]) -> Scheme:

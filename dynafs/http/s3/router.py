@@ -276,11 +276,26 @@ class S3Router:
 
     def __init__(self, services: Services) -> None:
         parts = (
-            BucketOperations, ListingOperations, ObjectOperations, AttributeOperations, DeletionOperations,
-            MultipartOperations, TaggingOperations, CorsOperations, AclOperations, PolicyOperations,
-            BlockOperations, OwnershipOperations, LifecycleOperations, VersioningOperations, EncryptionOperations,
-            VersionListingOperations, LockOperations, NotificationOperations, WebsiteOperations,
-        )  # fmt: skip
+            BucketOperations,
+            ListingOperations,
+            ObjectOperations,
+            AttributeOperations,
+            DeletionOperations,
+            MultipartOperations,
+            TaggingOperations,
+            CorsOperations,
+            AclOperations,
+            PolicyOperations,
+            BlockOperations,
+            OwnershipOperations,
+            LifecycleOperations,
+            VersioningOperations,
+            EncryptionOperations,
+            VersionListingOperations,
+            LockOperations,
+            NotificationOperations,
+            WebsiteOperations,
+        )
         self._services = services
         owners = {kind.__name__: kind(services) for kind in parts}
         used = {one.handler for one in (*OPERATIONS.values(), *_ON_CONFIGURATIONS.values())}

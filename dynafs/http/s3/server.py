@@ -94,10 +94,13 @@ class S3Server:
         plain = reads(services, own.exchange, own.callers)
         direct = partial(_Connection, take=WholeFiles(services, plain, requests).take)
         self._listener = Listener(
-            self._handle, request_factory(request, requests),
-            connecting(direct, http, requests, own.limits, own.events), own.certificate, http.header_timeout_s,
+            self._handle,
+            request_factory(request, requests),
+            connecting(direct, http, requests, own.limits, own.events),
+            own.certificate,
+            http.header_timeout_s,
             services.settings.timeouts.shutdown_s,
-        )  # fmt: skip
+        )
 
     async def start(self, is_ready: Callable[[], bool]) -> None:
         """Listen. is_ready: whether the node should take clients from a shared port."""

@@ -24,13 +24,17 @@ class VersionListingOperations:
         query, fields = ListingQuery.of(call), call.parsed.query
         key_marker, id_marker = fields.get("key-marker", ""), fields.get("version-id-marker", "")
         page = await self._page(call.bucket, query, key_marker, id_marker)
-        return xml_response("ListVersionsResult", {
-            **query.heading(call.bucket, is_truncated=page.after is not None),
-            "KeyMarker": query.encode(key_marker), "VersionIdMarker": id_marker,
-            **await self._next_markers(call.bucket, query, page.after),
-            "Version": Markup("".join([await self._element(call, query, one) for one in page.versions])),
-            "CommonPrefixes": [{"Prefix": query.encode(prefix)} for prefix in page.prefixes],
-        })  # fmt: skip
+        return xml_response(
+            "ListVersionsResult",
+            {
+                **query.heading(call.bucket, is_truncated=page.after is not None),
+                "KeyMarker": query.encode(key_marker),
+                "VersionIdMarker": id_marker,
+                **await self._next_markers(call.bucket, query, page.after),
+                "Version": Markup("".join([await self._element(call, query, one) for one in page.versions])),
+                "CommonPrefixes": [{"Prefix": query.encode(prefix)} for prefix in page.prefixes],
+            },
+        )
 
     async def _page(self, bucket: str, query: ListingQuery, key_marker: str, id_marker: str) -> VersionListing:
         services, after = self._services, Position(key_marker)

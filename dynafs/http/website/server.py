@@ -63,9 +63,11 @@ class WebsiteServer:
         self._listener = Listener(
             partial(shared.exchange.respond, answer=self._answer, refuse=_built_in_page),
             request_factory(_SiteRequest, requests),
-            connecting(ClientConnection, http, requests, shared.limits, shared.events), None, http.header_timeout_s,
+            connecting(ClientConnection, http, requests, shared.limits, shared.events),
+            None,
+            http.header_timeout_s,
             services.settings.timeouts.shutdown_s,
-        )  # fmt: skip
+        )
         self.follow_readiness, self.close = self._listener.follow_readiness, self._listener.close
 
     async def start(self, is_ready: Callable[[], bool]) -> None:

@@ -17,9 +17,14 @@ Headers = Mapping[str, str]
 META = "x-amz-meta-"
 REDIRECT = "x-amz-website-redirect-location"
 _STANDARD = (
-    "cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires",
+    "cache-control",
+    "content-disposition",
+    "content-encoding",
+    "content-language",
+    "content-type",
+    "expires",
     REDIRECT,
-)  # fmt: skip
+)
 _MODE, _UNTIL, _HOLD = (f"x-amz-object-lock-{name}" for name in ("mode", "retain-until-date", "legal-hold"))
 _ENCRYPTION = "x-amz-server-side-encryption"
 #: A retention that ends this soon would be in the past when the request arrives.

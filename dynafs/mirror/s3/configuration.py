@@ -149,8 +149,9 @@ class _Lifecycle(Setting):
     def parts(self, value: Any) -> list[Part]:
         return [
             Part(f"{action} of the rule {rule['ID']!r}", part)
-            for rule in lifecycle.rules_in(value) for action, part in lifecycle.split(rule)
-        ]  # fmt: skip
+            for rule in lifecycle.rules_in(value)
+            for action, part in lifecycle.split(rule)
+        ]
 
     def joined(self, parts: list[Part]) -> Any:
         return {"Rule": lifecycle.joined([part.value for part in parts])}

@@ -14,12 +14,25 @@ Document = dict[str, Any]
 #: {element: the value that says the same as its absence}
 _DEFAULTS = {
     **dict.fromkeys(("Filter", "Prefix", "ID", "Id", "Sid", "Value", "TagSet", "Rule", "KMSMasterKeyID"), ""),
-    **dict.fromkeys((
-        "BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets", "BucketKeyEnabled",
-        "ExpiredObjectDeleteMarker", "ExpiredObjectAllVersions", "ExcludeFolders", "IsTruncated",
-    ), "false"),
-    "MfaDelete": "Disabled", "Payer": "BucketOwner", "EncryptionType": "NONE", "BlockedEncryptionTypes": "",
-}  # fmt: skip
+    **dict.fromkeys(
+        (
+            "BlockPublicAcls",
+            "IgnorePublicAcls",
+            "BlockPublicPolicy",
+            "RestrictPublicBuckets",
+            "BucketKeyEnabled",
+            "ExpiredObjectDeleteMarker",
+            "ExpiredObjectAllVersions",
+            "ExcludeFolders",
+            "IsTruncated",
+        ),
+        "false",
+    ),
+    "MfaDelete": "Disabled",
+    "Payer": "BucketOwner",
+    "EncryptionType": "NONE",
+    "BlockedEncryptionTypes": "",
+}
 
 
 def parse(xml: bytes) -> tuple[str, Document]:

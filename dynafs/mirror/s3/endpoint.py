@@ -224,12 +224,18 @@ def _connect(location: Location, connections: int) -> tuple[Any, FastPath]:
         raise RequestInvalid(location.role, "the credentials have a line break; is a line of the profile indented?")
     session.get_component("response_parser_factory").set_parser_defaults(timestamp_parser=str)
     config = Config(
-        retries={"total_max_attempts": 1, "mode": "standard"}, defaults_mode="legacy", parameter_validation=False,
-        max_pool_connections=connections, connect_timeout=10, read_timeout=120, signature_version="s3v4",
+        retries={"total_max_attempts": 1, "mode": "standard"},
+        defaults_mode="legacy",
+        parameter_validation=False,
+        max_pool_connections=connections,
+        connect_timeout=10,
+        read_timeout=120,
+        signature_version="s3v4",
         # MD5 protects the contents, and needs no second pass over a stream.
-        request_checksum_calculation="when_required", response_checksum_validation="when_required",
+        request_checksum_calculation="when_required",
+        response_checksum_validation="when_required",
         s3={"payload_signing_enabled": False},
-    )  # fmt: skip
+    )
     region = profile.get("region") or session.get_config_variable("region") or "us-east-1"
     ca_bundle = profile.get("ca_bundle") or session.get_config_variable("ca_bundle") or os.getenv("REQUESTS_CA_BUNDLE")
     url = endpoint_url(location.role, url)

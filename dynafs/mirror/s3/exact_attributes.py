@@ -43,9 +43,13 @@ def create_upload_with_body(target: Folder, key: str, headers: Headers, original
     body = json.dumps(moved | _exact_values(original), ensure_ascii=False, sort_keys=True).encode()
     try:
         response = target.endpoint.call_once(
-            "create_multipart_upload", **target.at(key), Headers=kept | {ATTRIBUTES_IN_BODY: "true"}, Body=body,
-            ContentLength=len(body), ContentMD5=b64encode(md5(body, usedforsecurity=False).digest()).decode(),
-        )  # fmt: skip
+            "create_multipart_upload",
+            **target.at(key),
+            Headers=kept | {ATTRIBUTES_IN_BODY: "true"},
+            Body=body,
+            ContentLength=len(body),
+            ContentMD5=b64encode(md5(body, usedforsecurity=False).digest()).decode(),
+        )
     except RequestFailed as error:
         if error.is_transient:
             raise

@@ -20,16 +20,22 @@ from botocore.utils import get_environ_proxies
 from dynafs.api.headers import EXACT_VALUES
 
 METHODS = {
-    "get_object": "GET", "head_object": "HEAD", "put_object": "PUT", "upload_part": "PUT",
+    "get_object": "GET",
+    "head_object": "HEAD",
+    "put_object": "PUT",
+    "upload_part": "PUT",
     "create_multipart_upload": "POST",
-}  # fmt: skip
+}
 #: Up to this size, sending a body in vain costs less than the round trip of `Expect: 100-continue`.
 SMALL_BYTES = 1 << 20
 _QUERY = {"VersionId": "versionId", "PartNumber": "partNumber", "UploadId": "uploadId"}
 _HEADERS = {
-    "Range": "Range", "IfMatch": "If-Match", "IfNoneMatch": "If-None-Match", "ContentLength": "Content-Length",
+    "Range": "Range",
+    "IfMatch": "If-Match",
+    "IfNoneMatch": "If-None-Match",
+    "ContentLength": "Content-Length",
     "ContentMD5": "Content-MD5",
-}  # fmt: skip
+}
 #: White space that stores sign in different ways: all but single spaces.
 _ODD_SPACE = re.compile(r"  |[^\S ]")
 
@@ -51,9 +57,11 @@ class FastPath:
         self._meta, self._credentials, config = client.meta, credentials, client.meta.config
         # urllib3 applies the connect timeout to the sending of a body too, which a slow target blocks for longer.
         self._http = URLLib3Session(
-            verify=ca_bundle or True, proxies=get_environ_proxies(client.meta.endpoint_url),
-            timeout=config.read_timeout, max_pool_connections=config.max_pool_connections,
-        )  # fmt: skip
+            verify=ca_bundle or True,
+            proxies=get_environ_proxies(client.meta.endpoint_url),
+            timeout=config.read_timeout,
+            max_pool_connections=config.max_pool_connections,
+        )
         self._routes: dict[str, tuple[str, str]] = {}
         #: for metadata with odd spaces; None until a file has some
         self._space_signer: type[S3SigV4Auth] | None = None
@@ -72,10 +80,13 @@ class FastPath:
             raw = {"status_code": response.status_code, "headers": headers, "body": response.content}
             raise ClientError(create_parser("rest-xml").parse(raw, None), self._meta.method_to_api_mapping[operation])
         return {
-            "ResponseMetadata": {"HTTPHeaders": headers}, "Body": response.raw, "ETag": headers.get("etag", ""),
-            "VersionId": headers.get("x-amz-version-id"), "PartsCount": headers.get("x-amz-mp-parts-count", 0),
+            "ResponseMetadata": {"HTTPHeaders": headers},
+            "Body": response.raw,
+            "ETag": headers.get("etag", ""),
+            "VersionId": headers.get("x-amz-version-id"),
+            "PartsCount": headers.get("x-amz-mp-parts-count", 0),
             "UploadId": _upload_id(response.text) if method == "POST" else None,
-        }  # fmt: skip
+        }
 
     def _request(self, method: str, arguments: dict[str, Any]) -> Any:
         base, region = self._routes[arguments.pop("Bucket")]

@@ -176,12 +176,16 @@ class Folder:
         metadata = [sorted(_fields(one).items()) for one in element if _name(one) == "UserMetadata"]
         is_marker = _name(element) == "DeleteMarker"
         return Entry(
-            key.removeprefix(self.prefix), fields.get("VersionId") or NULL_ID, is_marker,
-            0 if is_marker else int(fields["Size"]), "" if is_marker else fields["ETag"].strip('"'),
-            datetime.fromisoformat(fields["LastModified"]).timestamp(), fields.get("IsLatest") != "false",
+            key.removeprefix(self.prefix),
+            fields.get("VersionId") or NULL_ID,
+            is_marker,
+            0 if is_marker else int(fields["Size"]),
+            "" if is_marker else fields["ETag"].strip('"'),
+            datetime.fromisoformat(fields["LastModified"]).timestamp(),
+            fields.get("IsLatest") != "false",
             digest_of((metadata, fields.get("UserTags"), *each(fields.get("Acl")))) if any(metadata) else "",
             fields.get("Acl") == PRIVATE,
-        )  # fmt: skip
+        )
 
 
 def oldest_first(listed: list[Entry]) -> list[Entry]:

@@ -11,9 +11,13 @@ from dynafs.mirror.s3.documents import Document, at, each, normalized
 from dynafs.mirror.s3.folder import digest_of
 
 _ACTIONS = (
-    "Expiration", "NoncurrentVersionExpiration", "AbortIncompleteMultipartUpload", "Transition",
-    "NoncurrentVersionTransition", "DelMarkerExpiration",
-)  # fmt: skip
+    "Expiration",
+    "NoncurrentVersionExpiration",
+    "AbortIncompleteMultipartUpload",
+    "Transition",
+    "NoncurrentVersionTransition",
+    "DelMarkerExpiration",
+)
 #: Actions inside an Expiration.
 _FURTHER = ("ExpiredObjectDeleteMarker", "ExpiredObjectAllVersions")
 _TRIAL = "trial-"

@@ -47,5 +47,7 @@ def may_deny_copying(policy: str) -> bool:
     """Return whether it may refuse a write of the mirror."""
     return any(
         "NotAction" in one or fnmatchcase(f"s3:{action}", str(pattern).lower())
-        for one in statements(policy, "Deny") for pattern in each(one.get("Action", "")) for action in _COPYING
-    )  # fmt: skip
+        for one in statements(policy, "Deny")
+        for pattern in each(one.get("Action", ""))
+        for action in _COPYING
+    )

@@ -59,9 +59,13 @@ def draw_absence_plan(seed: int) -> Plan:
         files = [(bucket, f"last{number}") for bucket in buckets for number in range(2)]
     clients += [_draw_last_writes(rng, absent, others, file, course) for file in rng.sample(files, min(len(files), 6))]
     return msgspec.structs.replace(
-        plan, options=replace(plan.options, out_after_s=OUT_AFTER_S, rebuild_after_s=rebuild_after_s), buckets=buckets,
-        clients=tuple(clients), faults=_at(faults, lambda at_s: at_s), changes=_at(plan.changes, moved),
-    )  # fmt: skip
+        plan,
+        options=replace(plan.options, out_after_s=OUT_AFTER_S, rebuild_after_s=rebuild_after_s),
+        buckets=buckets,
+        clients=tuple(clients),
+        faults=_at(faults, lambda at_s: at_s),
+        changes=_at(plan.changes, moved),
+    )
 
 
 def _draw_base(rng: random.Random, seed: int) -> Plan:
@@ -156,9 +160,11 @@ def _draw_last_writes(
 def _draw_dropping(rng: random.Random, absent: str, others: list[str], course: _Course) -> tuple[Step, ...]:
     """Delete a bucket that the member has cached, and write to it through that member afterwards."""
     steps: list[tuple[float, StepKind, str]] = [
-        (course.away_s - 1, "get", absent), (course.out_s + 1, "drop", rng.choice(others)),
-        (course.out_s + 5, "drop", rng.choice(others)), (course.back_s + rng.uniform(-1, 8), "put", absent),
-    ]  # fmt: skip
+        (course.away_s - 1, "get", absent),
+        (course.out_s + 1, "drop", rng.choice(others)),
+        (course.out_s + 5, "drop", rng.choice(others)),
+        (course.back_s + rng.uniform(-1, 8), "put", absent),
+    ]
     return tuple(Step(round(at_s, 4), kind, node, DROPPED, "later", 30) for at_s, kind, node in steps)
 
 

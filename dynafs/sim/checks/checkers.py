@@ -211,8 +211,9 @@ class NoErrors:
     name: ClassVar[str] = "errors"
     #: {event: faults that explain it}
     EXPECTED: ClassVar[dict[str, tuple[str, ...]]] = {
-        "store.failed": ("full_disk", "sync_failure", "unmount"), "store.detached": ("unmount",),
-    }  # fmt: skip
+        "store.failed": ("full_disk", "sync_failure", "unmount"),
+        "store.detached": ("unmount",),
+    }
 
     def __init__(self, faults: Sequence[str]) -> None:
         """faults: the kinds of faults in the run."""
@@ -307,9 +308,19 @@ def all_checkers(faults: Sequence[str]) -> list[Checker]:
     again.
     """
     return [
-        NoErrors(faults), Linearizable(), NothingLost(), AvailableKept(), MovedFilesKept(), StampsOrdered(),
-        ListingsComplete(), VersionsKept(), Converged(), NothingPending(), CompressionDeclared(), SavingsCounted(),
-    ]  # fmt: skip
+        NoErrors(faults),
+        Linearizable(),
+        NothingLost(),
+        AvailableKept(),
+        MovedFilesKept(),
+        StampsOrdered(),
+        ListingsComplete(),
+        VersionsKept(),
+        Converged(),
+        NothingPending(),
+        CompressionDeclared(),
+        SavingsCounted(),
+    ]
 
 
 def holds(checker: Checker, world: World, history: History) -> bool:

@@ -34,20 +34,30 @@ def draw_coded_plan(seed: int) -> Plan:
         plan = draw_short_plan(draw_options(seed).with_nodes(len(names)))
     caps = plan.options.caps | {name: rng.randint(1, 3) for name in CODING_CAPS if plan.options.caps}
     options = replace(
-        plan.options, zones=zones, founders=len(founders), w=max(plan.options.w, W_MIN), caps=caps,
-        partitions=min(plan.options.partitions, 16), has_text=rng.random() < 0.25,
+        plan.options,
+        zones=zones,
+        founders=len(founders),
+        w=max(plan.options.w, W_MIN),
+        caps=caps,
+        partitions=min(plan.options.partitions, 16),
+        has_text=rng.random() < 0.25,
         network=replace(plan.options.network, lost=min(plan.options.network.lost, 0.01)),
-    )  # fmt: skip
+    )
     clients = tuple(tuple(map(_adapted, steps)) for steps in plan.clients)
     end_s, is_coded = max(step.at_s for steps in clients for step in steps), rng.random() < 0.7
     changes = _draw_changes(rng, names[: len(founders)], end_s, is_coded=is_coded)
     moments = [rng.uniform(0, end_s), *(one.at_s + CONVERSION_AFTER_S * (one.kind == "code") for one in changes)]
     faults = [*plan.faults, *_draw_faults(rng, plan, dict(zip(names, zones, strict=True)), moments)]
     return msgspec.structs.replace(
-        plan, options=options, clients=clients, faults=tuple(sorted(faults, key=lambda one: one.at_s)),
-        buckets={name: (r, max(w, W_MIN)) for name, (r, w) in plan.buckets.items()}, changes=changes,
-        stock="stripes" if is_coded else "copies", has_last_loss=rng.random() < 0.3,
-    )  # fmt: skip
+        plan,
+        options=options,
+        clients=clients,
+        faults=tuple(sorted(faults, key=lambda one: one.at_s)),
+        buckets={name: (r, max(w, W_MIN)) for name, (r, w) in plan.buckets.items()},
+        changes=changes,
+        stock="stripes" if is_coded else "copies",
+        has_last_loss=rng.random() < 0.3,
+    )
 
 
 def _adapted(step: Step) -> Step:

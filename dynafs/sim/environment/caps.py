@@ -17,10 +17,16 @@ PACKAGES = tuple(
 PACKAGES += ("dynafs.coordinator.batch_delete", "dynafs.coordinator.blind_write", "dynafs.events.")
 PACKAGES += ("dynafs.storage.commit_lane",)
 PACKAGES += (
-    "dynafs.contents.chunker", "dynafs.contents.open_chunk", "dynafs.files.layout", "dynafs.storage.chunk_checksums",
-    "dynafs.storage.spool", "dynafs.wire.compression", "dynafs.ring.fragments", "dynafs.coordinator.stripes.",
+    "dynafs.contents.chunker",
+    "dynafs.contents.open_chunk",
+    "dynafs.files.layout",
+    "dynafs.storage.chunk_checksums",
+    "dynafs.storage.spool",
+    "dynafs.wire.compression",
+    "dynafs.ring.fragments",
+    "dynafs.coordinator.stripes.",
     "dynafs.contents.download",
-)  # fmt: skip
+)
 CAPS = (
     "DEAD_MAX", "LEAVES_MAX", "PAGE_BUCKETS", "PAGE_CHUNKS", "PAGE_FILES", "PAGE_HINTS", "PAGE_KEYS", "PAGE_RECORDS",
     "PAGE_REFERENCES", "PAGE_ROWS", "REFERENCES_MAX", "ROWS_MAX", "TURN_UPLOADS", "UNSETTLED_MAX", "UPLOADS_MAX",

@@ -74,9 +74,11 @@ def draw_options(seed: int) -> WorldOptions:
         late=rng.choice([0.001, 0.01]) if is_late else 0.0,
     )
     disk = DiskConditions(
-        write_s=rng.choice([0.0002, 0.001]), sync_s=rng.choice([0.001, 0.005, 0.03]),
-        read_s=rng.choice([0.0005, 0.005]), cached=rng.choice([0.0, 0.5, 0.95]),
-    )  # fmt: skip
+        write_s=rng.choice([0.0002, 0.001]),
+        sync_s=rng.choice([0.001, 0.005, 0.03]),
+        read_s=rng.choice([0.0005, 0.005]),
+        cached=rng.choice([0.0, 0.5, 0.95]),
+    )
     names = [f"n{i}" for i in range(1, nodes + 1)]
     offsets = {name: rng.choice([0, rng.randint(-50, 50), rng.randint(-20_000, 20_000)]) for name in names}
     drifts = {name: rng.choice([0.0, 0.0, rng.uniform(-0.01, 0.01)]) for name in names}
@@ -84,7 +86,20 @@ def draw_options(seed: int) -> WorldOptions:
     caps, bodies = draw_caps(rng), rng.choice([0, 0, 1, 4])
     disk.cached_rows = rng.choice([1.0, 1.0, 1.0, 0.5])
     return WorldOptions(
-        seed, nodes, 0, 3, r, w, partitions, network, disk, offsets, drifts, in_one_round, caps, bodies,
+        seed,
+        nodes,
+        0,
+        3,
+        r,
+        w,
+        partitions,
+        network,
+        disk,
+        offsets,
+        drifts,
+        in_one_round,
+        caps,
+        bodies,
         has_text=random.Random(f"{seed} text").random() < 0.5,  # noqa: S311
         has_busy_files=seed % 4 >= 2,
-    )  # fmt: skip
+    )

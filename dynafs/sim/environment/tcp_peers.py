@@ -26,9 +26,13 @@ class TcpPeers(PeerPool):
         """Serve requests with this handler, and connect to all peers."""
         settings, self.handler = self._settings, handler
         self._listener = PeerListener(
-            self._credentials, settings.timeouts, lambda *request: self.handler(*request),  # noqa: PLW0108  may be replaced
-            lambda peer, _: self.hurry(peer), settings.limits.receive_bytes, links=self.links,
-        )  # fmt: skip
+            self._credentials,
+            settings.timeouts,
+            lambda *request: self.handler(*request),  # noqa: PLW0108  may be replaced
+            lambda peer, _: self.hurry(peer),
+            settings.limits.receive_bytes,
+            links=self.links,
+        )
         self._listening = asyncio.create_task(self._listener.start(f"{settings.node.name}:1"))
         self.introduce(self._addresses)
 

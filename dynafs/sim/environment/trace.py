@@ -47,6 +47,7 @@ class Trace:
     def capture_logs(self) -> None:
         """Send all log events of this process to this trace."""
         structlog.configure(
-            processors=[self.on_event], wrapper_class=structlog.make_filtering_bound_logger(20),
+            processors=[self.on_event],
+            wrapper_class=structlog.make_filtering_bound_logger(20),
             cache_logger_on_first_use=False,
-        )  # fmt: skip
+        )

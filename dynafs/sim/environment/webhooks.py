@@ -44,9 +44,13 @@ class SimWebhooks:
         file = sent["Records"][0]["s3"]["object"]
         value = file["userMetadata"].get("X-Amz-Meta-Value", "") if "userMetadata" in file else None
         event = Received(
-            sent["EventName"], sent["Key"], value,
-            file.get("versionId", ""), int(file["sequencer"], 16), asyncio.get_running_loop().time(),
-        )  # fmt: skip
+            sent["EventName"],
+            sent["Key"],
+            value,
+            file.get("versionId", ""),
+            int(file["sequencer"], 16),
+            asyncio.get_running_loop().time(),
+        )
         if self.refuses(event):
             return "status 500"
         self.received[url].append(event)

@@ -48,20 +48,35 @@ from dynafs.storage import LocalStore
 KIB = 1 << 10
 #: Small limits, so that a simulated minute reaches them.
 LIMITS = LimitSettings(
-    upload_seat_bytes=16 * KIB, upload_send_bytes=16 * KIB, download_bytes=16 * KIB, receive_bytes=64 * KIB,
-    upload_chunks_in_flight=4, listing_rows_max=7, peer_calls_max=256, admission_timeout_s=5.0,
-)  # fmt: skip
+    upload_seat_bytes=16 * KIB,
+    upload_send_bytes=16 * KIB,
+    download_bytes=16 * KIB,
+    receive_bytes=64 * KIB,
+    upload_chunks_in_flight=4,
+    listing_rows_max=7,
+    peer_calls_max=256,
+    admission_timeout_s=5.0,
+)
 CHUNK_SIZE_BYTES = 1 * KIB
 INLINE_LIMIT_BYTES = 256
 SEGMENT_SIZE_BYTES = 64 * KIB
 #: Short intervals, so that all jobs overlap. The collection grace exceeds the longest message delay; the tombstone
 #: grace exceeds the largest clock jump. Members go out only in runs that ask for it.
 HEALING = HealingSettings(
-    handoff_interval_s=10.0, hint_age_s=300.0, hints_size_bytes_max=256 * KIB, anti_entropy_interval_s=20.0,
-    anti_entropy_after_return_s=2.0, walk_interval_s=60.0, scrub_period_s=6000.0, collection_interval_s=10.0,
-    reference_age_s=60.0, collection_grace_s=40.0, tombstone_grace_s=700.0, compaction_interval_s=30.0,
+    handoff_interval_s=10.0,
+    hint_age_s=300.0,
+    hints_size_bytes_max=256 * KIB,
+    anti_entropy_interval_s=20.0,
+    anti_entropy_after_return_s=2.0,
+    walk_interval_s=60.0,
+    scrub_period_s=6000.0,
+    collection_interval_s=10.0,
+    reference_age_s=60.0,
+    collection_grace_s=40.0,
+    tombstone_grace_s=700.0,
+    compaction_interval_s=30.0,
     out_after_s=86_400.0,
-)  # fmt: skip
+)
 #: Virtual seconds in which all nodes must connect after the last fault.
 CONNECT_MAX_S = 60.0
 #: Pause before an exited node is started again.
@@ -131,10 +146,19 @@ class SimNode:
         )
         status = SelfStatus(self.clock.wall_ms())
         ground = Ground(
-            self.clock, self.store, self.peers, disk, register, self.membership, status, PeerKeys(register.state),
-            world.webhooks, announced.limits, chunk_size_bytes=world.options.chunk_kib * CHUNK_SIZE_BYTES,
+            self.clock,
+            self.store,
+            self.peers,
+            disk,
+            register,
+            self.membership,
+            status,
+            PeerKeys(register.state),
+            world.webhooks,
+            announced.limits,
+            chunk_size_bytes=world.options.chunk_kib * CHUNK_SIZE_BYTES,
             run_apart=_run_here,
-        )  # fmt: skip
+        )
         self.services = Services(settings, ground)
         self.peers.start(self.services.gate.handle)
         self.services.start()
@@ -202,19 +226,25 @@ class World:
         options, scale = self.options, self.options.chunk_kib
         members = tuple(MemberSettings(node=one, address=f"{one}:1") for one in self.names)
         cluster = ClusterSettings(
-            id="sim", n=options.n, r=options.r, w=options.w,
-            partitions=options.partitions, members=members,
+            id="sim",
+            n=options.n,
+            r=options.r,
+            w=options.w,
+            partitions=options.partitions,
+            members=members,
             inline_limit_bytes=min(scale * INLINE_LIMIT_BYTES, 64 * KIB),
-        )  # fmt: skip
+        )
         limits = msgspec.structs.replace(LIMITS, listing_rows_max=options.caps.get("ROWS_MAX", LIMITS.listing_rows_max))
         budgets = ("upload_seat_bytes", "upload_send_bytes", "download_bytes", "receive_bytes")
         limits = msgspec.structs.replace(limits, **{one: scale * getattr(limits, one) for one in budgets})
         return Settings(
             node=NodeSettings(name=name, data_dir=name, one_round_writes=options.one_round_writes),
-            cluster=cluster, limits=limits,
-            storage=StorageSettings(segment_size_bytes_max=scale * SEGMENT_SIZE_BYTES), timeouts=self.timeouts,
+            cluster=cluster,
+            limits=limits,
+            storage=StorageSettings(segment_size_bytes_max=scale * SEGMENT_SIZE_BYTES),
+            timeouts=self.timeouts,
             healing=self.healing,
-        )  # fmt: skip
+        )
 
     @property
     def running(self) -> list[str]:

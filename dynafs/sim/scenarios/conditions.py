@@ -102,10 +102,12 @@ async def race_for_a_lock(stage: Stage) -> None:
     clients = [SimClient(stage.world, stage.history, f"client{number}") for number in range(10)]
     target = Target("demo", "lock")
     await stage.get("n1", "lock")
-    results = await asyncio.gather(*(
-        client.put(stage.world.names[number % 3], target, f"c{number}", 30, is_swap=True)
-        for number, client in enumerate(clients)
-    ))  # fmt: skip
+    results = await asyncio.gather(
+        *(
+            client.put(stage.world.names[number % 3], target, f"c{number}", 30, is_swap=True)
+            for number, client in enumerate(clients)
+        )
+    )
     expect(sum(results) == 1, f"{sum(results)} clients hold the lock")
 
 

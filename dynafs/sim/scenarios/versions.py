@@ -124,9 +124,11 @@ async def null_version_is_replaced(stage: Stage) -> None:
     client = await _unversioned(stage)
     await client.put("n1", "f", "plain")
     for mode, value, expected in (
-        (ENABLED, "v1", ["v1", "plain"]), (SUSPENDED, "null", ["null", "v1"]), (ENABLED, "v2", ["v2", "null", "v1"]),
+        (ENABLED, "v1", ["v1", "plain"]),
+        (SUSPENDED, "null", ["null", "v1"]),
+        (ENABLED, "v2", ["v2", "null", "v1"]),
         (SUSPENDED, MARKER, [MARKER, "v2", "v1"]),
-    ):  # fmt: skip
+    ):
         expect(await client.set_mode("n2", mode), f"versioning cannot be {mode}")
         await (client.delete("n3", "f") if value == MARKER else client.put("n3", "f", value))
         expect(await _values(client) == {"f": expected}, f"the versions are not {expected}")

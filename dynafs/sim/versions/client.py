@@ -83,9 +83,16 @@ class VersionClient:
         return is_done
 
     async def put(
-        self, node: str, path: str, value: str, size_bytes: int = 30, lock: Lock = NO_LOCK,
-        *, over: Version | None = None, others: Sequence[str] = (),
-    ) -> str:  # fmt: skip
+        self,
+        node: str,
+        path: str,
+        value: str,
+        size_bytes: int = 30,
+        lock: Lock = NO_LOCK,
+        *,
+        over: Version | None = None,
+        others: Sequence[str] = (),
+    ) -> str:
         """Write a file. over: only if this version is current. others: retry there, with an idempotency key."""
         body = self._history.new_body(value, size_bytes)
         condition = None if over is None else WriteCondition(f'"{over.etag}"', upload_id=over.upload_id)
@@ -148,9 +155,15 @@ class VersionClient:
         return await self._add("delete", [node], path, MARKER, work)
 
     async def _add(
-        self, kind: str, nodes: Sequence[str], path: str, value: str, work: Work[Seen | None],
-        lock: Lock = NO_LOCK, follows: str = "",
-    ) -> str:  # fmt: skip
+        self,
+        kind: str,
+        nodes: Sequence[str],
+        path: str,
+        value: str,
+        work: Work[Seen | None],
+        lock: Lock = NO_LOCK,
+        follows: str = "",
+    ) -> str:
         called_s, file = self._world.true_s(), self.log.files[path]
         addition = Addition(Span(called_s), value, None, _properties(lock), follows)
         try:

@@ -65,14 +65,24 @@ def _draw_world(rng: random.Random, seed: int, names: list[str], wrong_clock: st
     offsets = {name: -rng.choice([0, 0, rng.randint(0, 50), rng.randint(0, 20_000)]) for name in names}
     offsets[wrong_clock] = rng.choice([0, 300, 5_000, 35_000])
     network = replace(
-        options.network, delay_s=min(options.network.delay_s, 0.005), jitter_s=min(options.network.jitter_s, 0.01),
-        lost=options.network.lost / 5, late_s=rng.choice([0.3, 3.0, 10.0]),
-    )  # fmt: skip
+        options.network,
+        delay_s=min(options.network.delay_s, 0.005),
+        jitter_s=min(options.network.jitter_s, 0.01),
+        lost=options.network.lost / 5,
+        late_s=rng.choice([0.3, 3.0, 10.0]),
+    )
     return replace(
-        options, nodes=len(names), founders=rng.choice([3, 3, len(names)]), r=r, w=w, partitions=8, network=network,
-        clock_offsets_ms=offsets, clock_drifts={wrong_clock: rng.uniform(-0.01, 0.01)},
+        options,
+        nodes=len(names),
+        founders=rng.choice([3, 3, len(names)]),
+        r=r,
+        w=w,
+        partitions=8,
+        network=network,
+        clock_offsets_ms=offsets,
+        clock_drifts={wrong_clock: rng.uniform(-0.01, 0.01)},
         caps={**options.caps, "PAGE_VERSIONS": 2} if options.caps and rng.random() < 0.4 else {},
-    )  # fmt: skip
+    )
 
 
 def _near(rng: random.Random, bursts: list[float]) -> float:
@@ -82,12 +92,18 @@ def _near(rng: random.Random, bursts: list[float]) -> float:
 def _draw_steps(rng: random.Random, names: list[str], weights: dict[StepKind, float], times: list[float]) -> list[Step]:
     return [
         Step(
-            at_s, rng.choices(list(weights), list(weights.values()))[0], rng.choice(names), BUCKET,
-            rng.choices(PATHS, (5, 2, 1))[0], rng.choice(SIZES_BYTES), source=rng.choice(PATHS),
-            is_swap=rng.random() < 0.2, is_locked="retain" in weights and rng.random() < 0.4,
+            at_s,
+            rng.choices(list(weights), list(weights.values()))[0],
+            rng.choice(names),
+            BUCKET,
+            rng.choices(PATHS, (5, 2, 1))[0],
+            rng.choice(SIZES_BYTES),
+            source=rng.choice(PATHS),
+            is_swap=rng.random() < 0.2,
+            is_locked="retain" in weights and rng.random() < 0.4,
         )
         for at_s in sorted(times)
-    ]  # fmt: skip
+    ]
 
 
 def _draw_faults(

@@ -99,8 +99,10 @@ async def test_a_proxy_must_report_tls(server, s3, file):
     source = {name.replace("x-amz-", "x-amz-copy-source-"): value for name, value in HEADERS.items()}
     copy = signed("v4", "PUT", f"{path}2", source | {"x-amz-copy-source": path})
     for name, value, status in (
-        ("X-Forwarded-Proto", "https", 200), ("X-Forwarded-Proto", "http", 400), ("X-Forwarded-For", "192.0.2.1", 400),
-    ):  # fmt: skip
+        ("X-Forwarded-Proto", "https", 200),
+        ("X-Forwarded-Proto", "http", 400),
+        ("X-Forwarded-For", "192.0.2.1", 400),
+    ):
         for request in (signed("v4", "PUT", path, HEADERS), signed("v4", "GET", path, HEADERS), copy):
             answer = await request.with_header(name, value).send(server.url)
             assert (answer.status, b"needs HTTPS" in answer.body) == (status, status == 400)
@@ -157,9 +159,12 @@ async def test_a_policy_can_demand_one_kind(s3, file, kind, other):
     await s3.put_object(**file)
     await s3.put_bucket_encryption(Bucket=bucket, ServerSideEncryptionConfiguration=DEFAULT)
     denial = {
-        "Effect": "Deny", "Principal": "*", "Action": "s3:PutObject", "Resource": f"arn:aws:s3:::{bucket}/*",
+        "Effect": "Deny",
+        "Principal": "*",
+        "Action": "s3:PutObject",
+        "Resource": f"arn:aws:s3:::{bucket}/*",
         "Condition": {"Null": {f"s3:{header}": "true"}},
-    }  # fmt: skip
+    }
     await s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Version": "2012-10-17", "Statement": [denial]}))
     for write in (partial(s3.copy_object, CopySource=file), s3.put_object, s3.create_multipart_upload):
         assert await refusal(write(**file)) == await refusal(write(**file, **other)) == DENIED

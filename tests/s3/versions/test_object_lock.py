@@ -105,9 +105,14 @@ async def test_default_retention(s3, bucket, file):
     await configure(s3, bucket, Mode="GOVERNANCE", Years=1)
     await configure(s3, bucket, Mode="COMPLIANCE", Days=2)
     for period, error in (
-        ({}, MALFORMED), ({"Days": 1, "Years": 1}, MALFORMED), ({"Days": 1.5}, MALFORMED), ({"Days": 0}, INVALID),
-        ({"Days": 1, "Mode": "governance"}, MALFORMED), ({"Years": -1}, INVALID), ({"Years": 101}, INVALID),
-    ):  # fmt: skip
+        ({}, MALFORMED),
+        ({"Days": 1, "Years": 1}, MALFORMED),
+        ({"Days": 1.5}, MALFORMED),
+        ({"Days": 0}, INVALID),
+        ({"Days": 1, "Mode": "governance"}, MALFORMED),
+        ({"Years": -1}, INVALID),
+        ({"Years": 101}, INVALID),
+    ):
         assert await refusal(configure(s3, bucket, **{"Mode": "GOVERNANCE"} | period)) == error
     head = await s3.head_object(**await put(s3, file))
     assert head["ObjectLockMode"] == "COMPLIANCE"
@@ -120,9 +125,12 @@ async def test_default_retention(s3, bucket, file):
 async def test_bad_locks_change_nothing(server, s3, bucket, file):
     version = await put(s3, file, **LOCK)
     for lock in (
-        {"ObjectLockMode": "GOVERNANCE"}, {"ObjectLockRetainUntilDate": UNTIL}, LOCK | {"ObjectLockMode": "strict"},
-        LOCK | {"ObjectLockRetainUntilDate": PAST}, {"ObjectLockLegalHoldStatus": "on"},
-    ):  # fmt: skip
+        {"ObjectLockMode": "GOVERNANCE"},
+        {"ObjectLockRetainUntilDate": UNTIL},
+        LOCK | {"ObjectLockMode": "strict"},
+        LOCK | {"ObjectLockRetainUntilDate": PAST},
+        {"ObjectLockLegalHoldStatus": "on"},
+    ):
         assert await refusal(s3.put_object(**file, **lock)) == INVALID
         assert await refusal(s3.create_multipart_upload(**file, **lock)) == INVALID
         assert await refusal(s3.copy_object(**file, CopySource=version, **lock)) == INVALID
@@ -145,9 +153,12 @@ async def test_a_bucket_gets_object_lock_later(server):
     assert await refusal(s3.get_object_lock_configuration(**own)) == ("ObjectLockConfigurationNotFoundError", 404)
     assert await refusal(configure(s3, "later")) == ("InvalidBucketState", 409)
     for request in (
-        s3.put_object(**file, **LOCK), s3.create_multipart_upload(**file, **LOCK), retain(s3, file, "GOVERNANCE"),
-        s3.get_object_retention(**file), s3.get_object_legal_hold(**file),
-    ):  # fmt: skip
+        s3.put_object(**file, **LOCK),
+        s3.create_multipart_upload(**file, **LOCK),
+        retain(s3, file, "GOVERNANCE"),
+        s3.get_object_retention(**file),
+        s3.get_object_legal_hold(**file),
+    ):
         assert await refusal(request) == ("InvalidRequest", 400)
     await switch(s3, "later")
     await configure(s3, "later")

@@ -23,10 +23,14 @@ INVALID, DENIED, FAILED = ("InvalidArgument", 400), ("AccessDenied", 403), ("Pre
 def by_id(s3):
     """Return the operations that act on one version and leave it in place."""
     return (
-        s3.get_object, s3.get_object_acl, partial(s3.put_object_acl, ACL="private"), s3.get_object_tagging,
-        s3.delete_object_tagging, partial(s3.put_object_tagging, Tagging=TAGS),
+        s3.get_object,
+        s3.get_object_acl,
+        partial(s3.put_object_acl, ACL="private"),
+        s3.get_object_tagging,
+        s3.delete_object_tagging,
+        partial(s3.put_object_tagging, Tagging=TAGS),
         partial(s3.get_object_attributes, ObjectAttributes=["ETag"]),
-    )  # fmt: skip
+    )
 
 
 async def test_the_null_version_through_all_states(s3, bucket, file):

@@ -89,9 +89,11 @@ def _arguments() -> argparse.Namespace:
         for name, cases in GROUPS.items()
     )
     parser = argparse.ArgumentParser(
-        "tools/dev bench disks", description=__doc__, epilog="\n".join(["groups and their cases:", *groups]),
+        "tools/dev bench disks",
+        description=__doc__,
+        epilog="\n".join(["groups and their cases:", *groups]),
         formatter_class=argparse.RawDescriptionHelpFormatter,
-    )  # fmt: skip
+    )
     add, stores = parser.add_argument, (*OWN, *PEERS)
     add("cases", nargs="*", metavar="CASE", help="default: all")
     add("--only", default=",".join(stores), metavar="STORE,...", help=f"of {', '.join(stores)}")

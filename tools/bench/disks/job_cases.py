@@ -66,9 +66,11 @@ def _run_job(bench: Bench, name: str, limit_s: float) -> Sample:
     wait_until(lambda: jobs(url)[name].runs > before.runs, limit_s)
     job = jobs(url)[name]
     sample = {
-        "seconds": time.monotonic() - began_s, "items": job.items - before.items,
-        "seeks": disk.work.since(work).seeks, "read_mb": (read_bytes([pid]) - read) / MB,
-    }  # fmt: skip
+        "seconds": time.monotonic() - began_s,
+        "items": job.items - before.items,
+        "seeks": disk.work.since(work).seeks,
+        "read_mb": (read_bytes([pid]) - read) / MB,
+    }
     if job.failures > before.failures:
         raise CaseFailed(f"the {name} failed: {job.last_error}")
     ask("POST", f"{url}/v1/jobs/{name}/pause")

@@ -20,9 +20,12 @@ LAST_COPIES_S = 2
 def cost(work: Work, requests: int = 1) -> Sample:
     """Return the figures of a disk per request."""
     totals = {
-        "disk_ms": work.busy_ns / 1e6, "seeks": work.seeks, "flushes": work.flushes,
-        "read_kib": work.read_bytes / KIB, "written_kib": work.written_bytes / KIB,
-    }  # fmt: skip
+        "disk_ms": work.busy_ns / 1e6,
+        "seeks": work.seeks,
+        "flushes": work.flushes,
+        "read_kib": work.read_bytes / KIB,
+        "written_kib": work.written_bytes / KIB,
+    }
     return {name: total / requests for name, total in totals.items()}
 
 
@@ -33,9 +36,12 @@ def measure_load(bench: Bench, method: str, files: Iterable[File], clients: int)
     bench.wait_until_quiet(LAST_COPIES_S)
     done = len(requests.times_ms)
     return {
-        "rate": done / requests.seconds, **cost(bench.work.since(before), done), "requests": done,
-        "worst_ms": max(requests.times_ms), "cpu_ms": 1e3 * (cpu_s(bench.store.pids()) - before_s) / done,
-    }  # fmt: skip
+        "rate": done / requests.seconds,
+        **cost(bench.work.since(before), done),
+        "requests": done,
+        "worst_ms": max(requests.times_ms),
+        "cpu_ms": 1e3 * (cpu_s(bench.store.pids()) - before_s) / done,
+    }
 
 
 def put(bench: Bench, size_bytes: int, clients: int, prefix: str = "put") -> Sample:

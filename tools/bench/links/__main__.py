@@ -82,9 +82,11 @@ def _report(run: Run, jobs: Sequence[Job]) -> bool:
 def _arguments() -> argparse.Namespace:
     profiles = "".join(f"    {name:<8}{profile.summary}\n" for name, profile in PROFILES.items())
     parser = argparse.ArgumentParser(
-        "tools/dev bench links", description=__doc__, epilog=f"profiles:\n{profiles}",
+        "tools/dev bench links",
+        description=__doc__,
+        epilog=f"profiles:\n{profiles}",
         formatter_class=argparse.RawDescriptionHelpFormatter,
-    )  # fmt: skip
+    )
     add, stores = parser.add_argument, (*OWN, *PEERS)
     add("runs", nargs="*", metavar="PROFILE[:CASE,...]", help=f"cases: {', '.join(CASES)}")
     add("--only", default=",".join(stores), metavar="STORE,...", help=f"of {', '.join(stores)}")

@@ -71,10 +71,21 @@ async def _wrk(load: Load, urls: Sequence[str], seconds: int, *, is_once: bool) 
         targets.flush()
         arguments = (load.method, targets.name, load.size_bytes, load.range_bytes, random.getrandbits(48), +is_once)
         process = await asyncio.create_subprocess_exec(
-            "wrk", "-t1", f"-c{load.connections}", f"-d{seconds}s", "--timeout", "30s", "-s", SCRIPT,
-            *(f"-H{line}" for line in load.headers), origin,
-            "--", *map(str, arguments), stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT,
-        )  # fmt: skip
+            "wrk",
+            "-t1",
+            f"-c{load.connections}",
+            f"-d{seconds}s",
+            "--timeout",
+            "30s",
+            "-s",
+            SCRIPT,
+            *(f"-H{line}" for line in load.headers),
+            origin,
+            "--",
+            *map(str, arguments),
+            stdout=asyncio.subprocess.PIPE,
+            stderr=asyncio.subprocess.STDOUT,
+        )
         try:
             output = (await process.communicate())[0].decode()
         finally:

@@ -16,9 +16,20 @@ def test_juicefs(juicefs: Shell) -> None:
     juicefs.run_page("juicefs")
     keys = juicefs.environment["AWS_ACCESS_KEY_ID"], juicefs.environment["AWS_SECRET_ACCESS_KEY"]
     found = juicefs(
-        "juicefs", "objbench", "--storage", "s3", "--access-key", keys[0], "--secret-key", keys[1], "--big-object-size",
-        "20", "--small-objects", "20", f"{juicefs.environment['AWS_ENDPOINT_URL']}/juicefs-test",
-    )  # fmt: skip
+        "juicefs",
+        "objbench",
+        "--storage",
+        "s3",
+        "--access-key",
+        keys[0],
+        "--secret-key",
+        keys[1],
+        "--big-object-size",
+        "20",
+        "--small-objects",
+        "20",
+        f"{juicefs.environment['AWS_ENDPOINT_URL']}/juicefs-test",
+    )
     # S3 refuses ranges behind the end of a file, which JuiceFS would like to be empty.
     failed = [line for line in found.splitlines() if "failed" in line and "offset out of r" not in line]
     if failed:

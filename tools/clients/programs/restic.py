@@ -13,9 +13,13 @@ def test(restic: Shell) -> None:
     """Everything that a backup goes through in its life; then what the page shows."""
     address = f"s3:{restic.environment['AWS_ENDPOINT_URL']}/restic-test"
     for command in (
-        "init", "backup tree", "backup tree --force", "forget --keep-last 1 --prune", "check --read-data",
+        "init",
+        "backup tree",
+        "backup tree --force",
+        "forget --keep-last 1 --prune",
+        "check --read-data",
         "restore latest --target restored",
-    ):  # fmt: skip
+    ):
         restic("restic", "--repo", address, "--password-command", "echo test", *command.split())
     restic.check_same("tree", "restored/tree")
     own = restic.with_key_of("restic")

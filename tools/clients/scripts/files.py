@@ -34,11 +34,14 @@ def run(library: Files, arguments: list[str]) -> None:
             library.get(bucket, key, key.replace("copy", folder))
 
     commands: dict[str, Callable[..., object]] = {
-        "make": lambda: library.make(bucket), "remove": lambda: library.remove(bucket),
+        "make": lambda: library.make(bucket),
+        "remove": lambda: library.remove(bucket),
         "put": lambda key, file: library.put(bucket, key, file),
         "get": lambda key, file: library.get(bucket, key, file),
-        "putFolder": put_folder, "copyFolder": copy_folder, "getFolder": get_folder,
+        "putFolder": put_folder,
+        "copyFolder": copy_folder,
+        "getFolder": get_folder,
         "clear": lambda: library.delete(bucket, list(library.keys(bucket, ""))),
         "show": lambda: print(list(library.keys(bucket, ""))),
-    }  # fmt: skip
+    }
     commands[name](*rest)

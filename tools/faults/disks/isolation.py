@@ -11,9 +11,14 @@ from tools.faults.disks.disk import EMULATOR, LOOP_CONTROL
 
 #: {command: its Debian package}
 NEEDED = {
-    "cc": "gcc", "ip": "iproute2", "mkfs.ext4": "e2fsprogs", "mount": "mount", "blockdev": "util-linux",
-    "setpriv": "util-linux", "unshare": "util-linux",
-}  # fmt: skip
+    "cc": "gcc",
+    "ip": "iproute2",
+    "mkfs.ext4": "e2fsprogs",
+    "mount": "mount",
+    "blockdev": "util-linux",
+    "setpriv": "util-linux",
+    "unshare": "util-linux",
+}
 #: No user namespace, in which ext4 cannot be mounted.
 ISOLATED = ("setpriv", "--pdeathsig", "KILL", "unshare", "--net", "--pid", "--mount-proc", "--kill-child")
 SIGNALS = (signal.SIGINT, signal.SIGTERM)

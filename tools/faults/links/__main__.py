@@ -32,8 +32,12 @@ from tools.faults.setup.hosts import WAIT_S
 from tools.faults.workplace import workplace
 
 STEPS = {
-    "sync": Steps.sync, "refill": Steps.refill, "join": Steps.join, "code": Steps.code, "blackhole": Steps.blackhole,
-}  # fmt: skip
+    "sync": Steps.sync,
+    "refill": Steps.refill,
+    "join": Steps.join,
+    "code": Steps.code,
+    "blackhole": Steps.blackhole,
+}
 #: The steps that share a cluster. After a join, a conversion would end only after the collection grace, for which
 #: former owners keep the parts of a multipart upload.
 CLUSTERS = (("sync", "refill", "join"), ("code",), ("blackhole",))

@@ -53,9 +53,13 @@ class Cluster:
         else:
             peers = f"seeds = {json.dumps([_address(one) for one in founders])}"
         settings = SETTINGS.format(
-            name=host.name, data=data_folder(host), listen=_address(host), s3=S3_URL.removeprefix("http://"),
-            secret=self._cluster_secret, peers=peers,
-        )  # fmt: skip
+            name=host.name,
+            data=data_folder(host),
+            listen=_address(host),
+            s3=S3_URL.removeprefix("http://"),
+            secret=self._cluster_secret,
+            peers=peers,
+        )
         (host.home / "node.toml").touch(0o600)
         (host.home / "node.toml").write_text(settings)
         host.serve("dynafs serve --config node.toml")

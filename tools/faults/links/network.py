@@ -86,9 +86,10 @@ class Network:
             words += [host.tun, link.bytes_per_s, link.delay_ms / 1e3]
         # The kernel shares processor time by sessions, and busy nodes must not delay packets.
         self._shaper = subprocess.Popen(
-            [work / "shaper", *map(str, words)], pass_fds=[control, *(host.tun for host in self.hosts)],
+            [work / "shaper", *map(str, words)],
+            pass_fds=[control, *(host.tun for host in self.hosts)],
             start_new_session=True,
-        )  # fmt: skip
+        )
 
     @property
     def sent_bytes(self) -> int:

@@ -41,10 +41,13 @@ class Steps:
             self._cluster.change_ring("code 4+2")
         for host in self._hosts:
             host.environment |= {
-                "AWS_ACCESS_KEY_ID": self._cluster.key_id, "AWS_SECRET_ACCESS_KEY": self._cluster.secret,
-                "AWS_ENDPOINT_URL": S3_URL, "AWS_DEFAULT_REGION": "us-east-1",
-                "AWS_MAX_ATTEMPTS": "1", "AWS_EC2_METADATA_DISABLED": "true",
-            }  # fmt: skip
+                "AWS_ACCESS_KEY_ID": self._cluster.key_id,
+                "AWS_SECRET_ACCESS_KEY": self._cluster.secret,
+                "AWS_ENDPOINT_URL": S3_URL,
+                "AWS_DEFAULT_REGION": "us-east-1",
+                "AWS_MAX_ATTEMPTS": "1",
+                "AWS_EC2_METADATA_DISABLED": "true",
+            }
         self._s3(f"mb {BUCKET}", self._hosts[0])
 
     def sync(self) -> None:

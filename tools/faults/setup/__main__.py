@@ -93,9 +93,14 @@ def with_dev(path: Path, programs: Path) -> None:
     _destroy(int(pid), path / ".dynafs/n1")
     load.use(*urls[1:])
     load.verify()
-    operator.type([
-        "dynafs dev --add", "export DYNAFS_URL=http://127.0.0.1:8081", "dynafs ring stage replace n1 n4", *commit,
-    ])  # fmt: skip
+    operator.type(
+        [
+            "dynafs dev --add",
+            "export DYNAFS_URL=http://127.0.0.1:8081",
+            "dynafs ring stage replace n1 n4",
+            *commit,
+        ]
+    )
     _wait_for(host, "dynafs census --deep")
 
 

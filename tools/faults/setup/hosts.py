@@ -60,9 +60,15 @@ class Host:
     def attempt(self, line: str, limit_s: float = WAIT_S) -> subprocess.CompletedProcess[str]:
         """Run a shell command to its end."""
         return subprocess.run(
-            [*self._enter, "sh", "-c", line], cwd=self.home, env=self.environment, stdin=subprocess.DEVNULL,
-            capture_output=True, text=True, check=False, timeout=limit_s,
-        )  # fmt: skip
+            [*self._enter, "sh", "-c", line],
+            cwd=self.home,
+            env=self.environment,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            check=False,
+            timeout=limit_s,
+        )
 
     def run(self, line: str) -> str:
         """Return the output of a shell command; exit if it fails."""
@@ -76,9 +82,13 @@ class Host:
         log = self.home / f"server{len(self.servers)}.log"
         with log.open("wb") as output:
             server = subprocess.Popen(
-                [*self._enter, "sh", "-c", f"exec {line}"], cwd=self.home, env=self.environment,
-                stdin=subprocess.DEVNULL, stdout=output, stderr=output,
-            )  # fmt: skip
+                [*self._enter, "sh", "-c", f"exec {line}"],
+                cwd=self.home,
+                env=self.environment,
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=output,
+            )
         self.servers.append(server)
         marker = "AWS_ENDPOINT_URL" if line.startswith("dynafs dev") else "node.started"
         wait_until(lambda: marker in log.read_text() or server.poll() is not None, f"{self.name} has started")

@@ -177,8 +177,9 @@ class Directories:
             problems.append("remove node.machine, node.disk and node.data_dir: each node of a machine gets its own")
         problems += [
             f"{path / SETTINGS_FILE} would apply to one node only; move it off the disk, and name it with --config"
-            for path, one in found.items() if one.has_settings and not self._launch.config
-        ]  # fmt: skip
+            for path, one in found.items()
+            if one.has_settings and not self._launch.config
+        ]
         if problems:
             raise ConfigError(problems)
 

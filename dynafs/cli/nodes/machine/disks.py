@@ -50,9 +50,15 @@ def look_at(path: Path, storage: StorageSettings) -> Finding:
     existing = next(one for one in (path, *path.parents) if one.exists())
     device = existing.stat().st_dev
     return Finding(
-        seat_in(path), node, read_ring_file(path), devices_of(existing), device == Path("/").stat().st_dev,
-        (path / INIT_FILE).exists(), (path / SETTINGS_FILE).exists(), ManagedDirectory(path).has_data,
-    )  # fmt: skip
+        seat_in(path),
+        node,
+        read_ring_file(path),
+        devices_of(existing),
+        device == Path("/").stat().st_dev,
+        (path / INIT_FILE).exists(),
+        (path / SETTINGS_FILE).exists(),
+        ManagedDirectory(path).has_data,
+    )
 
 
 def devices_of(path: Path) -> frozenset[str]:

@@ -33,9 +33,12 @@ class NodeProcess:
         with theirs:
             # In a session of its own, Ctrl-C reaches it only through the supervisor, which then does not restart it.
             self.process = subprocess.Popen(  # noqa: S603
-                own_command("serve", *launch.options()), stdin=theirs.fileno(), stdout=subprocess.DEVNULL,
-                env=environment | {SUPERVISED_VARIABLE: "1"}, start_new_session=True,
-            )  # fmt: skip
+                own_command("serve", *launch.options()),
+                stdin=theirs.fileno(),
+                stdout=subprocess.DEVNULL,
+                env=environment | {SUPERVISED_VARIABLE: "1"},
+                start_new_session=True,
+            )
 
     @property
     def is_listening(self) -> bool:

@@ -124,11 +124,13 @@ class Supervisor:
         is_settled = all(one.is_listening for one in awaited)
         nodes = [
             msgspec.structs.replace(
-                one.node, can_join=is_settled and one.is_listening, is_awaited=one in awaited,
+                one.node,
+                can_join=is_settled and one.is_listening,
+                is_awaited=one in awaited,
                 is_listening=one.is_listening,
             )
             for one in running
-        ]  # fmt: skip
+        ]
         message = msgspec.json.encode(self._located(nodes))
         for one in running:
             if one.is_listening:
@@ -142,8 +144,9 @@ class Supervisor:
             for name in map(roster.name_of, volume.numbers):
                 found[name] = msgspec.structs.replace(
                     found.get(name) or Sibling(name, "", b"", volume.disk, is_blank=False),
-                    path=sendable(volume.path), problem=sendable(problems[0]) if problems else "",
-                )  # fmt: skip
+                    path=sendable(volume.path),
+                    problem=sendable(problems[0]) if problems else "",
+                )
         return list(found.values())
 
     def _status(self) -> str:

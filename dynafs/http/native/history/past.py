@@ -97,10 +97,20 @@ class RestoreRoutes:
         absent = sum(one.outcome == "unchanged" and not one.version_id for one in page.files)
         if not body.dry_run:
             subject_of(call.request).deleted += [f"{bucket}/{one.path}" for one in changes if one.action == "deleted"]
-        return json_response(RestoreProgress(
-            bucket, position.at_ms, position.started_ms, body.dry_run, changes, len(page.files) - len(changes),
-            page.warnings, position.cursor(page.after), absent, created_ms,
-        ))  # fmt: skip
+        return json_response(
+            RestoreProgress(
+                bucket,
+                position.at_ms,
+                position.started_ms,
+                body.dry_run,
+                changes,
+                len(page.files) - len(changes),
+                page.warnings,
+                position.cursor(page.after),
+                absent,
+                created_ms,
+            )
+        )
 
 
 def _change(file: Restored) -> RestoreChange:

@@ -66,7 +66,13 @@ class VersioningRoutes:
         versioning, lifecycle = versioning_of(settings), Lifecycle.of(settings)
         own = keep_rule(lifecycle)
         others = [one.id for one in lifecycle.rules if one.expires_versions and (one is not own or one.keep_noncurrent)]
-        return json_response(BucketVersioning(
-            bucket, versioning.status, own.noncurrent_days if own else None, others, versioning.object_lock,
-            versioning.default_retention,
-        ))  # fmt: skip
+        return json_response(
+            BucketVersioning(
+                bucket,
+                versioning.status,
+                own.noncurrent_days if own else None,
+                others,
+                versioning.object_lock,
+                versioning.default_retention,
+            )
+        )

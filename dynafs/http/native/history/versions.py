@@ -51,8 +51,19 @@ class VersionRoutes:
         for one in page.versions:
             version = await as_listed(access, Action.LIST_VERSIONS, bucket, one.path, one.version)
             lock = await visible_lock(access, FileName(bucket, one.path), version)
-            entries.append(VersionEntry(
-                one.path, one.version_id, one.is_latest, one.is_marker, version.size_bytes, version.etag,
-                version.content_type, version.modified_ms, version.user_metadata, shown_headers(version), *lock,
-            ))  # fmt: skip
+            entries.append(
+                VersionEntry(
+                    one.path,
+                    one.version_id,
+                    one.is_latest,
+                    one.is_marker,
+                    version.size_bytes,
+                    version.etag,
+                    version.content_type,
+                    version.modified_ms,
+                    version.user_metadata,
+                    shown_headers(version),
+                    *lock,
+                )
+            )
         return json_response(VersionPage(bucket, entries, page.prefixes, cursor_of(page.after)))

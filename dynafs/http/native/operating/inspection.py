@@ -52,16 +52,32 @@ class InspectionRoutes:
             ChunkCopies(i, one.chunk_id.hex(), one.copies, None if version.seal else layout.size_of(i), _fragments(one))
             for i, one in enumerate(await services.inspector.whereabouts(ids, version), first)
         ]
-        return json_response(FileMetadata(
-            name.bucket, name.path, shown.version, shown.kind, shown.size_bytes, shown.etag, shown.content_type,
-            shown.modified_unix_ms, shown.metadata, shown.headers,
-            siblings=[file_version(one) for one in record.files[1:]],
-            is_inline=manifest is None, chunk_size_bytes=manifest.chunk_size_bytes if manifest else None,
-            chunk_count=total, record=holders, chunks=chunks, next=stop if stop < total else None,
-            version_id=version.version_id, retention=retention, legal_hold=legal_hold,
-            tags=dict(tags_of(version)) if shows_tags else None,
-            acl=await visible_acl(call.access, name, version_id, version),
-        ))  # fmt: skip
+        return json_response(
+            FileMetadata(
+                name.bucket,
+                name.path,
+                shown.version,
+                shown.kind,
+                shown.size_bytes,
+                shown.etag,
+                shown.content_type,
+                shown.modified_unix_ms,
+                shown.metadata,
+                shown.headers,
+                siblings=[file_version(one) for one in record.files[1:]],
+                is_inline=manifest is None,
+                chunk_size_bytes=manifest.chunk_size_bytes if manifest else None,
+                chunk_count=total,
+                record=holders,
+                chunks=chunks,
+                next=stop if stop < total else None,
+                version_id=version.version_id,
+                retention=retention,
+                legal_hold=legal_hold,
+                tags=dict(tags_of(version)) if shows_tags else None,
+                acl=await visible_acl(call.access, name, version_id, version),
+            )
+        )
 
     async def explain(self, call: Call[FileName, ExplainQuery, None]) -> web.StreamResponse:
         """Explain which node holds what of a file, and what repair does next, whether or not the file exists."""
@@ -77,11 +93,15 @@ class InspectionRoutes:
         partition = partition_of(file_hash(name.key), ring.partition_count)
         nodes = [
             Place(
-                node, "owner" if i < ring.n else "fallback", ring.zones[node], services.addresses.get(node, ""),
-                services.cluster.membership.is_up(node), reports[node].http,
+                node,
+                "owner" if i < ring.n else "fallback",
+                ring.zones[node],
+                services.addresses.get(node, ""),
+                services.cluster.membership.is_up(node),
+                reports[node].http,
             )
             for i, node in enumerate(ring.preference_list(partition))
-        ]  # fmt: skip
+        ]
         return json_response(Places(name.bucket, name.path, partition, nodes))
 
 

@@ -52,9 +52,12 @@ class KeyRoutes:
         if check_key_id(made_id) in (TOKEN_ID, ANONYMOUS_ID):
             raise RequestInvalid("id", f"{made_id} is reserved")
         key = AccessKey(
-            id=made_id, name=new.name, created_unix_ms=int(time.time() * 1000), expires_unix_ms=new.expires_unix_ms,
+            id=made_id,
+            name=new.name,
+            created_unix_ms=int(time.time() * 1000),
+            expires_unix_ms=new.expires_unix_ms,
             rights=tuple(one for one in CLUSTER_RIGHTS if one in new.rights),
-        )  # fmt: skip
+        )
         key = key.with_policy(new.policy).with_username(new.username)
         for bucket, rights in new.grants.items():
             key = key.with_grant(bucket, rights)
@@ -143,6 +146,14 @@ class KeyRoutes:
 
     def _shown(self, key: AccessKey) -> Key:
         return Key(
-            key.id, key.name, key.created_unix_ms, key.expires_unix_ms, key.grants, key.rights,
-            self._keys.is_unreadable(key), policy=key.policy, username=key.username, trust=key.trust or msgspec.UNSET,
-        )  # fmt: skip
+            key.id,
+            key.name,
+            key.created_unix_ms,
+            key.expires_unix_ms,
+            key.grants,
+            key.rights,
+            self._keys.is_unreadable(key),
+            policy=key.policy,
+            username=key.username,
+            trust=key.trust or msgspec.UNSET,
+        )

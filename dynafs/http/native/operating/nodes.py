@@ -56,10 +56,18 @@ class NodeRoutes:
         services, cluster = self._services, self._services.settings.cluster
         is_up = {member.node: services.cluster.membership.is_up(member.node) for member in services.ring.members}
         n, default = services.cluster.view.n, services.buckets.default
-        return json_response(ClusterView(
-            cluster.id, services.settings.node.name, n, default.r, default.w, services.has_quorum(), is_up,
-            services.disk.is_complete,
-        ))  # fmt: skip
+        return json_response(
+            ClusterView(
+                cluster.id,
+                services.settings.node.name,
+                n,
+                default.r,
+                default.w,
+                services.has_quorum(),
+                is_up,
+                services.disk.is_complete,
+            )
+        )
 
     async def drain(self, call: Call[str, DrainQuery, None]) -> web.StreamResponse:
         """Take a node out of service."""

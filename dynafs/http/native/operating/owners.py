@@ -67,10 +67,18 @@ class OwnerRoutes:
         reports, view = await self._reports(), self._services.cluster.view
         ring, is_near = view.reading_ring, is_loopback(joined(call.request.remote or "unknown", 1))
         nodes = [self._node(member.node, view, reports, is_near=is_near) for member in ring.members]
-        return json_response(RingOwners(
-            self._services.settings.node.name, view.version, view.state.step, ring.epoch, view.partition_count, ring.n,
-            nodes, self._rows(ring),
-        ))  # fmt: skip
+        return json_response(
+            RingOwners(
+                self._services.settings.node.name,
+                view.version,
+                view.state.step,
+                ring.epoch,
+                view.partition_count,
+                ring.n,
+                nodes,
+                self._rows(ring),
+            )
+        )
 
     def _node(self, node: str, view: RingView, reports: dict[str, NodeReport], *, is_near: bool) -> OwnerNode:
         report = reports.get(node, NodeReport(problem="not_asked"))

@@ -49,15 +49,27 @@ class RingRoutes:
         shares = fair_shares(ring.members, ring.partition_count, ring.n)
         members = [
             RingMember(
-                one.node, one.zone, one.weight, cluster.membership.is_up(one.node), ring.loads[one.node],
+                one.node,
+                one.zone,
+                one.weight,
+                cluster.membership.is_up(one.node),
+                ring.loads[one.node],
                 round(shares[one.node], 2),
             )
             for one in ring.members
-        ]  # fmt: skip
-        return json_response(Ring(
-            ring.epoch, ring.n, ring.partition_count, ring.digest.hex(), self._me, members, cluster.view.state.step,
-            self._services.newcomers.waiting,
-        ))  # fmt: skip
+        ]
+        return json_response(
+            Ring(
+                ring.epoch,
+                ring.n,
+                ring.partition_count,
+                ring.digest.hex(),
+                self._me,
+                members,
+                cluster.view.state.step,
+                self._services.newcomers.waiting,
+            )
+        )
 
     async def plan(self, _: PlainCall) -> web.StreamResponse:
         """Return what the staged changes would take."""
@@ -111,13 +123,16 @@ class RingRoutes:
         reports = await self._services.surveyor.ask(among=None if view.has_holders else list(done))
         nodes = [
             TransferProgress(
-                node, len(wanted), len(set(wanted).intersection(done[node])) if node in done else None,
+                node,
+                len(wanted),
+                len(set(wanted).intersection(done[node])) if node in done else None,
                 sorted(set(wanted) - set(done.get(node, ())))[:PENDING_MAX],
                 reports[node].transfer_of("ring") if node in reports else None,
                 node in reports and reports[node].waits_for_room,
             )
-            for node in view.nodes if (wanted := view.state.gains(node))
-        ]  # fmt: skip
+            for node in view.nodes
+            if (wanted := view.state.gains(node))
+        ]
         return RingTransfers(
             self._me,
             view.version,

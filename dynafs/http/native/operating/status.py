@@ -39,11 +39,26 @@ class StatusRoutes:
         problems += services.own_problems()
         problems += await services.access_problems() if can_serve else []
         members = member_statuses(survey, services.cluster.round_trips_s())
-        return json_response(RingStatus(
-            self._me, view.version, view.state.step, view.state.ring.epoch, view.ring.epoch, view.partition_count,
-            view.n, survey.hints.total(), services.newcomers.waiting, can_serve, [one.text for one in problems],
-            members, services.trust.fingerprints, [str(change) for change in view.state.staged],
-            capacity=capacity_of(view, reports), machines=machine_statuses(members, reports, survey.starting),
-            waiting_machines=services.newcomers.waiting_machines, coding=code_status(view, reports),
-            is_shut_out=refusal is not None,
-        ))  # fmt: skip
+        return json_response(
+            RingStatus(
+                self._me,
+                view.version,
+                view.state.step,
+                view.state.ring.epoch,
+                view.ring.epoch,
+                view.partition_count,
+                view.n,
+                survey.hints.total(),
+                services.newcomers.waiting,
+                can_serve,
+                [one.text for one in problems],
+                members,
+                services.trust.fingerprints,
+                [str(change) for change in view.state.staged],
+                capacity=capacity_of(view, reports),
+                machines=machine_statuses(members, reports, survey.starting),
+                waiting_machines=services.newcomers.waiting_machines,
+                coding=code_status(view, reports),
+                is_shut_out=refusal is not None,
+            )
+        )

@@ -34,9 +34,12 @@ class AttributeOperations:
         version = self._services.gateway.unlock(version, call.customer_key)
         checksum = {element_of(field): value for field, value in checksums_of(version).items()}
         found: dict[str, Content] = {
-            "ETag": shown_etag(self._services, version).strip('"'), "Checksum": checksum or None,
-            "ObjectParts": _parts(call, version), "StorageClass": "STANDARD", "ObjectSize": version.size_bytes,
-        }  # fmt: skip
+            "ETag": shown_etag(self._services, version).strip('"'),
+            "Checksum": checksum or None,
+            "ObjectParts": _parts(call, version),
+            "StorageClass": "STANDARD",
+            "ObjectSize": version.size_bytes,
+        }
         wanted = {one.strip() for one in call.headers.get("X-Amz-Object-Attributes", "").split(",")}
         if not wanted <= found.keys():
             raise S3Error("InvalidArgument", f"X-Amz-Object-Attributes: name some of {', '.join(found)}")
@@ -57,13 +60,17 @@ def _parts(call: S3Call, version: Version) -> Mapping[str, Content] | None:
         return {"PartsCount": version.etag.partition("-")[2]}
     shown = parts[after : after + most]
     return {
-        "PartsCount": len(parts), "PartNumberMarker": after, "NextPartNumberMarker": after + len(shown),
-        "MaxParts": most, "IsTruncated": after + len(shown) < len(parts),
+        "PartsCount": len(parts),
+        "PartNumberMarker": after,
+        "NextPartNumberMarker": after + len(shown),
+        "MaxParts": most,
+        "IsTruncated": after + len(shown) < len(parts),
         "Part": [
             {
-                "PartNumber": one.number, "Size": one.size_bytes,
+                "PartNumber": one.number,
+                "Size": one.size_bytes,
                 **{element_of(field): value for field, value in part_checksum(version, one).items()},
             }
             for one in shown
         ],
-    }  # fmt: skip
+    }

@@ -46,9 +46,10 @@ class DeleteCondition(NamedTuple):
         """Return what the header fields of a request say. Raises RequestInvalid."""
         headers = call.headers
         return cls(
-            write_condition_of(headers), headers.get("X-Amz-If-Match-Last-Modified-Time"),
+            write_condition_of(headers),
+            headers.get("X-Amz-If-Match-Last-Modified-Time"),
             headers.get("X-Amz-If-Match-Size"),
-        )  # fmt: skip
+        )
 
     @classmethod
     def by_element(cls, element: Element) -> "DeleteCondition":

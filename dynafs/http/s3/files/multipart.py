@@ -93,12 +93,15 @@ class MultipartOperations:
         write = Write(name, lock=lock, encryption=encryption)
         upload_id, session = await self._uploads.begin(write, info, algorithm, is_listed=True)
         return xml_response(
-            "InitiateMultipartUploadResult", {"Bucket": name.bucket, "Key": name.path, "UploadId": upload_id},
+            "InitiateMultipartUploadResult",
+            {"Bucket": name.bucket, "Key": name.path, "UploadId": upload_id},
             headers={
-                **checksum_fields, **self._encrypted(session.seal, call.customer_key), **confirmed,
+                **checksum_fields,
+                **self._encrypted(session.seal, call.customer_key),
+                **confirmed,
                 **await abortion_of(self._services, name, session.began_unix_ms),
             },
-        )  # fmt: skip
+        )
 
     async def put_part(self, call: S3Call) -> web.StreamResponse:
         """Store a part, or replace it."""
@@ -124,14 +127,28 @@ class MultipartOperations:
         algorithm = session.checksum_algorithm if may_checksum_parts(services) else ""
         checksum = await copied_checksum(call, services, source, version, chosen, algorithm) if algorithm else {}
         part = await self._uploads.copy_part(
-            upload_id, number, session, source.name, version, chosen.start, chosen.stop, checksum,
-            call.access.permit.recheck, call.customer_key, source.customer_key,
-        )  # fmt: skip
+            upload_id,
+            number,
+            session,
+            source.name,
+            version,
+            chosen.start,
+            chosen.stop,
+            checksum,
+            call.access.permit.recheck,
+            call.customer_key,
+            source.customer_key,
+        )
         fields = await version_field(services, source.name.bucket, version.version_id, SOURCE_VERSION_HEADER)
-        return xml_response("CopyPartResult", {
-            "LastModified": iso_time(part.stamp.wall_ms), "ETag": shown_etag(services, part),
-            **checksum_elements(checksum),
-        }, headers={**fields, **encrypted})  # fmt: skip
+        return xml_response(
+            "CopyPartResult",
+            {
+                "LastModified": iso_time(part.stamp.wall_ms),
+                "ETag": shown_etag(services, part),
+                **checksum_elements(checksum),
+            },
+            headers={**fields, **encrypted},
+        )
 
     async def complete(self, call: S3Call) -> web.StreamResponse:
         """Make the file out of the parts that the client names. Asked again, return the same result."""
@@ -155,10 +172,17 @@ class MultipartOperations:
         done, _ = await written(self._uploads.complete(upload_id, session, write_of(call), completion), name)
         if not metadata:
             metadata = await self._stored(done, call.customer_key)
-        return xml_response("CompleteMultipartUploadResult", {
-            "Location": location_of(call.request, call.parsed, name.path), "Bucket": name.bucket, "Key": name.path,
-            "ETag": marked_etag(services, done.etag, is_md5=session.has_md5_etags), **checksum_elements(metadata),
-        }, headers={**new_version_field(done.version_id), **encrypted})  # fmt: skip
+        return xml_response(
+            "CompleteMultipartUploadResult",
+            {
+                "Location": location_of(call.request, call.parsed, name.path),
+                "Bucket": name.bucket,
+                "Key": name.path,
+                "ETag": marked_etag(services, done.etag, is_md5=session.has_md5_etags),
+                **checksum_elements(metadata),
+            },
+            headers={**new_version_field(done.version_id), **encrypted},
+        )
 
     async def _stored(self, done: UploadSession, customer_key: bytes | None) -> dict[str, str]:
         """Return the metadata of a file that was completed before, none if another client has replaced it."""
@@ -192,18 +216,33 @@ class MultipartOperations:
         if (key := session.checksum_key(call.customer_key)) is not None:
             parts = [(number, key.revealed(part)) for number, part in parts]
         shown, is_truncated = parts[:most], len(parts) > most
-        return xml_response("ListPartsResult", {
-            "Bucket": session.bucket, "Key": session.path, "UploadId": upload_id, "Initiator": OWNER, "Owner": OWNER,
-            "StorageClass": "STANDARD", "PartNumberMarker": after,
-            "NextPartNumberMarker": shown[-1][0] if shown else 0, "MaxParts": most, "IsTruncated": is_truncated,
-            **_checksum_kind(session), "Part": [
-                {
-                    "PartNumber": number, "LastModified": iso_time(part.stamp.wall_ms), "Size": part.size_bytes,
-                    "ETag": shown_etag(self._services, part), **checksum_elements(part.metadata),
-                }
-                for number, part in shown
-            ],
-        }, headers=await abortion_of(self._services, session.name, session.began_unix_ms))  # fmt: skip
+        return xml_response(
+            "ListPartsResult",
+            {
+                "Bucket": session.bucket,
+                "Key": session.path,
+                "UploadId": upload_id,
+                "Initiator": OWNER,
+                "Owner": OWNER,
+                "StorageClass": "STANDARD",
+                "PartNumberMarker": after,
+                "NextPartNumberMarker": shown[-1][0] if shown else 0,
+                "MaxParts": most,
+                "IsTruncated": is_truncated,
+                **_checksum_kind(session),
+                "Part": [
+                    {
+                        "PartNumber": number,
+                        "LastModified": iso_time(part.stamp.wall_ms),
+                        "Size": part.size_bytes,
+                        "ETag": shown_etag(self._services, part),
+                        **checksum_elements(part.metadata),
+                    }
+                    for number, part in shown
+                ],
+            },
+            headers=await abortion_of(self._services, session.name, session.began_unix_ms),
+        )
 
     async def list_uploads(self, call: S3Call) -> web.StreamResponse:
         """List the uploads of a bucket that are not complete."""
@@ -216,20 +255,34 @@ class MultipartOperations:
         if most:
             found, is_truncated = await self._uploads.list(call.bucket, query.prefix, query.delimiter, after, most)
         last = found[-1] if is_truncated and found else OpenUpload("", "")
-        return xml_response("ListMultipartUploadsResult", {
-            "Bucket": call.bucket, "KeyMarker": query.encode(key), "UploadIdMarker": upload_id,
-            "NextKeyMarker": query.encode(last.path), "NextUploadIdMarker": last.upload_id,
-            "Prefix": query.encode(query.prefix), "Delimiter": query.encode(query.delimiter) or None,
-            "EncodingType": query.encoding, "MaxUploads": most, "IsTruncated": is_truncated,
-            "Upload": [
-                {
-                    "Key": query.encode(one.path), "UploadId": one.upload_id, "Initiator": OWNER, "Owner": OWNER,
-                    "StorageClass": "STANDARD", "Initiated": iso_time(one.began_unix_ms),
-                }
-                for one in found if one.upload_id
-            ],
-            "CommonPrefixes": [{"Prefix": query.encode(one.path)} for one in found if not one.upload_id],
-        })  # fmt: skip
+        return xml_response(
+            "ListMultipartUploadsResult",
+            {
+                "Bucket": call.bucket,
+                "KeyMarker": query.encode(key),
+                "UploadIdMarker": upload_id,
+                "NextKeyMarker": query.encode(last.path),
+                "NextUploadIdMarker": last.upload_id,
+                "Prefix": query.encode(query.prefix),
+                "Delimiter": query.encode(query.delimiter) or None,
+                "EncodingType": query.encoding,
+                "MaxUploads": most,
+                "IsTruncated": is_truncated,
+                "Upload": [
+                    {
+                        "Key": query.encode(one.path),
+                        "UploadId": one.upload_id,
+                        "Initiator": OWNER,
+                        "Owner": OWNER,
+                        "StorageClass": "STANDARD",
+                        "Initiated": iso_time(one.began_unix_ms),
+                    }
+                    for one in found
+                    if one.upload_id
+                ],
+                "CommonPrefixes": [{"Prefix": query.encode(one.path)} for one in found if not one.upload_id],
+            },
+        )
 
     async def _find(self, call: S3Call) -> tuple[str, UploadSession]:
         """Return the id and the state of an upload of this file. Raises NotFound."""

@@ -220,12 +220,14 @@ class ObjectOperations:
         fields = await version_field(services, source.name.bucket, copied.source_version_id, SOURCE_VERSION_HEADER)
         fields |= new_version_field(version.version_id) | await expiration_of(services, name, version)
         return xml_response(
-            "CopyObjectResult", {
-                "LastModified": iso_time(version.modified_ms), "ETag": shown_etag(services, version),
+            "CopyObjectResult",
+            {
+                "LastModified": iso_time(version.modified_ms),
+                "ETag": shown_etag(services, version),
                 **checksum_elements(version.metadata),
             },
             headers={**fields, **encrypted},
-        )  # fmt: skip
+        )
 
     async def _copy_attributes(
         self, call: S3Call, source: CopySource, given: Attributes, version: Version

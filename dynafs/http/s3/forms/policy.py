@@ -94,8 +94,10 @@ def _conditions_in(one: dict[str, Any] | list[Any]) -> Iterator[Condition]:
         case [str(kind), str(name), value] if kind.lower() in ("eq", "starts-with") and name.startswith("$"):
             yield Condition(name[1:].lower(), _text(value), is_prefix=kind.lower() == "starts-with")
         case _:
-            raise _invalid('a condition is {"FIELD": "VALUE"}, ["eq" or "starts-with", "$FIELD", "VALUE"], or '
-                           '["content-length-range", LEAST, MOST]')  # fmt: skip
+            raise _invalid(
+                'a condition is {"FIELD": "VALUE"}, ["eq" or "starts-with", "$FIELD", "VALUE"], or '
+                '["content-length-range", LEAST, MOST]'
+            )
 
 
 def _text(value: object) -> str:

@@ -61,9 +61,13 @@ class StsCall(NamedTuple):
         """Note a new session for the audit log, and return it as a result."""
         key, session, expires = known.key, known.key.session, iso_time(known.key.expires_unix_ms)
         self.request[DETAILS] = {
-            "session": session.id, "name": session.terms.name, "key": key.id, "parents": session.granting,
-            "expires": expires, "policy": session.terms.policy,
-        }  # fmt: skip
+            "session": session.id,
+            "name": session.terms.name,
+            "key": key.id,
+            "parents": session.granting,
+            "expires": expires,
+            "policy": session.terms.policy,
+        }
         credentials = {"AccessKeyId": session.id, "SecretAccessKey": known.secret, "SessionToken": key.token}
         return {
             "Credentials": {**credentials, "Expiration": expires},

@@ -30,9 +30,12 @@ _PUBLIC_GROUPS = (ALL_USERS, "http://acs.amazonaws.com/groups/global/Authenticat
 #: {canned ACL of a bucket: what everyone may do}. Those that name the bucket's owner are about files; clients send them
 #: with buckets, too.
 CANNED: Mapping[str, tuple[BucketRight, ...]] = {
-    "private": (), "public-read": ("read",), "public-read-write": ("read", "write"), "bucket-owner-full-control": (),
+    "private": (),
+    "public-read": ("read",),
+    "public-read-write": ("read", "write"),
+    "bucket-owner-full-control": (),
     "bucket-owner-read": (),
-}  # fmt: skip
+}
 #: Those that give rights to all users of Amazon, or to its services.
 _OTHERS = frozenset({"authenticated-read", "aws-exec-read", "log-delivery-write"})
 #: Canned ACLs of files that are public.

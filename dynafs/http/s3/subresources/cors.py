@@ -59,8 +59,10 @@ class Pages:
             return rule.fields(origin)
         if self._is_in_settings(origin):
             return {
-                "Access-Control-Allow-Origin": origin, "Vary": "Origin", "Access-Control-Expose-Headers": _EXPOSED,
-            }  # fmt: skip
+                "Access-Control-Allow-Origin": origin,
+                "Vary": "Origin",
+                "Access-Control-Expose-Headers": _EXPOSED,
+            }
         return {}
 
     async def preflight(self, headers: Headers, bucket: str) -> web.StreamResponse:
@@ -76,11 +78,16 @@ class Pages:
             allowed = {"Access-Control-Allow-Headers": ", ".join(names)} if names else {}
             return ReadyResponse(200, {**rule.fields(origin), **allowed})
         if self._is_in_settings(origin):
-            return ReadyResponse(200, {
-                "Access-Control-Allow-Origin": origin, "Vary": "Origin",
-                "Access-Control-Allow-Methods": "GET, HEAD, PUT, POST, DELETE",
-                "Access-Control-Allow-Headers": wanted or "*", "Access-Control-Max-Age": str(PREFLIGHT_LIFETIME_S),
-            })  # fmt: skip
+            return ReadyResponse(
+                200,
+                {
+                    "Access-Control-Allow-Origin": origin,
+                    "Vary": "Origin",
+                    "Access-Control-Allow-Methods": "GET, HEAD, PUT, POST, DELETE",
+                    "Access-Control-Allow-Headers": wanted or "*",
+                    "Access-Control-Max-Age": str(PREFLIGHT_LIFETIME_S),
+                },
+            )
         raise S3Error(
             "AccessForbidden",
             "CORSResponse: This CORS request is not allowed: neither the rules of the bucket nor the setting "

@@ -12,9 +12,13 @@ from dynafs.http.s3.errors import S3Error
 def shown(rule: CorsRule) -> Mapping[str, Content]:
     """Return the contents of a CORSRule element."""
     return {
-        "ID": rule.id or None, "AllowedHeader": rule.headers, "AllowedMethod": rule.methods,
-        "AllowedOrigin": rule.origins, "ExposeHeader": rule.exposed, "MaxAgeSeconds": rule.age_s,
-    }  # fmt: skip
+        "ID": rule.id or None,
+        "AllowedHeader": rule.headers,
+        "AllowedMethod": rule.methods,
+        "AllowedOrigin": rule.origins,
+        "ExposeHeader": rule.exposed,
+        "MaxAgeSeconds": rule.age_s,
+    }
 
 
 def rules_in(document: Element) -> Cors:

@@ -90,10 +90,17 @@ def _rule_in(element: Element, rule_id: str) -> LifecycleRule:
         _check_names(one, _ABORTION)
         abort = _days_in(one, "DaysAfterInitiation")
     rule = LifecycleRule(
-        id=rule_id, is_enabled=status == "Enabled", expire_days=days, expire_on=date,
-        abort_uploads_days=abort, is_filter=bool(filters), noncurrent_days=noncurrent_days, keep_noncurrent=kept,
-        expire_markers=markers, **files._asdict(),
-    )  # fmt: skip
+        id=rule_id,
+        is_enabled=status == "Enabled",
+        expire_days=days,
+        expire_on=date,
+        abort_uploads_days=abort,
+        is_filter=bool(filters),
+        noncurrent_days=noncurrent_days,
+        keep_noncurrent=kept,
+        expire_markers=markers,
+        **files._asdict(),
+    )
     if not rule.has_action:
         raise S3Error("InvalidRequest", "At least one action needs to be specified in a rule")
     for _, problem in rule.filter_problems():
@@ -161,11 +168,13 @@ def shown(rule: LifecycleRule, form: AndForm | None = None, *, has_empty_filter:
     abort = None if rule.abort_uploads_days is None else {"DaysAfterInitiation": rule.abort_uploads_days}
     files = shown_filter(rule.filter, form, is_empty=has_empty_filter)
     return {
-        "ID": rule.id, **({"Filter": files} if rule.is_filter or rule.has_tag_or_size else {"Prefix": rule.prefix}),
-        "Status": "Enabled" if rule.is_enabled else "Disabled", "Expiration": expiration if has_expiration else None,
+        "ID": rule.id,
+        **({"Filter": files} if rule.is_filter or rule.has_tag_or_size else {"Prefix": rule.prefix}),
+        "Status": "Enabled" if rule.is_enabled else "Disabled",
+        "Expiration": expiration if has_expiration else None,
         "NoncurrentVersionExpiration": noncurrent if any(noncurrent.values()) else None,
         "AbortIncompleteMultipartUpload": abort,
-    }  # fmt: skip
+    }
 
 
 def expiration_field(due: Due) -> dict[str, str]:

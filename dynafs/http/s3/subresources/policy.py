@@ -143,6 +143,7 @@ def policy_for(rights: Collection[Right], bucket: str) -> dict[str, object]:
     ]
     statements = [
         {"Effect": "Allow", "Principal": {"AWS": ["*"]}, "Action": actions, "Resource": [resource]}
-        for resource, actions in found if actions
-    ]  # fmt: skip
+        for resource, actions in found
+        if actions
+    ]
     return {"Version": "2012-10-17", "Statement": statements}
