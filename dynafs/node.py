@@ -138,6 +138,25 @@ class Node:
         credentials.ring_version, credentials.on_key_refused = lambda: register.state.version, self._on_key_refused
         credentials.wire_version_min = lambda: wire_version_min(register.state)
         credentials.on_accepted = lambda peer: register.note_later_ring(name, peer.node, peer.ring_version)
+        await self._start_peers(credentials)
+        self.http = HttpServer(self.services, descriptor_max)
+        self.http_port = await self.http.start()
+        self.prompt = Prompt(Path(settings.node.data_dir), self._names)
+        await self.prompt.start()
+        self.status.announce(self._client_address())
+        log.info(
+            "node.started",
+            http=settings.http.listen,
+            peers=settings.peer_listen,
+            data_dir=settings.node.data_dir,
+            generation=generation,
+            pid=os.getpid(),
+            key=fingerprint(identity.key),
+        )
+
+    async def _start_peers(self, credentials: Credentials) -> None:
+        """Listen for peers, start the services, and connect."""
+        settings, name = self.settings, self.settings.node.name
         await self._start_gossip()
         self.listener = PeerListener(
             credentials,
@@ -156,20 +175,6 @@ class Node:
         if settings.node.advertise or settings.node.machine:
             self.own_address = OwnAddress(name, settings.node.advertise, self.services.consensus, self.status.location)
         await self._meet_peers()
-        self.http = HttpServer(self.services, descriptor_max)
-        self.http_port = await self.http.start()
-        self.prompt = Prompt(Path(settings.node.data_dir), self._names)
-        await self.prompt.start()
-        self.status.announce(self._client_address())
-        log.info(
-            "node.started",
-            http=settings.http.listen,
-            peers=settings.peer_listen,
-            data_dir=settings.node.data_dir,
-            generation=generation,
-            pid=os.getpid(),
-            key=fingerprint(identity.key),
-        )
 
     async def _meet_peers(self) -> None:
         """Wait until this node and its running peers are connected both ways. Whoever sees it ready may stop the next

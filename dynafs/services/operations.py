@@ -58,6 +58,8 @@ class OperationServices(HealingServices):
     def __init__(self, settings: Settings, ground: Ground) -> None:
         super().__init__(settings, ground)
         self._compose_operations()
+        self._compose_ring_changes()
+        self._compose_health()
         self.status.master_key = master_key_status(self.keyring, settings.encryption)
         self.encryption = EncryptionControl(
             self.cluster, self.consensus, self.keyring, self.surveyor, self.policies, self.clock
@@ -126,7 +128,10 @@ class OperationServices(HealingServices):
         self.restart_checks = RestartChecks(self.cluster, self.status)
         self.health_metrics = HealthMetrics(self.cluster, self._store, self.disk, jobs, clock)
         self.node_jobs = NodeJobs(self.cluster, jobs)
-        keys = self._ground.keys
+
+    def _compose_ring_changes(self) -> None:
+        """Create what admits, trusts and replaces members."""
+        store, clock, jobs, keys = self._store, self.clock, self.jobs, self._ground.keys
         self.trust = NodeTrust(self.cluster, self.consensus, keys, store, clock, jobs, self.settings.timeouts)
         self.secret_change = SecretChange(
             lambda: [node for node in self.cluster.others if node not in keys.with_secret], self._use_new_secret
@@ -158,21 +163,24 @@ class OperationServices(HealingServices):
             self.consensus,
             self.disk,
             self.surveyor,
-            policies,
+            self.policies,
             self.newcomers,
             self.trust,
             self._ground.connect,
         )
+
+    def _compose_health(self) -> None:
+        """Create what watches the nodes."""
         own = OwnHealth(
-            store,
-            jobs,
+            self._store,
+            self.jobs,
             self.own_problems,
             self._directories,
             self.census.result,
             self.trust.refused,
             self.anti_entropy.behind,
         )
-        self.health = HealthSurvey(self.cluster, clock, self.surveyor, self.inspector, own)
+        self.health = HealthSurvey(self.cluster, self.clock, self.surveyor, self.inspector, own)
         self.changes = Changes(self.health, self.newcomers, self.node_jobs, self.activity.log, self.usage)
         wake = (self.handoff.on_peer_up, self.anti_entropy.on_peer_up, self.rebalancer.on_peer_up)
         on_up = (*wake, self.fragment_refill.wake, self.conversion.wake)

@@ -74,15 +74,17 @@ class RequestServices(GroundServices):
         self.upgrade = UpgradeGate(self.cluster, self.consensus, WIRE_6)
         self.upgrade_7 = UpgradeGate(self.cluster, self.consensus, WIRE_7)
         self.upgrade_8 = UpgradeGate(self.cluster, self.consensus, WIRE_8)
-        self._compose_requests()
+        self._compose_records()
+        self._compose_contents()
+        self._compose_uploads()
         self._compose_switch()
         self._serve(self.committer, self.bucket_writes)
         self.register.observe(self.bucket_writes.on_ring_learned)
 
-    def _compose_requests(self) -> None:
-        """Create what serves clients' requests."""
+    def _compose_records(self) -> None:
+        """Create what reads and writes records, chunks and buckets at a quorum."""
         settings, cluster, limits = self.settings, self.settings.cluster, self.settings.limits
-        store, clock, wait_s = self._store, self.clock, self.settings.limits.admission_timeout_s
+        store, clock = self._store, self.clock
         hedge_min_s = settings.timeouts.hedge_min_ms / 1000
         self._promises = PromiseBook(store, self.disk)
         decider = self._decider = Decider(self.cluster, self.stamps, clock, self._promises)
@@ -96,6 +98,11 @@ class RequestServices(GroundServices):
         self.buckets = Buckets(self.cluster, self.records, self.committer, cluster.n, settings.bucket_policy, clock)
         self.bucket_writes = BucketWrites(self.cluster, self.buckets, self.committer.gate)
         self._promised = PromisedRecords(decider, self.buckets.quorum_of, settings.timeouts.request_s)
+
+    def _compose_contents(self) -> None:
+        """Create what turns the bodies of requests into files, and back."""
+        cluster, limits = self.settings.cluster, self.settings.limits
+        store, clock, wait_s = self._store, self.clock, limits.admission_timeout_s
         self.seats = ByteBudget("upload seat", limits.upload_seat_bytes, wait_s)
         self.sending = ByteBudget("upload send", limits.upload_send_bytes, math.inf)  # only peers hold it
         self.downloads = ByteBudget("download", limits.download_bytes, wait_s)
@@ -149,7 +156,11 @@ class RequestServices(GroundServices):
             lease_terms,
             claims,
         )
-        self.keyring = Keyring(self.cluster, self.register, self.bucket_settings, settings)
+
+    def _compose_uploads(self) -> None:
+        """Create what encrypts files and takes them in parts, and what deletes buckets with their uploads."""
+        clock = self.clock
+        self.keyring = Keyring(self.cluster, self.register, self.bucket_settings, self.settings)
         self.blocked_encryption = BlockedEncryption(self.bucket_settings, self.upgrade_8)
         self.file_keys = FileKeys(self.keyring, self.blocked_encryption, self.upgrade_7, clock)
         self.uploads = UploadSessions(
