@@ -1,11 +1,12 @@
 """The store keys of SSE-S3 as one node uses them, and which buckets encrypt by default."""
 
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 
 from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.config import Settings
 from dynafs.config.master_key import parse_master_key
-from dynafs.errors import DecryptionFailed, MasterKeyUnavailable, NotSupported
+from dynafs.errors import DecryptionFailed, MasterKeyGivenUp, MasterKeyUnavailable, NotSupported
 from dynafs.files.seal import Seal
 from dynafs.files.sealing import FileKey, unwrap_key
 from dynafs.membership import RingRegister
@@ -24,7 +25,7 @@ def open_key_set(key_set: KeySet, master_keys: Iterable[bytes]) -> dict[int, byt
         key_id: key
         for master_key in master_keys
         for key_id, (salt, wrapped) in enumerate(key_set.wrapped, 1)
-        if (key := unwrap_key(wrapped, master_key, salt)) is not None
+        if key_set.has(key_id) and (key := unwrap_key(wrapped, master_key, salt)) is not None
     }
 
 
@@ -50,7 +51,7 @@ class OpenedKeys:
 
     def closed_with(self, key_id: int) -> list[KeySet]:
         """Return the sets that have a key of this id, and that none of the master keys opens."""
-        return [one for one, keys in self.by_set.items() if not keys and key_id <= len(one.wrapped)]
+        return [one for one, keys in self.by_set.items() if not keys and one.has(key_id)]
 
 
 class Keyring:
@@ -87,12 +88,18 @@ class Keyring:
 
     def check_on(self) -> None:
         """Raise NotSupported while encryption is off."""
-        if not self.is_on:
-            raise NotSupported("server-side encryption is off; an operator turns it on with `dynafs encryption on`")
+        if self.is_on:
+            return
+        advice = "an operator turns it on with `dynafs encryption on`"
+        if self.stored.given_up:
+            advice += " and a new master key, or removes a bucket's default with `dynafs encryption bucket NAME off`"
+        raise NotSupported(f"server-side encryption is off; {advice}")
 
     def current(self) -> tuple[int, bytes]:
         """Return the id and the key for new files. Raises NotSupported, MasterKeyUnavailable."""
         self.check_on()
+        if self.stored.is_giving_up:
+            raise MasterKeyUnavailable("there is no key for new files until `dynafs encryption give-up` has finished")
         key_id = self.stored.current_id
         return key_id, self.find(key_id)
 
@@ -103,10 +110,30 @@ class Keyring:
         return self._current[key_id]
 
     def file_key(self, seal: Seal) -> FileKey:
-        """Return the key of a stored file. Raises MasterKeyUnavailable, DecryptionFailed."""
+        """Return the key of a stored file. Raises MasterKeyUnavailable, MasterKeyGivenUp, DecryptionFailed."""
         if (key := self.opened.file_key(seal)) is None:
-            raise self._unavailable(seal.key_id)
+            raise self._unreadable(seal.key_id)
         return key
+
+    def check_open(self, key_id: int) -> None:
+        """Raise like `file_key` unless this node has a store key with this id."""
+        if not any(key_id in keys for keys in self.opened.by_set.values()):
+            raise self._unreadable(key_id)
+
+    def check_not_given_up(self, seal: Seal | None) -> None:
+        """Raise MasterKeyGivenUp for contents that no node can read. For requests that need no key themselves."""
+        if self.stored.given_up and seal is not None and not seal.has_customer_key:
+            with suppress(MasterKeyUnavailable):
+                self.file_key(seal)
+
+    def _unreadable(self, key_id: int) -> MasterKeyGivenUp | MasterKeyUnavailable:
+        wanted = {one.fingerprint for one in self.opened.closed_with(key_id)}
+        if not wanted or not wanted.issubset(self.stored.given_up):
+            return self._unavailable(key_id)
+        return MasterKeyGivenUp(
+            f"the contents are encrypted with master key {' or '.join(sorted(wanted))}, which was lost and given up; "
+            "upload the object again, or delete it"
+        )
 
     def _unavailable(self, key_id: int) -> MasterKeyUnavailable:
         cause = "has the wrong master key" if self.opened.closed_with(key_id) else f"does not know store key {key_id}"
@@ -140,7 +167,8 @@ class Keyring:
     async def set_default(self, bucket: str, *, is_on: bool) -> None:
         """Change a bucket's own setting, and return when all nodes follow it. Raises NotSupported, and like
         `BucketSettings.change`."""
-        self.check_on()
+        if is_on or not self.stored.given_up:
+            self.check_on()
         if is_on or SETTING in await self._buckets.read(bucket):
             await self._buckets.change(bucket, SETTING, ENCRYPTS if is_on else "")
             await self._buckets.wait_out_caches()

@@ -2,13 +2,18 @@
 
 from collections.abc import Mapping
 
+import msgspec
+
 from dynafs.api.older_clients import CURRENT_SPEC_FORMAT
 from dynafs.api.operating.encryption import (
     BucketEncryption,
     BucketEncryptionChoice,
     EncryptionChoice,
     EncryptionStatus,
+    GiveUpPlan,
+    LostKeys,
     SavedKey,
+    UnreadableFiles,
 )
 from dynafs.api.operating.healing import Healing, HealingChoice, OutNode
 from dynafs.api.operating.jobs import Census, Hints, Jobs, JobStatus
@@ -105,6 +110,24 @@ class OperatorCalls(Connection):
     async def rotate_encryption(self, fingerprint: str) -> EncryptionStatus:
         """Move to the master key with this fingerprint, which the nodes have beside the previous one."""
         return await self.json("POST", "/v1/encryption/rotate", EncryptionStatus, data=encoded(SavedKey(fingerprint)))
+
+    async def plan_give_up(self) -> GiveUpPlan:
+        """Return which master keys no member has, and count all files that need them. It lists every bucket."""
+        buckets: dict[str, UnreadableFiles] = {}
+        after = ""
+        while True:
+            step = await self.json("GET", "/v1/encryption/give-up", GiveUpPlan, query={"after": after})
+            for bucket, counted in step.buckets.items():
+                buckets[bucket] = counted.plus(buckets.get(bucket, UnreadableFiles()))
+            if step.after is None:
+                return msgspec.structs.replace(step, buckets=buckets)
+            after = step.after
+
+    async def give_up_master_keys(self, lost: list[str], fingerprint: str) -> EncryptionStatus:
+        """Declare the master keys of a plan lost. fingerprint: of the nodes' new key, to confirm that a copy is saved;
+        empty if they have none, which turns encryption off."""
+        keys = LostKeys(fingerprint, lost)
+        return await self.json("POST", "/v1/encryption/give-up", EncryptionStatus, data=encoded(keys))
 
     async def bucket_encryption(self, bucket: str) -> BucketEncryption:
         """Return whether a bucket encrypts all new files."""

@@ -38,6 +38,7 @@ from dynafs.errors.encryption import (
     CustomerKeyUnexpected,
     CustomerKeyWrong,
     DecryptionFailed,
+    MasterKeyGivenUp,
     MasterKeyUnavailable,
 )
 from dynafs.errors.peers import (
@@ -184,6 +185,7 @@ __all__ = [
     "LockHeld",
     "LockNotEnabled",
     "LoginsLimited",
+    "MasterKeyGivenUp",
     "MasterKeyUnavailable",
     "MethodNotAllowed",
     "NameInvalid",

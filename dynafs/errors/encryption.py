@@ -34,6 +34,12 @@ class MasterKeyUnavailable(DynafsError):
     retryable = True
 
 
+class MasterKeyGivenUp(DynafsError):
+    """The file or upload needs a master key that an operator has given up as lost. It can be replaced or deleted."""
+
+    code = "master_key_given_up"
+
+
 class DecryptionFailed(DynafsError):
     """The key is right, but a block of the file or its wrapped key was changed, moved or lost."""
 

@@ -8,7 +8,7 @@ from dynafs.catalog.keyring import OpenedKeys
 from dynafs.config.master_key import MASTER_KEYS, parse_master_key
 from dynafs.config.secret_files import SIZE_BYTES_MAX
 from dynafs.config.user_files import decode_text, user_path
-from dynafs.errors import CustomerKeyRequired, CustomerKeyWrong, MasterKeyUnavailable, RequestInvalid
+from dynafs.errors import CustomerKeyRequired, CustomerKeyWrong, MasterKeyGivenUp, MasterKeyUnavailable, RequestInvalid
 from dynafs.export.source import Source
 from dynafs.files.seal import KEY_SIZE_BYTES, Seal
 from dynafs.files.sealing import FileKey, RangeDecryptor
@@ -48,9 +48,10 @@ class ExportKeys:
         in_rings = [key_set for one in rings for key_set in one.store_keys.sets]
         kept = [key_set for one in sources for key_set in one.kept_keys]
         self._store_keys, self._customer_keys = OpenedKeys((*in_rings, *kept), master_keys), customer_keys
+        self._given_up = set(rings[0].store_keys.given_up if rings else ())
 
     def of(self, seal: Seal) -> FileKey:
-        """Return the key of a file. Raises CustomerKeyRequired, MasterKeyUnavailable, DecryptionFailed."""
+        """Return the key of a file. Raises CustomerKeyRequired, and like `Keyring.file_key`."""
         if seal.has_customer_key:
             for key in self._customer_keys:
                 with suppress(CustomerKeyWrong):
@@ -60,6 +61,8 @@ class ExportKeys:
             return file_key
         if closed := self._store_keys.closed_with(seal.key_id):
             wanted = " or ".join(dict.fromkeys(one.fingerprint for one in closed))
+            if self._given_up.issuperset(one.fingerprint for one in closed):
+                raise MasterKeyGivenUp(f"encrypted (SSE-S3) with master key {wanted}, which was lost and given up")
             raise MasterKeyUnavailable(f"encrypted (SSE-S3); pass master key {wanted} with --master-key-file")
         raise MasterKeyUnavailable(f"encrypted with store key {seal.key_id}; add a directory whose ring is intact")
 

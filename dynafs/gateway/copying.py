@@ -39,6 +39,7 @@ class Copier:
         # An SSE-S3 source stays encrypted, also where nothing asks for that.
         has_same_key = seal is not None and source.customer_key == (wanted and wanted.customer_key)
         if has_same_key or (seal is None and wanted is None):
+            self._keys.keyring.check_not_given_up(seal)
             shared = version if customer_key is None else customer_key.concealed(version, services.clock.random_bytes)
             return await share_contents(services, source.name, shared, target)
         old_key, new_key = self._keys.of(seal, source.customer_key), await self._keys.new(wanted)

@@ -58,6 +58,7 @@ STATUS: dict[type[errors.DynafsError], int] = {
     errors.CustomerKeyWrong: 403,
     errors.CustomerKeyBlocked: 403,
     errors.DecryptionFailed: 500,
+    errors.MasterKeyGivenUp: 410,
     errors.MasterKeyUnavailable: 503,
     errors.ProviderUnavailable: 503,
     errors.QuorumError: 503,

@@ -245,6 +245,7 @@ class UploadSessions:
         key = session.checksum_key(wanted.customer_key)
         if session.result:
             return session
+        self._keys.keyring.check_not_given_up(session.seal)
         try:
             stored = await self.parts(upload_id)
             chosen = choose_parts(stored, wanted)

@@ -1,36 +1,33 @@
-"""Turns server-side encryption on, and rotates its keys.
+"""Turns server-side encryption on, rotates its keys, and gives up a lost master key.
 
-Both take two ring states. The first wraps all store keys with the present master key and adds one. The second puts that
-key to use, after all members have stored the first: so any survivor of a recovery can open the files that it holds.
-Each state opens every file, and after a crash the same command finishes the work.
+A new key takes two ring states. The first wraps all store keys with the present master key and adds one. The second
+puts that key to use, after all members have stored the first: so any survivor of a recovery can open the files that it
+holds. Each state opens every file, and after a crash the same command finishes the work.
+
+Giving up a key comes before these, and erases nothing: it only says that the files of this key are not expected to be
+readable. So a mistake, or a member that was out with the only copy, loses no file.
 """
 
-from collections.abc import Mapping
+from collections.abc import Sequence
 from dataclasses import replace
-from functools import partial
+from statistics import mode
 
-from dynafs.api.operating.encryption import EncryptionStatus, NodeMasterKey
-from dynafs.api.operating.status import Problem
-from dynafs.catalog.all_members import BRING_BACK, check_all_upgraded, drain_all_members
+from dynafs.api.operating.encryption import EncryptionStatus, GiveUpPlan
+from dynafs.catalog.all_members import BRING_BACK, check_all_upgraded, drain_all_members, older_members
 from dynafs.catalog.keyring import Keyring
-from dynafs.config import EncryptionSettings
-from dynafs.config.master_key import key_fingerprint
+from dynafs.catalog.upgrade_gate import UpgradeGate
 from dynafs.errors import ChangeRefused, NotSafe, RequestInvalid
-from dynafs.files.seal import KEY_SIZE_BYTES, SALT_SIZE_BYTES
-from dynafs.files.sealing import wrap_key
-from dynafs.membership import RingConsensus
 from dynafs.membership.cluster import Cluster
-from dynafs.operations.node_status import NodeReport, StatusSurvey
-from dynafs.ports import Clock
+from dynafs.operations.master_keys import GIVE_KEY, MasterKeys
+from dynafs.operations.node_status import StatusSurvey
+from dynafs.operations.store_key_changes import StoreKeyChanges
+from dynafs.operations.unreadable_files import UnreadableCount
 from dynafs.rebalance.policy_survey import PolicySurvey
 from dynafs.ring.store_keys import StoreKeys
-from dynafs.ring.transition import RingState
-from dynafs.wire.messages.ring import MasterKeyStatus
-from dynafs.wire.ring import WIRE_7_SINCE
+from dynafs.wire.messages.ring import AddStoreKey, ShareKeptKeys
+from dynafs.wire.ring import WIRE_7_SINCE, WIRE_8_SINCE
 
-#: Every rotation adds a key to the ring state.
-STORE_KEYS_MAX = 1000
-_GIVE_KEY = "set encryption.master_key_file on {nodes} and restart; for a node that gets no key, encryption.is_keyless"
+_GIVING_UP = "giving up a master key"
 
 
 class EncryptionControl:
@@ -39,26 +36,23 @@ class EncryptionControl:
     def __init__(
         self,
         cluster: Cluster,
-        consensus: RingConsensus,
+        changes: StoreKeyChanges,
         keyring: Keyring,
         surveyor: StatusSurvey,
         policies: PolicySurvey,
-        clock: Clock,
+        upgrade_8: UpgradeGate,
+        unreadable: UnreadableCount,
     ) -> None:
-        self._cluster, self._consensus, self._keyring = cluster, consensus, keyring
-        self._surveyor, self._policies, self._clock = surveyor, policies, clock
+        self._cluster, self._changes, self._keyring = cluster, changes, keyring
+        self._surveyor, self._policies = surveyor, policies
+        self._upgrade_8, self._unreadable = upgrade_8, unreadable
 
     async def status(self) -> EncryptionStatus:
         """Return the state of the cluster's keys, and of each member's."""
-        reports, stored = await self._surveyor.ask(), self._keyring.stored
-        return EncryptionStatus(
-            self._keyring.is_on,
-            stored.is_for_all,
-            stored.fingerprint,
-            len(stored.wrapped),
-            stored.is_pending,
-            [NodeMasterKey(node, _state_of(one, stored), one.master_key.present) for node, one in reports.items()],
-        )
+        return (await self._survey()).status()
+
+    async def _survey(self) -> MasterKeys:
+        return MasterKeys(await self._surveyor.ask(), self._keyring.stored)
 
     async def turn_on(self, saved: str, *, for_all: bool | None = None) -> None:
         """Allow encrypted files. saved: fingerprint of the operator's copy. for_all: None leaves that as it is."""
@@ -68,7 +62,7 @@ class EncryptionControl:
         if not key_id:
             await self._check_absent(doing)
             key_id = await self._add_key(saved, doing)
-        elif saved != in_use:
+        elif saved != in_use and (saved or for_all is not False):
             raise RequestInvalid("fingerprint", f"the saved key is not {in_use}, the master key in use")
         await self._use(key_id, doing, for_all=for_all)
 
@@ -78,6 +72,69 @@ class EncryptionControl:
         await self._check_members(doing)
         self._keyring.check_on()
         await self._use(await self._add_key(saved, doing), doing, for_all=None)
+
+    async def plan_give_up(self, after: str) -> GiveUpPlan:
+        """Return what `give_up` would do, with one step of the count of its files. Also raises QuorumError."""
+        keys = await self._survey_loss()
+        lost, new_key = keys.lost, self._new_key(keys)
+        await self._check_give_up(keys, new_key)
+        lost_ids = keys.ids_of(lost)
+        buckets, following = await self._unreadable.step(lost_ids, after) if lost else ({}, None)
+        not_asked = sorted(node for node, one in keys.reports.items() if one.problem)
+        is_exact = lost_ids.isdisjoint(keys.ids_of(keys.ids.keys() - lost))
+        return GiveUpPlan(lost, new_key, not_asked, is_exact, buckets, following)
+
+    async def give_up(self, lost: Sequence[str], saved: str) -> None:
+        """Declare the master keys lost that no member has, and start a new store key. lost: as the operator has
+        confirmed them. saved: empty if no member has a master key; encryption is then off."""
+        keys = await self._survey_loss()
+        if set(lost).difference(keys.stored.given_up) != set(keys.lost):
+            found = ", ".join(keys.lost) or "none"
+            raise ChangeRefused(_GIVING_UP, f"that is not the list of lost keys ({found}); make a new plan")
+        if not saved and (new_key := self._new_key(keys)):
+            raise RequestInvalid("fingerprint", f"confirm that a copy of the new master key {new_key} is saved")
+        await self._check_give_up(keys, saved)
+        await self._upgrade_8.require(_GIVING_UP)
+        await self._share_kept_keys(keys, _GIVING_UP)
+
+        def step(stored: StoreKeys) -> StoreKeys:
+            left = stored.giving_up(keys.lost)
+            return left if saved else replace(left, current_id=0, is_for_all=False)
+
+        await self._changes.change(step)
+        await drain_all_members(self._cluster, _GIVING_UP, "")
+        if saved:
+            await self._use(await self._add_key(saved, _GIVING_UP), _GIVING_UP, for_all=None)
+
+    async def _survey_loss(self) -> MasterKeys:
+        """Return the keys, if every member that is not out has said which ones it has."""
+        reports = await self._surveyor.ask()
+        if silent := [node for node, one in reports.items() if one.problem and node not in self._cluster.view.out]:
+            advice = "does not answer, and may have the key; start it, or run `dynafs ring out {}`"
+            raise NotSafe(_GIVING_UP, [f"{node} {advice.format(node)}" for node in silent])
+        check_all_upgraded(self._cluster, _GIVING_UP, "this", WIRE_8_SINCE)
+        version = self._cluster.view.version
+        await self._cluster.catch_up([node for node, one in reports.items() if one.version > version])
+        return MasterKeys(reports, self._keyring.stored)
+
+    def _new_key(self, keys: MasterKeys) -> str:
+        """Return the master key that most members have started with, empty if they have none."""
+        present = [one.present for one in keys.of_members(self._cluster.view.out).values() if one.present]
+        return mode(present) if present else ""
+
+    async def _check_give_up(self, keys: MasterKeys, saved: str) -> None:
+        stored = keys.stored
+        lacks_new_key = stored.is_giving_up or (stored.given_up and saved and not stored.current_id)
+        if not keys.lost and not lacks_new_key:
+            held = [f"master key {one} is on {', '.join(keys.holders(one))}" for one in keys.ids if keys.holders(one)]
+            advice = ["give that to the other nodes, or replace it with `dynafs encryption rotate`"] if held else []
+            raise ChangeRefused(_GIVING_UP, "; ".join(["no key is lost", *held, *advice]))
+        if saved:
+            self._wrapping_node(MasterKeys(keys.reports, stored.giving_up(keys.lost)), saved, _GIVING_UP)
+            if not stored.current_id:
+                await self._check_absent(_GIVING_UP)
+        elif stored.fingerprint and (holders := keys.holders(stored.fingerprint)):
+            raise ChangeRefused(_GIVING_UP, f"the master key in use is on {', '.join(holders)}; give it to the others")
 
     async def _check_members(self, doing: str) -> None:
         check_all_upgraded(self._cluster, doing, "encryption", WIRE_7_SINCE)
@@ -94,79 +151,62 @@ class EncryptionControl:
 
     async def _add_key(self, saved: str, doing: str) -> int:
         """Return the id of a new key that all members have stored."""
-        await self._check_master_keys(saved, doing)
-        state = await self._consensus.amend(partial(self._with_new_key, doing))
+        keys = await self._survey()
+        node = self._wrapping_node(keys, saved, doing)
+        await self._share_kept_keys(keys, doing)
+        check_all_upgraded(self._cluster, doing, "encryption", WIRE_7_SINCE)
+        if node == self._cluster.me:
+            await self._changes.add_key(saved)
+        else:
+            await self._cluster.call(node, AddStoreKey(saved))
+            await self._cluster.catch_up([node])
+        key_id = len(self._keyring.stored.wrapped)
         await drain_all_members(self._cluster, doing, "")
-        return len(state.store_keys.wrapped)
+        return key_id
 
-    async def _check_master_keys(self, saved: str, doing: str) -> None:
-        """Refuse a change after which the operator or a member could not open the store keys."""
-        me, stored = self._cluster.me, self._keyring.stored
-        own = [key_fingerprint(key) for key in self._keyring.master_keys]
-        if not own:
+    def _wrapping_node(self, keys: MasterKeys, saved: str, doing: str) -> str:
+        """Return the node that can open the most store keys. Refuses a change after which the operator or a member
+        could not open them."""
+        me, in_use = self._cluster.me, keys.stored.fingerprint
+        held = keys.of_members(self._cluster.view.out)
+        able = [node for node in held if node == me or self._cluster.membership.wire_version(node) >= WIRE_8_SINCE]
+        if me in held and not held[me].present and not held[me].is_keyless:
+            able = [me]
+        if not (able := [node for node in able if held[node].present]):
             advice = "set encryption.master_key_file and restart it, or send this to a node that has the key"
             raise ChangeRefused(doing, f"{me} has no master key; {advice}")
-        if saved != own[0]:
-            raise RequestInvalid("fingerprint", f"the saved key is not {own[0]}, the master key that {me} started with")
-        if stored.wrapped and stored.fingerprint not in own:
-            advice = "set it as encryption.master_key_previous_file and restart"
-            raise ChangeRefused(doing, f"{me} lacks master key {stored.fingerprint}, which is in use; {advice}")
-        reports = await self._surveyor.ask(among=self._cluster.required)
-        lacking = [node for node, one in reports.items() if one.master_key.present != saved]
-        if nodes := ", ".join(node for node in lacking if not reports[node].master_key.is_keyless):
-            raise NotSafe(doing, [f"not all members have master key {saved}", _GIVE_KEY.format(nodes=nodes)])
 
-    def _with_new_key(self, doing: str, state: RingState) -> RingState:
-        check_all_upgraded(self._cluster, doing, "encryption", WIRE_7_SINCE)
-        stored, master_key = state.store_keys, self._keyring.master_keys[0]
-        fingerprint = key_fingerprint(master_key)
-        keys = [self._keyring.find(place + 1) for place in range(len(stored.wrapped))]
-        if not (stored.is_pending and stored.fingerprint == fingerprint):
-            keys.append(self._clock.random_bytes(KEY_SIZE_BYTES))
-        if len(keys) > STORE_KEYS_MAX:
-            raise ChangeRefused(doing, f"a cluster keeps at most {STORE_KEYS_MAX} store keys")
-        salts = [self._clock.random_bytes(SALT_SIZE_BYTES) for _ in keys]
-        wrapped = tuple((salt, wrap_key(key, master_key, salt)) for salt, key in zip(salts, keys, strict=True))
-        return state.with_store_keys(replace(stored, wrapped=wrapped, fingerprint=fingerprint))
+        def rank(node: str) -> tuple[bool, bool, bool, bool]:
+            key = held[node]
+            return key.present == saved, in_use in (key.present, key.previous), key.previous in keys.ids, node == me
+
+        node = max(able, key=rank)
+        key = held[node]
+        if saved != key.present:
+            text = f"the saved key is not {key.present}, the master key that {node} started with"
+            raise RequestInvalid("fingerprint", text)
+        if in_use not in ("", key.present, key.previous):
+            advice = "set it as encryption.master_key_previous_file and restart"
+            advice += "" if keys.holders(in_use) else ", or if it is lost, run `dynafs encryption give-up`"
+            raise ChangeRefused(doing, f"{node} lacks master key {in_use}, which is in use; {advice}")
+        if nodes := ", ".join(node for node, one in held.items() if one.present != saved and not one.is_keyless):
+            raise NotSafe(doing, [f"not all members have master key {saved}", GIVE_KEY.format(nodes=nodes)])
+        return node
+
+    async def _share_kept_keys(self, keys: MasterKeys, doing: str) -> None:
+        """Bring the members' kept keys into the ring state, where a rotation reaches them and every node knows them."""
+        keepers = [node for node, one in keys.of_members(self._cluster.view.out).items() if one.kept]
+        if not keepers or older_members(self._cluster, WIRE_8_SINCE):
+            return
+        await self._upgrade_8.require("store keys of a replaced ring")
+        for node in keepers:
+            await self._cluster.call(node, ShareKeptKeys())
+            await drain_all_members(self._cluster, doing, "")
 
     async def _use(self, key_id: int, doing: str, *, for_all: bool | None) -> None:
-        def step(state: RingState) -> RingState:
-            stored = state.store_keys if for_all is None else replace(state.store_keys, is_for_all=for_all)
-            return state.with_store_keys(replace(stored, current_id=max(stored.current_id, key_id)))
+        def step(stored: StoreKeys) -> StoreKeys:
+            is_for_all = stored.is_for_all if for_all is None else for_all
+            return replace(stored, current_id=max(stored.current_id, key_id), is_for_all=is_for_all)
 
-        await self._consensus.amend(step)
+        await self._changes.change(step)
         await drain_all_members(self._cluster, doing, "")
-
-
-def master_key_status(keyring: Keyring, settings: EncryptionSettings) -> MasterKeyStatus:
-    """Return what a node tells its peers about its master keys."""
-    present, previous, *_ = *map(key_fingerprint, keyring.master_keys), "", ""
-    return MasterKeyStatus(present, previous, settings.is_keyless)
-
-
-def _state_of(report: NodeReport, stored: StoreKeys) -> str:
-    key = report.master_key
-    if not key.present:
-        return "down" if report.problem else "keyless" if key.is_keyless else "missing"
-    if stored.fingerprint in ("", key.present):
-        return "ok"
-    return "rotating" if stored.fingerprint == key.previous else "wrong"
-
-
-def encryption_problems(reports: Mapping[str, NodeReport], stored: StoreKeys) -> list[Problem]:
-    """Return what `dynafs status` says. `ring check` does not, because a rolling restart is the remedy."""
-    if not stored.current_id:
-        text = "turning on encryption was interrupted"
-        return [Problem("warning", text, "run `dynafs encryption on` again")] if stored.is_pending else []
-    states, found = {node: _state_of(one, stored) for node, one in sorted(reports.items())}, []
-    for state in ("missing", "wrong"):
-        if nodes := ", ".join(node for node in states if states[node] == state):
-            text = f"the master key is {state} on {nodes}: encrypted files need key {stored.fingerprint}, and get 503"
-            found.append(Problem("warning", text, _GIVE_KEY.format(nodes=nodes)))
-    if not {"ok", "rotating"}.intersection(states.values()):
-        action = f"start a node with master key {stored.fingerprint} in encryption.master_key_file"
-        found.append(Problem("unavailable", "no running node can read or write encrypted files", action))
-    elif stored.is_pending or "rotating" in states.values():
-        action = "when all nodes have the new key, run `dynafs encryption rotate`"
-        found.append(Problem("warning", "the rotation of the master key is not finished", action))
-    return found

@@ -129,6 +129,7 @@ class StatusSurvey:
             await self._count_chunks()
         state, status = self._cluster.view.state, self._status
         unreached = tuple(node for node in request.nodes[:NODES_MAX] if not self._cluster.is_up(node))
+        kept = tuple((one.fingerprint, len(one.wrapped)) for one in self._register.kept_keys.sets if one.ids)
         return Answer(
             NodeStatus(
                 state.version,
@@ -152,7 +153,7 @@ class StatusSurvey:
                 coding=self._coding(),
                 backend_problem=backend_problem() if request.needs_forms else "",
                 waits_for_room=self._waits_for_room(),
-                master_key=status.master_key,
+                master_key=msgspec.structs.replace(status.master_key, kept=kept),
                 lost_before=self._disk.lost_before,
             )
         )

@@ -112,7 +112,7 @@ def _plan_setting(
     change = plan.difference(at, current, UNSET if given is UNSET else value_of(field, {field: stored}))
     if change is None:
         return {}
-    if field == ENCRYPTION:
+    if field == ENCRYPTION and stored:
         plan.catalog.keyring.check_on()
     elif field == blocked_encryption.SETTING:
         plan.catalog.blocked_encryption.gate.check(blocked_encryption.FEATURE)

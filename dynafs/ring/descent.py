@@ -99,6 +99,7 @@ def mark_of(state: RingState) -> bytes:
         [one.mark for one in store_keys.sets],
         store_keys.current_id,
         store_keys.is_for_all,
+        store_keys.given_up,
     )
 
 

@@ -115,11 +115,19 @@ def _joined_store_keys(winner: RingState, loser: RingState) -> StoreKeys:
         ended = set()
     if not in_use:
         return theirs
-    main = next((one for one, key_id in in_use.items() if key_id), next(iter(in_use)))
+    given_up = {*ours.given_up, *theirs.given_up}
+    main = max(in_use, key=lambda one: (one.fingerprint not in given_up, in_use[one] > 0))
     others = [one for one in dict.fromkeys((*ours.sets, *theirs.sets)) if one != main and one.mark not in ended]
     # A rotation that one side has begun holds the key that both were using.
     current_id = in_use[main] or min(max(ours.current_id, theirs.current_id), len(main.wrapped))
-    return StoreKeys(main.wrapped, main.fingerprint, current_id, ours.is_for_all or theirs.is_for_all, tuple(others))
+    return StoreKeys(
+        main.wrapped,
+        main.fingerprint,
+        current_id,
+        is_for_all=ours.is_for_all or theirs.is_for_all,
+        others=tuple(others),
+        given_up=tuple(sorted(given_up - {main.fingerprint})),
+    )
 
 
 def _ended_key_sets(state: RingState) -> set[bytes]:

@@ -20,12 +20,13 @@ from dynafs.operations.absences import AbsenceKeeper
 from dynafs.operations.census import Census
 from dynafs.operations.changes import Changes
 from dynafs.operations.copies import CopyInspector
-from dynafs.operations.encryption import EncryptionControl, encryption_problems, master_key_status
+from dynafs.operations.encryption import EncryptionControl
 from dynafs.operations.explain import Explainer
 from dynafs.operations.fork_problems import split_problem, unmet_problem
 from dynafs.operations.health_metrics import HealthMetrics
 from dynafs.operations.join_tokens import JoinTokens
 from dynafs.operations.maintenance import Maintenance
+from dynafs.operations.master_keys import MasterKeys, master_key_status
 from dynafs.operations.newcomers import Newcomers
 from dynafs.operations.node_health import Directory, HealthSurvey, OwnHealth, sendable
 from dynafs.operations.node_reports import ActivitySurvey, AuditSurvey, KeyUsage, NodeJobs
@@ -38,8 +39,10 @@ from dynafs.operations.ring_changes import RingChanges
 from dynafs.operations.ring_problems import access_key_problems, refusal_problem, setting_problems
 from dynafs.operations.ring_recovery import RingRecovery
 from dynafs.operations.siblings import Siblings
+from dynafs.operations.store_key_changes import StoreKeyChanges
 from dynafs.operations.target_control import TargetControl
 from dynafs.operations.target_sealing import TargetSealing
+from dynafs.operations.unreadable_files import UnreadableCount
 from dynafs.operations.verdict import Standards, has_quorum, verdict_of
 from dynafs.rebalance.partition_pull import PartitionPull
 from dynafs.rebalance.policy_survey import PolicySurvey
@@ -61,8 +64,10 @@ class OperationServices(HealingServices):
         self._compose_ring_changes()
         self._compose_health()
         self.status.master_key = master_key_status(self.keyring, settings.encryption)
+        key_changes = StoreKeyChanges(self.cluster, self.consensus, self.keyring, self.register.kept_keys, self.clock)
+        unreadable = UnreadableCount(self.lister, self.files, self.uploads, self.policies, self.clock)
         self.encryption = EncryptionControl(
-            self.cluster, self.consensus, self.keyring, self.surveyor, self.policies, self.clock
+            self.cluster, key_changes, self.keyring, self.surveyor, self.policies, self.upgrade_8, unreadable
         )
         self.listeners = Listeners(self.cluster, self.clock)
         self.herald = Herald(settings, self.cluster, self._store, self.clock, self.targets, self.courier, self.verdict)
@@ -82,6 +87,7 @@ class OperationServices(HealingServices):
             Mailboxes(self.event_feed),
             self.herald.ledger,
             self.trust,
+            key_changes,
         )
         self.register.observe(self._on_ring_learned)
 
@@ -230,7 +236,7 @@ class OperationServices(HealingServices):
         """Survey all nodes, and return whether the data is safe."""
         survey, refusal = await self.health.take(), self.register.refusal
         more = await self.access_problems(with_roles=True) if has_quorum(survey, self.own_quorum) else []
-        more += encryption_problems(survey.reports, self.keyring.stored)
+        more += MasterKeys(survey.reports, self.keyring.stored).problems()
         if survey.view.out:
             with suppress(QuorumError):
                 more += hidden_problems(survey.view, await self.policies.by_bucket(), self.own_quorum)

@@ -100,6 +100,7 @@ class _PackedState(msgspec.Struct, array_like=True):
     other_keys: tuple[tuple[_Wrapped, str], ...] = ()
     descent: tuple[Ancestor, ...] = ()
     unmet: tuple[str, ...] = ()
+    given_up: tuple[str, ...] = ()
 
 
 _decoder = msgspec.msgpack.Decoder(_PackedState)
@@ -142,6 +143,7 @@ def encode_ring_state(state: RingState) -> bytes:
         store_keys=(store_keys.wrapped, store_keys.fingerprint, store_keys.current_id, store_keys.is_for_all),
         has_wire_8=state.has_wire_8,
         other_keys=tuple((one.wrapped, one.fingerprint) for one in store_keys.others),
+        given_up=store_keys.given_up,
         descent=state.descent,
         unmet=state.unmet,
     )
@@ -194,7 +196,9 @@ def _unpack_state(packed: _PackedState) -> RingState:
         away={node: Absence(*one) for node, one in packed.away.items()},
         home=_unpack(packed.home) if packed.home else None,
         is_healing=packed.is_healing,
-        store_keys=StoreKeys(*packed.store_keys, others=tuple(KeySet(*one) for one in packed.other_keys)),
+        store_keys=StoreKeys(
+            *packed.store_keys, others=tuple(KeySet(*one) for one in packed.other_keys), given_up=packed.given_up
+        ),
         has_wire_8=packed.has_wire_8,
         descent=packed.descent,
         unmet=packed.unmet,

@@ -35,17 +35,6 @@ NEW = {"encryption": {"master_key": NEW_KEY.hex()}}
 BOTH = {"encryption": {"master_key": NEW_KEY.hex(), "master_key_previous": MASTER_KEY}}
 
 
-@pytest.fixture
-def saved(tmp_path):
-    """Return a function that makes the option for a saved copy of a key."""
-
-    def option(key=MASTER_KEY_BYTES):
-        (tmp_path / "saved").write_text(key.hex())
-        return f"--saved-key {tmp_path / 'saved'}"
-
-    return option
-
-
 async def store_both_kinds(cluster):
     async def pieces(contents):
         yield contents

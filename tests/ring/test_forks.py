@@ -175,3 +175,16 @@ def test_merge_follows_both_sides_and_switches_no_guard_off(shared, left, right,
             assert state.store_keys.is_for_all >= side.store_keys.is_for_all
             assert state.keys.is_expelled("n9") >= side.keys.is_expelled("n9")
             assert state.is_healing is False or side.is_healing is not False
+
+
+def test_new_files_never_get_a_key_that_one_side_has_given_up():
+    def giving_up(state):
+        left = state.store_keys.giving_up(["master"])
+        new = replace(left, wrapped=(*left.wrapped, (b"new", b"new")), fingerprint="new", current_id=2)
+        return replace(state.with_store_keys(new), has_wire_8=True)
+
+    shared = decided(FIRST, keys("a"))
+    sides = decided(shared, giving_up), decided(shared, out)
+    for winner, loser in (sides, sides[::-1]):
+        assert merged(winner, loser).store_keys == sides[0].store_keys
+    assert decode_ring_state(encode_ring_state(sides[0])) == sides[0]

@@ -3,19 +3,26 @@
 import os
 import sys
 from base64 import b64encode
+from functools import reduce
 from getpass import getpass
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
-from dynafs.api.operating.encryption import BucketEncryption, EncryptionStatus
+from dynafs.api.operating.encryption import (
+    BucketEncryption,
+    EncryptionStatus,
+    GiveUpPlan,
+    OtherMasterKey,
+    UnreadableFiles,
+)
 from dynafs.cli.connection import Connection, connected
 from dynafs.cli.operating.healing import Switch
-from dynafs.cli.options import shared_options
-from dynafs.cli.output import EXIT_USAGE, fail, message_of
+from dynafs.cli.options import YesOption, shared_options
+from dynafs.cli.output import EXIT_USAGE, confirm, fail, message_of
 from dynafs.cli.targets import BucketArgument
-from dynafs.cli.terminal import err, out
+from dynafs.cli.terminal import Screen, err, out
 from dynafs.config.master_key import key_fingerprint, parse_master_key, read_master_key
 from dynafs.config.user_files import user_path
 from dynafs.files.seal import KEY_SIZE_BYTES
@@ -26,6 +33,8 @@ SavedKeyOption = Annotated[
     typer.Option(metavar="FILE", help="Your backup copy of the master key, instead of pasting it. It is not sent."),
 ]
 _SAVE = "Save a copy of the master key away from the nodes: without it, all encrypted files are lost."
+#: Buckets that the plan of `give-up` names.
+SHOWN_BUCKETS_MAX = 20
 _STATES = {
     "ok": "has master key {}",
     "missing": "has no master key",
@@ -64,9 +73,11 @@ def turn_on(
     """Let nodes encrypt files with the master key (SSE-S3).
 
     The first time, it asks for your saved copy of the key. Stored files stay as they are. This rules out a downgrade.
+    Once it is on, --no-all needs no key.
     """
     found = connection.talk(lambda client: client.encryption())
-    if not any(one.fingerprint for one in found.nodes):
+    needs_key = not found.is_on or for_all is not False
+    if needs_key and not any(one.fingerprint for one in found.nodes):
         fail("no node has a master key; begin with `dynafs encryption new-key FILE`", EXIT_USAGE)
     saved = found.fingerprint if found.is_on and saved_key is None else _saved_fingerprint(saved_key)
     connection.report(lambda client: client.turn_on_encryption(saved, for_all=for_all), _print_status)
@@ -88,9 +99,35 @@ def rotate(connection: Connection, saved_key: SavedKeyOption = None) -> None:
     command is interrupted, run it again.
     """
     saved = _saved_fingerprint(saved_key)
-    connection.report(lambda client: client.rotate_encryption(saved), _print_status)
-    if not connection.as_json:
+    found = connection.talk(lambda client: client.rotate_encryption(saved))
+    connection.show(found, _print_status)
+    if not connection.as_json and all(one.is_given_up for one in found.other_keys):
         out.say("The nodes need no previous key any more. Older backups of their data directories still do.")
+
+
+@encryption_app.command("give-up")
+@connected
+def give_up(
+    connection: Connection,
+    is_dry_run: Annotated[bool, typer.Option("--dry-run", help="Only count the objects.")] = False,
+    yes: YesOption = False,
+    saved_key: SavedKeyOption = None,
+) -> None:
+    """Give up a master key that is lost, and with it the objects that it encrypts.
+
+    First restart all nodes with a new key; if they have none, encryption is turned off. The command counts the objects
+    before it asks. If it is interrupted, run it again. This rules out a downgrade.
+    """
+    err.say("counting the objects that need a lost master key; this lists every bucket")
+    plan = connection.talk(lambda client: client.plan_give_up())
+    if is_dry_run:
+        connection.show(plan, lambda _: _print_plan(plan, out))
+        return
+    _print_plan(plan, err if connection.as_json else out)
+    if plan.lost and not yes:
+        confirm(f"Give up master key {', '.join(plan.lost)}?")
+    saved = _saved_fingerprint(saved_key) if plan.new_fingerprint or saved_key else ""
+    connection.report(lambda client: client.give_up_master_keys(plan.lost, saved), _print_status)
 
 
 @encryption_app.command("bucket")
@@ -125,12 +162,51 @@ def _saved_fingerprint(file: Path | None) -> str:
         fail(str(error), EXIT_USAGE)
 
 
+def _print_plan(plan: GiveUpPlan, screen: Screen) -> None:
+    if plan.lost:
+        total = _counted(reduce(UnreadableFiles.plus, plan.buckets.values(), UnreadableFiles()))
+        screen.say(f"no member has master key {', '.join(plan.lost)}")
+        screen.say(f"unreadable without it: {'' if plan.is_exact else 'up to '}{total}")
+    ranked = sorted(plan.buckets.items(), key=lambda one: (-sum(one[1].values()), one[0]))
+    for bucket, counted in ranked[:SHOWN_BUCKETS_MAX]:
+        screen.say(f"  {bucket}: {_counted(counted)}")
+    if rest := ranked[SHOWN_BUCKETS_MAX:]:
+        screen.say(f"  and {len(rest)} more buckets; --dry-run --json lists all")
+    if plan.not_asked:
+        screen.say(f"{', '.join(plan.not_asked)} is out and was not asked; look for the key there first")
+    if plan.new_fingerprint:
+        screen.say(f"new files will be encrypted with master key {plan.new_fingerprint}")
+    else:
+        screen.say("no member has a new key, so encryption will be off: new files will be plain, and a bucket with its")
+        screen.say("own default will refuse them until `dynafs encryption bucket NAME off`")
+
+
+def _counted(found: UnreadableFiles) -> str:
+    counts = {"object": found.files, "noncurrent version": found.versions, "unfinished upload": found.uploads}
+    return ", ".join(f"{count:,} {noun}{'' if count == 1 else 's'}" for noun, count in counts.items())
+
+
+def _other_key(key: OtherMasterKey) -> str:
+    if key.nodes:
+        advice = "make it the previous key of all nodes, and run `dynafs encryption rotate`"
+        return f"some files need master key {key.fingerprint}, which is on {', '.join(key.nodes)}; {advice}"
+    if key.is_given_up:
+        return f"master key {key.fingerprint} was given up; its files cannot be read"
+    advice = "make it the previous key and run `dynafs encryption rotate`, or run `dynafs encryption give-up`"
+    return f"some files need master key {key.fingerprint}, which no running node has; {advice}"
+
+
 def _print_status(found: EncryptionStatus) -> None:
     scope = "all new files" if found.is_for_all else "new files if the client or `dynafs encryption bucket` asks for it"
-    out.say(
-        f"encryption is on, with master key {found.fingerprint}, for {scope}" if found.is_on else "encryption is off"
-    )
-    if found.is_unfinished:
+    key = f"master key {found.fingerprint}" if found.fingerprint else "no master key"
+    out.say(f"encryption is on, with {key}, for {scope}" if found.is_on else "encryption is off")
+    if found.is_giving_up:
+        out.say("`dynafs encryption give-up` was interrupted; run it again")
+    elif found.is_unfinished:
         out.say(f"`dynafs encryption {'rotate' if found.is_on else 'on'}` was interrupted; run it again")
     for one in found.nodes:
         out.say(f"{one.node} {_STATES.get(one.state, 'has key {}').format(one.fingerprint)}")
+    if found.fingerprint and not any(one.state in ("ok", "rotating") for one in found.nodes):
+        out.say(f"no running node has master key {found.fingerprint}; if it is lost, run `dynafs encryption give-up`")
+    for other in found.other_keys:
+        out.say(_other_key(other))

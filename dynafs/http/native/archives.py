@@ -95,7 +95,7 @@ class _Source:
             return
         if seal.has_customer_key:
             raise CustomerKeyRequired(f"{name} is encrypted with a customer key (SSE-C); leave it out of the archive")
-        self._services.keyring.find(seal.key_id)
+        self._services.keyring.check_open(seal.key_id)
 
     async def _admit(self, path: str) -> Access:
         """Authorize a file, and return the permissions for reading it."""

@@ -37,6 +37,9 @@ from dynafs.api.operating.encryption import (
     BucketEncryptionChoice,
     EncryptionChoice,
     EncryptionStatus,
+    GiveUpPlan,
+    GiveUpQuery,
+    LostKeys,
     SavedKey,
 )
 from dynafs.api.operating.healing import Healing, HealingChoice, OutNode
@@ -290,6 +293,8 @@ RING = Resource(RingRoutes, (
 _BUCKET_ENCRYPTION, _SAVED_KEY = "/v1/buckets/{bucket}/encryption", '{"fingerprint": "3f9c0a71d2e45b68"}'
 _NOT_ALL_READY = {409: ("a member is down, too old, or lacks the master key", None)}
 _ENCRYPTION_OFF = {501: ("encryption is off", None)}
+_LOST_KEYS = '{"fingerprint": "3f9c0a71d2e45b68", "lost": ["b81d6e02c47a93f5"]}'
+_NOT_LOST = {409: ("no master key is lost, or a member is down, too old, or lacks the new key", None)}
 ENCRYPTION = Resource(EncryptionRoutes, (
     Route("GET", "/v1/encryption", Action.INSPECT, EncryptionRoutes.show, "Show encryption and its master keys",
           EncryptionStatus),
@@ -297,6 +302,10 @@ ENCRYPTION = Resource(EncryptionRoutes, (
           takes=JsonBody(EncryptionChoice, _SAVED_KEY), others=_NOT_ALL_READY),
     Route("POST", "/v1/encryption/rotate", Action.OPERATE, EncryptionRoutes.rotate, "Rotate the keys", EncryptionStatus,
           takes=JsonBody(SavedKey, _SAVED_KEY), others={**_NOT_ALL_READY, **_ENCRYPTION_OFF}),
+    Route("GET", "/v1/encryption/give-up", Action.OPERATE, EncryptionRoutes.plan_give_up,
+          "Count the files that need a lost master key", GiveUpPlan, query=GiveUpQuery, others=_NOT_LOST),
+    Route("POST", "/v1/encryption/give-up", Action.OPERATE, EncryptionRoutes.give_up, "Give up a lost master key",
+          EncryptionStatus, takes=JsonBody(LostKeys, _LOST_KEYS), others=_NOT_LOST),
     Route("GET", _BUCKET_ENCRYPTION, Action.GET_ENCRYPTION, EncryptionRoutes.show_default,
           "Show whether a bucket encrypts new files", BucketEncryption, 200, bucket_name),
     Route("PUT", _BUCKET_ENCRYPTION, Action.PUT_ENCRYPTION, EncryptionRoutes.set_default,

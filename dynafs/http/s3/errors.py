@@ -134,6 +134,7 @@ _REFUSALS: Mapping[type[errors.DynafsError], tuple[int, str]] = {
     errors.CustomerKeyWrong: (403, "AccessDenied"),
     errors.CustomerKeyBlocked: (403, "AccessDenied"),
     errors.DecryptionFailed: (500, "InternalError"),
+    errors.MasterKeyGivenUp: (403, "InvalidObjectState"),
     errors.MasterKeyUnavailable: (503, "ServiceUnavailable"),
     errors.RateLimited: (503, "SlowDown"),
     errors.HeadersTooLarge: (400, "RequestHeaderSectionTooLarge"),

@@ -65,6 +65,7 @@ from dynafs.wire.messages.records import (
 from dynafs.wire.messages.references import FoundReferences, ReferenceRequest, ScannedManifests, Standing
 from dynafs.wire.messages.ring import (
     Absences,
+    AddStoreKey,
     AskAbsences,
     AskIntroduction,
     AskStatus,
@@ -76,6 +77,7 @@ from dynafs.wire.messages.ring import (
     RingReply,
     RingRequest,
     RingVote,
+    ShareKeptKeys,
 )
 from dynafs.wire.messages.scans import PlannedScan, PlanScan, ScannedUses, ScanUses
 from dynafs.wire.messages.trees import AskLoad, CompareRecords, CompareTrees, Differing, LeafRows, Load, ReadLeaves
@@ -119,6 +121,8 @@ Request = (
     | CloseBucket
     | DrainCommits
     | DropBuckets
+    | AddStoreKey
+    | ShareKeptKeys
     | AskAbsences
     | ReportFailedDisk
 )

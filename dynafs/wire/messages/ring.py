@@ -130,11 +130,26 @@ class TransferStatus(msgspec.Struct, frozen=True, array_like=True):
 
 
 class MasterKeyStatus(msgspec.Struct, frozen=True, array_like=True):
-    """present, previous: fingerprints of a node's master keys, empty for none. is_keyless: by its settings."""
+    """present, previous: fingerprints of a node's master keys, empty for none. is_keyless: by its settings.
+    kept: (fingerprint, greatest id) of each set of its kept keys; none before wire version 8."""
 
     present: str = ""
     previous: str = ""
     is_keyless: bool = False
+    kept: tuple[tuple[str, int], ...] = ()
+
+
+class ShareKeptKeys(Question[Stored], frozen=True):
+    """Propose a ring state that has this node's kept keys."""
+
+    since: ClassVar[int] = 8
+
+
+class AddStoreKey(Question[Stored], frozen=True):
+    """Propose a ring state with a new store key, all wrapped by the master key with this fingerprint."""
+
+    since: ClassVar[int] = 8
+    fingerprint: str
 
 
 class NodeStatus(Message, frozen=True):

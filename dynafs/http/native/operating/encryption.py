@@ -2,7 +2,14 @@
 
 from aiohttp import web
 
-from dynafs.api.operating.encryption import BucketEncryption, BucketEncryptionChoice, EncryptionChoice, SavedKey
+from dynafs.api.operating.encryption import (
+    BucketEncryption,
+    BucketEncryptionChoice,
+    EncryptionChoice,
+    GiveUpQuery,
+    LostKeys,
+    SavedKey,
+)
 from dynafs.catalog.keyring import SETTING
 from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
@@ -28,6 +35,15 @@ class EncryptionRoutes:
     async def rotate(self, call: Call[None, NoQuery, SavedKey]) -> web.StreamResponse:
         """Move to the master key that the nodes have now, and to a new store key."""
         await self._control.rotate(call.body.fingerprint)
+        return json_response(await self._control.status())
+
+    async def plan_give_up(self, call: Call[None, GiveUpQuery, None]) -> web.StreamResponse:
+        """Return which master keys are lost, and count some of the files that need them."""
+        return json_response(await self._control.plan_give_up(call.query.after))
+
+    async def give_up(self, call: Call[None, NoQuery, LostKeys]) -> web.StreamResponse:
+        """Give these keys up, and go on with that of the nodes."""
+        await self._control.give_up(call.body.lost, call.body.fingerprint)
         return json_response(await self._control.status())
 
     async def show_default(self, call: Call[str, NoQuery, None]) -> web.StreamResponse:
