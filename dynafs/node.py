@@ -51,7 +51,7 @@ from dynafs.wire.erasure import check_backend
 from dynafs.wire.handshake import WIRE_VERSION, Hello
 from dynafs.wire.handshake_messages import Refusal
 from dynafs.wire.identity import Identity
-from dynafs.wire.messages import AskIntroduction, Introduction
+from dynafs.wire.messages.ring import AskIntroduction, Introduction
 from dynafs.wire.ring import decode_ring_state, encode_ring_state, wire_version_min
 
 log = get_logger()

@@ -8,7 +8,8 @@ from dynafs.errors import BucketInUse, NotSafe, failure_code
 from dynafs.membership.cluster import Cluster
 from dynafs.ports.peers import R
 from dynafs.quorum import QuorumPolicy
-from dynafs.wire.messages import DrainCommits, Drained, Question
+from dynafs.wire.messages.message import Question
+from dynafs.wire.messages.operations import DrainCommits, Drained
 from dynafs.wire.ring import encode_ring_state
 
 BRING_BACK = "bring it back, or give it up with `dynafs ring stage leave`"

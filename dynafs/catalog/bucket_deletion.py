@@ -41,7 +41,7 @@ from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
 from dynafs.ports import Clock
 from dynafs.quorum import ALL_OWNERS, QuorumPolicy
-from dynafs.wire.messages import CloseBucket
+from dynafs.wire.messages.operations import CloseBucket
 
 log = get_logger()
 

@@ -20,8 +20,8 @@ from dynafs.membership.cluster import Cluster
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer
 from dynafs.ring.transition import RingState
-from dynafs.wire.messages import CloseBucket, Stored
-from dynafs.wire.messages.operations import DropBuckets
+from dynafs.wire.messages.message import Stored
+from dynafs.wire.messages.operations import CloseBucket, DropBuckets
 
 
 class BucketWrites:

@@ -17,7 +17,7 @@ from dynafs.observe.events import get_logger
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer
 from dynafs.replica.stamps import StampSource
-from dynafs.wire.messages import DrainCommits, Drained
+from dynafs.wire.messages.operations import DrainCommits, Drained
 from dynafs.wire.ring import decode_ring_state
 
 log = get_logger()

@@ -38,8 +38,7 @@ from dynafs.membership.cluster import Cluster
 from dynafs.quorum import QuorumPolicy, Verdict, WriteFold
 from dynafs.ring import file_hash
 from dynafs.ring.view import RingView
-from dynafs.wire.messages import ListRecords
-from dynafs.wire.messages.listings import PathRange
+from dynafs.wire.messages.listings import ListRecords, PathRange
 
 #: Ranges that are merged concurrently; those whose replicas differ wait for further reads.
 MERGES_AT_ONCE = 32

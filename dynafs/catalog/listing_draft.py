@@ -6,8 +6,7 @@ from typing import NamedTuple
 from dynafs.catalog.row_pages import BEHIND, Wanted
 from dynafs.files import Version
 from dynafs.files.name import common_prefix
-from dynafs.wire.messages import ListRecords
-from dynafs.wire.messages.listings import PathRange
+from dynafs.wire.messages.listings import ListRecords, PathRange
 from dynafs.wire.records import decode_record
 
 #: Factor by which the page size grows after a round without results.

@@ -16,9 +16,8 @@ from dynafs.files.name import common_prefix
 from dynafs.membership.cluster import Cluster
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring.view import RingView
-from dynafs.wire.messages import ListRanges, ListRecords, ListReply, ReadRows
 from dynafs.wire.messages.bulk import ROWS_MAX
-from dynafs.wire.messages.listings import PathRange
+from dynafs.wire.messages.listings import ListRanges, ListRecords, ListReply, PathRange, ReadRows
 from dynafs.wire.messages.message import Message
 from dynafs.wire.records import decode_record
 

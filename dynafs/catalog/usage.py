@@ -21,8 +21,7 @@ from dynafs.errors import DynafsError, ReadQuorumLost, RemoteProtocolError, Ring
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Usage
 from dynafs.ring.view import RingView
-from dynafs.wire.messages import CountFiles
-from dynafs.wire.messages.listings import COUNTED_BUCKETS_MAX, COUNTED_SLICES
+from dynafs.wire.messages.listings import COUNTED_BUCKETS_MAX, COUNTED_SLICES, CountFiles
 
 
 class UsageReader:

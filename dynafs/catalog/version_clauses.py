@@ -3,7 +3,7 @@
 from dynafs.errors import NotSafe
 from dynafs.files.lifecycle import Lifecycle
 from dynafs.membership.cluster import Cluster
-from dynafs.wire.messages import CommitChange
+from dynafs.wire.messages.records import CommitChange
 
 #: The feature's name in refusals of the upgrade gate.
 A_FILTER = "a lifecycle filter by tag or size"

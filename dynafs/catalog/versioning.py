@@ -47,7 +47,7 @@ from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
 from dynafs.ports import Clock
 from dynafs.ring.transition import RingState
-from dynafs.wire.messages import Drained
+from dynafs.wire.messages.operations import Drained
 
 log = get_logger()
 

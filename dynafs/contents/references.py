@@ -28,9 +28,8 @@ from dynafs.quorum import QuorumPolicy, Verdict, WriteFold
 from dynafs.ring import file_hash
 from dynafs.ring.fragments import SLOTS, fragment_id, is_codable
 from dynafs.ring.view import RingView
-from dynafs.wire.messages import ConfirmReferences, ReleaseReferences
 from dynafs.wire.messages.bulk import ROWS_MAX
-from dynafs.wire.messages.references import ReleaseUploads
+from dynafs.wire.messages.references import ConfirmReferences, ReleaseReferences, ReleaseUploads
 from dynafs.wire.messages.replies import states_of
 
 log = get_logger()

@@ -18,7 +18,7 @@ from dynafs.membership.cluster import Cluster
 from dynafs.ports import Clock
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring import file_hash
-from dynafs.wire.messages import StoreRecord
+from dynafs.wire.messages.records import StoreRecord
 from dynafs.wire.records import encode_record
 
 BACKDATED_MS_MAX = 3_600_000

@@ -38,7 +38,8 @@ from dynafs.quorum import QuorumPolicy, Verdict
 from dynafs.replica.stamps import StampSource
 from dynafs.ring import file_hash
 from dynafs.ring.view import RingView
-from dynafs.wire.messages import ConfirmRecords, Differing, ReadRecord, StoreWrites
+from dynafs.wire.messages.records import ConfirmRecords, ReadRecord, StoreWrites
+from dynafs.wire.messages.trees import Differing
 from dynafs.wire.records import decode_record, encode_record
 
 #: Files of a batch. An owner handles all of them in one turn of its event loop, while other requests wait.

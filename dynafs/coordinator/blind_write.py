@@ -46,7 +46,7 @@ from dynafs.replica.stamps import StampSource
 from dynafs.ring import file_hash
 from dynafs.ring.view import RingView
 from dynafs.storage.index.stored import stored_record
-from dynafs.wire.messages import StoreRecord, StoreWrites
+from dynafs.wire.messages.records import StoreRecord, StoreWrites
 from dynafs.wire.records import encode_record
 
 #: Refusals after which a version sent in one round may have taken effect, or may still do so.

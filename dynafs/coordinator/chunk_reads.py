@@ -8,7 +8,7 @@ from dynafs.jobs.tasks import note_failure
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Answer, Store
 from dynafs.wire.fragments import checked_id
-from dynafs.wire.messages import ChunkReply, ReadChunk
+from dynafs.wire.messages.chunks import ChunkReply, ReadChunk
 
 ChunkBytes = bytes | bytearray
 

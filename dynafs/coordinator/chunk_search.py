@@ -18,8 +18,9 @@ from dynafs.ring.fragments import Place, is_codable, slot_of, stripe_of
 from dynafs.timing.latency import HedgeDelay
 from dynafs.wire.erasure import encode
 from dynafs.wire.fragments import Origin
-from dynafs.wire.messages import ReadChunk, ReadLeaves
 from dynafs.wire.messages.bulk import reply_rows
+from dynafs.wire.messages.chunks import ReadChunk
+from dynafs.wire.messages.trees import ReadLeaves
 
 
 class Sources(NamedTuple):

@@ -23,7 +23,8 @@ from dynafs.quorum import QuorumPolicy, Verdict, WriteFold
 from dynafs.ring.fragments import Place, is_codable, is_fragment
 from dynafs.ring.view import RingView
 from dynafs.timing.latency import HedgeDelay
-from dynafs.wire.messages import ConfirmReferences, StoreChunk
+from dynafs.wire.messages.chunks import StoreChunk
+from dynafs.wire.messages.references import ConfirmReferences
 
 #: Concurrent repairs of chunks; further ones wait for the next read that finds a copy missing.
 REPAIRS_MAX = 16

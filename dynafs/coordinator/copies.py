@@ -14,7 +14,8 @@ from dynafs.ports import Answer, Body
 from dynafs.ring.fragments import Place, is_fragment, slot_of
 from dynafs.wire.erasure import encode
 from dynafs.wire.frames import RECEIPTS_SINCE
-from dynafs.wire.messages import StoreChunk, StoreRecord, StoreWrites
+from dynafs.wire.messages.chunks import StoreChunk
+from dynafs.wire.messages.records import StoreRecord, StoreWrites
 
 log = get_logger()
 

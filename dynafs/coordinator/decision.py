@@ -48,7 +48,7 @@ from dynafs.replica.stamps import StampSource
 from dynafs.ring import file_hash
 from dynafs.ring.view import RingView
 from dynafs.timing.latency import PeerLatency
-from dynafs.wire.messages import PrepareRecord, RecordReply, StoreRecord
+from dynafs.wire.messages.records import PrepareRecord, RecordReply, StoreRecord
 from dynafs.wire.records import decode_record, encode_record
 
 #: Attempts of one decision; each one after the first means that another write was in the way.

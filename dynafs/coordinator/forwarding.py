@@ -42,7 +42,7 @@ from dynafs.membership.cluster import Cluster
 from dynafs.ports import Answer, Clock
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring import file_hash
-from dynafs.wire.messages import CommitChange, CommitIf, CommitReply, CommitVersion
+from dynafs.wire.messages.records import CommitChange, CommitIf, CommitReply, CommitVersion
 from dynafs.wire.records import decode_version, encode_change, encode_version
 
 COMMIT_ID_SIZE_BYTES = 16

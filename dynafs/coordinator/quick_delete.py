@@ -45,7 +45,8 @@ from dynafs.ports import Answer
 from dynafs.quorum import QuorumPolicy, Verdict, WriteFold
 from dynafs.ring import file_hash
 from dynafs.ring.view import RingView
-from dynafs.wire.messages import ReadRecord, ReplaceRecord, Stored, StoreRecord
+from dynafs.wire.messages.message import Stored
+from dynafs.wire.messages.records import ReadRecord, ReplaceRecord, StoreRecord
 from dynafs.wire.records import decode_record, encode_record
 
 #: Refusals of an owner that has not stored the tombstone; first those that come after it has accepted the stamp's time.

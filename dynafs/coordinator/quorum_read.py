@@ -12,7 +12,7 @@ from dynafs.ports import Answer
 from dynafs.quorum import QuorumPolicy, ReadFold, Verdict
 from dynafs.ring import file_hash
 from dynafs.ring.view import RingView
-from dynafs.wire.messages import ReadRecord, RecordReply
+from dynafs.wire.messages.records import ReadRecord, RecordReply
 from dynafs.wire.records import decode_record
 
 

@@ -23,7 +23,7 @@ from dynafs.jobs.tasks import note_failure
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Answer, Body
 from dynafs.quorum import QuorumPolicy, Verdict, WriteFold
-from dynafs.wire.messages import StoreRecord, StoreWrites
+from dynafs.wire.messages.records import StoreRecord, StoreWrites
 
 #: Errors after which no fallback is tried: it would reject the write, too, or must not store it.
 NOT_HINTED = (

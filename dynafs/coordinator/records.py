@@ -32,7 +32,7 @@ from dynafs.quorum.read import RepairPlan
 from dynafs.ring import file_hash
 from dynafs.ring.view import RingView
 from dynafs.timing.latency import HedgeDelay
-from dynafs.wire.messages import ReadRecord, StoreRecord
+from dynafs.wire.messages.records import ReadRecord, StoreRecord
 from dynafs.wire.records import decode_record, encode_record
 
 log = get_logger()

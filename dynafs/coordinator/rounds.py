@@ -10,7 +10,7 @@ from dynafs.membership.stragglers import has_replied
 from dynafs.ports import Answer, Clock
 from dynafs.quorum import Verdict, WriteFold
 from dynafs.timing.latency import PeerLatency
-from dynafs.wire.messages import PrepareRecord, RecordReply
+from dynafs.wire.messages.records import PrepareRecord, RecordReply
 
 #: Least length from which pauses between the attempts of a decision are drawn.
 PAUSE_S = 0.01

@@ -19,8 +19,7 @@ from dynafs.coordinator.quorum_write import QuorumWriter
 from dynafs.jobs.tasks import note_failure
 from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
-from dynafs.wire.messages import StoreChunk
-from dynafs.wire.messages.chunks import StoreHint
+from dynafs.wire.messages.chunks import StoreChunk, StoreHint
 
 #: Part of the send budget for chunks that only stragglers still need.
 BUDGET_SHARE = 0.4

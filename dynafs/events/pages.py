@@ -22,7 +22,7 @@ from dynafs.membership.cluster import Cluster
 from dynafs.ports import Clock
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring import file_hash
-from dynafs.wire.messages import StoreRecord
+from dynafs.wire.messages.records import StoreRecord
 from dynafs.wire.records import encode_record
 
 #: The queue of intents. All others have the name of their target, which has no dot.

@@ -37,7 +37,7 @@ from dynafs.observe.events import get_logger
 from dynafs.ports import Clock, Store
 from dynafs.ring import BRANCH_LEAVES, LEAF_COUNT
 from dynafs.ring.transition import Step
-from dynafs.wire.messages import TREE_KINDS
+from dynafs.wire.messages.trees import TREE_KINDS
 from dynafs.wire.records import record_digest
 
 log = get_logger()

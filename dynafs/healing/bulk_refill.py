@@ -21,7 +21,7 @@ from dynafs.membership import DiskHistory
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Store
 from dynafs.ring import leaves_per_partition
-from dynafs.wire.messages import LEAVES_MAX, TREE_KINDS
+from dynafs.wire.messages.trees import LEAVES_MAX, TREE_KINDS
 
 #: Not empty from a loss until a run has ended.
 DUE_FACT = "refill_due"

@@ -33,7 +33,7 @@ from dynafs.replica.references import PAGE_CHUNKS
 from dynafs.ring import leaves_per_partition
 from dynafs.ring.fragments import DATA_SLOTS, SLOTS, Place, fragment_id, slot_of, stripe_of
 from dynafs.wire.erasure import encode
-from dynafs.wire.messages import ReadChunk
+from dynafs.wire.messages.chunks import ReadChunk
 from dynafs.wire.messages.fragments import ListedFragments, ListFragments
 
 #: Neighbouring partitions that are listed together.

@@ -45,7 +45,10 @@ from dynafs.ring import file_hash
 from dynafs.ring.fragments import Place, is_fragment, slot_of
 from dynafs.storage.index.stored import stored_record
 from dynafs.wire.erasure import encode
-from dynafs.wire.messages import CompareRecords, ConfirmReferences, StoreChunk, StoreRecord
+from dynafs.wire.messages.chunks import StoreChunk
+from dynafs.wire.messages.records import StoreRecord
+from dynafs.wire.messages.references import ConfirmReferences
+from dynafs.wire.messages.trees import CompareRecords
 from dynafs.wire.records import record_digest
 from dynafs.wire.segments import chunk_id_of
 

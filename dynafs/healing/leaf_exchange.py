@@ -19,7 +19,8 @@ from dynafs.observe import metrics
 from dynafs.ports import Reference, Store
 from dynafs.ring import BRANCH_LEAVES, file_hash
 from dynafs.ring.fragments import is_codable
-from dynafs.wire.messages import ConfirmReferences, StoreRecord
+from dynafs.wire.messages.records import StoreRecord
+from dynafs.wire.messages.references import ConfirmReferences
 from dynafs.wire.records import record_digest
 
 #: References of one chunk that are sent at the same time.

@@ -42,7 +42,7 @@ from dynafs.ports import Answer, Reference, Store
 from dynafs.ports.peers import R
 from dynafs.ring.fragments import SLOTS, fragment_id
 from dynafs.ring.view import RingView
-from dynafs.wire.messages import Question
+from dynafs.wire.messages.message import Question
 from dynafs.wire.messages.references import ScanManifests, manifest_rows
 from dynafs.wire.messages.scans import END_KEY, Cursor, ScanUses, Use, checked_uses
 

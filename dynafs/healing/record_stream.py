@@ -21,8 +21,8 @@ from dynafs.ports import Answer, RecordScan, Store
 from dynafs.replica.absence_gate import check_in
 from dynafs.ring import LEAF_COUNT, file_hash, leaf_of, leaves_per_partition
 from dynafs.storage.index.scans import PAGE_SIZE_BYTES_MAX
-from dynafs.wire.messages import PulledRecords, PullRecords
 from dynafs.wire.messages.bulk import reply_rows
+from dynafs.wire.messages.records import PulledRecords, PullRecords
 
 #: Records that a peer looks at for one request. Fewer while clients are slow.
 PAGE_RECORDS = 2048

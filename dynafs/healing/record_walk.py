@@ -39,7 +39,8 @@ from dynafs.membership.cluster import Cluster
 from dynafs.ports import Clock, Store
 from dynafs.ring import file_hash
 from dynafs.storage.index.stored import stored_record
-from dynafs.wire.messages import ConfirmReferences, StoreChunk
+from dynafs.wire.messages.chunks import StoreChunk
+from dynafs.wire.messages.references import ConfirmReferences
 from dynafs.wire.messages.replies import states_of
 
 #: Records per page.

@@ -38,8 +38,8 @@ from dynafs.observe.events import get_logger
 from dynafs.observe.supervision import supervised
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ring import leaves_per_partition
-from dynafs.wire.messages import PulledRecords, PullRecords
 from dynafs.wire.messages.operations import DropBuckets
+from dynafs.wire.messages.records import PulledRecords, PullRecords
 
 log = get_logger()
 

@@ -65,7 +65,9 @@ from dynafs.ports import Store
 from dynafs.replica.remade_buckets import merge_records
 from dynafs.ring import file_hash
 from dynafs.storage.index.stored import stored_record
-from dynafs.wire.messages import AskStatus, CompareRecords, ReadRecord
+from dynafs.wire.messages.records import ReadRecord
+from dynafs.wire.messages.ring import AskStatus
+from dynafs.wire.messages.trees import CompareRecords
 from dynafs.wire.records import decode_record, encode_record, record_digest
 
 log = get_logger()

@@ -19,8 +19,9 @@ from dynafs.membership.cluster import Cluster
 from dynafs.ring import leaves_per_partition
 from dynafs.ring.view import RingView
 from dynafs.storage.index.merkle import RECORDS, SUM_SIZE_BYTES
-from dynafs.wire.messages import CompareTrees, ReadRing
 from dynafs.wire.messages.bulk import ROWS_MAX
+from dynafs.wire.messages.ring import ReadRing
+from dynafs.wire.messages.trees import CompareTrees
 
 #: Members that are asked at the same time.
 NODES_AT_ONCE = 16

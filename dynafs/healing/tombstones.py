@@ -36,8 +36,10 @@ from dynafs.replica.promises import PromiseBook
 from dynafs.ring import file_hash
 from dynafs.ring.transition import Step
 from dynafs.storage.index.stored import stored_record
-from dynafs.wire.messages import CompareRecords, ReapRecords, Stored
 from dynafs.wire.messages.bulk import checked_rows
+from dynafs.wire.messages.message import Stored
+from dynafs.wire.messages.records import ReapRecords
+from dynafs.wire.messages.trees import CompareRecords
 from dynafs.wire.records import record_digest
 
 log = get_logger()

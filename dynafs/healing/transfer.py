@@ -24,8 +24,10 @@ from dynafs.replica.gains import check_gain
 from dynafs.replica.references import REFERENCES_MAX
 from dynafs.ring.fragments import Place
 from dynafs.ring.names import excerpt
-from dynafs.wire.messages import FindReferences, ReadChunk, ReadRecord, StoreChunk
 from dynafs.wire.messages.bulk import reply_rows
+from dynafs.wire.messages.chunks import ReadChunk, StoreChunk
+from dynafs.wire.messages.records import ReadRecord
+from dynafs.wire.messages.references import FindReferences
 
 log = get_logger()
 

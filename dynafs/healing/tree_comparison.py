@@ -14,8 +14,8 @@ from dynafs.jobs.window import BATCHES_MAX, Window
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Store
 from dynafs.ring import LEAF_COUNT, file_hash, leaf_of, leaves_per_partition
-from dynafs.wire.messages import LEAVES_MAX, CompareTrees, Differing, ReadLeaves
 from dynafs.wire.messages.bulk import ROWS_MAX, reply_rows
+from dynafs.wire.messages.trees import LEAVES_MAX, CompareTrees, Differing, ReadLeaves
 
 #: Ranges of leaves per comparison. Fewer while clients are slow.
 PAGE_RANGES = ROWS_MAX

@@ -13,8 +13,8 @@ import msgspec
 from dynafs.errors import DynafsError
 from dynafs.membership.cluster import Cluster
 from dynafs.ring import file_hash
-from dynafs.wire.messages import FindUploads
 from dynafs.wire.messages.bulk import ROWS_MAX
+from dynafs.wire.messages.references import FindUploads
 
 #: (key of the file, upload id)
 Upload = tuple[bytes, bytes]

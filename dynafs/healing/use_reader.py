@@ -13,7 +13,7 @@ from dynafs.membership.cluster import Cluster
 from dynafs.observe import metrics
 from dynafs.ports import Store
 from dynafs.replica.manifests import manifests_in
-from dynafs.wire.messages import StatChunks
+from dynafs.wire.messages.chunks import StatChunks
 from dynafs.wire.messages.references import ManifestRow
 from dynafs.wire.messages.scans import END_KEY, Cursor, Use
 

@@ -15,7 +15,7 @@ from contextlib import suppress
 from dynafs.errors import PeerTimeout
 from dynafs.membership.cluster import Cluster
 from dynafs.ring.fragments import Place, is_fragment
-from dynafs.wire.messages import ChunkStates, ReadChunk, StatChunks
+from dynafs.wire.messages.chunks import ChunkStates, ReadChunk, StatChunks
 from dynafs.wire.messages.replies import states_of
 from dynafs.wire.segments import chunk_id_of
 

@@ -30,7 +30,9 @@ from dynafs.ports import Clock, Store
 from dynafs.ring import file_hash
 from dynafs.ring.view import RingView
 from dynafs.storage.index.stored import stored_record
-from dynafs.wire.messages import AskStatus, CompareRecords, NodeStatus, ReadRecord
+from dynafs.wire.messages.records import ReadRecord
+from dynafs.wire.messages.ring import AskStatus, NodeStatus
+from dynafs.wire.messages.trees import CompareRecords
 from dynafs.wire.records import decode_record, encode_record, record_digest
 
 log = get_logger()

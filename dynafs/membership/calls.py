@@ -8,7 +8,8 @@ from dynafs.errors import DynafsError, PeerTimeout
 from dynafs.ports import Answer, Body, Peers, RequestHandler, Storing
 from dynafs.ports.peers import R
 from dynafs.timing.disk_deadline import DiskDeadline
-from dynafs.wire.messages import Question, Request
+from dynafs.wire.messages.codec import Request
+from dynafs.wire.messages.message import Question
 
 
 class Calls:

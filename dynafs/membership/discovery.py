@@ -19,7 +19,7 @@ from dynafs.observe.supervision import supervised
 from dynafs.ports import Answer
 from dynafs.ring import PARTITION_COUNT_MAX
 from dynafs.ring.names import PORT_MAX, is_address, is_node_name
-from dynafs.wire.messages import AskIntroduction, Introduction
+from dynafs.wire.messages.ring import AskIntroduction, Introduction
 from dynafs.wire.ring import decode_ring_state
 
 log = get_logger()

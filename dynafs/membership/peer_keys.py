@@ -10,7 +10,9 @@ from dynafs.observe.events import get_logger
 from dynafs.ports import Answer, RequestHandler, Storing
 from dynafs.ring.node_keys import fingerprint
 from dynafs.ring.transition import RingState
-from dynafs.wire.messages import AskIntroduction, AskStatus, OperatorRequest, Request
+from dynafs.wire.messages.codec import Request
+from dynafs.wire.messages.operations import OperatorRequest
+from dynafs.wire.messages.ring import AskIntroduction, AskStatus
 
 log = get_logger()
 

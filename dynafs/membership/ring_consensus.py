@@ -18,7 +18,8 @@ from dynafs.ring.descent import following
 from dynafs.ring.paxos import NO_BALLOT, Acceptor, Ballot, Proposal, next_ballot
 from dynafs.ring.recovery import can_follow, starts_recovery
 from dynafs.ring.transition import RingState
-from dynafs.wire.messages import AcceptRing, LearnRing, PrepareRing, Question, ReadRing, RingReply
+from dynafs.wire.messages.message import Question
+from dynafs.wire.messages.ring import AcceptRing, LearnRing, PrepareRing, ReadRing, RingReply
 from dynafs.wire.ring import decode_ring_state, encode_ring_state
 
 log = get_logger()

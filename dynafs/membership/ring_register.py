@@ -28,7 +28,8 @@ from dynafs.ring.transition import RingState
 from dynafs.ring.view import RingView
 from dynafs.storage.directory import FRAGMENTS_FORMAT, WIRE_7_SETTINGS_FORMAT, WIRE_8_SETTINGS_FORMAT
 from dynafs.storage.index.stored import decode_stored
-from dynafs.wire.messages import AcceptRing, LearnRing, PrepareRing, ReadRing, RingReply, RingVote, Stored
+from dynafs.wire.messages.message import Stored
+from dynafs.wire.messages.ring import AcceptRing, LearnRing, PrepareRing, ReadRing, RingReply, RingVote
 from dynafs.wire.ring import decode_ring_state, encode_ring_state
 
 log = get_logger()

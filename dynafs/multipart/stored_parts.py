@@ -12,8 +12,8 @@ from dynafs.membership.cluster import Cluster
 from dynafs.multipart.part_choice import ListedPart
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring import file_hash
-from dynafs.wire.messages import ReadRecord, ScanRecords
 from dynafs.wire.messages.bulk import reply_rows
+from dynafs.wire.messages.records import ReadRecord, ScanRecords
 from dynafs.wire.records import decode_record
 
 #: Parts whose records are read with one request.

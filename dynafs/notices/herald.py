@@ -22,7 +22,7 @@ from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.observe.supervision import supervised
 from dynafs.ports import Clock, Store
-from dynafs.wire.messages import ShareLedger
+from dynafs.wire.messages.operations import ShareLedger
 
 log = get_logger()
 

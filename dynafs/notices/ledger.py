@@ -16,7 +16,7 @@ from dynafs.membership.facts import put_fact_soon
 from dynafs.operations.node_reports import decode_report
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Store
-from dynafs.wire.messages import Report, ShareLedger
+from dynafs.wire.messages.operations import Report, ShareLedger
 
 LEDGER_FACT = "status_ledger"
 

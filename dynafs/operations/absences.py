@@ -26,8 +26,8 @@ from dynafs.ports import Answer, Clock
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring.absence import put_out, why_needed, with_healing
 from dynafs.ring.transition import RingState
-from dynafs.wire.messages import AskStatus, Stored
-from dynafs.wire.messages.ring import Absences, AskAbsences, ReportFailedDisk
+from dynafs.wire.messages.message import Stored
+from dynafs.wire.messages.ring import Absences, AskAbsences, AskStatus, ReportFailedDisk
 from dynafs.wire.ring import WIRE_7_SINCE
 
 log = get_logger()

@@ -17,7 +17,7 @@ from dynafs.operations.whereabouts import ChunkWhereabouts
 from dynafs.ring.fragments import DATA_SLOTS, Place, is_fragment, slot_of
 from dynafs.wire.erasure import decode, encode
 from dynafs.wire.fragments import checked_id
-from dynafs.wire.messages import ReadChunk, StatChunks
+from dynafs.wire.messages.chunks import ReadChunk, StatChunks
 from dynafs.wire.messages.replies import states_of
 
 #: A node that verifies chunks gets at least this much time, and enough for a disk of this speed.

@@ -11,7 +11,7 @@ from dynafs.operations.whereabouts import ChunkWhereabouts
 from dynafs.ring import file_hash
 from dynafs.ring.fragments import is_fragment
 from dynafs.wire.fragments import origin_of
-from dynafs.wire.messages import CountHints, ReadRecord
+from dynafs.wire.messages.records import CountHints, ReadRecord
 from dynafs.wire.records import decode_record
 
 #: The states of a piece whose node has answered.

@@ -24,7 +24,7 @@ from dynafs.operations.chunk_survey import ChunkSurvey
 from dynafs.operations.whereabouts import UNREADABLE, ChunkWhereabouts, counted_ring, survival, weaker
 from dynafs.ring import file_hash, partition_of
 from dynafs.ring.fragments import SLOTS
-from dynafs.wire.messages import ReadRecord
+from dynafs.wire.messages.records import ReadRecord
 from dynafs.wire.records import decode_record
 
 #: Pauses before each further check of missing copies, and the most pause in one census. If a node lost its disk, all

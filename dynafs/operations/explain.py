@@ -18,7 +18,7 @@ from dynafs.operations.whereabouts import UNREADABLE, survival, weaker
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring import file_hash, partition_of
 from dynafs.ring.fragments import slot_of
-from dynafs.wire.messages import CountHints, ReadRecord
+from dynafs.wire.messages.records import CountHints, ReadRecord
 from dynafs.wire.records import decode_record
 
 #: Bad chunk copies listed by name; all are counted.

@@ -26,7 +26,8 @@ from dynafs.ring.plan import Plan
 from dynafs.ring.ring import Ring
 from dynafs.ring.safety import reason_of
 from dynafs.ring.transition import Step
-from dynafs.wire.messages import LimitJob, RestartNode, SetDraining, Stored
+from dynafs.wire.messages.message import Stored
+from dynafs.wire.messages.operations import LimitJob, RestartNode, SetDraining
 
 log = get_logger()
 

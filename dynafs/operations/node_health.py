@@ -24,7 +24,7 @@ from dynafs.operations.node_status import NodeReport, StatusSurvey
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock, Store
 from dynafs.ring.view import RingView
-from dynafs.wire.messages import ReadHealth, Report
+from dynafs.wire.messages.operations import ReadHealth, Report
 
 #: A supervisor sends the paths and problems of all its nodes in one message.
 TEXT_LENGTH_MAX = 300

@@ -20,7 +20,8 @@ from dynafs.operations.maintenance import check_known
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock
 from dynafs.ring.names import BYTES_PER_S_MAX
-from dynafs.wire.messages import ControlJob, Question, ReadActivity, ReadAudit, ReadJobs, ReadKeyUses, Report
+from dynafs.wire.messages.message import Question
+from dynafs.wire.messages.operations import ControlJob, ReadActivity, ReadAudit, ReadJobs, ReadKeyUses, Report
 
 T = TypeVar("T")
 

@@ -19,8 +19,16 @@ from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock, Store
 from dynafs.ring.machines import Location
 from dynafs.wire.erasure import backend_problem
-from dynafs.wire.messages import AskStatus, LearnRing, NodeStatus
-from dynafs.wire.messages.ring import ChunkForms, CodingStatus, DiskStatus, MasterKeyStatus, TransferStatus
+from dynafs.wire.messages.ring import (
+    AskStatus,
+    ChunkForms,
+    CodingStatus,
+    DiskStatus,
+    LearnRing,
+    MasterKeyStatus,
+    NodeStatus,
+    TransferStatus,
+)
 from dynafs.wire.ring import encode_ring_state
 
 #: Most nodes in one request, and how long newcomers and members may take to reach each other.

@@ -19,7 +19,7 @@ from dynafs.ring.names import checked_node
 from dynafs.ring.node_keys import NO_KEY, fingerprint
 from dynafs.ring.transition import RingState
 from dynafs.storage.index.stored import decode_stored
-from dynafs.wire.messages import Stored
+from dynafs.wire.messages.message import Stored
 from dynafs.wire.messages.operations import AcceptKey
 
 SALT_SIZE_BYTES = 16

@@ -13,8 +13,8 @@ from dynafs.jobs.tasks import note_failure
 from dynafs.membership.cluster import Cluster
 from dynafs.operations.copy_count import Held
 from dynafs.ports import Answer
-from dynafs.wire.messages import ScannedRecords, ScanRecords
 from dynafs.wire.messages.bulk import reply_rows
+from dynafs.wire.messages.records import ScannedRecords, ScanRecords
 from dynafs.wire.records import decode_record
 
 #: Records per request, at most.

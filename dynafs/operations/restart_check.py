@@ -10,7 +10,7 @@ from dynafs.operations.maintenance import CANNOT_RESTART, check_known
 from dynafs.operations.node_reports import decode_report
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer
-from dynafs.wire.messages import CheckRestart, Report
+from dynafs.wire.messages.operations import CheckRestart, Report
 
 #: Time for the installed version to answer; less than clients wait for a response.
 CHECK_TIMEOUT_S = 40.0

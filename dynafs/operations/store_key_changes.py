@@ -14,7 +14,7 @@ from dynafs.membership.kept_keys import KeptKeys
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock
 from dynafs.ring.store_keys import SKIPPED, KeySet, StoreKeys
-from dynafs.wire.messages import Stored
+from dynafs.wire.messages.message import Stored
 from dynafs.wire.messages.ring import AddStoreKey, ShareKeptKeys
 
 #: Every rotation adds a key to the ring state.

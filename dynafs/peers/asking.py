@@ -9,7 +9,7 @@ from dynafs.peers.caller import CallerConnection
 from dynafs.peers.credentials import Credentials
 from dynafs.peers.sweeper import Sweeper
 from dynafs.ports import Answer
-from dynafs.wire.messages import Question
+from dynafs.wire.messages.message import Question
 
 
 async def ask_at(

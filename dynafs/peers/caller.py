@@ -28,8 +28,9 @@ from dynafs.peers.sweeper import Sweeper
 from dynafs.ports import Answer, Body
 from dynafs.wire.frames import Frame, FrameKind, FrameTooLarge
 from dynafs.wire.handshake_messages import HandshakeMessage
-from dynafs.wire.messages import Question, encode_message
+from dynafs.wire.messages.codec import encode_message
 from dynafs.wire.messages.error_reply import decode_error
+from dynafs.wire.messages.message import Question
 from dynafs.wire.messages.replies import decode_reply_to, reply_type
 
 #: A busy connection pings after this many intervals, to measure the round trip. It is below `SILENT_INTERVALS`.

@@ -5,7 +5,8 @@ from typing import Any, TypeVar
 
 from dynafs.errors import LocalProtocolError
 from dynafs.ports import Answer, Storing
-from dynafs.wire.messages import Message, Request
+from dynafs.wire.messages.codec import Request
+from dynafs.wire.messages.message import Message
 
 Q = TypeVar("Q", bound=Message)
 

@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 
 from dynafs.ports import Answer
-from dynafs.wire.messages import Message
+from dynafs.wire.messages.message import Message
 
 
 class Call(msgspec.Struct):

@@ -13,7 +13,7 @@ from dynafs.peers.credentials import Credentials
 from dynafs.peers.lanes import BulkLane, ControlLane, Dialer
 from dynafs.peers.link import PeerLink
 from dynafs.ports import Answer, Body, Clock
-from dynafs.wire.messages import Question
+from dynafs.wire.messages.message import Question
 
 log = get_logger()
 

@@ -12,8 +12,9 @@ from dynafs.peers.gate import Gated, ReceiveGate
 from dynafs.ports import Answer, Body, RequestHandler, Storing
 from dynafs.wire.frames import Frame, FrameKind, FrameTooLarge
 from dynafs.wire.handshake import check_agreed
-from dynafs.wire.messages import Request, Stored, decode_request, encode_message
+from dynafs.wire.messages.codec import Request, decode_request, encode_message
 from dynafs.wire.messages.error_reply import encode_error
+from dynafs.wire.messages.message import Stored
 
 log = get_logger()
 

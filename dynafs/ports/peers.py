@@ -7,7 +7,8 @@ from typing import Any, Generic, NamedTuple, Protocol, TypeVar
 import msgspec
 
 from dynafs.ports.rows import Body
-from dynafs.wire.messages import Message, Question, Request
+from dynafs.wire.messages.codec import Request
+from dynafs.wire.messages.message import Message, Question
 
 R = TypeVar("R", bound=Message)
 

@@ -24,7 +24,8 @@ from dynafs.replica.gains import stops_at_soft_mark
 from dynafs.ring import file_hash
 from dynafs.ring.transition import RingState, Step
 from dynafs.ring.view import RingView
-from dynafs.wire.messages import TREE_KINDS, LearnRing
+from dynafs.wire.messages.ring import LearnRing
+from dynafs.wire.messages.trees import TREE_KINDS
 from dynafs.wire.records import decode_record
 from dynafs.wire.ring import encode_ring_state
 

@@ -22,7 +22,7 @@ from dynafs.rebalance.policy_survey import PolicySurvey
 from dynafs.rebalance.promise_settlement import PromiseSettlement
 from dynafs.ring.transition import RingState, Step
 from dynafs.ring.view import RingView
-from dynafs.wire.messages import LearnRing, Pulled, ReadPulled, ReadRing
+from dynafs.wire.messages.ring import LearnRing, Pulled, ReadPulled, ReadRing
 from dynafs.wire.ring import encode_ring_state
 
 #: Pause between checks of the ring state, and between runs while the ring moves.

@@ -9,12 +9,16 @@ from typing import Any
 from dynafs.errors import PeerUnreachable, ReplicaIncomplete, RingBehind, RingOutdated
 from dynafs.replica.request_kinds import COMMITS, READS, UNAFFECTED
 from dynafs.ring.view import RingView
-from dynafs.wire import messages
-from dynafs.wire.messages import Question, Request
+from dynafs.wire.messages.codec import Request
+from dynafs.wire.messages.listings import CountFiles
+from dynafs.wire.messages.message import Question
+from dynafs.wire.messages.records import PrepareRecord, PullRecords, ReplaceRecord, StoreRecord, StoreWrites
+from dynafs.wire.messages.ring import RingRequest
+from dynafs.wire.messages.trees import CompareTrees, ReadLeaves
 
 #: Requests whose replies show records.
-_SHOWING = READS | messages.CountFiles | messages.ReadLeaves | messages.CompareTrees
-_STORING = messages.StoreRecord | messages.StoreWrites | messages.ReplaceRecord
+_SHOWING = READS | CountFiles | ReadLeaves | CompareTrees
+_STORING = StoreRecord | StoreWrites | ReplaceRecord
 
 
 def state_of(view: RingView, node: str) -> str:
@@ -25,7 +29,7 @@ def state_of(view: RingView, node: str) -> str:
 def may_get(view: RingView, node: str, request: Question[Any]) -> bool:
     """Return whether a member that is away may be sent a request."""
     if node in view.out:
-        return isinstance(request, UNAFFECTED | messages.RingRequest)
+        return isinstance(request, UNAFFECTED | RingRequest)
     return not _relies_on_records(request)
 
 
@@ -40,7 +44,7 @@ def check_incoming(view: RingView, me: str, peer: str, request: Request) -> None
         # A returning member may repair what it has read from a quorum.
         is_refused = peer in view.out or not request.ring_version
     else:
-        is_refused = peer in view.out and isinstance(request, COMMITS | messages.PrepareRecord)
+        is_refused = peer in view.out and isinstance(request, COMMITS | PrepareRecord)
     if is_refused:
         raise RingOutdated(f"{peer} cannot write: {state_of(view, peer)}", version=view.version)
 
@@ -52,7 +56,7 @@ def check_in(view: RingView, node: str) -> None:
 
 
 def _relies_on_records(request: Question[Any]) -> bool:
-    if isinstance(request, messages.PullRecords):
+    if isinstance(request, PullRecords):
         return request.limit > 0
     # An acknowledgement could be for a write that lost against a version which the review then withdraws.
     return isinstance(request, _SHOWING | _STORING | COMMITS)

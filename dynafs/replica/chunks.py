@@ -13,9 +13,19 @@ from dynafs.replica.fence import Fence
 from dynafs.replica.hints import HintBook
 from dynafs.ring.fragments import is_fragment
 from dynafs.wire.buffers import own_buffer
-from dynafs.wire.messages import ChunkReply, ChunkStates, ReadChunk, StatChunks, StoreChunk, Stored
 from dynafs.wire.messages.bulk import checked_ids
-from dynafs.wire.messages.chunks import NOWHERE, ChunkPlaces, LocateChunks, PrefetchChunks
+from dynafs.wire.messages.chunks import (
+    NOWHERE,
+    ChunkPlaces,
+    ChunkReply,
+    ChunkStates,
+    LocateChunks,
+    PrefetchChunks,
+    ReadChunk,
+    StatChunks,
+    StoreChunk,
+)
+from dynafs.wire.messages.message import Stored
 from dynafs.wire.segments import chunk_id_of
 
 

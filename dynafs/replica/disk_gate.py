@@ -20,9 +20,22 @@ from dynafs.ports.peers import R
 from dynafs.replica import absence_gate
 from dynafs.replica.request_kinds import COMMITS, CONFIRMING, QUORUM, READS, UNAFFECTED
 from dynafs.replica.rows import keys_of
-from dynafs.wire import messages
-from dynafs.wire.messages import Question, Request
 from dynafs.wire.messages.bulk import checked_ids, checked_rows
+from dynafs.wire.messages.chunks import StatChunks
+from dynafs.wire.messages.codec import Request
+from dynafs.wire.messages.listings import ReadRows
+from dynafs.wire.messages.message import Question, Stored
+from dynafs.wire.messages.records import (
+    ConfirmRecords,
+    PrepareRecord,
+    PullRecords,
+    ReadRecord,
+    ReapRecords,
+    StoreRecord,
+    StoreWrites,
+)
+from dynafs.wire.messages.references import ConfirmReferences
+from dynafs.wire.messages.trees import CompareRecords
 
 
 class DiskGate:
@@ -71,18 +84,18 @@ class DiskGate:
     def _load(self, peer: str, request: Request, body: bytes | bytearray) -> "asyncio.Future[None] | None":
         """Start loading the rows that a request will read, if they are not cached."""
         match request:
-            case messages.ReadRecord() | messages.PrepareRecord():
+            case ReadRecord() | PrepareRecord():
                 return self._store.load_record(request.key)
-            case messages.StoreRecord() if peer != self._me:
+            case StoreRecord() if peer != self._me:
                 # The coordinator has loaded the record, and relies on its own node taking the write at once.
                 return self._store.load_record(request.key)
-            case messages.StatChunks() | messages.ConfirmReferences():
+            case StatChunks() | ConfirmReferences():
                 return self._store.load_chunks(checked_ids(request.chunk_ids), request.upload_id)
-            case messages.ConfirmRecords() | messages.CompareRecords() | messages.ReapRecords():
+            case ConfirmRecords() | CompareRecords() | ReapRecords():
                 return self._store.load_records(key for key, _ in checked_rows(bytes(body), "key and digest"))
-            case messages.StoreWrites() if peer != self._me:
+            case StoreWrites() if peer != self._me:
                 return self._store.load_records(key for key, _ in checked_rows(bytes(body), "key and record"))
-            case messages.ReadRows():
+            case ReadRows():
                 return self._store.load_records(keys_of(request, bytes(body)))
         return None
 
@@ -123,7 +136,7 @@ class DiskGate:
         is_outdated = progress.doubt is not None and not isinstance(request, UNAFFECTED)
         if progress.failure and (is_outdated or isinstance(request, CONFIRMING)):
             raise StoreFailed(progress.failure)
-        if isinstance(request, messages.PullRecords) and request.limit and self._disk.may_hold_deleted:
+        if isinstance(request, PullRecords) and request.limit and self._disk.may_hold_deleted:
             raise ReplicaIncomplete(["its peers"])
 
     def call(
@@ -150,7 +163,7 @@ class DiskGate:
 
     def _is_tainted(self, message: Question[Any]) -> bool:
         """Return whether a request could spread what a rolled-back disk holds or has answered."""
-        if isinstance(message, messages.StoreRecord) and not message.ring_version:
+        if isinstance(message, StoreRecord) and not message.ring_version:
             return self._disk.may_hold_deleted
         return isinstance(message, QUORUM) and self._loop.time() < self._tainted_at_s + self._limits.after_loss_s
 
@@ -171,5 +184,5 @@ class DiskGate:
 async def _awaited(answer: Answer[Any] | Storing | Awaitable[Answer[Any]]) -> Answer[Any]:
     if isinstance(answer, Storing):
         await answer.future
-        return Answer(messages.Stored())
+        return Answer(Stored())
     return answer if isinstance(answer, Answer) else await answer

@@ -10,8 +10,8 @@ from dynafs.files.name import check_key
 from dynafs.membership.cluster import Cluster
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock, Hint, Store, Storing
-from dynafs.wire.messages import CountHints, HintCounts
 from dynafs.wire.messages.chunks import StoreHint
+from dynafs.wire.messages.records import CountHints, HintCounts
 
 #: Hints read per scan.
 PAGE_HINTS = 256

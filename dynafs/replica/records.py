@@ -24,10 +24,9 @@ from dynafs.replica.promises import PromiseBook
 from dynafs.replica.remade_buckets import merge_records
 from dynafs.replica.stamps import StampSource
 from dynafs.storage.index.stored import decode_stored, stored_record
-from dynafs.wire.messages import (
-    CompareRecords,
+from dynafs.wire.messages.bulk import ROWS_MAX, checked_rows
+from dynafs.wire.messages.records import (
     ConfirmRecords,
-    Differing,
     PrepareRecord,
     ReadRecord,
     RecordReply,
@@ -37,7 +36,7 @@ from dynafs.wire.messages import (
     StoreRecord,
     StoreWrites,
 )
-from dynafs.wire.messages.bulk import ROWS_MAX, checked_rows
+from dynafs.wire.messages.trees import CompareRecords, Differing
 from dynafs.wire.records import decode_record, encode_context, encode_record, record_digest, without_inline
 
 #: The context of a smaller record always fits into the message head, which is cheaper than a separate body.

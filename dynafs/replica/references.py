@@ -12,18 +12,18 @@ from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock, Reference, Store
 from dynafs.replica.fence import Fence
 from dynafs.storage.index.stored import stored_record
-from dynafs.wire.messages import (
-    ChunkStates,
+from dynafs.wire.messages.bulk import checked_ids, checked_rows
+from dynafs.wire.messages.chunks import ChunkStates
+from dynafs.wire.messages.message import Stored
+from dynafs.wire.messages.references import (
     ConfirmReferences,
     FindReferences,
     FindUploads,
     FoundReferences,
     ReleaseReferences,
+    ReleaseUploads,
     Standing,
-    Stored,
 )
-from dynafs.wire.messages.bulk import checked_ids, checked_rows
-from dynafs.wire.messages.references import ReleaseUploads
 
 #: Chunks per FindReferences request, and references returned for each.
 PAGE_CHUNKS, REFERENCES_MAX = 64, 16

@@ -11,18 +11,20 @@ from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, RecordPage, Store
 from dynafs.replica.fence import Fence
 from dynafs.storage.index.stored import stored_record
-from dynafs.wire.messages import (
+from dynafs.wire.messages.bulk import ROWS_MAX
+from dynafs.wire.messages.listings import (
+    COUNTED_BUCKETS_MAX,
+    COUNTED_SLICES,
     CountFiles,
     FileCounts,
     ListRanges,
     ListRecords,
     ListReply,
+    PathRange,
     RangePages,
     ReadRows,
     RowsReply,
 )
-from dynafs.wire.messages.bulk import ROWS_MAX
-from dynafs.wire.messages.listings import COUNTED_BUCKETS_MAX, COUNTED_SLICES, PathRange
 from dynafs.wire.records import encode_record
 
 T = TypeVar("T")

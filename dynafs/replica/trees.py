@@ -11,8 +11,8 @@ from dynafs.ports import Answer, Store
 from dynafs.replica.fence import Fence
 from dynafs.replica.promises import PromiseBook
 from dynafs.ring import LEAF_COUNT
-from dynafs.wire.messages import LEAVES_MAX, TREE_KINDS, CompareTrees, Differing, LeafRows, ReadLeaves
 from dynafs.wire.messages.bulk import ROWS_MAX, checked_rows
+from dynafs.wire.messages.trees import LEAVES_MAX, TREE_KINDS, CompareTrees, Differing, LeafRows, ReadLeaves
 
 _FIRST_SIZE_BYTES = 2
 

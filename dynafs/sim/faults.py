@@ -12,7 +12,8 @@ from dynafs.sim.environment.medium import Platter
 from dynafs.sim.environment.world import World
 from dynafs.sim.plan import Fault
 from dynafs.storage.progress import has_reached
-from dynafs.wire.messages import Message, StoreRecord, StoreWrites
+from dynafs.wire.messages.message import Message
+from dynafs.wire.messages.records import StoreRecord, StoreWrites
 
 
 class FaultInjector:

@@ -26,7 +26,7 @@ from dynafs.errors import RemoteProtocolError
 from dynafs.ring.names import NODE_RULE, excerpt, is_node_name
 from dynafs.wire.handshake_messages import Exchange, HandshakeMessage, PlainHello, Proof, Refusal, Welcome
 from dynafs.wire.identity import Identity, check_signature
-from dynafs.wire.messages import Message
+from dynafs.wire.messages.message import Message
 from dynafs.wire.noise import Cipher, Noise
 
 #: Of the messages this node sends. Raised when nodes before it would not understand new ones; such messages declare the

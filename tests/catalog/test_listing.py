@@ -9,7 +9,7 @@ from aiohttp import ClientSession
 
 from dynafs.errors import PeerRefused
 from dynafs.files import FileName
-from dynafs.wire.messages import StoreRecord
+from dynafs.wire.messages.records import StoreRecord
 from tests.support.local_cluster import REQUEST_S
 
 ALPHABET = ["a", "b", "/", "é", "\U0010ffff"]

@@ -8,7 +8,7 @@ from aiohttp import ClientSession
 
 from dynafs.errors import ReadQuorumLost, RequestInvalid
 from dynafs.ports import Usage
-from dynafs.wire.messages import CountFiles
+from dynafs.wire.messages.listings import CountFiles
 from tests.support.local_cluster import LocalCluster
 
 

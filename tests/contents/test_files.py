@@ -5,7 +5,7 @@ from collections import Counter
 from aiohttp import ClientSession
 
 from dynafs.files import FileName
-from dynafs.wire.messages import Request
+from dynafs.wire.messages.codec import Request
 from tests.support.waiting import until
 
 HOUR_MS = 3_600_000

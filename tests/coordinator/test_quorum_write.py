@@ -7,7 +7,7 @@ import pytest
 from aiohttp import ClientSession
 
 from dynafs.errors import StoreFailed
-from dynafs.wire.messages import StoreRecord
+from dynafs.wire.messages.records import StoreRecord
 from tests.support.file_requests import get, put
 from tests.support.local_cluster import REQUEST_S
 

@@ -13,7 +13,7 @@ from dynafs.files import FileName
 from dynafs.healing import tree_comparison
 from dynafs.healing.tree_comparison import TreeReader
 from dynafs.ring import LEAF_COUNT
-from dynafs.wire.messages import CompareTrees, ReadLeaves
+from dynafs.wire.messages.trees import CompareTrees, ReadLeaves
 from tests.support.file_requests import put, stored_time
 from tests.support.returning_nodes import PATIENT, launch_prepared, shorten_wait_after_loss, until_records_agree
 from tests.support.waiting import until

@@ -11,7 +11,7 @@ from dynafs.files.policy import MIB
 from dynafs.healing.conversion import piece
 from dynafs.membership import stored_ring
 from dynafs.peers.serving import WAITING_BYTES_MAX
-from dynafs.wire.messages import ReadChunk
+from dynafs.wire.messages.chunks import ReadChunk
 from dynafs.wire.segments import chunk_id_of
 from tests.support.coding import convert, turn_code_on
 from tests.support.file_requests import put

@@ -10,7 +10,7 @@ from aiohttp import ClientSession
 from dynafs.healing.transfer import add_references
 from dynafs.node import Node
 from dynafs.storage.index.row_codecs import encode_reference
-from dynafs.wire.messages import ConfirmReferences, ReleaseReferences
+from dynafs.wire.messages.references import ConfirmReferences, ReleaseReferences
 from dynafs.wire.segments import chunk_id_of
 from tests.support.file_requests import get, put
 from tests.support.processes import ProcessCluster

@@ -14,7 +14,7 @@ from dynafs.files import FileName
 from dynafs.ring import file_hash
 from dynafs.sim.client import pieces_of
 from dynafs.storage.index.row_codecs import encode_reference
-from dynafs.wire.messages import FindUploads
+from dynafs.wire.messages.references import FindUploads
 from dynafs.wire.records import decode_record
 from dynafs.wire.segments import chunk_id_of
 from tests.operations.test_census import census

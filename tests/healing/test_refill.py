@@ -10,7 +10,7 @@ import pytest
 from aiohttp import ClientSession
 
 from dynafs.errors import PeerRefused
-from dynafs.wire.messages import PullRecords
+from dynafs.wire.messages.records import PullRecords
 from tests.support.file_requests import get, put
 from tests.support.lost_nodes import FILES, QUICK, replace_disks, request, run, wait_for
 from tests.support.processes import ProcessCluster

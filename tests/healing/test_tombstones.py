@@ -11,7 +11,7 @@ from dynafs.causality import Stamp
 from dynafs.causality.stamp import hybrid_time
 from dynafs.client import DynafsClient
 from dynafs.files import FileName
-from dynafs.wire.messages import PrepareRecord
+from dynafs.wire.messages.records import PrepareRecord
 from dynafs.wire.records import record_digest
 
 

@@ -14,7 +14,7 @@ from dynafs.files import FileName, Record, Version, VersionKind
 from dynafs.files.version import etag_of
 from dynafs.replica import actors
 from dynafs.ring import file_hash
-from dynafs.wire.messages import ReadRecord
+from dynafs.wire.messages.records import ReadRecord
 from dynafs.wire.records import decode_context, decode_record, encode_record
 from dynafs.wire.segments import chunk_id_of
 from tests.support.waiting import until

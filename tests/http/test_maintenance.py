@@ -8,7 +8,7 @@ from aiohttp import ClientSession
 from dynafs.errors import PeerOutdated
 from dynafs.node import Node
 from dynafs.wire.handshake import WIRE_VERSION
-from dynafs.wire.messages import ListRanges
+from dynafs.wire.messages.listings import ListRanges
 from tests.membership.test_introduction import newcomer
 from tests.support.local_cluster import LocalCluster
 from tests.support.waiting import until, until_equal

@@ -14,7 +14,7 @@ from dynafs.errors import PeerRefused, RequestInvalid
 from dynafs.http.bodies import json_body
 from dynafs.http.native.operating.changes import change_of
 from dynafs.ring.change import Change
-from dynafs.wire.messages import LimitJob
+from dynafs.wire.messages.operations import LimitJob
 from tests.support.local_cluster import LocalCluster
 
 STAGE, COMMIT = "/v1/ring/stage", "/v1/ring/commit"

@@ -16,7 +16,8 @@ from dynafs.peers.credentials import Credentials
 from dynafs.ports import Answer
 from dynafs.system import SystemClock
 from dynafs.wire.handshake import WIRE_VERSION, Hello
-from dynafs.wire.messages import AskIntroduction, Introduction, Stored
+from dynafs.wire.messages.message import Stored
+from dynafs.wire.messages.ring import AskIntroduction, Introduction
 from tests.support.local_cluster import SECRET, LocalCluster
 from tests.support.ports import free_port
 from tests.support.waiting import until

@@ -9,7 +9,7 @@ from dynafs.membership import RingConsensus
 from dynafs.ring.change import Change
 from dynafs.ring.plan import make_plan
 from dynafs.ring.transition import RingState, Step
-from dynafs.wire.messages import AcceptRing, LearnRing, PrepareRing, ReadRing
+from dynafs.wire.messages.ring import AcceptRing, LearnRing, PrepareRing, ReadRing
 from dynafs.wire.ring import decode_ring_state, encode_ring_state
 from tests.support.waiting import until
 

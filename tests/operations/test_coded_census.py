@@ -21,7 +21,7 @@ from dynafs.ring.transition import RingState
 from dynafs.ring.view import RingView
 from dynafs.wire.erasure import encode
 from dynafs.wire.fragments import origin_of, pack_fragment, payload_of
-from dynafs.wire.messages import StatChunks
+from dynafs.wire.messages.chunks import StatChunks
 from dynafs.wire.segments import chunk_id_of
 from tests.cli.in_process import dynafs
 from tests.support.coding import change_ring, convert, turn_code_off, turn_code_on

@@ -17,7 +17,9 @@ from dynafs.ring.node_keys import fingerprint
 from dynafs.system import SystemClock
 from dynafs.wire.handshake import WIRE_VERSION, Hello
 from dynafs.wire.identity import Identity
-from dynafs.wire.messages import AskIntroduction, PrepareRing, ReadRecord, SetDraining
+from dynafs.wire.messages.operations import SetDraining
+from dynafs.wire.messages.records import ReadRecord
+from dynafs.wire.messages.ring import AskIntroduction, PrepareRing
 from tests.support.local_cluster import SECRET, LocalCluster
 from tests.support.ports import free_port
 from tests.support.returning_nodes import PATIENT

@@ -8,7 +8,10 @@ import pytest
 from dynafs.peers.serving import SERVED_MAX
 from dynafs.ports import Answer
 from dynafs.wire.frames import FrameKind
-from dynafs.wire.messages import ReadChunk, ReadRecord, RecordReply, StoreChunk, Stored, encode_message
+from dynafs.wire.messages.chunks import ReadChunk, StoreChunk
+from dynafs.wire.messages.codec import encode_message
+from dynafs.wire.messages.message import Stored
+from dynafs.wire.messages.records import ReadRecord, RecordReply
 from tests.support.pairs import BIG, SealedPair, TcpPair
 from tests.support.waiting import WAIT_S_MAX, until
 

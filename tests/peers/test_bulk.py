@@ -8,7 +8,9 @@ import pytest
 
 from dynafs.errors import PeerUnreachable
 from dynafs.ports import Answer
-from dynafs.wire.messages import ReadChunk, ReadRecord, RecordReply, StoreChunk, Stored
+from dynafs.wire.messages.chunks import ReadChunk, StoreChunk
+from dynafs.wire.messages.message import Stored
+from dynafs.wire.messages.records import ReadRecord, RecordReply
 from tests.support.pairs import BIG
 from tests.support.pairs import SealedPair as Pair
 from tests.support.waiting import WAIT_S_MAX, until, until_equal

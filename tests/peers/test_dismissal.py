@@ -8,7 +8,9 @@ import pytest
 from dynafs.errors import PeerUnreachable
 from dynafs.peers.caller import CallerConnection
 from dynafs.ports import Answer
-from dynafs.wire.messages import ReadRecord, RecordReply, StoreChunk, Stored
+from dynafs.wire.messages.chunks import StoreChunk
+from dynafs.wire.messages.message import Stored
+from dynafs.wire.messages.records import ReadRecord, RecordReply
 from tests.support.pairs import SealedPair as Pair
 from tests.support.waiting import until
 

@@ -13,7 +13,9 @@ from dynafs.peers.send_window import WINDOW_BYTES_MAX
 from dynafs.peers.serving import FETCHES_MAX, SERVED_MAX
 from dynafs.ports import Answer
 from dynafs.wire.frames import BODY_SIZE_BYTES_MAX, RECEIPT_MODULUS, Frame, FrameKind
-from dynafs.wire.messages import ChunkReply, ReadChunk, ReadRecord, StoreChunk, Stored
+from dynafs.wire.messages.chunks import ChunkReply, ReadChunk, StoreChunk
+from dynafs.wire.messages.message import Stored
+from dynafs.wire.messages.records import ReadRecord
 from tests.support.pairs import BIG, IMPATIENT, TcpPair, credentials
 from tests.support.proxy import Proxy
 from tests.support.waiting import WAIT_S_MAX, until

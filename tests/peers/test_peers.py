@@ -14,7 +14,10 @@ from dynafs.peers.listener import ListenerConnection
 from dynafs.ports import Answer
 from dynafs.wire.frames import FrameKind, encode_frame
 from dynafs.wire.handshake_messages import encode_handshake
-from dynafs.wire.messages import CompareRecords, Differing, ReadRecord, RecordReply, ScanRecords, StoreChunk, Stored
+from dynafs.wire.messages.chunks import StoreChunk
+from dynafs.wire.messages.message import Stored
+from dynafs.wire.messages.records import ReadRecord, RecordReply, ScanRecords
+from dynafs.wire.messages.trees import CompareRecords, Differing
 from tests.support.pairs import SealedPair as Pair
 from tests.support.pairs import credentials
 from tests.support.waiting import WAIT_S_MAX, until

@@ -8,7 +8,8 @@ import pytest
 
 from dynafs.errors import PeerError
 from dynafs.ports import Answer
-from dynafs.wire.messages import Stored, StoreRecord
+from dynafs.wire.messages.message import Stored
+from dynafs.wire.messages.records import StoreRecord
 from tests.support.pairs import TcpPair, credentials
 from tests.support.proxy import Proxy
 from tests.support.waiting import WAIT_S_MAX, until

@@ -7,7 +7,9 @@ from dynafs.files import FileName
 from dynafs.files.version import Record, Version, VersionKind
 from dynafs.storage.disk import NotCached
 from dynafs.storage.index.rocks_index import RocksIndex
-from dynafs.wire.messages import CompareRecords, ConfirmRecords, ReadRows, ReapRecords, StoreWrites
+from dynafs.wire.messages.listings import ReadRows
+from dynafs.wire.messages.records import ConfirmRecords, ReapRecords, StoreWrites
+from dynafs.wire.messages.trees import CompareRecords
 from dynafs.wire.records import encode_record
 
 PATHS = ["a", "b"]

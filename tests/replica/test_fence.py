@@ -7,7 +7,8 @@ import pytest
 
 from dynafs.errors import PeerRefused, RingBehind
 from dynafs.replica.fence import Fence
-from dynafs.wire.messages import CompareTrees, ReadRecord
+from dynafs.wire.messages.records import ReadRecord
+from dynafs.wire.messages.trees import CompareTrees
 from tests.support.waiting import until_equal
 
 

@@ -4,7 +4,7 @@ from dynafs.causality import Stamp
 from dynafs.errors import PeerRefused
 from dynafs.files import FileName, Record, Version, VersionKind
 from dynafs.storage.index.stored import stored_record
-from dynafs.wire.messages import StoreRecord
+from dynafs.wire.messages.records import StoreRecord
 from dynafs.wire.records import encode_record
 
 KEY = FileName("demo", "f").key

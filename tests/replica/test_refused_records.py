@@ -10,8 +10,10 @@ from aiohttp import ClientSession
 from dynafs.causality import Stamp
 from dynafs.errors import PeerRefused
 from dynafs.files import FileName, Manifest, Record, Version, VersionKind
-from dynafs.wire.messages import ConfirmReferences, StoreChunk, StoreRecord
+from dynafs.wire.messages.chunks import StoreChunk
 from dynafs.wire.messages.operations import LimitJob
+from dynafs.wire.messages.records import StoreRecord
+from dynafs.wire.messages.references import ConfirmReferences
 from dynafs.wire.records import encode_record
 from tests.support.returning_nodes import PATIENT, shorten_wait_after_loss
 from tests.support.waiting import until

@@ -14,8 +14,8 @@ from dynafs.files.name import OUTCOMES_BUCKET
 from dynafs.ring import file_hash
 from dynafs.sim.environment.caps import capped
 from dynafs.sim.scenarios.stage import until
-from dynafs.wire.messages import CompareRecords
 from dynafs.wire.messages.operations import CountCopies
+from dynafs.wire.messages.trees import CompareRecords
 from tests.support.versioned_world import Bucket
 from tools.bench.counted_cluster import with_cluster
 

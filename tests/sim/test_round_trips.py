@@ -13,7 +13,7 @@ from dynafs.files.write_condition import IF_ABSENT, WriteCondition
 from dynafs.gateway import Attributes, BodyInfo, CopySource, Write
 from dynafs.sim.client import pieces_of
 from dynafs.sim.environment.world import CHUNK_SIZE_BYTES
-from dynafs.wire.messages import ListRanges, ListRecords, ReadRows
+from dynafs.wire.messages.listings import ListRanges, ListRecords, ReadRows
 from tools.bench.counted_cluster import with_cluster
 
 PATHS = [f"f{number}" for number in range(9)]

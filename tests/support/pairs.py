@@ -22,17 +22,11 @@ from dynafs.sim.environment.trace import Trace
 from dynafs.system import SystemClock
 from dynafs.wire.handshake import WIRE_VERSION, Hello
 from dynafs.wire.identity import Identity
-from dynafs.wire.messages import (
-    ChunkReply,
-    CompareRecords,
-    ReadChunk,
-    ReadRecord,
-    RecordReply,
-    Request,
-    ScanRecords,
-    StoreChunk,
-    Stored,
-)
+from dynafs.wire.messages.chunks import ChunkReply, ReadChunk, StoreChunk
+from dynafs.wire.messages.codec import Request
+from dynafs.wire.messages.message import Stored
+from dynafs.wire.messages.records import ReadRecord, RecordReply, ScanRecords
+from dynafs.wire.messages.trees import CompareRecords
 from tests.support.ports import free_port
 from tests.support.waiting import WAIT_S_MAX, until_equal
 

@@ -10,20 +10,10 @@ from dynafs.errors import RemoteProtocolError
 from dynafs.files import Manifest, Record, Version, VersionKind
 from dynafs.wire.checksummed import PREFIX_SIZE_BYTES
 from dynafs.wire.handshake_messages import decode_handshake
-from dynafs.wire.messages import (
-    CommitReply,
-    CommitVersion,
-    ListRecords,
-    ReadChunk,
-    ReadRecord,
-    ReadRows,
-    StatChunks,
-    StoreChunk,
-    StoreRecord,
-    decode_reply,
-    decode_request,
-    encode_message,
-)
+from dynafs.wire.messages.chunks import ReadChunk, StatChunks, StoreChunk
+from dynafs.wire.messages.codec import decode_reply, decode_request, encode_message
+from dynafs.wire.messages.listings import ListRecords, ReadRows
+from dynafs.wire.messages.records import CommitReply, CommitVersion, ReadRecord, StoreRecord
 from dynafs.wire.records import (
     check_record,
     decode_record,

@@ -18,33 +18,17 @@ from dynafs.errors import (
 from dynafs.files.manifest import PAGE_CHUNKS
 from dynafs.files.name import PATH_SIZE_BYTES_MAX
 from dynafs.wire.frames import HEAD_SIZE_BYTES_MAX, FrameDecoder, FrameKind, encode_frame
-from dynafs.wire.messages import (
-    LEAVES_MAX,
-    AskStatus,
-    ChunkStates,
-    CommitReply,
-    CommitVersion,
-    ConfirmReferences,
-    Differing,
-    HintCounts,
-    Introduction,
-    ListRecords,
-    Message,
-    NodeStatus,
-    PulledRecords,
-    ReadLeaves,
-    ReadRecord,
-    ReleaseReferences,
-    Reply,
-    Request,
-    Standing,
-    StatChunks,
-    StoreChunk,
-    encode_message,
-)
 from dynafs.wire.messages.bulk import ROWS_MAX, reply_rows
+from dynafs.wire.messages.chunks import ChunkStates, StatChunks, StoreChunk
+from dynafs.wire.messages.codec import Reply, Request, encode_message
 from dynafs.wire.messages.error_reply import EVIDENCE_SIZE_BYTES_MAX, decode_error, encode_error
+from dynafs.wire.messages.listings import ListRecords
+from dynafs.wire.messages.message import Message
+from dynafs.wire.messages.records import CommitReply, CommitVersion, HintCounts, PulledRecords, ReadRecord
+from dynafs.wire.messages.references import ConfirmReferences, ReleaseReferences, Standing
 from dynafs.wire.messages.replies import REPLY_TYPES
+from dynafs.wire.messages.ring import AskStatus, Introduction, NodeStatus
+from dynafs.wire.messages.trees import LEAVES_MAX, Differing, ReadLeaves
 
 #: A cluster far larger than any that is run, of nodes with names as long as host names are.
 NODES = tuple(f"node-{number:058}" for number in range(200))

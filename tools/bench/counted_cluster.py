@@ -21,7 +21,7 @@ from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.trace import Trace
 from dynafs.sim.environment.world import SimNode, World
 from dynafs.sim.errors import SimulationStuck
-from dynafs.wire.messages import Question
+from dynafs.wire.messages.message import Question
 from dynafs.wire.messages.positions import ReportPosition
 from dynafs.wire.records import encode_record
 

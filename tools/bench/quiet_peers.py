@@ -25,25 +25,19 @@ from dynafs.ring import leaves_per_partition
 from dynafs.ring.transition import RingState
 from dynafs.system import SystemClock
 from dynafs.wire.handshake import WIRE_VERSION, Hello
-from dynafs.wire.messages import (
-    AskIntroduction,
-    AskStatus,
-    CompareTrees,
+from dynafs.wire.messages.codec import Request
+from dynafs.wire.messages.records import (
     CountHints,
-    Differing,
     HintCounts,
-    Introduction,
-    NodeStatus,
     PulledRecords,
     PullRecords,
     ReadRecord,
-    ReadRing,
     RecordReply,
-    Request,
-    RingReply,
     ScannedRecords,
     ScanRecords,
 )
+from dynafs.wire.messages.ring import AskIntroduction, AskStatus, Introduction, NodeStatus, ReadRing, RingReply
+from dynafs.wire.messages.trees import CompareTrees, Differing
 from dynafs.wire.ring import encode_ring_state
 
 #: Intervals in which an idle node asks each peer for the ring state, and compares trees with it.

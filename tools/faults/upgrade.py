@@ -28,7 +28,7 @@ import tempfile
 from contextlib import suppress
 from pathlib import Path
 
-from dynafs.wire.messages import DrainCommits
+from dynafs.wire.messages.operations import DrainCommits
 from tests.support.one_shot import one_shot_session
 from tests.support.processes import ROOT, NodeEnded, ProcessCluster
 from tools.checkout import UnknownRevision, checked_out, default_revision, git

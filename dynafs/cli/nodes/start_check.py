@@ -33,7 +33,7 @@ from dynafs.system import SystemClock
 from dynafs.wire.erasure import check_backend
 from dynafs.wire.handshake import WIRE_VERSION, Hello
 from dynafs.wire.identity import Identity
-from dynafs.wire.messages import AskIntroduction
+from dynafs.wire.messages.ring import AskIntroduction
 from dynafs.wire.ring import decode_ring_state
 
 #: A running node of 0.2.0 refuses to restart into a wire version above this one, although it can work with it.

@@ -12,7 +12,7 @@ from dynafs.membership.stragglers import has_replied, wait_for_enough
 from dynafs.peers.dispatcher import Dispatcher
 from dynafs.ports import Answer, Clock
 from dynafs.ring import file_hash
-from dynafs.wire.messages import ClockReply, ReadClock
+from dynafs.wire.messages.records import ClockReply, ReadClock
 
 #: How long `median_ms` waits for the other members if the clocks of a majority are further apart than AGREED_MS.
 MEDIAN_WAIT_S, AGREED_MS = 1.0, 10

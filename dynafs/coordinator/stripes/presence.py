@@ -8,7 +8,8 @@ from dynafs.errors import DynafsError, failure_code
 from dynafs.files.manifest import PAGE_CHUNKS
 from dynafs.membership.cluster import Cluster
 from dynafs.ring.fragments import DATA_SLOTS, Place
-from dynafs.wire.messages import ChunkStates, Question, StatChunks
+from dynafs.wire.messages.chunks import ChunkStates, StatChunks
+from dynafs.wire.messages.message import Question
 from dynafs.wire.messages.replies import states_of
 
 #: Returns the request about some concatenated ids: a StatChunks or a ConfirmReferences.

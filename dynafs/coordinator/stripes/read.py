@@ -17,8 +17,7 @@ from dynafs.ring.fragments import DATA_SLOTS, SLOTS, Place, fragment_id
 from dynafs.timing.latency import HedgeDelay
 from dynafs.wire.erasure import Decoded, decode, encode
 from dynafs.wire.fragments import Origin, quarters
-from dynafs.wire.messages import ReadChunk
-from dynafs.wire.messages.chunks import PieceRange
+from dynafs.wire.messages.chunks import PieceRange, ReadChunk
 
 #: A holder that sends nothing is late after this multiple of the usual hedge delay. Doing without it costs a range four
 #: fragments, so this is later than for copies.

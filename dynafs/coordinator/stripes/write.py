@@ -19,7 +19,7 @@ from dynafs.ring.fragments import PARITY_SLOTS, Place, is_smaller_whole, slot_of
 from dynafs.ring.view import RingView
 from dynafs.wire.compression import estimated_size_bytes
 from dynafs.wire.erasure import make_stripe
-from dynafs.wire.messages import StoreChunk
+from dynafs.wire.messages.chunks import StoreChunk
 
 #: The last holders are late after this multiple of the others' time. Whole copies double the work, so a cluster that is
 #: slow as a whole must not fall back on them, nor one whose connections get uneven shares of a link. A far holder is

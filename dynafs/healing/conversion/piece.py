@@ -23,7 +23,8 @@ from dynafs.ring.fragments import Place, fragment_id, is_fragment
 from dynafs.ring.view import RingView
 from dynafs.wire.erasure import encode_proven
 from dynafs.wire.fragments import TRAILER_SIZE_BYTES, origin_of
-from dynafs.wire.messages import ConfirmReferences, ReleaseReferences, StoreChunk
+from dynafs.wire.messages.chunks import StoreChunk
+from dynafs.wire.messages.references import ConfirmReferences, ReleaseReferences
 from dynafs.wire.segments import chunk_id_of
 
 #: References of one piece that are handed over in one round.

@@ -24,8 +24,9 @@ from dynafs.sim.environment.loop import Life
 from dynafs.sim.environment.network import Network
 from dynafs.wire.frames import Frame, FrameDecoder, FrameKind, FrameTooLarge, encode_frame
 from dynafs.wire.handshake import WIRE_VERSION
-from dynafs.wire.messages import Message, Question, Stored, decode_request, encode_message
+from dynafs.wire.messages.codec import decode_request, encode_message
 from dynafs.wire.messages.error_reply import decode_error, encode_error
+from dynafs.wire.messages.message import Message, Question, Stored
 from dynafs.wire.messages.positions import KnownPosition
 from dynafs.wire.messages.replies import decode_reply_to, reply_type
 

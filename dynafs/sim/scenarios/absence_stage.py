@@ -9,7 +9,7 @@ from dynafs.sim.client import Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.coded_stage import Obstacle
 from dynafs.sim.scenarios.stage import Stage, expect
-from dynafs.wire.messages import StoreRecord
+from dynafs.wire.messages.records import StoreRecord
 
 ABSENT = "n3"
 OUT_AFTER_S, REBUILD_AFTER_S = 5.0, 10.0

@@ -15,7 +15,7 @@ from dynafs.sim.scenarios.copies import HOME, raise_copies
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import MIDDLE, Stage, expect, resume_jobs, scenario, stop_jobs
 from dynafs.sim.scenarios.transfers import DISTANT
-from dynafs.wire.messages import TREE_KINDS
+from dynafs.wire.messages.trees import TREE_KINDS
 
 #: A round trip takes as long as it does between nodes that are short of processor time.
 BUSY = WorldOptions(partitions=64, network=DISTANT)

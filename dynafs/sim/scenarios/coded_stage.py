@@ -14,7 +14,9 @@ from dynafs.sim.checks.checkers import newest_of
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import MIDDLE, Stage, expect, until
-from dynafs.wire.messages import ConfirmReferences, Message, StatChunks, StoreChunk
+from dynafs.wire.messages.chunks import StatChunks, StoreChunk
+from dynafs.wire.messages.message import Message
+from dynafs.wire.messages.references import ConfirmReferences
 
 THREE = WorldOptions(zones="abc", partitions=8)
 #: n4 is outside the ring.

@@ -7,7 +7,7 @@ from dynafs.files import FileName
 from dynafs.sim.client import SimClient, Target
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.stage import Stage, expect, resume_jobs, scenario, stop_jobs
-from dynafs.wire.messages import PrepareRecord
+from dynafs.wire.messages.records import PrepareRecord
 
 #: Few partitions, so that the end of a run takes little time.
 SMALL_WORLD = WorldOptions(partitions=8)

@@ -18,7 +18,7 @@ from dynafs.sim.scenarios.coded_stage import (
     set_code,
 )
 from dynafs.sim.scenarios.stage import MIDDLE, Stage, expect, resume_jobs, scenario, stop_jobs, until
-from dynafs.wire.messages import ReadChunk, StoreChunk
+from dynafs.wire.messages.chunks import ReadChunk, StoreChunk
 from dynafs.wire.messages.fragments import ListFragments
 
 

@@ -10,8 +10,9 @@ from dynafs.sim.scenarios.coded_stage import POLL_S, Obstacle, set_code
 from dynafs.sim.scenarios.stage import LARGE, Stage, expect, resume_jobs, scenario, stop_jobs, until
 from dynafs.sim.scenarios.transfers import OTHER_HEALERS
 from dynafs.storage.disk import ChunkPlace
-from dynafs.wire.messages import FindReferences, Message, ReadChunk
-from dynafs.wire.messages.chunks import LocateChunks
+from dynafs.wire.messages.chunks import LocateChunks, ReadChunk
+from dynafs.wire.messages.message import Message
+from dynafs.wire.messages.references import FindReferences
 
 #: Chunks that are fetched as they are found.
 DIRECT = 8

@@ -19,7 +19,8 @@ from dynafs.sim.scenarios.coded_stage import (
 from dynafs.sim.scenarios.lost_majority import recover, replace_disks
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import LARGE, MIDDLE, Stage, expect, resume_jobs, scenario, stop_jobs, until
-from dynafs.wire.messages import ReadChunk, ReadPulled, StatChunks
+from dynafs.wire.messages.chunks import ReadChunk, StatChunks
+from dynafs.wire.messages.ring import ReadPulled
 
 
 @scenario(THREE_AND_ONE)

@@ -9,7 +9,7 @@ from dynafs.sim.environment.caps import SLICED
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.environment.world import CHUNK_SIZE_BYTES
 from dynafs.sim.scenarios.stage import LARGE, MIDDLE, Stage, expect, rot_all, scenario
-from dynafs.wire.messages import StoreChunk
+from dynafs.wire.messages.chunks import StoreChunk
 
 #: Does not divide the size of a chunk, so that some ranges cross the end of one.
 RANGE_SIZE_BYTES = CHUNK_SIZE_BYTES // 3 - 1

@@ -31,7 +31,7 @@ from dynafs.sim.scenarios.coded_stage import (
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import LARGE, Stage, expect, restart_with, resume_jobs, scenario, stop_jobs, until
 from dynafs.wire.fragments import origin_of, pack_fragment, payload_of
-from dynafs.wire.messages import StoreChunk
+from dynafs.wire.messages.chunks import StoreChunk
 
 ONE_CHUNK = 1024
 #: The jobs that would find or repair damage before a removal meets it.

@@ -30,7 +30,7 @@ from dynafs.sim.scenarios.coded_stage import Obstacle
 from dynafs.sim.scenarios.ring import see_all
 from dynafs.sim.scenarios.stage import LARGE, MIDDLE, SMALL, Stage, expect, resume_jobs, scenario, stop_jobs
 from dynafs.sim.versions.client import VersionClient
-from dynafs.wire.messages import StoreRecord
+from dynafs.wire.messages.records import StoreRecord
 
 FILE = Target("demo", "f")
 #: The absent member has only some of a file's chunks, and keeps its partitions.

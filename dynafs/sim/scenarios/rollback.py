@@ -14,7 +14,7 @@ from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.run import REAP_MAX_S, wait_for
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import LARGE, SMALL, Stage, expect, resume_jobs, scenario, stop_jobs
-from dynafs.wire.messages import PrepareRecord
+from dynafs.wire.messages.records import PrepareRecord
 from dynafs.wire.records import decode_record
 
 

@@ -17,7 +17,7 @@ from dynafs.sim.scenarios.availability import make_available
 from dynafs.sim.scenarios.coded_stage import nodes_with, set_code, stored_file
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import Stage, expect, restart_with, resume_jobs, scenario, stop_jobs, until
-from dynafs.wire.messages import ReadRecord
+from dynafs.wire.messages.records import ReadRecord
 
 T = TypeVar("T")
 

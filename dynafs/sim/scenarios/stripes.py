@@ -19,7 +19,8 @@ from dynafs.sim.scenarios.coded_stage import (
 )
 from dynafs.sim.scenarios.stage import MIDDLE, Stage, expect, resume_jobs, scenario, stop_jobs
 from dynafs.wire.fragments import origin_of, pack_fragment, payload_of
-from dynafs.wire.messages import Message, ReadChunk, StoreChunk
+from dynafs.wire.messages.chunks import ReadChunk, StoreChunk
+from dynafs.wire.messages.message import Message
 
 
 def _expect_referenced(stage: Stage, path: str) -> None:

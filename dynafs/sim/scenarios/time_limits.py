@@ -26,7 +26,7 @@ from dynafs.sim.scenarios.stage import (
     stop_jobs,
     until,
 )
-from dynafs.wire.messages import CommitVersion
+from dynafs.wire.messages.records import CommitVersion
 
 #: n4 is outside the ring, so it forwards every commit.
 WITH_GATEWAY, GATEWAY = WorldOptions(nodes=4, founders=3, partitions=4), "n4"

@@ -16,7 +16,7 @@ from dynafs.sim.environment.network import NetworkConditions
 from dynafs.sim.environment.options import WorldOptions
 from dynafs.sim.scenarios.ring import change, settled
 from dynafs.sim.scenarios.stage import LARGE, SMALL, Stage, expect, restart_with, resume_jobs, scenario, stop_jobs
-from dynafs.wire.messages import ReadPulled
+from dynafs.wire.messages.ring import ReadPulled
 
 OTHER_HEALERS = ("anti-entropy", "walk", "handoff", "scrub", "collection")
 DISTANT = NetworkConditions(delay_s=0.02, jitter_s=0.001)

@@ -18,7 +18,7 @@ from dynafs.sim.scenarios.absence_stage import (
 )
 from dynafs.sim.scenarios.ring import see_all
 from dynafs.sim.scenarios.stage import LARGE, MIDDLE, Stage, expect, resume_jobs, scenario, stop_jobs
-from dynafs.wire.messages import LearnRing
+from dynafs.wire.messages.ring import LearnRing
 from dynafs.wire.ring import encode_ring_state
 
 PATHS = [f"f{number}" for number in range(8)]

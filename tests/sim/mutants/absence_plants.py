@@ -25,7 +25,7 @@ from dynafs.operations.absences import AbsenceKeeper
 from dynafs.operations.rebuilds import Rebuilds
 from dynafs.replica import absence_gate
 from dynafs.ring import absence
-from dynafs.wire.messages import ReapRecords
+from dynafs.wire.messages.records import ReapRecords
 from dynafs.wire.records import record_digest
 
 _find, _ask_all, _objection = UploadLookup.find, ManifestScan._ask_all, ReturnReview._objection

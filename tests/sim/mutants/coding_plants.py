@@ -28,7 +28,7 @@ from dynafs.ring.transition import RingState
 from dynafs.sim import operators
 from dynafs.wire import erasure
 from dynafs.wire.fragments import origin_of
-from dynafs.wire.messages import StatChunks
+from dynafs.wire.messages.chunks import StatChunks
 
 _send, _verdict, _put, _place_holders = StripeWriter._send, StripeWriter._verdict, ChunkService.put, plan.place_holders
 _establish, _hand_over = PieceConverter._establish, PieceConverter._hand_over

@@ -5,7 +5,7 @@ from dynafs.healing.handoff import Handoff
 from dynafs.rebalance import partition_pull
 from dynafs.storage.duplicates import DuplicateChecks
 from dynafs.storage.record_table import RecordTable
-from dynafs.wire.messages import ConfirmReferences
+from dynafs.wire.messages.references import ConfirmReferences
 
 
 def _trust_the_stored_copy(self, write, place):

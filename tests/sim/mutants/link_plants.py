@@ -11,7 +11,7 @@ from dynafs.peers.pending import PendingCalls
 from dynafs.peers.send_window import SendWindow
 from dynafs.timing.disk_deadline import DiskDeadline
 from dynafs.wire.frames import FrameKind
-from dynafs.wire.messages import StoreRecord, StoreWrites
+from dynafs.wire.messages.records import StoreRecord, StoreWrites
 
 _send, _on_frame, _add_sample = FramedConnection.send, CallerConnection.on_frame, SendWindow.add_sample
 _on_ended = DiskDeadline._on_ended

@@ -40,7 +40,8 @@ from dynafs.storage.record_table import RecordTable
 from dynafs.storage.segment_writer import SegmentWriter
 from dynafs.timing.hedging import Hedges
 from dynafs.wire.context_token import MAC_SIZE_BYTES, ContextTokens
-from dynafs.wire.messages import CommitVersion, ReadChunk, StoreRecord
+from dynafs.wire.messages.chunks import ReadChunk
+from dynafs.wire.messages.records import CommitVersion, StoreRecord
 from tests.sim.mutants.absence_plants import ABSENCE_PLANTS
 from tests.sim.mutants.aging_plants import AGING_PLANTS
 from tests.sim.mutants.assembling_plants import ASSEMBLING_PLANTS

@@ -12,7 +12,7 @@ from dynafs.http.routing.route import Call, PlainCall
 from dynafs.operations.code_plan import tolerance_of
 from dynafs.operations.maintenance import check_known
 from dynafs.services import Services
-from dynafs.wire.messages import ControlJob
+from dynafs.wire.messages.operations import ControlJob
 
 
 def job_name(rest: str) -> str:

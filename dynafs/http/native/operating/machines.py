@@ -8,7 +8,7 @@ from dynafs.http.responses import json_response
 from dynafs.http.routing.parameters import NoQuery
 from dynafs.http.routing.route import Call
 from dynafs.services import Services
-from dynafs.wire.messages import RestartNode, SetDraining
+from dynafs.wire.messages.operations import RestartNode, SetDraining
 
 
 class MachineRoutes:
