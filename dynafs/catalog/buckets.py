@@ -30,7 +30,7 @@ from dynafs.errors import (
     ReadQuorumLost,
 )
 from dynafs.files import BucketPolicy, FileName, Record, StoredPolicy, Version, VersionKind, acls
-from dynafs.files.bucket_fields import CREATED, GUESSED, created_ms
+from dynafs.files.bucket_fields import CREATED, GUARD, GUESSED, created_ms
 from dynafs.files.name import ROWS_PREFIX, SYSTEM_BUCKETS
 from dynafs.files.notifications import CHANGING, Rules, rules_of
 from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
@@ -50,8 +50,6 @@ CACHED_MAX = 10_000
 CLOSING_MS_MAX = 30_000
 #: In the metadata of a bucket's record: id of the access key that made the bucket, if it was one.
 MAKER = "maker"
-#: In the metadata of a bucket's record while its access policy may have a Deny; see `policies`.
-GUARD = "policy_guard"
 
 
 class _Known(NamedTuple):

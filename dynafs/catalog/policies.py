@@ -23,12 +23,13 @@ from dynafs.access.policy.bucket_rules import NO_RULES, POLICY, BucketRules, pol
 from dynafs.access.policy.document import is_reformatted
 from dynafs.catalog.all_members import drain_all_members
 from dynafs.catalog.bucket_settings import ATTEMPTS_MAX, CACHED_MAX, LIFETIME_S, BucketSettings
-from dynafs.catalog.buckets import GUARD, Buckets
+from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.policy_support import PolicySupport
 from dynafs.catalog.public_access import PublicAccess
 from dynafs.errors import BucketInUse, NotFound, Overloaded, PolicyInvalid, PublicAccessBlocked, ReadQuorumLost
 from dynafs.files import acls
 from dynafs.files.acl_controls import LEGACY_POLICY, switches_of
+from dynafs.files.bucket_fields import GUARD
 from dynafs.files.write_condition import WriteCondition
 from dynafs.jobs.tasks import SharedTasks
 from dynafs.membership.cluster import Cluster

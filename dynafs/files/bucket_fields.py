@@ -1,4 +1,4 @@
-"""The fields in the metadata of a bucket's record that say where the bucket comes from."""
+"""The fields in the metadata of a bucket's record that dynafs sets for itself."""
 
 from dynafs.files.version import Version
 
@@ -6,6 +6,8 @@ from dynafs.files.version import Version
 CREATED = "created_unix_ms"
 #: Present if the bucket was created while the cluster had a founder that it had never met.
 GUESSED = "founded_without_member"
+#: Present while the bucket's access policy may have a Deny; see `catalog.policies`.
+GUARD = "policy_guard"
 
 
 def created_ms(version: Version) -> int:

@@ -62,6 +62,7 @@ class RingRegister:
         """founded: the first state of the cluster, used until a later one is stored."""
         self._store, self._clock, self._disk = store, clock, disk
         self._me = me
+        #: whether this node has served under the first state, rather than just finished its first refill
         self._has_served_before = disk.is_first
         self.forks = Forks(me)
         stored = store.fact(STATE_FACT)
@@ -148,7 +149,7 @@ class RingRegister:
         """The founders that the cluster was founded without, less those that this node is or has met. The next decision
         records them. Only a first disk can tell: after a loss, a member may have met its predecessor."""
         state, disk = self.state, self._disk
-        is_unrecorded = not state.descent and disk.is_first and state.epoch_max == 1
+        is_unrecorded = not state.descent and disk.is_first and state.epoch_max == 1 and self._me in state.nodes
         founders = state.nodes if is_unrecorded else state.unmet
         return tuple(one for one in founders if one != self._me and not (disk.is_first and disk.has_generation(one)))
 
@@ -272,6 +273,8 @@ class RingRegister:
 
         peer: who has it, if known.
         """
+        if state.version == 1 and self._disk.is_first:
+            self._has_served_before = True
         if state.unmet and self.state.version == 1:
             await self._change(lambda mine: self._set_apart(mine, state))
         await self._change(lambda mine: self.forks.successor(mine, state, peer))

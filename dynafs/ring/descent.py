@@ -20,7 +20,7 @@ from enum import Enum
 from blake3 import blake3
 
 from dynafs.ring.ring import Ring
-from dynafs.ring.store_keys import MARK_SIZE_BYTES
+from dynafs.ring.store_keys import MARK_SIZE_BYTES, StoreKeys
 from dynafs.ring.transition import Ancestor, RingState
 
 #: Ancestors that a state lists; the oldest are dropped first. Each takes about 30 bytes.
@@ -62,7 +62,15 @@ def _descends(later: RingState, earlier: RingState) -> bool:
     if earlier.descent and not set(earlier.unmet).issuperset(later.unmet):
         return False
     has_flags = all(getattr(later, flag) for flag in LASTING_FLAGS if getattr(earlier, flag))
-    return has_flags and len(later.store_keys.wrapped) >= len(earlier.store_keys.wrapped)
+    return has_flags and _may_have_keys(later, earlier.store_keys)
+
+
+def _may_have_keys(state: RingState, keys: StoreKeys) -> bool:
+    """Return whether a state has these keys, or may come from their rotation. That adds a key unless one is pending."""
+    if not keys.wrapped or keys.sets[0].mark in key_sets_seen(state):
+        return True
+    count_min = len(keys.wrapped) if keys.is_pending else len(keys.wrapped) + 1
+    return any(len(one.wrapped) >= count_min for one in state.store_keys.sets)
 
 
 def following(before: RingState, proposed: RingState, unmet: tuple[str, ...]) -> RingState:
@@ -88,8 +96,7 @@ def mark_of(state: RingState) -> bytes:
         state.version,
         state.step.value,
         state.epoch_max,
-        state.ring.digest,
-        state.newest.digest,
+        [(ring.epoch, _chosen(ring), ring.owners, ring.holders) for ring in (state.ring, state.next_ring) if ring],
         [(one.kind, one.node, one.by, one.weight, one.zone, one.copies, one.code) for one in state.staged],
         sorted(keys.pinned.items()),
         sorted(keys.expelled),

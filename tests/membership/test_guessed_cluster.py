@@ -9,6 +9,7 @@ import pytest
 from dynafs.client import DynafsClient
 from dynafs.config.time_limits import TimeLimits
 from tests.http.test_absent_members import AT_ONCE, let_limits_pass
+from tests.membership.test_introduction import newcomer
 from tests.recovery.test_export import export, files_in
 from tests.support.encryption import ENCRYPTION, MASTER_KEY, turn_encryption_on
 from tests.support.lost_nodes import change_ring, request, run, trust_as_advised, wait_for
@@ -195,3 +196,16 @@ async def test_ring_change_of_a_guess_needs_a_choice_that_status_prints(make_clu
     for name in cluster.names:
         await read_back(cluster, FILES | meanwhile, name)
     assert cluster.nodes["n2"].services.ring.zones["n1"] == ("attic" if side == "n1" else "default")
+
+
+async def test_newcomer_beside_a_dead_member_is_no_guess(make_cluster):
+    cluster = make_cluster(timeouts=QUICK)
+    await cluster.start()
+    await store(cluster, {"f": b"x"})
+    await cluster.stop()
+    await cluster.start("n1", "n2")
+    await newcomer(cluster, "n4", seed="n1").start()
+    await until(lambda: cluster.nodes["n4"].services.disk.is_first)
+    assert "never met" not in await run(cluster, "status", "n4", code=1)
+    await run(cluster, "ring stage zone n1 attic", "n4")
+    assert "attic" in await run(cluster, "ring plan", "n1")

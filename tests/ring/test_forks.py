@@ -95,6 +95,19 @@ def test_states_of_earlier_releases_fork_by_contents():
     assert joined(of_earlier_release(guess), real).store_keys == REAL.store_keys
 
 
+def test_other_keys_of_an_earlier_release_are_a_fork_that_one_choice_ends():
+    real = of_earlier_release(decided(REAL, *JOINED))
+    assert relation(of_earlier_release(decided(REAL, keys("other"))), to=of_earlier_release(REAL)) is Relation.FORKED
+    rival = decided(FIRST, RingState.with_policies, keys("a", "b"), *HEAVIER[:1])
+    assert real.version > rival.version
+    assert relation(merged(real, rival), to=rival) is Relation.LATER
+
+
+def test_state_equals_its_decoded_copy_with_whole_weights():
+    state = RingState.first(place(tuple(Member(f"n{i}", "z", 1) for i in range(3)), 8, 3))
+    assert relation(decode_ring_state(encode_ring_state(state)), to=state) is Relation.SAME
+
+
 def test_keys_of_both_sides_stay_unless_one_has_rotated_them():
     guess = decided(FIRST, keys("guess"), unmet=("n4",))
     both = joined(REAL, guess)

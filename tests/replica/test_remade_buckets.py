@@ -1,0 +1,46 @@
+"""Two records of one bucket that know nothing of each other."""
+
+import pytest
+
+from dynafs.causality.stamp import Stamp, hybrid_time
+from dynafs.files import FileName, Record, Version, VersionKind
+from dynafs.files.bucket_fields import CREATED, GUARD, GUESSED, created_ms
+from dynafs.replica.remade_buckets import merge_records
+
+KEY = FileName.of_bucket("demo").key
+FRESH, CHANGED, MARKED = {}, {CREATED: "1000"}, {GUESSED: "true"}
+DENYING, DELETED = CHANGED | {GUARD: "1"}, None
+
+
+def record(actor, wall_ms, metadata):
+    stamp = Stamp(hybrid_time(wall_ms), actor)
+    if metadata is DELETED:
+        return Record.of({}, [Version(stamp, VersionKind.TOMBSTONE)])
+    return Record.of({}, [Version(stamp, VersionKind.FILE, metadata=metadata, inline=actor.encode())])
+
+
+@pytest.mark.parametrize(
+    ("first", "last", "stays"),
+    [
+        (FRESH, MARKED, b"first"),
+        (DENYING, FRESH, b"first"),
+        (DENYING | MARKED, MARKED, b"first"),
+        (FRESH, DELETED, b"first"),
+        (FRESH, FRESH, b"last"),
+        (MARKED, MARKED, b"last"),
+        (CHANGED, {GUARD: "1"}, b"last"),
+        (DELETED, MARKED, b"last"),
+    ],
+)
+def test_first_bucket_stays_unless_it_may_have_failed_or_been_deleted(first, last, stays):
+    earlier, later = record("first", 1000, first), record("last", 2000, last)
+    merged = merge_records(KEY, earlier, later)
+    assert merged == merge_records(KEY, later, earlier)
+    assert (merged.newest.inline, created_ms(merged.newest)) == (stays, 1000 if stays == b"first" else 2000)
+    # Nodes without the rule come to the same result.
+    assert merged.merge(earlier).resolved() == merged.merge(later).resolved() == merged
+
+
+def test_files_follow_the_last_write():
+    merged = merge_records(FileName("demo", "f").key, record("first", 1000, CHANGED), record("last", 2000, MARKED))
+    assert merged.newest.inline == b"last"
