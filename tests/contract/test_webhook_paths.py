@@ -90,7 +90,9 @@ async def test_a_path_that_an_earlier_release_stored_gets_sealed(tmp_path, query
             services = cluster.nodes["n1"].services
 
             async def is_sealed():
-                return PATH.encode() not in (await record(services)).inline + services._store.fact(LEDGER_FACT)
+                return PATH.encode() not in (await record(services)).inline + cluster.nodes["n1"].store.fact(
+                    LEDGER_FACT
+                )
 
             await until(is_sealed)
             async with DynafsClient(cluster.url()) as client:
