@@ -8,6 +8,7 @@ from dynafs.errors import BucketInUse, NotSafe, failure_code
 from dynafs.membership.cluster import Cluster
 from dynafs.ports.peers import R
 from dynafs.quorum import QuorumPolicy
+from dynafs.wire.features import Feature, GatedFeature
 from dynafs.wire.messages.message import Question
 from dynafs.wire.messages.operations import DrainCommits, Drained
 from dynafs.wire.ring import encode_ring_state
@@ -30,16 +31,11 @@ def check_none_hidden(cluster: Cluster, doing: str, quorum: QuorumPolicy, defaul
         raise NotSafe(doing, [f"the bucket {why}, so {names} may have the only record of a file; {BRING_BACK}"])
 
 
-def older_members(cluster: Cluster, since: int = DrainCommits.since) -> list[str]:
-    """Return the members that are not known to have a wire version, by default that of `drain_all_members`."""
-    return sorted(node for node in cluster.required if cluster.membership.wire_version(node) < since)
-
-
-def check_all_upgraded(cluster: Cluster, doing: str, feature: str, since: int = DrainCommits.since) -> None:
-    """Raise NotSafe if a member is down or too old. doing, feature: for the message."""
+def check_all_upgraded(cluster: Cluster, doing: str, feature: Feature | GatedFeature) -> None:
+    """Raise NotSafe if a member is down or too old. doing: the operation, for the message."""
     check_all_up(cluster, doing)
-    if old := older_members(cluster, since):
-        raise NotSafe(doing, [f"upgrade {', '.join(old)} first: {feature} needs wire version {since}"])
+    if old := cluster.lacking(feature, unknown="old"):
+        raise NotSafe(doing, [f"upgrade {', '.join(old)} first: {feature.name} needs wire version {feature.since}"])
 
 
 async def drain_all_members(cluster: Cluster, doing: str, bucket: str) -> dict[str, Drained]:

@@ -5,24 +5,24 @@ from contextlib import suppress
 from dynafs.catalog.bucket_settings import BucketSettings
 from dynafs.catalog.upgrade_gate import UpgradeGate
 from dynafs.errors import CustomerKeyBlocked, NotFound
+from dynafs.wire import features
 
 #: Name and value of the setting of such a bucket.
 SETTING, BLOCKS = "blocked_encryption", '"SSE-C"'
-FEATURE = "blocking SSE-C"
 
 
 class BlockedEncryption:
     """Sets and enforces the block. gate: keeps out nodes that would ignore it."""
 
     def __init__(self, settings: BucketSettings, gate: UpgradeGate) -> None:
-        self._settings, self.gate = settings, gate
+        self._settings, self._gate = settings, gate
 
     async def check_customer_key(self, bucket: str) -> None:
         """Raise CustomerKeyBlocked if a bucket takes no such file. Raises ReadQuorumLost."""
-        if not self.gate.may_be_enabled:
+        if not self._gate.may_be_enabled(features.BLOCKED_SSE_C):
             return
         # Without a quorum, only a node that knows that blocks can exist refuses to guess.
-        read = self._settings.find if self.gate.is_enabled else self._settings.shown
+        read = self._settings.find if self._gate.is_enabled(features.BLOCKED_SSE_C) else self._settings.shown
         with suppress(NotFound):  # the write may create it
             if SETTING in await read(bucket):
                 raise CustomerKeyBlocked(f"the bucket {bucket} blocks new files with a customer key (SSE-C)")
@@ -33,6 +33,6 @@ class BlockedEncryption:
         if is_on == (SETTING in await self._settings.read(bucket)):
             return False
         if is_on:
-            await self.gate.require(FEATURE)
+            await self._gate.require(features.BLOCKED_SSE_C)
         await self._settings.change(bucket, SETTING, BLOCKS if is_on else "")
         return True

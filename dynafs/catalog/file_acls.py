@@ -19,10 +19,9 @@ from dynafs.errors import BucketInUse, NotFound, NotSafe
 from dynafs.files.acls import SETTING, AclMode, ignored_acls_warning, mode_of, stored_mode
 from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
+from dynafs.wire import features
 
 log = get_logger()
-
-_FEATURE = "an ACL on a file"
 
 
 class FileAclSwitch(NamedTuple):
@@ -36,7 +35,7 @@ class FileAclSwitch(NamedTuple):
     def check(self, bucket: str) -> None:
         """Raise NotSafe if the bucket could not leave the mode "off" now."""
         check_all_up(self.cluster, _doing(bucket))
-        self.upgrade.check(_FEATURE)
+        self.upgrade.check(features.FILE_ACLS)
 
     async def set(self, bucket: str, mode: AclMode) -> None:
         """Change the mode. Raises NotSafe, BucketInUse, and what `BucketSettings.change` raises."""
@@ -63,7 +62,7 @@ class FileAclSwitch(NamedTuple):
 
     async def _announce(self, bucket: str) -> None:
         self.check(bucket)
-        await self.upgrade.require(_FEATURE)
+        await self.upgrade.require(features.FILE_ACLS)
         await self.policies.enable()  # without that flag, nodes read no bucket's rules
         await self.settings.update(bucket, lambda old: {SETTING: stored_mode(mode_of(old))}, at_all_owners=True)
         await drain_all_members(self.cluster, _doing(bucket), bucket)

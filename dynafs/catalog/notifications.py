@@ -32,12 +32,12 @@ from dynafs.files.path_filter import has_wildcard
 from dynafs.files.write_condition import WriteCondition
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Clock
+from dynafs.wire import features
 
 MARK_SIZE_BYTES = 8
 #: Age at which a write removes the mark: the node that set it has probably crashed.
 MARK_MS_MAX = 30_000
 PAGE_BUCKETS = 100
-_WILDCARD = "a * in a filter"
 
 
 class _Unmarked(Exception):
@@ -55,11 +55,11 @@ class BucketNotifications:
         targets: Targets,
         lister: ListingReader,
         clock: Clock,
-        wildcards: UpgradeGate,
+        upgrade: UpgradeGate,
     ) -> None:
         self._cluster, self._buckets, self._settings = cluster, buckets, settings
         self.targets, self._lister, self._clock = targets, lister, clock
-        self._wildcards = wildcards
+        self._upgrade = upgrade
         #: returns what `find` does, or None if that takes a read
         self.cached = buckets.cached_rules
 
@@ -67,7 +67,7 @@ class BucketNotifications:
         """Return the rules for a write that begins now; none for a missing bucket. Raises ReadQuorumLost."""
         if (rules := self.cached(bucket)) is not None:
             return rules
-        if self._cluster.is_in and not self.targets.gate.may_be_enabled:
+        if self._cluster.is_in and not self._upgrade.may_be_enabled(features.EVENT_TARGETS):
             return ()
         try:
             state = await self._buckets.read(bucket)
@@ -86,7 +86,7 @@ class BucketNotifications:
         """Raise NotSafe if a bucket cannot get these rules now."""
         check_all_up(self._cluster, _doing(bucket))
         if _has_wildcards(rules):
-            self._wildcards.check(_WILDCARD)
+            self._upgrade.check(features.EVENT_WILDCARDS)
 
     async def replace(self, bucket: str, rules: Rules, only_if: WriteCondition | None = None) -> Rules:
         """Store rules, which all later writes follow, and return them as stored. only_if: on the `setting_etag` of the
@@ -108,7 +108,7 @@ class BucketNotifications:
                 SETTING, f"there is no target {min(missing)[:100]!r}; an operator defines it with `dynafs target set`"
             )
         if _has_wildcards(rules):
-            await self._wildcards.require(_WILDCARD)
+            await self._upgrade.require(features.EVENT_WILDCARDS)
         for _ in range(ATTEMPTS_MAX):
             with suppress(_Unmarked, BucketInUse):
                 await self._switch(bucket, value, only_if)

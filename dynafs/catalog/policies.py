@@ -34,6 +34,7 @@ from dynafs.files.write_condition import WriteCondition
 from dynafs.jobs.tasks import SharedTasks
 from dynafs.membership.cluster import Cluster
 from dynafs.ports import Clock
+from dynafs.wire import features
 
 GUARD_SIZE_BYTES = 8
 
@@ -84,14 +85,18 @@ class BucketPolicies:
 
     def may_deny(self, bucket: str) -> bool:
         """Return whether a bucket's policy has to be read before a grant counts."""
-        return not self._buckets.is_unguarded(bucket) and self.support.may_be_enabled
+        return not self._buckets.is_unguarded(bucket) and self.support.may_be_enabled(features.POLICIES)
 
     async def find(self, bucket: str) -> KnownRules:
         """Return a bucket's rules, up to `LIFETIME_S` old; none for a missing one. Raises ReadQuorumLost."""
         cached = self._cached.get(bucket)
         if cached is not None and cached.drops == self._buckets.drops and self._clock.monotonic_s() < cached.until_s:
             return cached.known
-        return await self._reads.run(bucket, self._fetch) if self.support.may_be_enabled else KnownRules()
+        return (
+            await self._reads.run(bucket, self._fetch)
+            if self.support.may_be_enabled(features.POLICIES)
+            else KnownRules()
+        )
 
     async def acl_rules(self, bucket: str) -> BucketRules:
         """Like `find`, for a question about the ACLs of files alone: most buckets need no read for that."""

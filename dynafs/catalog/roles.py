@@ -14,6 +14,7 @@ from dynafs.catalog.upgrade_gate import UpgradeGate
 from dynafs.causality import Stamp
 from dynafs.errors import NotFound
 from dynafs.jobs.tasks import SharedTasks
+from dynafs.wire import features
 
 
 class Roles:
@@ -29,7 +30,8 @@ class Roles:
 
     async def providers(self) -> dict[str, AccessKey]:
         """Return the providers by name. Raises ReadQuorumLost."""
-        found = await self._listings.run(PROVIDER_PREFIX, self._next) if self._upgrade.may_be_enabled else []
+        may_exist = self._upgrade.may_be_enabled(features.SINGLE_SIGN_ON)
+        found = await self._listings.run(PROVIDER_PREFIX, self._next) if may_exist else []
         return {one.id.removeprefix(PROVIDER_PREFIX): one for one in found}
 
     async def all(self) -> list[AccessKey]:

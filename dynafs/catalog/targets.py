@@ -23,8 +23,8 @@ from dynafs.files.version import UPLOAD_ID_SIZE_BYTES
 from dynafs.files.write_condition import IF_ABSENT, WriteCondition
 from dynafs.ports import Clock
 from dynafs.quorum import QuorumPolicy
+from dynafs.wire import features
 
-FEATURE, STATUS_FEATURE = "a target of events", "a target of the status"
 _KEY = FileName(TARGETS_BUCKET, "all").key
 
 
@@ -54,13 +54,11 @@ class Targets:
         quorum: QuorumPolicy,
         sealer: SecretSealer,
         gate: UpgradeGate,
-        status_gate: UpgradeGate,
     ) -> None:
         self._records, self._committer, self._clock = records, committer, clock
-        self._quorum, self._sealer, self.gate = quorum, sealer, gate
+        self._quorum, self._sealer, self._gate = quorum, sealer, gate
         self._cached: Mapping[str, Target] = {}
         self._until_s = 0.0
-        self.status_gate = status_gate
         #: runs after a change that may concern a target of the status
         self.on_status_change: Callable[[], Awaitable[None]] | None = None
 
@@ -73,7 +71,7 @@ class Targets:
     async def all(self) -> Mapping[str, Target]:
         """Return all targets by name, past the cache. Raises ReadQuorumLost."""
         # Older nodes reject the record's name.
-        return await self._fetch() if self.gate.is_enabled else {}
+        return await self._fetch() if self._gate.is_enabled(features.EVENT_TARGETS) else {}
 
     async def show(self, name: str) -> Target:
         """Return a target, past the cache. Raises NotFound, ReadQuorumLost."""
@@ -103,8 +101,8 @@ class Targets:
         # A refused target must not rule out a downgrade.
         defined_target(name, url, secret, (await self.all()).get(name))
         if gets_status:
-            await self.status_gate.require(STATUS_FEATURE)
-        await self.gate.require(FEATURE)
+            await self._gate.require(features.STATUS_TARGETS)
+        await self._gate.require(features.EVENT_TARGETS)
         await self._change(change)
 
     async def remove(self, name: str) -> None:
@@ -123,7 +121,7 @@ class Targets:
                 if not target.is_unreadable and (is_outdated or one.shown_url != target.shown_url):
                     stored[name] = self._sealed(target)
 
-        if self.gate.is_enabled:
+        if self._gate.is_enabled(features.EVENT_TARGETS):
             await self._change(change)
 
     async def _fetch(self) -> Mapping[str, Target]:

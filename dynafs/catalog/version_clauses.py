@@ -5,12 +5,9 @@ from dynafs.files.lifecycle import Lifecycle
 from dynafs.membership.cluster import Cluster
 from dynafs.wire.messages.records import CommitChange
 
-#: The feature's name in refusals of the upgrade gate.
-A_FILTER = "a lifecycle filter by tag or size"
-
 
 def check_rules_readable(cluster: Cluster, lifecycle: Lifecycle) -> None:
     """Raise NotSafe for clauses about versions if a member is known to be too old: it would ignore all the rules."""
-    old = cluster.known_older(CommitChange.since)
+    old = cluster.lacking(CommitChange, unknown="new")
     if old and any(rule.has_version_clause for rule in lifecycle.rules):
         raise NotSafe("a lifecycle rule for versions or delete markers", [f"upgrade {', '.join(old)} first"])

@@ -47,6 +47,7 @@ from dynafs.membership.cluster import Cluster
 from dynafs.observe.events import get_logger
 from dynafs.ports import Clock
 from dynafs.ring.transition import RingState
+from dynafs.wire import features
 from dynafs.wire.messages.operations import Drained
 
 log = get_logger()
@@ -126,7 +127,7 @@ class VersioningSwitch:
             check_none_hidden(self._cluster, _doing(bucket), self._buckets.quorum(policy), self._buckets.own_quorum)
 
     def _check_members(self, bucket: str) -> None:
-        check_all_upgraded(self._cluster, _doing(bucket), "versioning")
+        check_all_upgraded(self._cluster, _doing(bucket), features.VERSIONING)
 
     async def _prepare(self, bucket: str, policy: BucketPolicy) -> None:
         """Check that a switch can succeed, before it disturbs writers or rules out a downgrade."""

@@ -9,6 +9,7 @@ from dynafs.errors import CustomerKeyRequired, CustomerKeyUnexpected
 from dynafs.files.seal import CUSTOMER_KEY_ID, Seal
 from dynafs.files.sealing import FileKey
 from dynafs.ports import Clock
+from dynafs.wire import features
 
 
 @dataclass(frozen=True)
@@ -41,7 +42,7 @@ class FileKeys:
         if encryption.customer_key is None:
             return FileKey.new(*self.keyring.current(), self._clock.random_bytes)
         # An older node would take the blocks for contents.
-        await self._upgrade.require("encryption")
+        await self._upgrade.require(features.ENCRYPTION)
         return FileKey.new(CUSTOMER_KEY_ID, encryption.customer_key, self._clock.random_bytes)
 
     def of(self, seal: Seal | None, customer_key: bytes | None) -> FileKey | None:

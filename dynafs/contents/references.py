@@ -134,7 +134,7 @@ class ReferenceNotifier:
     async def _notify(self, node: str, rows: list[_Row]) -> None:
         # References that a node fails to release are checked when they get old.
         with suppress(DynafsError):
-            if self._cluster.membership.wire_version(node) >= ReleaseUploads.since:
+            if self._cluster.supports(node, ReleaseUploads, unknown="old"):
                 await self._cluster.call(node, ReleaseUploads(), msgspec.msgpack.encode(rows))
                 return
             for upload_id, some in groupby(rows, key=lambda row: row[1]):

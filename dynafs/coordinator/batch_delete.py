@@ -65,7 +65,7 @@ class BatchDeleter:
     def batches(self, keys: Iterable[bytes], policy: QuorumPolicy) -> list[Batch]:
         """Return the batches for distinct keys of one bucket. Keys that fit into none are left out."""
         cluster, view = self._cluster, self._cluster.view
-        if not may_read_fast(cluster, policy.at(view.n)) or cluster.membership.oldest_wire_version < StoreWrites.since:
+        if not may_read_fast(cluster, policy.at(view.n)) or not cluster.all_support(StoreWrites, unknown="old"):
             return []
         groups: dict[tuple[frozenset[str], tuple[str, ...]], list[bytes]] = {}
         for key in keys:

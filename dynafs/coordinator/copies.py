@@ -12,8 +12,8 @@ from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.ports import Answer, Body
 from dynafs.ring.fragments import Place, is_fragment, slot_of
+from dynafs.wire import features
 from dynafs.wire.erasure import encode
-from dynafs.wire.frames import RECEIPTS_SINCE
 from dynafs.wire.messages.chunks import StoreChunk
 from dynafs.wire.messages.records import StoreRecord, StoreWrites
 
@@ -33,7 +33,7 @@ def send_copy(cluster: Cluster, node: str, request: StoreRequest, body: Body) ->
 
 def can_recall(cluster: Cluster, node: str) -> bool:
     """Return whether cancelling a copy for a node frees its body. The local store and older connections keep it."""
-    return node != cluster.me and cluster.membership.wire_version(node) >= RECEIPTS_SINCE
+    return node != cluster.me and cluster.supports(node, features.RECEIPTS, unknown="old")
 
 
 async def repair_chunk(cluster: Cluster, node: str, request: StoreChunk, body: Body) -> None:

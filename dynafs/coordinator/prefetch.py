@@ -81,7 +81,7 @@ class Prefetcher:
 
     def _can_load(self, node: str) -> bool:
         cluster = self._cluster
-        is_new = cluster.membership.wire_version(node) >= PrefetchChunks.since
+        is_new = cluster.supports(node, PrefetchChunks, unknown="old")
         return node == cluster.me or (is_new and cluster.is_up(node))
 
     def _can_share(self, node: str) -> bool:

@@ -95,11 +95,12 @@ class QuickDeleter:
 
     def _is_possible(self, key: bytes, policy: QuorumPolicy) -> bool:
         cluster = self._cluster
+        view = cluster.view
         return (
-            policy.at(cluster.view.n).r == 2
+            policy.at(view.n).r == 2
             and cluster.me in cluster.owners(file_hash(key))
-            and cluster.me not in cluster.view.away
-            and cluster.membership.oldest_wire_version >= ReplaceRecord.since
+            and cluster.me not in view.away
+            and cluster.all_support(ReplaceRecord, unknown="old")
             and self._blind.can_skip_read(key, policy)
         )
 

@@ -24,7 +24,7 @@ from dynafs.catalog.bucket_settings import BucketSettings, stored_setting
 from dynafs.catalog.buckets import Buckets
 from dynafs.catalog.listing import ListingReader
 from dynafs.catalog.upgrade_gate import UpgradeGate
-from dynafs.catalog.version_clauses import A_FILTER, check_rules_readable
+from dynafs.catalog.version_clauses import check_rules_readable
 from dynafs.catalog.versions import VersionLister
 from dynafs.contents.files import FileReader
 from dynafs.coordinator.commit import Committer
@@ -46,6 +46,7 @@ from dynafs.observe import metrics
 from dynafs.observe.events import get_logger
 from dynafs.ports import Store
 from dynafs.quorum import QuorumPolicy
+from dynafs.wire import features
 
 log = get_logger()
 
@@ -101,7 +102,7 @@ class LifecycleKeeper:
         check_rules_readable(self._cluster, rules)
         stored = stored_setting(SETTING, rules.stored)
         if rules.has_tag_or_size:
-            await self._upgrade.require(A_FILTER)
+            await self._upgrade.require(features.LIFECYCLE_FILTERS)
 
         def value(settings: Mapping[str, str]) -> str:
             return rules.keeping_filtered(Lifecycle.of(settings)).stored

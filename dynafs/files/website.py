@@ -16,8 +16,8 @@ from dynafs.errors import RequestInvalid
 from dynafs.files.name import quote_path
 from dynafs.ring.names import is_address, is_host
 
-#: The bucket's setting, and the name of the feature in refusals.
-SETTING, FEATURE = "website", "a website"
+#: The bucket's setting.
+SETTING = "website"
 RULES_MAX, KEY_SIZE_BYTES_MAX, LOCATION_SIZE_BYTES_MAX = 50, 1024, 2048
 MOVED, FOUND = 301, 302
 _CONTROL = re.compile("[\x00-\x1f\x7f\ud800-\udfff]")

@@ -23,6 +23,7 @@ from dynafs.files.history.ids import NULL_ID
 from dynafs.files.tags import tags_of
 from dynafs.gateway.files import FileGateway
 from dynafs.ports import Clock
+from dynafs.wire import features
 
 __all__ = ["NO_KEY", "ROOT_KEY", "Authorizer"]
 
@@ -81,7 +82,7 @@ class Authorizer:
         try:
             decision = await self.decide(key, action, bucket, path, context, file=file)
         except ReadQuorumLost:
-            if key is not NO_KEY or self._policies.support.is_enabled:
+            if key is not NO_KEY or self._policies.support.is_enabled(features.POLICIES):
                 raise
             # A new node without its peers knows of nothing public, so it asks for a key.
             decision = UNMATCHED
@@ -202,7 +203,7 @@ class Authorizer:
 
     async def _denying_chunks(self, key: AccessKey, request: Request) -> Decision | None:
         """Return a Deny on reading any file, since a chunk does not tell which files it belongs to."""
-        if not self._policies.support.may_be_enabled:
+        if not self._policies.support.may_be_enabled(features.POLICIES):
             return None
         own = key.parsed_policy
         async for bucket, version in self._files.all_buckets():

@@ -106,7 +106,7 @@ class ManifestScan:
         # No member reads before all have named their tokens.
         probes = await self._ask_all(dict.fromkeys(view.required, ScanManifests(b"", 0, view.version)))
         tokens = {node: answer.message.handoff_token for node, answer in probes.items()}
-        older = [node for node in tokens if self._cluster.membership.wire_version(node) < ScanUses.since]
+        older = [node for node in tokens if not self._cluster.supports(node, ScanUses, unknown="old")]
         sharing = {node: token for node, token in tokens.items() if node not in older}
         # The first switch to versioning changes the ring's version, which fails a scan that is under way.
         for start, stop in PASSES if view.state.has_history else [ALL_KEYS]:

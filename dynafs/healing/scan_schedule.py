@@ -58,7 +58,7 @@ class ScanSchedule:
         if self._turn_s < math.inf or not self._is_rested():
             return
         request, cluster = PlanScan(self._plan(math.ceil(1000 * self._notice_s))), self._cluster
-        nodes = [node for node in cluster.others if cluster.membership.wire_version(node) >= PlanScan.since]
+        nodes = [node for node in cluster.others if cluster.supports(node, PlanScan, unknown="old")]
         await asyncio.gather(*(self._announce(node, request) for node in nodes))
 
     async def _announce(self, node: str, request: PlanScan) -> None:

@@ -7,7 +7,6 @@ from contextlib import asynccontextmanager, suppress
 
 import msgspec
 
-from dynafs.catalog.all_members import older_members
 from dynafs.errors import DynafsError, NotSafe, Overloaded
 from dynafs.events.event import Event
 from dynafs.files.notifications import EventFilter
@@ -123,11 +122,11 @@ class Listeners:
         keys = [listener.key_id for listener in self._all()]
         if len(keys) >= LISTENERS_MAX or keys.count(key_id) >= LISTENERS_PER_KEY_MAX:
             raise Overloaded(f"a node serves {LISTENERS_MAX} listeners, and {LISTENERS_PER_KEY_MAX} of one key", 10)
-        if old := [node for node in older_members(self._cluster, PollEvents.since) if self._cluster.is_up(node)]:
+        if old := [node for node in self._cluster.lacking(PollEvents, unknown="old") if self._cluster.is_up(node)]:
             raise NotSafe("listening", [f"upgrade {', '.join(old)} first: older nodes report no events"])
 
     def _sources(self) -> list[str]:
-        cluster, old = self._cluster, older_members(self._cluster, PollEvents.since)
+        cluster, old = self._cluster, self._cluster.lacking(PollEvents, unknown="old")
         return [cluster.me, *(node for node in cluster.others if cluster.is_up(node) and node not in old)]
 
     def _poll(self, node: str, watches: Iterable[_Watch]) -> "asyncio.Future[Answer[PolledEvents]]":

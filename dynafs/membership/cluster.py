@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
+from typing import Literal
 
 from dynafs.config.time_limits import TimeLimits
 from dynafs.errors import StoreError
@@ -13,6 +14,13 @@ from dynafs.ring.view import RingView
 from dynafs.timing.deadlines import Deadlines
 from dynafs.timing.hedging import Hedges
 from dynafs.timing.latency import PeakLatency, PeerLatency
+from dynafs.wire.features import Feature, GatedFeature
+from dynafs.wire.messages.message import Message
+
+#: What a node may be too old for.
+Capability = Feature | GatedFeature | type[Message]
+#: What to take a node for that has had no connection since this one started, so that its wire version is unknown.
+Assumed = Literal["old", "new"]
 
 #: How long a read order is cached. Peers go up, down or slow far less often than clients read.
 READ_ORDER_TTL_S = 0.02
@@ -110,9 +118,20 @@ class Cluster:
         shared = frozenset[str]().union(*(one for one in view.owner_sets if self.me in one)) if view.out else ()
         return [node for node in self.others if node not in view.out or node in shared]
 
-    def known_older(self, since: int) -> list[str]:
-        """Return those of `required` whose last connection had an earlier wire version than this one."""
-        return sorted(node for node in self.required if 0 < self.membership.wire_version(node) < since)
+    def supports(self, node: str, feature: Capability, *, unknown: Assumed) -> bool:
+        """Return whether the last connection to a node had the wire version of a feature or a request."""
+        version = self.membership.wire_version(node)
+        return version >= feature.since if version else unknown == "new"
+
+    def all_support(self, feature: Capability, *, unknown: Assumed) -> bool:
+        """Return whether all members that are not out support it. Cheap enough for every request."""
+        if self.membership.oldest_wire_version >= feature.since:
+            return True
+        return unknown == "new" and all(self.supports(node, feature, unknown=unknown) for node in self.view.required)
+
+    def lacking(self, feature: Capability, *, unknown: Assumed) -> list[str]:
+        """Return those of `required` that do not support it, sorted."""
+        return sorted(node for node in self.required if not self.supports(node, feature, unknown=unknown))
 
     def is_up(self, node: str) -> bool:
         """Return whether a node can be called, and is not out. This node always can."""

@@ -172,7 +172,7 @@ class RollbackWatch:
                 self._due[peer] = None
 
     async def _report(self, peer: str, *, is_stopping: bool) -> None:
-        if 0 < self._cluster.membership.wire_version(peer) < ReportPosition.since:
+        if not self._cluster.supports(peer, ReportPosition, unknown="new"):
             # It remembers nothing until it is upgraded.
             self._disk.checked_by.add(peer)
             self._due[peer] = None

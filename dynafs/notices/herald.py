@@ -129,7 +129,7 @@ class Herald:
         return sorted(node for node in cluster.others if node < cluster.me and cluster.is_up(node))
 
     def _is_first(self) -> bool:
-        return all(self._cluster.membership.wire_version(node) < ShareLedger.since for node in self._earlier())
+        return not any(self._cluster.supports(node, ShareLedger, unknown="old") for node in self._earlier())
 
     async def _is_sender(self) -> bool:
         me = self._cluster.me

@@ -26,9 +26,9 @@ from dynafs.ports import Answer, Clock
 from dynafs.quorum import QuorumPolicy
 from dynafs.ring.absence import put_out, why_needed, with_healing
 from dynafs.ring.transition import RingState
+from dynafs.wire import features
 from dynafs.wire.messages.message import Stored
 from dynafs.wire.messages.ring import Absences, AskAbsences, AskStatus, ReportFailedDisk
-from dynafs.wire.ring import WIRE_7_SINCE
 
 log = get_logger()
 
@@ -113,11 +113,12 @@ class AbsenceKeeper:
 
     def _older(self) -> list[str]:
         """Return the members that are known to be too old. One that was never seen is refused when it returns."""
-        return self._cluster.known_older(WIRE_7_SINCE)
+        return self._cluster.lacking(features.SELF_HEALING, unknown="new")
 
     def _check_upgraded(self, doing: str, older: list[str]) -> None:
         if older:
-            raise NotSafe(doing, [f"upgrade {', '.join(older)} first: that needs wire version {WIRE_7_SINCE}"])
+            needed = features.SELF_HEALING.since
+            raise NotSafe(doing, [f"upgrade {', '.join(older)} first: that needs wire version {needed}"])
 
     async def _put_out(self, nodes: list[str]) -> None:
         def without(state: RingState) -> RingState:

@@ -111,10 +111,10 @@ class _Run:
         self.imperfect: dict[int, set[str]] = {}
 
     async def count_all(self) -> None:
-        me, version_of = self._cluster.me, self._cluster.membership.wire_version
+        cluster = self._cluster
         # The first range shows which nodes are silent, so that not every member waits for them.
-        await self._count_range(me, await anext(self._ranges))
-        nodes = [*(node for node in self._cluster.others if version_of(node) >= CountCopies.since), me]
+        await self._count_range(cluster.me, await anext(self._ranges))
+        nodes = [*(node for node in cluster.others if cluster.supports(node, CountCopies, unknown="old")), cluster.me]
         await gather_bounded(map(self._keep_busy, nodes), len(nodes))
 
     async def _keep_busy(self, node: str) -> None:

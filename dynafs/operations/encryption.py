@@ -13,7 +13,7 @@ from dataclasses import replace
 from statistics import mode
 
 from dynafs.api.operating.encryption import EncryptionStatus, GiveUpPlan
-from dynafs.catalog.all_members import BRING_BACK, check_all_upgraded, drain_all_members, older_members
+from dynafs.catalog.all_members import BRING_BACK, check_all_upgraded, drain_all_members
 from dynafs.catalog.keyring import Keyring
 from dynafs.catalog.upgrade_gate import UpgradeGate
 from dynafs.errors import ChangeRefused, NotSafe, RequestInvalid
@@ -24,10 +24,10 @@ from dynafs.operations.store_key_changes import StoreKeyChanges
 from dynafs.operations.unreadable_files import UnreadableCount
 from dynafs.rebalance.policy_survey import PolicySurvey
 from dynafs.ring.store_keys import StoreKeys
+from dynafs.wire import features
 from dynafs.wire.messages.ring import AddStoreKey, ShareKeptKeys
-from dynafs.wire.ring import WIRE_7_SINCE, WIRE_8_SINCE
 
-_GIVING_UP = "giving up a master key"
+_GIVING_UP = features.GIVING_UP_KEYS.name
 
 
 class EncryptionControl:
@@ -40,12 +40,12 @@ class EncryptionControl:
         keyring: Keyring,
         surveyor: StatusSurvey,
         policies: PolicySurvey,
-        upgrade_8: UpgradeGate,
+        upgrade: UpgradeGate,
         unreadable: UnreadableCount,
     ) -> None:
         self._cluster, self._changes, self._keyring = cluster, changes, keyring
         self._surveyor, self._policies = surveyor, policies
-        self._upgrade_8, self._unreadable = upgrade_8, unreadable
+        self._upgrade, self._unreadable = upgrade, unreadable
 
     async def status(self) -> EncryptionStatus:
         """Return the state of the cluster's keys, and of each member's."""
@@ -94,7 +94,7 @@ class EncryptionControl:
         if not saved and (new_key := self._new_key(keys)):
             raise RequestInvalid("fingerprint", f"confirm that a copy of the new master key {new_key} is saved")
         await self._check_give_up(keys, saved)
-        await self._upgrade_8.require(_GIVING_UP)
+        await self._upgrade.require(features.GIVING_UP_KEYS)
         await self._share_kept_keys(keys, _GIVING_UP)
 
         def step(stored: StoreKeys) -> StoreKeys:
@@ -112,7 +112,7 @@ class EncryptionControl:
         if silent := [node for node, one in reports.items() if one.problem and node not in self._cluster.view.out]:
             advice = "does not answer, and may have the key; start it, or run `dynafs ring out {}`"
             raise NotSafe(_GIVING_UP, [f"{node} {advice.format(node)}" for node in silent])
-        check_all_upgraded(self._cluster, _GIVING_UP, "this", WIRE_8_SINCE)
+        check_all_upgraded(self._cluster, _GIVING_UP, replace(features.GIVING_UP_KEYS, name="this"))
         version = self._cluster.view.version
         await self._cluster.catch_up([node for node, one in reports.items() if one.version > version])
         return MasterKeys(reports, self._keyring.stored)
@@ -137,7 +137,7 @@ class EncryptionControl:
             raise ChangeRefused(_GIVING_UP, f"the master key in use is on {', '.join(holders)}; give it to the others")
 
     async def _check_members(self, doing: str) -> None:
-        check_all_upgraded(self._cluster, doing, "encryption", WIRE_7_SINCE)
+        check_all_upgraded(self._cluster, doing, features.ENCRYPTION)
         # A member counts as up for some seconds after it fails. This also fetches the newest ring state.
         await drain_all_members(self._cluster, doing, "")
 
@@ -154,7 +154,7 @@ class EncryptionControl:
         keys = await self._survey()
         node = self._wrapping_node(keys, saved, doing)
         await self._share_kept_keys(keys, doing)
-        check_all_upgraded(self._cluster, doing, "encryption", WIRE_7_SINCE)
+        check_all_upgraded(self._cluster, doing, features.ENCRYPTION)
         if node == self._cluster.me:
             await self._changes.add_key(saved)
         else:
@@ -169,7 +169,7 @@ class EncryptionControl:
         could not open them."""
         me, in_use = self._cluster.me, keys.stored.fingerprint
         held = keys.of_members(self._cluster.view.out)
-        able = [node for node in held if node == me or self._cluster.membership.wire_version(node) >= WIRE_8_SINCE]
+        able = [node for node in held if self._cluster.supports(node, features.STORE_KEY_SETS, unknown="old")]
         if me in held and not held[me].present and not held[me].is_keyless:
             able = [me]
         if not (able := [node for node in able if held[node].present]):
@@ -196,9 +196,9 @@ class EncryptionControl:
     async def _share_kept_keys(self, keys: MasterKeys, doing: str) -> None:
         """Bring the members' kept keys into the ring state, where a rotation reaches them and every node knows them."""
         keepers = [node for node, one in keys.of_members(self._cluster.view.out).items() if one.kept]
-        if not keepers or older_members(self._cluster, WIRE_8_SINCE):
+        if not keepers or self._cluster.lacking(features.STORE_KEY_SETS, unknown="old"):
             return
-        await self._upgrade_8.require("store keys of a replaced ring")
+        await self._upgrade.require(features.STORE_KEY_SETS)
         for node in keepers:
             await self._cluster.call(node, ShareKeptKeys())
             await drain_all_members(self._cluster, doing, "")

@@ -88,7 +88,7 @@ class NodeTrust:
 
     def _unpinned(self, node: str) -> Problem:
         text = f"the new key of {node} is accepted, but too few members can vote to pin it"
-        if older := [one for one in self._cluster.known_older(AcceptKey.since) if one != node]:
+        if older := [one for one in self._cluster.lacking(AcceptKey, unknown="new") if one != node]:
             text += f"; the release of {', '.join(older)} accepts it only by a command sent to its own address"
         return Problem("warning", text)
 

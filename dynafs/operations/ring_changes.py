@@ -15,10 +15,11 @@ from dynafs.operations.node_trust import NodeTrust
 from dynafs.operations.room import check_room, is_negligible
 from dynafs.ring.change import Change
 from dynafs.ring.holders import DOMAINS_MIN, has_few_zones
-from dynafs.ring.machines import DISKS_SINCE, relocated
+from dynafs.ring.machines import relocated
 from dynafs.ring.plan import Plan, make_plan
 from dynafs.ring.transition import RingState, Step
-from dynafs.wire.ring import CODE_SINCE, VARIABLE_N_SINCE, WIRE_7_SINCE, wire_version_min
+from dynafs.wire import features
+from dynafs.wire.ring import wire_version_min
 
 
 class RingChanges:
@@ -126,9 +127,10 @@ class RingChanges:
             return self._newcomers.wire_version(node) if node in plan.after.zones or self._cluster.is_up(node) else 0
 
         check_versions(state, plan, wire_version)
-        old = [node for node in plan.after.zones if 0 < self._newcomers.wire_version(node) < DISKS_SINCE]
+        needed = features.SHARED_DISKS.since
+        old = [node for node in plan.after.zones if 0 < self._newcomers.wire_version(node) < needed]
         if old and plan.after.has_shared_disks:
-            reason = f"upgrade {', '.join(old)} first: nodes that share a disk need wire version {DISKS_SINCE}"
+            reason = f"upgrade {', '.join(old)} first: nodes that share a disk need wire version {needed}"
             raise ChangeRefused(str(state.staged[-1]), reason)
 
 
@@ -155,9 +157,10 @@ def check_versions(state: RingState, plan: Plan, wire_version: Callable[[str], i
     """
     if not (state.has_variable_n or state.knows_code or state.is_upgrade_final):
         return
-    needed = max(wire_version_min(state), CODE_SINCE if state.knows_code else VARIABLE_N_SINCE)
+    newest = features.ERASURE_CODING if state.knows_code else features.RAISED_COPIES
+    needed = max(wire_version_min(state), newest.since)
     if is_narrow := has_few_zones(plan.after):
-        needed = WIRE_7_SINCE
+        needed = features.CODING_IN_FEW_ZONES.since
     what, staying = str(state.staged[-1]), plan.after.zones.keys()
     # The members were checked when the upgrade became final, and their directories allow no downgrade since.
     members = set() if wire_version_min(state) >= needed else set(state.nodes)

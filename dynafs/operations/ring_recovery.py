@@ -22,10 +22,8 @@ from dynafs.ring.plan import HASH_SIZE_BYTES
 from dynafs.ring.recovery import recovered
 from dynafs.ring.safety import undecodable
 from dynafs.ring.transition import RingState, Step
+from dynafs.wire import features
 from dynafs.wire.ring import wire_version_min
-
-#: The first wire version whose nodes can take part.
-RECOVERY_SINCE = 5
 
 
 class RingRecovery:
@@ -151,7 +149,7 @@ class RingRecovery:
             )
 
     def _check_versions(self, state: RingState) -> None:
-        needed = max(RECOVERY_SINCE, wire_version_min(state))
+        needed = max(features.RING_RECOVERY.since, wire_version_min(state))
         if old := [node for node in state.voters if self._cluster.membership.wire_version(node) < needed]:
             raise _refused(f"upgrade {', '.join(old)} first")
 

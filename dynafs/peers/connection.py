@@ -10,7 +10,8 @@ from dynafs.peers.inbox import Inbox
 from dynafs.peers.link import PeerLink
 from dynafs.peers.outbox import Outbox, Outgoing
 from dynafs.ports import Body
-from dynafs.wire.frames import RECEIPT_MODULUS, RECEIPTS_SINCE, Frame, FrameDecoder, FrameKind, encode_frame
+from dynafs.wire import features
+from dynafs.wire.frames import RECEIPT_MODULUS, Frame, FrameDecoder, FrameKind, encode_frame
 from dynafs.wire.handshake import Session
 from dynafs.wire.handshake_messages import HandshakeMessage, decode_handshake, encode_handshake
 from dynafs.wire.seal import BATCH_SIZE_BYTES_MAX, SealedDecoder, Sealer
@@ -195,7 +196,7 @@ class FramedConnection(asyncio.BufferedProtocol):
     def become_proved(self, wire_version: int, queue_s: float) -> None:
         """Accept requests and full-sized frames from now on. queue_s: the target of the send window."""
         self.is_proved = True
-        if wire_version >= RECEIPTS_SINCE:
+        if wire_version >= features.RECEIPTS.since:
             self._outbox = Outbox(queue_s)
         if isinstance(self._decoder, FrameDecoder):
             self._decoder.allow_full_frames()

@@ -9,10 +9,10 @@ from dynafs.config import PeerSettings
 from dynafs.errors import RemoteProtocolError
 from dynafs.peers.announced_limits import AnnouncedLimits
 from dynafs.ports import Clock
+from dynafs.wire import features
 from dynafs.wire.handshake import CallerHandshake, Hello, ListenerHandshake
 from dynafs.wire.handshake_messages import Refusal
 from dynafs.wire.identity import Identity
-from dynafs.wire.ring import CODE_SINCE
 
 #: Of private keys and nonces, each for one connection.
 RANDOM_SIZE_BYTES = 32
@@ -85,9 +85,9 @@ class Credentials:
         if done.theirs.wire_version < (needed := self.wire_version_min()):
             used = (
                 "erasure-coded chunks or other features of 0.3"
-                if needed == CODE_SINCE
+                if needed == features.ERASURE_CODING.since
                 else "patterns in roles or other recent features"
-                if needed > CODE_SINCE
+                if needed > features.ERASURE_CODING.since
                 else "versioning or a raised number of copies"
             )
             raise RemoteProtocolError(

@@ -15,7 +15,7 @@ from dynafs.catalog.acls import IGNORED_ACL
 from dynafs.catalog.bucket_settings import stored_setting
 from dynafs.catalog.buckets import MAKER
 from dynafs.catalog.keyring import SETTING as ENCRYPTION
-from dynafs.catalog.version_clauses import A_FILTER, check_rules_readable
+from dynafs.catalog.version_clauses import check_rules_readable
 from dynafs.errors import RequestInvalid
 from dynafs.files import BucketPolicy, website
 from dynafs.files.acl_controls import SWITCHES
@@ -32,6 +32,7 @@ from dynafs.provisioning.policies import plan_bucket_policy
 from dynafs.provisioning.settings import SETTINGS, value_of
 from dynafs.provisioning.versioning import exported_versioning, plan_versioning
 from dynafs.quorum import QuorumPolicy
+from dynafs.wire import features
 
 
 def export_bucket(state: State, name: str) -> BucketSpec:
@@ -93,7 +94,7 @@ def _plan_bucket(plan: Plan, name: str, spec: BucketSpec) -> None:
         rules = Lifecycle(spec.lifecycle or ())
         check_rules_readable(plan.catalog.cluster, rules)
         if rules.has_tag_or_size:
-            plan.catalog.upgrade.check(A_FILTER)
+            plan.catalog.upgrade.check(features.LIFECYCLE_FILTERS)
     with plan.checking(*at, "public"):
         _plan_public(plan, name, spec, settings)
     with plan.checking(*at, "file_acls"):
@@ -115,9 +116,9 @@ def _plan_setting(
     if field == ENCRYPTION and stored:
         plan.catalog.keyring.check_on()
     elif field == blocked_encryption.SETTING:
-        plan.catalog.blocked_encryption.gate.check(blocked_encryption.FEATURE)
+        plan.catalog.upgrade.check(features.BLOCKED_SSE_C)
     elif field == website.SETTING:
-        plan.catalog.upgrade_7.check(website.FEATURE)
+        plan.catalog.upgrade.check(features.WEBSITES)
     action = Action.DELETE_WEBSITE if field == website.SETTING and not stored else setting.action
     plan.steps.append(Step([change], partial(_store, plan.catalog, name, field, stored), action, name))
     return {field: stored}
@@ -179,11 +180,11 @@ async def _store(catalog: Catalog, bucket: str, setting: str, stored: str) -> No
         await catalog.settings.wait_out_caches()
         return
     if setting == website.SETTING:
-        await catalog.upgrade_7.require(website.FEATURE)
+        await catalog.upgrade.require(features.WEBSITES)
     if setting == SWITCHES and "IgnorePublicAcls" not in stored:
         # Only `public` makes a bucket public here. A suspended ACL would return with the next change of the block.
         await catalog.settings.change(bucket, IGNORED_ACL, "")
     if Lifecycle.of({setting: stored} if stored else {}).has_tag_or_size:
-        await catalog.upgrade.require(A_FILTER)
+        await catalog.upgrade.require(features.LIFECYCLE_FILTERS)
     await catalog.settings.change(bucket, setting, stored)
     catalog.quotas.drop(bucket)

@@ -67,7 +67,6 @@ class Catalog(NamedTuple):
     policies: BucketPolicies
     upgrade: UpgradeGate
     notifications: BucketNotifications
-    upgrade_7: UpgradeGate
     keyring: Keyring
     blocked_encryption: BlockedEncryption
 

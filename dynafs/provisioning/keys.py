@@ -23,6 +23,7 @@ from dynafs.gateway.authorization import ROOT_KEY
 from dynafs.provisioning.catalog import State
 from dynafs.provisioning.plan import Plan, Step, given_fields
 from dynafs.provisioning.policies import check_storable
+from dynafs.wire import features
 
 _EPOCH, _MS = datetime.fromtimestamp(0, UTC), timedelta(milliseconds=1)
 
@@ -119,7 +120,7 @@ def _check_cluster(plan: Plan, at: Place, key: AccessKey, changed: Mapping[str, 
             check_storable(plan, f"key {key.id}", policy if is_new else key.parsed_policy, policy)
     if changed.get("username"):
         with plan.checking(*at, "username"):
-            plan.catalog.policies.support.check("a policy")
+            plan.catalog.upgrade.check(features.POLICIES)
 
 
 def _public_buckets(plan: Plan, anonymous: KeySpec) -> set[str]:

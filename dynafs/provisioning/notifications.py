@@ -10,11 +10,11 @@ from dynafs.access.targets import TARGETS_MAX, Target, defined_target
 from dynafs.api.notifications import TargetSpec
 from dynafs.api.spec import BucketSpec, SpecChange
 from dynafs.catalog.bucket_settings import stored_setting
-from dynafs.catalog.targets import FEATURE, STATUS_FEATURE
 from dynafs.errors import RequestInvalid
 from dynafs.files.notifications import SETTING, check_rules, rules_of, rules_setting
 from dynafs.provisioning.first_format import prunes_newer, removes_newer
 from dynafs.provisioning.plan import Plan, Step
+from dynafs.wire import features
 
 
 def export_target(target: Target, *, with_path: bool) -> TargetSpec:
@@ -56,9 +56,9 @@ def _plan_target(plan: Plan, name: str, spec: TargetSpec) -> None:
     if gets_status is not None and (change := plan.difference((*at, "gets_status"), new.gets_status, gets_status)):
         changes.append(change)
         if gets_status:
-            targets.status_gate.check(STATUS_FEATURE)
+            plan.catalog.upgrade.check(features.STATUS_TARGETS)
     if changes:
-        targets.gate.check(FEATURE)
+        plan.catalog.upgrade.check(features.EVENT_TARGETS)
         plan.steps.append(Step(changes, partial(targets.put, name, url, secret, gets_status=gets_status)))
 
 

@@ -34,10 +34,10 @@ from dynafs.provisioning.catalog import State
 from dynafs.provisioning.first_format import prunes_newer, removes_newer
 from dynafs.provisioning.keys import changed_fields, export_key, with_fields
 from dynafs.provisioning.plan import Plan, Step, given_fields
+from dynafs.wire import features
 
-_FEATURE = "single sign-on"
-#: {setting that nodes before wire version 7 would ignore: its name in refusals}
-_SINCE_WIRE_7 = {"like": "a pattern in a role", "strict_audience": "the strict audience check"}
+#: {setting that came later than single sign-on itself: its feature}
+_LATER = {"like": features.ROLE_PATTERNS, "strict_audience": features.STRICT_AUDIENCE}
 _NO_PROVIDER = Provider(issuer="", client_id="")
 
 
@@ -205,8 +205,8 @@ def _add_step(
     plan: Plan, key_id: str, changes: list[SpecChange], update: Callable[[AccessKey], AccessKey], *, is_new: bool
 ) -> None:
     catalog = plan.catalog
-    newer = [_SINCE_WIRE_7[str(one.at[-1])] for one in changes if one.after and one.at[-1] in _SINCE_WIRE_7]
-    gate, feature = (catalog.upgrade_7, newer[0]) if newer else (catalog.upgrade, _FEATURE)
+    newer = [_LATER[str(one.at[-1])] for one in changes if one.after and one.at[-1] in _LATER]
+    feature = newer[0] if newer else features.SINGLE_SIGN_ON
 
     def updated(latest: AccessKey | None) -> AccessKey:
         if latest is None and not is_new:
@@ -214,11 +214,11 @@ def _add_step(
         return update(latest or AccessKey(id=key_id, created_unix_ms=catalog.clock.wall_ms()))
 
     async def store() -> None:
-        await gate.require(feature)
+        await catalog.upgrade.require(feature)
         await catalog.keys.change(key_id, updated)
 
     if changes:
-        gate.check(feature)
+        catalog.upgrade.check(feature)
         plan.steps.append(Step(changes, store, widens=True))
 
 

@@ -8,9 +8,6 @@ from dynafs.ring.change import Change
 from dynafs.ring.ring import Member
 from dynafs.ring.transition import RingState, Step
 
-#: Earlier wire versions place copies without regard to disks.
-DISKS_SINCE = 6
-
 T = TypeVar("T", Member, Change)
 
 

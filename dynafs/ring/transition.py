@@ -82,7 +82,7 @@ class RingState:
     has_raised_n: a transition to more copies has begun at some time, so n may differ from the nodes' settings.
     has_history: versioning was enabled in some bucket at some time, or is about to be.
     has_policies: likewise, a bucket or key got an access policy. has_used_code: likewise, a ring had holders.
-    has_wire_6: likewise, another feature of wire version 6 was turned on (`catalog.upgrade_gate`).
+    has_wire_6: likewise, another feature of wire version 6 was turned on (`wire.features`).
     has_wire_7, has_wire_8: likewise for these wire versions; each implies those before it.
     is_forced: the pulls of this moving ring may fill disks beyond the soft mark.
     away: the members that are out or returning. home: the ring before the first of `Ring.vacated` was vacated.

@@ -44,7 +44,6 @@ class GatewayServices(RequestServices):
             self.bucket_policies,
             self.upgrade,
             self.notifications,
-            self.upgrade_7,
             self.keyring,
             self.blocked_encryption,
         )

@@ -51,8 +51,8 @@ from dynafs.rebalance.rebalancer import Rebalancer
 from dynafs.ring.transition import RingState, Step
 from dynafs.services.ground import Ground
 from dynafs.services.healing import HealingServices
+from dynafs.wire import features
 from dynafs.wire.messages.ring import CodingStatus
-from dynafs.wire.ring import WIRE_7_SINCE
 
 
 class OperationServices(HealingServices):
@@ -67,7 +67,7 @@ class OperationServices(HealingServices):
         key_changes = StoreKeyChanges(self.cluster, self.consensus, self.keyring, self.register.kept_keys, self.clock)
         unreadable = UnreadableCount(self.lister, self.files, self.uploads, self.policies, self.clock)
         self.encryption = EncryptionControl(
-            self.cluster, key_changes, self.keyring, self.surveyor, self.policies, self.upgrade_8, unreadable
+            self.cluster, key_changes, self.keyring, self.surveyor, self.policies, self.upgrade, unreadable
         )
         self.listeners = Listeners(self.cluster, self.clock)
         self.herald = Herald(settings, self.cluster, self._store, self.clock, self.targets, self.courier, self.verdict)
@@ -241,7 +241,7 @@ class OperationServices(HealingServices):
             with suppress(QuorumError):
                 more += hidden_problems(survey.view, await self.policies.by_bucket(), self.own_quorum)
         skew_ms = self.settings.cluster.max_clock_skew_ms
-        too_old = self.cluster.known_older(WIRE_7_SINCE)
+        too_old = self.cluster.lacking(features.SELF_HEALING, unknown="new")
         standards = Standards(self.own_quorum, skew_ms, self.absences.is_on, self.cluster.unmet, too_old)
         return verdict_of(
             survey,

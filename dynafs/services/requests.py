@@ -24,7 +24,7 @@ from dynafs.catalog.quotas import Quotas
 from dynafs.catalog.roles import Roles
 from dynafs.catalog.sessions import Sessions
 from dynafs.catalog.targets import Targets
-from dynafs.catalog.upgrade_gate import WIRE_6, WIRE_7, WIRE_8, UpgradeGate
+from dynafs.catalog.upgrade_gate import UpgradeGate
 from dynafs.catalog.usage import UsageReader
 from dynafs.catalog.versioning import VersioningSwitch
 from dynafs.catalog.versions import VersionLister
@@ -70,10 +70,8 @@ class RequestServices(GroundServices):
 
     def __init__(self, settings: Settings, ground: Ground) -> None:
         super().__init__(settings, ground)
-        #: to pass before anything is stored that nodes before wire version 6 would ignore
-        self.upgrade = UpgradeGate(self.cluster, self.consensus, WIRE_6)
-        self.upgrade_7 = UpgradeGate(self.cluster, self.consensus, WIRE_7)
-        self.upgrade_8 = UpgradeGate(self.cluster, self.consensus, WIRE_8)
+        #: to pass before anything is stored that older nodes would ignore
+        self.upgrade = UpgradeGate(self.cluster, self.consensus)
         self._compose_records()
         self._compose_contents()
         self._compose_uploads()
@@ -161,8 +159,8 @@ class RequestServices(GroundServices):
         """Create what encrypts files and takes them in parts, and what deletes buckets with their uploads."""
         clock = self.clock
         self.keyring = Keyring(self.cluster, self.register, self.bucket_settings, self.settings)
-        self.blocked_encryption = BlockedEncryption(self.bucket_settings, self.upgrade_8)
-        self.file_keys = FileKeys(self.keyring, self.blocked_encryption, self.upgrade_7, clock)
+        self.blocked_encryption = BlockedEncryption(self.bucket_settings, self.upgrade)
+        self.file_keys = FileKeys(self.keyring, self.blocked_encryption, self.upgrade, clock)
         self.uploads = UploadSessions(
             self.cluster, self.assembly, self.uploader, self.lister, self.own_quorum, self.file_keys
         )
@@ -180,11 +178,9 @@ class RequestServices(GroundServices):
 
     def _compose_notifications(self) -> None:
         """Create what stores targets of events and notification rules."""
-        self.targets = Targets(
-            self.records, self.committer, self.clock, self.own_quorum, self._sealer, self.upgrade, self.upgrade_7
-        )
+        self.targets = Targets(self.records, self.committer, self.clock, self.own_quorum, self._sealer, self.upgrade)
         self.notifications = BucketNotifications(
-            self.cluster, self.buckets, self.bucket_settings, self.targets, self.lister, self.clock, self.upgrade_7
+            self.cluster, self.buckets, self.bucket_settings, self.targets, self.lister, self.clock, self.upgrade
         )
 
     def _compose_events(self) -> None:

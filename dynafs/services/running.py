@@ -4,6 +4,7 @@ from collections.abc import Collection
 
 from dynafs.errors import StoreFull
 from dynafs.services.operations import OperationServices
+from dynafs.wire import features
 
 
 class Services(OperationServices):
@@ -27,11 +28,11 @@ class Services(OperationServices):
             self.walker.job.run_soon()
         if self.settings.cluster.secret_previous:
             self.secret_change.start()  # it seals the targets once every member can open them
-        elif self.targets.gate.is_enabled:
+        elif self.upgrade.is_enabled(features.EVENT_TARGETS):
             self.target_sealing.start(self.has_quorum)
 
     def _start_events(self, *_: object) -> None:
-        if self.upgrade.is_enabled:  # before that, there can be no target
+        if self.upgrade.is_enabled(features.EVENT_TARGETS):  # before that, there can be no target
             self.event_queues.start()
 
     def has_quorum(self, without: Collection[str] = ()) -> bool:

@@ -15,8 +15,6 @@ from crc32c import crc32c
 from dynafs.ring.fragments import DATA_SLOTS, fragment_id, is_fragment, stripe_of
 from dynafs.wire.segments import chunk_id_of
 
-#: The first wire version that knows fragments.
-FRAGMENTS_SINCE = 6
 _ORIGIN, _CRC = struct.Struct(">32sI"), struct.Struct(">I")
 TRAILER_SIZE_BYTES = _ORIGIN.size + _CRC.size
 

@@ -21,8 +21,6 @@ from dynafs.errors import LocalProtocolError, RemoteProtocolError
 from dynafs.wire.buffers import uncleared_buffer
 
 FRAME_VERSION = 1
-#: The first wire version with parts and receipts.
-RECEIPTS_SINCE = 7
 RECEIPT_MODULUS = 1 << 32
 _PREFIX = struct.Struct(">BBHIII")
 _CRC = struct.Struct(">I")

@@ -21,17 +21,18 @@ from dynafs.ring.node_keys import NodeKeys
 from dynafs.ring.ring import Table
 from dynafs.ring.store_keys import KeySet, StoreKeys
 from dynafs.ring.transition import Absence, Ancestor, RingState, Step
+from dynafs.wire import features
 from dynafs.wire.checksummed import unwrap, wrap
 
 STATE_FORMAT = 1
 #: The same layout. Nodes before wire version 5 refuse it; they would misread the number of copies, history or policies.
-VARIABLE_N_FORMAT, VARIABLE_N_SINCE = 2, 5
+VARIABLE_N_FORMAT = 2
 #: The same layout again. Nodes before wire version 6 refuse it; they would drop fragments or newer settings.
-CODE_FORMAT, CODE_SINCE = 3, 6
+CODE_FORMAT = 3
 #: And again. Nodes before wire version 7 refuse it; they would give roles to users whom newer settings keep out.
-WIRE_7_FORMAT, WIRE_7_SINCE = 4, 7
+WIRE_7_FORMAT = 4
 #: Nodes before wire version 8 refuse it; they would drop store keys, or misread newer settings.
-WIRE_8_FORMAT, WIRE_8_SINCE = 5, 8
+WIRE_8_FORMAT = 5
 _LATER_FORMATS = (VARIABLE_N_FORMAT, CODE_FORMAT, WIRE_7_FORMAT, WIRE_8_FORMAT)
 STATE_SIZE_BYTES_MAX = 4 << 20
 MEMBERS_MAX = 4096
@@ -109,10 +110,12 @@ _decoder = msgspec.msgpack.Decoder(_PackedState)
 def wire_version_min(state: RingState) -> int:
     """Return the oldest wire version whose nodes would not damage the data of this cluster, 0 for any."""
     if state.has_wire_8:
-        return WIRE_8_SINCE
+        return features.HAS_WIRE_8.since
     if state.has_wire_7:
-        return WIRE_7_SINCE
-    return CODE_SINCE if state.needs_wire_6 else VARIABLE_N_SINCE if state.is_upgrade_final else 0
+        return features.HAS_WIRE_7.since
+    if state.needs_wire_6:
+        return features.HAS_WIRE_6.since
+    return features.RAISED_COPIES.since if state.is_upgrade_final else 0
 
 
 def encode_ring_state(state: RingState) -> bytes:

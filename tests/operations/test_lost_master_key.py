@@ -11,6 +11,7 @@ from dynafs.client import DynafsClient
 from dynafs.config.master_key import key_fingerprint
 from dynafs.config.time_limits import TimeLimits
 from dynafs.ring.merge import merged
+from dynafs.wire import features
 from tests.operations.test_encryption_keys import BOTH, NEW, NEW_KEY, put, restart, status
 from tests.recovery.test_export import export, files_in
 from tests.recovery.test_kept_keys import learn_from_earlier_release, wrapped_by
@@ -243,7 +244,7 @@ async def test_giving_up_one_set_spares_the_other_with_the_same_ids(make_cluster
 async def test_rotation_drops_a_set_that_has_only_keys_of_another(make_cluster, saved):
     cluster = await encrypted_cluster(make_cluster)
     services = cluster.nodes["n1"].services
-    await services.upgrade_8.require("a second set")
+    await services.upgrade.require(features.STORE_KEY_SETS)
     twin = wrapped_by(MASTER_KEY_BYTES, services.keyring.find(1)).sets
     await services.consensus.amend(lambda state: state.with_store_keys(state.store_keys.with_others(twin)))
     await run(cluster, f"encryption rotate {saved()}")

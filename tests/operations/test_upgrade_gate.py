@@ -11,6 +11,7 @@ from dynafs.api.spec import BucketSpec, Spec
 from dynafs.client import NotificationRule
 from dynafs.errors import NotSafe, RequestInvalid
 from dynafs.node import Node
+from dynafs.wire import features
 from tests.contract.policies import document
 from tests.support.oidc import HOME_POLICY
 from tests.support.waiting import until
@@ -59,8 +60,8 @@ async def test_gate_waits_for_all_members_and_then_keeps_older_ones_out(cluster)
     peers = services.cluster
     await restart(cluster, "n3", 5)
     await until(lambda: peers.is_up("n3") and peers.membership.wire_version("n3") == 5)
-    with pytest.raises(NotSafe, match="upgrade n3 first: something new needs wire version 6"):
-        await services.upgrade.require("something new")
+    with pytest.raises(NotSafe, match="upgrade n3 first: an ACL on a file needs wire version 6"):
+        await services.upgrade.require(features.FILE_ACLS)
     with pytest.raises(NotSafe, match="a claim in a policy needs wire version 6"):
         await services.access_keys.store(AccessKey(id="home", policy=HOME_POLICY), "secret")
     no_sessions = document({"Effect": "Deny", "Action": "sts:AssumeRole", "Resource": "*"})
@@ -72,13 +73,13 @@ async def test_gate_waits_for_all_members_and_then_keeps_older_ones_out(cluster)
 
     await restart(cluster, "n3", 6)
     await until(lambda: peers.is_up("n3") and peers.membership.wire_version("n3") == 6)
-    await services.upgrade.require("something new")
-    assert all(node.services.upgrade.is_enabled for node in cluster.nodes.values())
+    await services.upgrade.require(features.FILE_ACLS)
+    assert all(node.services.upgrade.is_enabled(features.FILE_ACLS) for node in cluster.nodes.values())
 
     with capture_logs() as logs:
         await restart(cluster, "n3", 5)
         await until(lambda: "upgrade n3: the cluster uses" in str(logs))
-    await cluster.nodes["n2"].services.upgrade.require("something else")
+    await cluster.nodes["n2"].services.upgrade.require(features.SINGLE_SIGN_ON)
 
 
 async def test_patterns_and_the_strict_audience_wait_for_wire_version_7_and_then_keep_older_nodes_out(cluster):

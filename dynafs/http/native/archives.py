@@ -23,6 +23,7 @@ from dynafs.http.native.queries import ArchiveQuery
 from dynafs.http.native.zip_stream import ZipStream
 from dynafs.http.routing.route import Call
 from dynafs.services import Services
+from dynafs.wire import features
 
 #: Files in one archive: its directory is kept in memory until the end.
 FILES_MAX = 100_000
@@ -74,7 +75,8 @@ class _Source:
     async def check(self, prefix: str, names: list[str]) -> None:
         """Refuse an archive with a file that is forbidden or cannot be decrypted before it begins, while the client
         can still be told why."""
-        access, count, may_be_sealed = self._access, 0, self._services.upgrade_7.may_be_enabled
+        access, count = self._access, 0
+        may_be_sealed = self._services.upgrade.may_be_enabled(features.ENCRYPTION)
         reads_all = not await access.differs_by_file(self._bucket) and await access.allows(
             Action.READ_BUCKET, self._bucket, prefix
         )

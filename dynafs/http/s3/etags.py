@@ -11,18 +11,9 @@ from dynafs.files import Version
 from dynafs.files.conditions import NOT_MD5, unmarked
 from dynafs.files.version import ETAG_DIGEST
 from dynafs.services import Services
+from dynafs.wire import features
 
-#: Older nodes would fail a condition with the suffix, and a load balancer may send the next request to one of them.
-SUFFIX_SINCE = 5
 _BARE_TAG = re.compile(r'[^"*,\s]+')
-
-
-def has_member_before(services: Services, wire_version: int) -> bool:
-    """Return whether a member of the cluster is known to run an older wire version."""
-    membership = services.cluster.membership
-    return membership.oldest_wire_version < wire_version and any(
-        0 < membership.wire_version(node) < wire_version for node in services.cluster.view.required
-    )
 
 
 def shown_etag(services: Services, version: Version) -> str:
@@ -32,7 +23,8 @@ def shown_etag(services: Services, version: Version) -> str:
 
 def marked_etag(services: Services, etag: str, *, is_md5: bool) -> str:
     """Return a stored ETag for a response, in quotes."""
-    is_unchanged = is_md5 or "-" in etag or has_member_before(services, SUFFIX_SINCE)
+    # Older nodes would fail a condition with the suffix, and a load balancer may send the next request to one of them.
+    is_unchanged = is_md5 or "-" in etag or not services.cluster.all_support(features.ETAG_SUFFIX, unknown="new")
     return f'"{etag}"' if is_unchanged else f'"{etag}{NOT_MD5}"'
 
 

@@ -2,7 +2,7 @@
 
 from typing import ClassVar
 
-from dynafs.wire.fragments import FRAGMENTS_SINCE
+from dynafs.wire import features
 from dynafs.wire.messages.message import Message, Question
 
 
@@ -17,7 +17,7 @@ class ListedFragments(Message, frozen=True):
 class ListFragments(Question[ListedFragments], frozen=True):
     """Return a page of the fragments whose ids sort between two positions. ring_version: as in CompareTrees."""
 
-    since: ClassVar[int] = FRAGMENTS_SINCE
+    since: ClassVar[int] = features.ERASURE_CODING.since
     is_transfer: ClassVar[bool] = True
 
     after: bytes

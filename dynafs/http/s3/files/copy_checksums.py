@@ -12,16 +12,14 @@ from dynafs.http.access.callers import share_of
 from dynafs.http.connections.pace import Pace
 from dynafs.http.s3.call import S3Call
 from dynafs.http.s3.checksums import new_checksum
-from dynafs.http.s3.etags import has_member_before
 from dynafs.services import Services
-
-#: Older nodes refuse to complete an upload if a part has a checksum that the client does not list.
-PART_CHECKSUMS_SINCE = 5
+from dynafs.wire import features
 
 
 def may_checksum_parts(services: Services) -> bool:
     """Return whether copied parts may have checksums: no member is known to be too old for them."""
-    return not has_member_before(services, PART_CHECKSUMS_SINCE)
+    # Older nodes refuse to complete an upload if a part has a checksum that the client does not list.
+    return services.cluster.all_support(features.PART_CHECKSUMS, unknown="new")
 
 
 async def copied_checksum(

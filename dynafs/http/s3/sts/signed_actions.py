@@ -2,10 +2,10 @@
 
 from dynafs.access import Right
 from dynafs.access.session import DURATION_S_DEFAULT, SessionKey
-from dynafs.catalog.upgrade_gate import WIRE_6
 from dynafs.errors import Forbidden, NotSafe
 from dynafs.http.s3.authentication import refuse_signature
 from dynafs.http.s3.sts.call import ACCOUNT, Result, StsCall, arn_of
+from dynafs.wire import features
 
 
 async def assume_role(call: StsCall) -> Result:
@@ -16,7 +16,7 @@ async def assume_role(call: StsCall) -> Result:
     terms = call.terms(DURATION_S_DEFAULT)
     # Older nodes refuse sessions, which is harmless. So any key's request need not set the flag that bars a downgrade.
     cluster = services.cluster
-    if old := cluster.known_older(WIRE_6.since):
+    if old := cluster.lacking(features.SESSIONS, unknown="new"):
         raise NotSafe("issuing a session", [f"upgrade {', '.join(old)} first: it would be refused there"])
     # A session that is bound to an outdated copy of the key would end within seconds.
     parent = await services.access_keys.confirmed(caller.key.id, is_fresh=True)

@@ -8,13 +8,14 @@ from aiohttp import web
 
 from dynafs.catalog.bucket_settings import stored_setting
 from dynafs.files.version import REDIRECT_FIELD
-from dynafs.files.website import FEATURE, SETTING, Website, check_location, website_of
+from dynafs.files.website import SETTING, Website, check_location, website_of
 from dynafs.http.fields import Headers
 from dynafs.http.plain.ready import ReadyResponse
 from dynafs.http.s3.call import S3Call, xml_response
 from dynafs.http.s3.documents import Element
 from dynafs.http.s3.errors import S3Error
 from dynafs.services import Services
+from dynafs.wire import features
 
 #: {(element, its child): field}
 _Names = Mapping[tuple[str, str], str]
@@ -57,7 +58,7 @@ class WebsiteOperations:
         stored = stored_setting(SETTING, _website_in(await call.document(services, _ROOT)).checked())
         await services.buckets.find(call.bucket)
         # An older node would confirm a DeleteBucketWebsite and leave the site up.
-        await services.upgrade_7.require(FEATURE)
+        await services.upgrade.require(features.WEBSITES)
         await services.bucket_settings.change(call.bucket, SETTING, stored)
         return web.Response()
 
@@ -73,7 +74,7 @@ async def redirect_field(services: Services, headers: Headers) -> dict[str, str]
     if not (location := headers.get(REDIRECT_FIELD)):
         return {}
     check_location(REDIRECT_FIELD.lower(), location)
-    await services.upgrade_7.require("a website redirect")
+    await services.upgrade.require(features.WEBSITE_REDIRECTS)
     return {REDIRECT_FIELD: location}
 
 

@@ -1,0 +1,81 @@
+"""What needs which wire version, and which flag of the ring keeps older nodes out once it is in use.
+
+A feature that is a single request is not listed: its message names the version (`Message.since`). `Cluster.supports`
+takes either. `catalog.upgrade_gate` sets the flags.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from operator import attrgetter
+
+from dynafs.ring.transition import RingState
+
+
+@dataclass(frozen=True)
+class RingFlag:
+    """A flag of the ring state that needs wire version `since`. doing: names the operation in refusals."""
+
+    since: int
+    is_set: Callable[[RingState], bool]
+    set: Callable[[RingState], RingState]
+    doing: str = "the first use of {feature}"
+
+
+@dataclass(frozen=True)
+class Feature:
+    """Something that nodes before wire version `since` lack. name: for refusals."""
+
+    name: str
+    since: int
+
+
+@dataclass(frozen=True)
+class GatedFeature:
+    """A feature that older nodes would ignore or damage, so that its first use sets a flag. name: for refusals."""
+
+    name: str
+    flag: RingFlag
+
+    @property
+    def since(self) -> int:
+        """The first wire version that has it."""
+        return self.flag.since
+
+
+HAS_POLICIES = RingFlag(5, attrgetter("has_policies"), RingState.with_policies, "storing the cluster's first policy")
+HAS_WIRE_6 = RingFlag(6, attrgetter("has_wire_6"), RingState.with_wire_6)
+HAS_WIRE_7 = RingFlag(7, attrgetter("has_wire_7"), RingState.with_wire_7)
+HAS_WIRE_8 = RingFlag(8, attrgetter("has_wire_8"), RingState.with_wire_8)
+
+POLICIES = GatedFeature("a policy", HAS_POLICIES)
+#: See `Policy.new_feature`.
+POLICY_EXTENSIONS = GatedFeature("a newer action or condition in a policy", HAS_WIRE_6)
+EVENT_TARGETS = GatedFeature("a target of events", HAS_WIRE_6)
+FILE_ACLS = GatedFeature("an ACL on a file", HAS_WIRE_6)
+LIFECYCLE_FILTERS = GatedFeature("a lifecycle filter by tag or size", HAS_WIRE_6)
+SINGLE_SIGN_ON = GatedFeature("single sign-on", HAS_WIRE_6)
+ENCRYPTION = GatedFeature("encryption", HAS_WIRE_7)
+EVENT_WILDCARDS = GatedFeature("a * in a filter", HAS_WIRE_7)
+ROLE_PATTERNS = GatedFeature("a pattern in a role", HAS_WIRE_7)
+STATUS_TARGETS = GatedFeature("a target of the status", HAS_WIRE_7)
+STRICT_AUDIENCE = GatedFeature("the strict audience check", HAS_WIRE_7)
+WEBSITES = GatedFeature("a website", HAS_WIRE_7)
+WEBSITE_REDIRECTS = GatedFeature("a website redirect", HAS_WIRE_7)
+BLOCKED_SSE_C = GatedFeature("blocking SSE-C", HAS_WIRE_8)
+GIVING_UP_KEYS = GatedFeature("giving up a master key", HAS_WIRE_8)
+STORE_KEY_SETS = GatedFeature("store keys of a replaced ring", HAS_WIRE_8)
+
+# The ring change or switch that turns one of these on also makes the ring state keep older nodes out.
+RAISED_COPIES = Feature("a raised number of copies", 5)
+VERSIONING = Feature("versioning", 5)
+ERASURE_CODING = Feature("erasure coding", 6)
+CODING_IN_FEW_ZONES = Feature("erasure coding in few zones", 7)
+SELF_HEALING = Feature("self-healing", 7)
+
+# These wait for older nodes, or do without them, but bar no downgrade.
+ETAG_SUFFIX = Feature("the suffix of an ETag that is no MD5", 5)
+PART_CHECKSUMS = Feature("a checksum of a copied part", 5)
+RING_RECOVERY = Feature("a recovery of the ring", 5)
+SESSIONS = Feature("a session", 6)
+SHARED_DISKS = Feature("placement by disks", 6)
+RECEIPTS = Feature("parts and receipts of frames", 7)
