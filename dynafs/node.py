@@ -30,6 +30,7 @@ from dynafs.membership.ring_register import STATE_FACT as RING_FACT
 from dynafs.membership.ring_register import store_ring_state
 from dynafs.membership.self_status import RestartChecker
 from dynafs.membership.stored_ring import RingFile, check_disks, ring_outside_index, write_ring_file
+from dynafs.observe.assertions import FailedAssertions
 from dynafs.observe.events import get_logger
 from dynafs.peers import PeerListener, PeerPool
 from dynafs.peers.announced_limits import AnnouncedLimits
@@ -83,6 +84,7 @@ class Node:
         self.settings, self._wire_version = settings, wire_version
         self.limits = TimeLimits(settings)
         self.clock, self.webhooks = SystemClock(), HttpWebhooks(settings.outbound)
+        self.failed_assertions = FailedAssertions(self.clock.monotonic_s)
         location = Location(settings.node.machine, settings.node.disk)
         self.status = SelfStatus(self.clock.wall_ms(), restart, check_restart, location)
         cluster = settings.cluster
@@ -97,6 +99,7 @@ class Node:
 
     async def start(self) -> None:
         """Open the store, listen for peers and clients. Raises DynafsError or OSError, leaving nothing open."""
+        self.failed_assertions.attach()
         try:
             await self._start()
         except BaseException:
@@ -250,6 +253,7 @@ class Node:
             self.limits,
             self.gossip,
             self._on_members,
+            failed_assertions=self.failed_assertions.found,
         )
 
     async def _find_cluster(self) -> None:

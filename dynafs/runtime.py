@@ -5,6 +5,7 @@ import signal
 import socket
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, nullcontext
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -53,9 +54,10 @@ async def serve(
     on_started: runs in the background once the node listens; the node is not ready before it ends.
     alongside: runs from then until the node stops. first_copies: of the node's machine.
     """
-    asyncio.get_running_loop().set_exception_handler(on_loop_failure)
     restarted = asyncio.Event()
     node = Node(settings, restart=restarted.set, check_restart=check_restart)
+    node.failed_assertions.attach()
+    asyncio.get_running_loop().set_exception_handler(partial(_on_loop_failure, node))
     node.status.is_starting = on_started is not None
     node.status.first_copies = first_copies or FirstCopies()
     waits: list[asyncio.Future[Any]] = [asyncio.create_task(event.wait()) for event in (stopped, restarted)]
@@ -90,6 +92,12 @@ async def serve(
             wait.cancel()
         await node.stop()
     return restarted.is_set() and not stopped.is_set()
+
+
+def _on_loop_failure(node: Node, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+    # The event loop may call this outside the context of the callback or task that has failed.
+    node.failed_assertions.attach()
+    on_loop_failure(loop, context)
 
 
 def _status_of(node: Node, starting: "asyncio.Task[None]") -> str:

@@ -56,7 +56,9 @@ class Candidates:
 
     def is_used(self, chunk_id: bytes) -> bool:
         """Return whether a use of a candidate's chunk was noted."""
-        return any(self._is_used[at] for at in self._places(chunk_id))
+        places = self._places(chunk_id)
+        assert places, "the scan was not asked about this chunk"
+        return any(self._is_used[at] for at in places)
 
     def _places(self, chunk_id: bytes) -> range:
         chunks, chunk = self._chunks, _prefix(chunk_id)

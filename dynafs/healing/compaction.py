@@ -196,6 +196,9 @@ class Compactor:
     async def _rewrite(self, job: Job, usage: SegmentUsage, chunks: list[StoredChunk]) -> bool:
         """Move the live chunks out of a sealed segment and remove it; return whether it was removed."""
         segment, left = usage.number, sorted(chunks, key=lambda one: one.offset)
+        assert all(one.segment == segment for one in left), (
+            "the offsets of another segment would decide what is cut off"
+        )
         while left:
             space = self._store.space()
             is_tight = space is None or space.writable_bytes < 4 * BATCH_BYTES_MAX

@@ -103,6 +103,7 @@ class GarbageCollector:
             if not needs_turn and not has_turn:
                 needs_turn = any(self._is_past_grace(*one) for one in self._answerable(due).items())
             expired = await self._check(due, may_expire=may_expire)
+            assert all(due[one] is not None for one in expired), "a reference would expire at its first check"
             for one in await self._drop_all(expired, keeps_last=True):
                 candidates.add(one)
             job.status.items += len(page)

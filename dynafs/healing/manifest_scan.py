@@ -108,6 +108,7 @@ class ManifestScan:
         tokens = {node: answer.message.handoff_token for node, answer in probes.items()}
         older = [node for node in tokens if not self._cluster.supports(node, ScanUses, unknown="old")]
         sharing = {node: token for node, token in tokens.items() if node not in older}
+        assert {*sharing, *older} == set(view.required), "the scan would leave out a member that is in"
         # The first switch to versioning changes the ring's version, which fails a scan that is under way.
         for start, stop in PASSES if view.state.has_history else [ALL_KEYS]:
             async for uses in self._shared_uses(sharing, partitions, start, stop, view.version):

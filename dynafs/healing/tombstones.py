@@ -16,7 +16,7 @@ Tested in the simulator with nodes that are down for long, delayed messages, and
 """
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 import msgspec
 
@@ -82,9 +82,12 @@ class TombstoneReaper:
                 digests.pop(key, None)
         if self._cluster.view is not view:
             return 0
+        proposed = _by_node(digests, view.owners)
+        for node, some in proposed.items():
+            assert some.keys() <= asked.get(node, {}).keys(), "an owner was not asked whether it holds the tombstone"
         removals = (
             self._cluster.call(node, ReapRecords(), msgspec.msgpack.encode(list(some.items())))
-            for node, some in _by_node(digests, view.owners).items()
+            for node, some in proposed.items()
         )
         # An owner that fails must not cancel the removals at the others.
         await asyncio.gather(*removals)
@@ -121,7 +124,8 @@ class TombstoneReaper:
 
     async def serve(self, body: bytes) -> Answer[Stored]:
         """Remove tombstones that every owner holds, unless they are too young by this node's clock."""
-        rows = checked_rows(body, "key and digest")
+        # One digest for each key, so that a record that changes meanwhile cannot match another.
+        rows = list(dict(checked_rows(body, "key and digest")).items())
         await load_rows(self._store.load_records, [key for key, _ in rows])
         due = self._due(rows)
         times_ms = [one.stamp.wall_ms for key in due for one in stored_record(self._settled(key)).versions]
@@ -129,11 +133,19 @@ class TombstoneReaper:
             # First, because `zombies` relies on it. Records and promises may change meanwhile.
             await self._disk.note_reaped(max(times_ms))
             due = {key: promise for key, promise in self._due(rows).items() if due.get(key) == promise}
+        self._assert_reapable(due)
         # All at once: a promise that is made while the disk syncs must stay.
         removals = [self._store.put_record(key, b"") for key in due]
         removals += [self._store.put_promise(key, b"") for key in due if self._store.promise(key)]
         await asyncio.gather(*removals)
         return Answer(Stored())
+
+    def _assert_reapable(self, keys: Iterable[bytes]) -> None:
+        versions = [one for key in keys for one in stored_record(self._store.latest_record(key)).versions]
+        if versions:
+            assert not any(one.is_file for one in versions), "a file would be reaped"
+            newest_ms = max(one.stamp.wall_ms for one in versions)
+            assert newest_ms <= (self._disk.reaped_ms or 0), "a tombstone would go before its time is recorded"
 
     def _due(self, rows: Sequence[tuple[bytes, bytes]]) -> dict[bytes, bytes]:
         """Return {key: its promise} for the proposed tombstones that may go now."""

@@ -120,6 +120,8 @@ class ZombieSweep:
             ]
             old = _old_files(self._store.latest_record(key), reaped_ms)
             if found := [version for version in old if _is_zombie(version, theirs.values(), evidence, reaped_ms)]:
+                assert evidence, "a version would be swept without the word of an intact owner"
+                assert not any(map(is_reapable, found)), "a tombstone would be swept"
                 zombies[key] = found
         if zombies:
             await (self._rescue.keep_old_disk() if self._cluster.is_member else self._rescue.keep())

@@ -8,6 +8,7 @@ from urllib.parse import unquote
 
 from dynafs.errors import DynafsError
 from dynafs.observe import metrics
+from dynafs.observe.assertions import note_bug
 from dynafs.observe.events import get_logger
 
 log = get_logger()
@@ -59,7 +60,9 @@ class RequestLog:
 
     def add_failure(self, error: Exception, method: str, path: str, request_id: str) -> DynafsError:
         """Record an unexpected exception; return the error to respond with."""
-        log.error("http.failed", method=method, path=redacted(path)[:PATH_SIZE_MAX], request=request_id, exc_info=error)
+        if note_bug(error):
+            shown = redacted(path)[:PATH_SIZE_MAX]
+            log.error("http.failed", method=method, path=shown, request=request_id, exc_info=error)
         return DynafsError("internal error; see the node's log")
 
 

@@ -11,6 +11,7 @@ from dynafs.errors import DynafsError
 from dynafs.jobs.progress import Progress
 from dynafs.jobs.throttle import Throttle
 from dynafs.observe import metrics
+from dynafs.observe.assertions import note_bug
 from dynafs.observe.supervision import described, log_bug, outcome_of, supervised
 from dynafs.ports import Clock
 from dynafs.ring.names import BYTES_PER_S_MAX
@@ -276,6 +277,8 @@ class Job:
         if bug != self._bug:
             # A repeated bug is logged once.
             log_bug("job.failed", error, job=self.status.name)
+        else:
+            note_bug(error)
         self._bugs, self._bug, self._rest_state = self._bugs + 1, bug, "failed"
         self.status.last_error = bug
         pause_s = min(FAILED_PAUSE_S_MIN * 2.0 ** min(self._bugs - 1, 30), FAILED_PAUSE_S_MAX)

@@ -5,6 +5,7 @@ from functools import partial
 from typing import Any, cast
 
 from dynafs.errors import DynafsError, PeerTimeout
+from dynafs.observe.supervision import report_failure
 from dynafs.ports import Answer, Body, Peers, RequestHandler, Storing
 from dynafs.ports.peers import R
 from dynafs.timing.disk_deadline import DiskDeadline
@@ -56,4 +57,12 @@ class Calls:
             return answer
         if isinstance(answer, Storing):
             return cast("asyncio.Future[Answer[R]]", answer.future)
-        return asyncio.ensure_future(answer)
+        serving = asyncio.ensure_future(answer)
+        serving.add_done_callback(_report_bug)
+        return serving
+
+
+def _report_bug(serving: "asyncio.Future[Any]") -> None:
+    """A quorum takes a bug in this node for one failed owner, and succeeds without it."""
+    if not serving.cancelled() and (error := serving.exception()) is not None and not isinstance(error, DynafsError):
+        report_failure("request", error)

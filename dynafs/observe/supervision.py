@@ -16,6 +16,7 @@ from contextlib import contextmanager, suppress
 from typing import Any
 
 from dynafs.observe import metrics
+from dynafs.observe.assertions import note_bug
 from dynafs.observe.events import get_logger
 
 log = get_logger()
@@ -40,7 +41,8 @@ def log_bug(event: str, error: BaseException, **fields: object) -> None:
     """Log an unexpected exception with its traceback. A failure to write the log is ignored, so that the caller can
     continue."""
     with suppress(Exception):
-        log.error(event, error=described(error), exc_info=error, **fields)
+        if note_bug(error):
+            log.error(event, error=described(error), exc_info=error, **fields)
 
 
 async def outcome_of(work: Callable[[], Awaitable[None]]) -> BaseException | None:

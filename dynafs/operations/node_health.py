@@ -103,6 +103,19 @@ def sendable(text: str) -> str:
     return os.fsencode(text).decode(errors="replace")[:TEXT_LENGTH_MAX]
 
 
+def assertion_problems(node: str, found: Iterable[tuple[str, str]]) -> list[Problem]:
+    """Return a problem for each assertion that has failed in a node. found: see `FailedAssertions`."""
+    action = (
+        f"report this bug with the traceback of the AssertionError in the log of {node}, "
+        "then clear the warning with `dynafs cluster restart --rolling`"
+    )
+    problems = []
+    for place, message in found:
+        text = f"an assertion failed at {place}, and stopped a job or request"
+        problems.append(Problem("warning", sendable(f"{text}: {message}" if message else text), action))
+    return problems
+
+
 def _is_notable(job: JobStatus) -> bool:
     return job.state != "idle" or job.is_paused or (job.name == "return" and bool(job.last_error))
 

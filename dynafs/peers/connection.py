@@ -5,6 +5,7 @@ from typing import cast
 
 from dynafs.config import is_loopback, joined
 from dynafs.errors import DynafsError, RemoteProtocolError
+from dynafs.observe.assertions import note_bug
 from dynafs.observe.events import get_logger
 from dynafs.peers.inbox import Inbox
 from dynafs.peers.link import PeerLink
@@ -101,7 +102,8 @@ class FramedConnection(asyncio.BufferedProtocol):
         except RemoteProtocolError as error:
             self.on_violation(error)
         except Exception as error:
-            log.exception("peer.connection_failed", address=self.address, error=repr(error))
+            if note_bug(error):
+                log.exception("peer.connection_failed", address=self.address, error=repr(error))
             self.on_bug()
 
     def _flow_frame(self, frame: Frame) -> None:

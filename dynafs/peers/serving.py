@@ -7,6 +7,7 @@ from functools import partial
 from typing import Any, Protocol, TypeVar
 
 from dynafs.errors import DynafsError, LocalProtocolError, RemoteProtocolError, ReplyTooLarge
+from dynafs.observe.assertions import note_bug
 from dynafs.observe.events import get_logger
 from dynafs.peers.gate import Gated, ReceiveGate
 from dynafs.ports import Answer, Body, RequestHandler, Storing
@@ -221,7 +222,8 @@ class RequestServer:
         """Send an error of ours. A bug is logged; the peer learns only that there was one."""
         sent = error if isinstance(error, DynafsError) and not isinstance(error, LocalProtocolError) else None
         if sent is None:
-            log.error("peer.request_failed", peer=self._caller.peer, error=repr(error), exc_info=error)
+            if note_bug(error):
+                log.error("peer.request_failed", peer=self._caller.peer, error=repr(error), exc_info=error)
             sent = DynafsError("internal error")
         elif isinstance(sent, RemoteProtocolError):
             self._caller.warn(sent)

@@ -3,6 +3,7 @@
 import asyncio
 from typing import Protocol
 
+from dynafs.observe.assertions import note_bug
 from dynafs.observe.events import get_logger
 
 log = get_logger()
@@ -56,5 +57,6 @@ class Sweeper:
             try:
                 connection.sweep(now_s)
             except Exception as error:
-                log.exception("peer.connection_failed", address=connection.address, error=repr(error))
+                if note_bug(error):
+                    log.exception("peer.connection_failed", address=connection.address, error=repr(error))
                 connection.on_bug()

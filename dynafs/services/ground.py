@@ -1,7 +1,7 @@
 """What a node's services stand on."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol
 
 from dynafs.causality import HybridClock
@@ -30,7 +30,8 @@ from dynafs.ring import Ring
 class Ground(NamedTuple):
     """What the services need from their surroundings. gossip: None if the node does not gossip. connect: opens
     connections to {node: HOST:PORT} outside the ring. chunk_size_bytes: overrides that of every bucket, so that the
-    simulator's small files have many chunks. run_apart: computes without holding up the event loop."""
+    simulator's small files have many chunks. run_apart: computes without holding up the event loop.
+    failed_assertions: see `FailedAssertions.found`."""
 
     clock: Clock
     store: Store
@@ -46,6 +47,7 @@ class Ground(NamedTuple):
     connect: Callable[[Mapping[str, str]], None] = lambda _: None
     chunk_size_bytes: int | None = None
     run_apart: Callable[..., Awaitable[Any]] = asyncio.to_thread
+    failed_assertions: Callable[[], Sequence[tuple[str, str]]] = lambda: ()
 
 
 class _PeerService(Protocol):

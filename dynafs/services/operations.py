@@ -28,7 +28,7 @@ from dynafs.operations.join_tokens import JoinTokens
 from dynafs.operations.maintenance import Maintenance
 from dynafs.operations.master_keys import MasterKeys, master_key_status
 from dynafs.operations.newcomers import Newcomers
-from dynafs.operations.node_health import Directory, HealthSurvey, OwnHealth, sendable
+from dynafs.operations.node_health import Directory, HealthSurvey, OwnHealth, assertion_problems, sendable
 from dynafs.operations.node_reports import ActivitySurvey, AuditSurvey, KeyUsage, NodeJobs
 from dynafs.operations.node_status import StatusSurvey
 from dynafs.operations.node_trust import NodeTrust
@@ -180,7 +180,7 @@ class OperationServices(HealingServices):
         own = OwnHealth(
             self._store,
             self.jobs,
-            self.own_problems,
+            self._reported_problems,
             self._directories,
             self.census.result,
             self.trust.refused,
@@ -216,6 +216,10 @@ class OperationServices(HealingServices):
         if obstacle := self.rebuilds.obstacle:
             unfinished.append(Problem("warning", obstacle, obstacle))
         return [*self._fork_problems(), *self.trust.problems(), *setting_problems(self.settings.peers), *unfinished]
+
+    def _reported_problems(self) -> list[Problem]:
+        """Only a restart clears a failed assertion, so it is not for `ring check`, on which rolling restarts wait."""
+        return [*self.own_problems(), *assertion_problems(self.cluster.me, self._ground.failed_assertions())]
 
     def _fork_problems(self) -> list[Problem]:
         if split := split_problem(self.register.state, self.register.forks):

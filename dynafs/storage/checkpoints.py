@@ -150,6 +150,7 @@ class CheckpointWriter:
             if one != latest and (
                 one.generation == latest.generation or now_ms - _supersede(one, now_ms) >= EARLIER_GENERATION_KEPT_MS
             ):
+                assert one.path != latest.path, "the latest checkpoint would be removed"
                 shutil.rmtree(one.path.rename(self._draft))
 
     def _remove_drafts(self) -> None:

@@ -9,7 +9,7 @@ from typing import NamedTuple
 import msgspec
 from crc32c import crc32c
 
-from dynafs.errors import ChunkMismatch, ChunkMissing, DynafsError
+from dynafs.errors import ChunkMismatch, ChunkMissing
 from dynafs.ports import Body, Hint, QueueEntry, Reference
 from dynafs.storage.chunk_checksums import (
     BlockSums,
@@ -35,7 +35,7 @@ class ChunkWrite:
 
     chunk_id: bytes
     future: "asyncio.Future[None]"
-    error: DynafsError | None = field(default=None, kw_only=True)
+    error: Exception | None = field(default=None, kw_only=True)
 
     @property
     def size_bytes(self) -> int:
@@ -315,7 +315,7 @@ class ChunkBatch:
         if is_here and move.chunk_id not in self.entries:
             unused = Reference(move.chunk_id, bytes(16), b"", 0)
             reference = next(self._references_to(move.chunk_id), unused)
-            self.entries[move.chunk_id] = Entry(
+            entry = Entry(
                 reference.upload_id,
                 reference.key,
                 move.body,
@@ -323,6 +323,9 @@ class ChunkBatch:
                 plain_size_bytes=move.plain_size_bytes,
                 sums=move.sums,
             )
+            plain_size_bytes = entry.plain_size_bytes or len(entry.body)
+            assert plain_size_bytes == move.place.chunk_size_bytes, "a move would change the size of a chunk"
+            self.entries[move.chunk_id] = entry
 
     def _quarantine(self, write: Quarantine) -> None:
         if write.chunk_id in self.entries or self._stored_place(write.chunk_id) != write.place:

@@ -160,7 +160,8 @@ class ChunkTable:
         changes = []
         for write in writes:
             if not isinstance(write, Chore):
-                changes.append(write)
+                if not isinstance(write, FreeSegment) or self._may_free(write):
+                    changes.append(write)
                 continue
             try:
                 write.run()
@@ -169,6 +170,15 @@ class ChunkTable:
         if changes:
             self._disk.activity.is_used = True
             self._commit_chunks(changes)
+
+    def _may_free(self, write: FreeSegment) -> bool:
+        """A failed assertion goes to the job, and costs the other writes of the batch nothing."""
+        try:
+            self.segments.assert_unused(write)
+        except AssertionError as error:
+            write.error = error
+            return False
+        return True
 
     def _commit_chunks(self, writes: Sequence[ChunkWrite]) -> None:
         batch = ChunkBatch(self._index, self._wall_ms, self._sums)
@@ -186,6 +196,7 @@ class ChunkTable:
             self._append(batch, self._segments.new, is_synced=self._is_synced)
             if moved:
                 self._append(batch, self._segments.moved, is_synced=True)
+                assert batch.entries.keys() <= batch.places.keys(), "a chunk would leave its place without a new one"
         except StoreFull:
             self._disk.make_room(sum(moved), was_refused=True)
             raise

@@ -31,7 +31,7 @@ class Pending(Protocol):
 
     future: "asyncio.Future[None]"
     #: set by `commit` if only this write fails
-    error: DynafsError | None
+    error: Exception | None
 
     @property
     def size_bytes(self) -> int:
@@ -52,7 +52,7 @@ class CommitLane(Generic[P]):
         worker: Worker,
         commit: Callable[[Sequence[P]], None],
         interval_s: float = 0.0,
-        on_settled: Callable[[P, DynafsError | None], None] | None = None,
+        on_settled: Callable[[P, Exception | None], None] | None = None,
         take_over: Callable[[P], bool] | None = None,
     ) -> None:
         """interval_s: minimum time between two batches. If the lane has been idle, a write is committed immediately.
@@ -191,7 +191,7 @@ class CommitLane(Generic[P]):
         for write in batch:
             self._settle(write, write.error or failure)
 
-    def _settle(self, write: P, error: DynafsError | None) -> None:
+    def _settle(self, write: P, error: Exception | None) -> None:
         if self._on_settled is not None:
             self._on_settled(write, error)
         if error is not None or self._take_over is None or not self._take_over(write):

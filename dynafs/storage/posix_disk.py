@@ -8,6 +8,7 @@ import threading
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextvars import copy_context
 from io import RawIOBase
 from pathlib import Path
 from typing import TypeVar
@@ -217,8 +218,8 @@ class ThreadWorker:
         self._thread: threading.Thread | None = None
 
     def start(self, run: Callable[[], None]) -> None:
-        """Run a function in the thread."""
-        self._thread = threading.Thread(target=run, name=self._name, daemon=True)
+        """Run a function in the thread, in the caller's context: that tells to which node a bug belongs."""
+        self._thread = threading.Thread(target=copy_context().run, args=(run,), name=self._name, daemon=True)
         self._thread.start()
 
     def wake(self) -> None:

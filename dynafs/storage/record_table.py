@@ -6,7 +6,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 
-from dynafs.errors import DynafsError, RemoteProtocolError, StoreError, StoreFailed, StoreFull
+from dynafs.errors import RemoteProtocolError, StoreError, StoreFailed, StoreFull
 from dynafs.files.history.upkeep import needs_room
 from dynafs.ports import Hint, RecordPage, RecordScan, Usage
 from dynafs.ports.progress import PEER_POSITION_FACT
@@ -58,7 +58,7 @@ class _PutValue:
     key: bytes
     data: bytes
     future: "asyncio.Future[None]"
-    error: DynafsError | None = None
+    error: Exception | None = None
     #: set once readers of the index can see the row
     is_applied: bool = False
     #: set once the event loop knows its outcome
@@ -227,7 +227,7 @@ class RecordTable:
         """Return up to `limit` keys of records with a promise, after a key."""
         return await self._disk.read(scan_promises, self._index, after, limit) if self._promised else []
 
-    def _on_settled(self, write: _PutValue, error: DynafsError | None) -> None:
+    def _on_settled(self, write: _PutValue, error: Exception | None) -> None:
         """Drop a record from memory once its write has succeeded or failed. A cancelled waiter does not drop it:
         otherwise the next merge would start from the previous record and overwrite this one."""
         write.is_settled = True
@@ -257,7 +257,7 @@ class RecordTable:
         if self._unsynced and error is None:
             self._show_unsynced()
 
-    def _on_promise_settled(self, key: bytes, data: bytes, error: DynafsError | None) -> None:
+    def _on_promise_settled(self, key: bytes, data: bytes, error: Exception | None) -> None:
         if self._unwritten_promises.get(key) is data:
             del self._unwritten_promises[key]
             if error is None:

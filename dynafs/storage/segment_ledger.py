@@ -113,9 +113,9 @@ class SegmentLedger:
         else:
             self._live.pop(place.segment, None)
 
-    def chunks_in(self, segment: int) -> int | None:
-        """Return the number of live chunks in a segment, None until they are counted."""
-        return self._live.get(segment, NOTHING).chunks if self.is_complete else None
+    def live_in(self, segment: int) -> Live | None:
+        """Return the live chunks of a segment, None until they are counted."""
+        return self._live.get(segment, NOTHING) if self.is_complete else None
 
     def copy(self) -> dict[int, Live]:
         """Return {segment: its live chunks}, without the segments that have none. Raises StoreFailed."""

@@ -10,6 +10,7 @@ from dynafs.ports import LiveChunks, SegmentUsage, StoredChunk
 from dynafs.storage.chunk_batch import (
     Chore,
     ChunkWrite,
+    FreeSegment,
     MoveChunks,
     NoteSample,
     RemoveSegment,
@@ -96,6 +97,21 @@ class SegmentTable:
             else:
                 self._samples[segment] = sample
 
+    def assert_unused(self, write: FreeSegment) -> None:
+        """Compare a removal or truncation with the ledger, which is kept apart from the list that compaction has moved.
+        Called by the lane between two commits."""
+        number = write.number
+        assert number not in self._files.open_numbers(), f"segment {number} is still being written"
+        # The lane refuses a write from another opening, and a failed index may differ from the ledger.
+        if write.opening != self._index.opening or self._index.state:
+            return
+        if (live := self._ledger.live_in(number)) is None:
+            return
+        if isinstance(write, TruncateSegment):
+            assert live.stored_bytes <= write.end, f"segment {number} has live chunks after offset {write.end}"
+        else:
+            assert not live.chunks, f"segment {number} still has {live.chunks} live chunks"
+
     async def _between_commits(self, function: Callable[[], T]) -> T:
         results: list[T] = []
         try:
@@ -128,6 +144,7 @@ class SegmentTable:
         return await self._disk.read(self._usage, *found)
 
     def _usage(self, sizes: dict[int, int], live: dict[int, Live], growing: set[int]) -> list[SegmentUsage]:
+        assert all(min(one.chunks, one.stored_bytes) >= 0 for one in live.values()), "the ledger has lost count"
         busy = 0 if self._timer is None else self._files.new.number
         return [
             SegmentUsage(
@@ -160,11 +177,11 @@ class SegmentTable:
         """
         self._listed_in = self._index.opening
         for _ in range(LISTINGS_MAX):
-            expected = self._ledger.chunks_in(segment)
+            expected = self._ledger.live_in(segment)
             found = await self._disk.read(follow_headers, self._index, self._disk.segments, segment)
             if found is None or expected is None:
                 return None
-            if len(found.chunks) == expected and self._ledger.is_complete:
+            if len(found.chunks) == expected.chunks and self._ledger.is_complete:
                 return found
         return None
 

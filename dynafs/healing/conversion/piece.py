@@ -47,6 +47,7 @@ class PieceConverter:
 
     async def convert(self, view: RingView, piece: StoredChunk) -> Outcome:
         """Hand a piece's references over to the other form; the piece goes with its last one. Raises DynafsError."""
+        assert view.is_stable, "the places of a piece may still change"
         if (live := await self._live_reference(piece.chunk_id)) is not None:
             if not (places := await self._establish(view, await self._chunk_id(piece), live)):
                 return Outcome.COMPRESSIBLE
@@ -141,8 +142,13 @@ class PieceConverter:
         Released references are dropped with the live ones, or both forms would stay until collection. That cuts no
         grace short: the other form has a newer reference, and no chunk is collected while a manifest lists it.
         """
+        forms = {is_fragment(one.piece_id) for one in places}
+        assert all(forms == {not is_fragment(one.chunk_id)} for one in references), (
+            "only the other form replaces a piece"
+        )
         began_s = self._cluster.loop.time()
         rounds = await asyncio.gather(*(self._confirm(view, places, one) for one in references if not one.is_released))
+        assert rounds, "references would be dropped although no place has confirmed one"
         # By a later ring, the other form may be on its way out.
         if all(one.is_complete for one in rounds) and self._is_in_time(began_s) and self._cluster.view is view:
             await asyncio.gather(*(self._drop(places, one) for one in references))

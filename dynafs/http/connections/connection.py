@@ -25,6 +25,7 @@ from dynafs.http.connections.connection_limits import ConnectionLimits
 from dynafs.http.errors import error_parts
 from dynafs.http.request_log import redacted
 from dynafs.observe import metrics
+from dynafs.observe.assertions import note_bug
 from dynafs.observe.events import get_logger
 
 log = get_logger()
@@ -387,7 +388,8 @@ class ClientConnection(web.RequestHandler):
             self._events.malformed(type(exc).__name__, self.address)
             response = self._error_response(self._refusal_of(exc))
         else:
-            log.error("http.failed", method=request.method, path=redacted(request.raw_path)[:500], exc_info=exc)
+            if note_bug(exc):
+                log.error("http.failed", method=request.method, path=redacted(request.raw_path)[:500], exc_info=exc)
             response = self._error_response(DynafsError("internal error; see the node's log"))
         if request.writer.output_size > 0:
             raise ConnectionError("a part of another response was sent")
@@ -409,5 +411,5 @@ class ClientConnection(web.RequestHandler):
         if isinstance(error, web.RequestPayloadError):
             if not self._is_half_closed:
                 self._events.malformed(type(error).__name__, self.address)
-        elif not isinstance(error, ConnectionError):
+        elif not isinstance(error, ConnectionError) and note_bug(error):
             log.error("http.failed", method="", path="", exc_info=error)
