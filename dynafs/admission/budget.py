@@ -200,12 +200,14 @@ class ByteBudget:
 
     def _enqueue(self, waiter: "_Waiter") -> None:
         self._queues.setdefault(waiter.reservation.address, {})[waiter] = None
-        self._growing_count += waiter.is_growing
+        if waiter.is_growing:
+            self._growing_count += 1
 
     def _dequeue(self, waiter: "_Waiter") -> None:
         queue = self._queues[waiter.reservation.address]
         del queue[waiter]
-        self._growing_count -= waiter.is_growing
+        if waiter.is_growing:
+            self._growing_count -= 1
         if not queue:
             del self._queues[waiter.reservation.address]
 

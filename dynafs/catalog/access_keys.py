@@ -330,7 +330,8 @@ class AccessKeys:
         for key in await self.all():
             if key.sealed_secret and not self._sealer.is_current(key.id, key.sealed_secret):
                 changed = await self.change(key.id, self._sealed_again)
-                count += changed is not None and self._sealer.is_current(changed.id, changed.sealed_secret)
+                if changed is not None and self._sealer.is_current(changed.id, changed.sealed_secret):
+                    count += 1
         return count
 
     def _sealed_again(self, key: AccessKey | None) -> AccessKey | None:

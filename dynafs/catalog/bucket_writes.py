@@ -74,9 +74,11 @@ class BucketWrites:
         may have been none in a version that it missed."""
         me = self._cluster.me
         was_away = me in before.away or me in after.away
-        self.term += was_away
+        if was_away:
+            self.term += 1
         is_late = was_away or me not in before.nodes or me not in after.nodes
-        self.missed_switches += is_late and before.store_keys != after.store_keys
+        if is_late and before.store_keys != after.store_keys:
+            self.missed_switches += 1
         if was_away or me not in before.nodes or me not in after.nodes or after.version > before.version + 1:
             self.buckets.drop_all()
 

@@ -59,7 +59,11 @@ class Replies:
     def __init__(
         self, cluster: Cluster, paces: Paces, request_to: RequestTo, policy: QuorumPolicy, view: RingView
     ) -> None:
-        self._cluster, self._paces, self._request_to, self.policy, self.view = cluster, paces, request_to, policy, view
+        self._cluster = cluster
+        self._paces = paces
+        self._request_to = request_to
+        self.policy = policy
+        self.view = view
         self._calls: dict[str, asyncio.Future[Answer[Message]]] = {}
         self.answers: dict[str, tuple[Message, bytes]] = {}
         #: {node: error code}

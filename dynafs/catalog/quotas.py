@@ -148,7 +148,7 @@ class Quotas:
                 null = await read_version(self._records, name, NULL_ID, policy)
             except NotFound:
                 return Usage(0, 0)
-            return Usage(int(null.is_file), null.size_bytes)
+            return Usage(1 if null.is_file else 0, null.size_bytes)
         files = [one for one in (await self._records.read(name.key, policy)).versions if one.is_file]
         gone = [one for one in files if seen is None or covers(seen, one.stamp)]
         return Usage(min(len(files), 1), sum(one.size_bytes for one in gone))

@@ -82,13 +82,19 @@ class Seek(NamedTuple):
     @property
     def row_count(self) -> int:
         """The number of the file's rows: a current version that was noncurrent once has kept its own."""
-        return self.older + (self.head.history is not None and self.head.history.has_row)
+        has_row = self.head.history is not None and self.head.history.has_row
+        return self.older + 1 if has_row else self.older
+
+    def rows_within(self, limit: int) -> int:
+        """Return how many of `limit` versions come from rows."""
+        return limit - 1 if self.has_head else limit
 
     def rows(self, limit: int) -> PathRange:
         """Return the range of rows that holds `limit` of them, even if the head's note removes one."""
         has_note = self.head.history is not None and self.head.history.note is not None
         prefix = f"{self.path}\0"
-        return PathRange(prefix, "", (prefix + max(self.after_id, self.head.internal_id)).encode(), limit + has_note)
+        after = (prefix + max(self.after_id, self.head.internal_id)).encode()
+        return PathRange(prefix, "", after, limit + 1 if has_note else limit)
 
     def versions(self, rows: Iterable[Version] = ()) -> list[ListedVersion]:
         """Return the current version if it is one of them, and those in some rows of their range."""
@@ -111,7 +117,8 @@ class VersionLister:
         if limit < 1:
             return VersionListing([], [], None)
         start = start_after(after.path, prefix, delimiter, is_included=is_inside)
-        heads = await self._lister.page(bucket, prefix, delimiter, start, limit + is_inside, quorum, with_markers=True)
+        heads_max = limit + 1 if is_inside else limit
+        heads = await self._lister.page(bucket, prefix, delimiter, start, heads_max, quorum, with_markers=True)
         seeks = [_seek(path, head, after) for path, head in heads.files]
         versions = await self._first_versions(bucket, seeks, limit + 1, quorum, heads.prefixes)
         if len(versions) + len(heads.prefixes) > limit:
@@ -148,8 +155,9 @@ class VersionLister:
         self, bucket: str, seeks: Sequence[Seek], limit: int, quorum: QuorumPolicy
     ) -> list[list[ListedVersion]]:
         """Return up to `limit` versions for each seek, newest first."""
-        short = [one for one in seeks if one.older and one.has_head < limit]
-        pages = await self._lister.pages(rows_bucket(bucket), [one.rows(limit - one.has_head) for one in short], quorum)
+        short = [one for one in seeks if one.older and one.rows_within(limit) > 0]
+        ranges = [one.rows(one.rows_within(limit)) for one in short]
+        pages = await self._lister.pages(rows_bucket(bucket), ranges, quorum)
         rows = {one.path: [row for _, row in page.files] for one, page in zip(short, pages, strict=True)}
         return [one.versions(rows.get(one.path, ()))[:limit] for one in seeks]
 

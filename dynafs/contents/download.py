@@ -87,7 +87,11 @@ class Download:
         client: Client | None = None,
         prefetcher: Prefetcher | None = None,
     ) -> None:
-        self._source, self._name, self._version, self._ranges, self._client = source, name, version, ranges, client
+        self._source = source
+        self._name = name
+        self._version = version
+        self._ranges = ranges
+        self._client = client
         manifest = version.manifest
         self._ahead: Iterator[list[tuple[int, Span]]] = iter(())
         self._lookahead: Lookahead | None = None

@@ -38,7 +38,11 @@ class ChunkSearch:
 
     def __init__(self, sources: Sources, chunk_id: bytes, size_bytes: int = 0, *, is_timed: bool = True) -> None:
         """size_bytes: of the chunk, 0 if unknown. is_timed: the read counts for the hedge delay."""
-        self._cluster, self._store, self._stripes, self._latency, self._prefetcher = sources
+        self._cluster = sources.cluster
+        self._store = sources.store
+        self._stripes = sources.stripes
+        self._latency = sources.latency
+        self._prefetcher = sources.prefetcher
         self._chunk_id, self._size_bytes, self._is_timed = chunk_id, size_bytes, is_timed
         self._range: tuple[int, int] | None = None
         self.lacking: list[Place] = []
@@ -114,15 +118,16 @@ class ChunkSearch:
 
 async def make_fragment(sources: Sources, piece_id: bytes) -> ChunkBytes:
     """Return a fragment from a holder, else from the rest of its stripe or a whole copy. Raises ChunkUnavailable."""
-    cluster, store, stripes, latency, _ = sources
+    cluster, store = sources.cluster, sources.store
     with suppress(ChunkUnavailable):
-        return await HedgedChunkRead(cluster, store, piece_id, latency.hedge_s).run()
+        return await HedgedChunkRead(cluster, store, piece_id, sources.latency.hedge_s).run()
     try:
-        return encode(*await stripes.decode(piece_id, []))[slot_of(piece_id)]
+        return encode(*await sources.stripes.decode(piece_id, []))[slot_of(piece_id)]
     except ChunkUnavailable:
         if (chunk_id := await _id_of_copy(cluster, stripe_of(piece_id))) is None:
             raise
-    return encode(chunk_id, await HedgedChunkRead(cluster, store, chunk_id, latency.hedge_s).run())[slot_of(piece_id)]
+    body = await HedgedChunkRead(cluster, store, chunk_id, sources.latency.hedge_s).run()
+    return encode(chunk_id, body)[slot_of(piece_id)]
 
 
 async def _id_of_copy(cluster: Cluster, stripe: bytes) -> bytes | None:

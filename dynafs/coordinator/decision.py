@@ -102,7 +102,11 @@ class Goal:
         is_fresh: bool = False,
         is_forced: bool = False,
     ) -> None:
-        self.key, self.policy, self.judge, self.is_blind, self.is_fresh = key, policy, judge, is_blind, is_fresh
+        self.key = key
+        self.policy = policy
+        self.judge = judge
+        self.is_blind = is_blind
+        self.is_fresh = is_fresh
         self.is_forced = is_forced
         #: {stamp: the version offered under it}
         self.offered: dict[Stamp, Version] = {}

@@ -84,7 +84,8 @@ class FastRead:
         """Return the record if all R owners have the same one and reply in time, else None. wall_ms: see
         `ReadRecord`."""
         key, version = self._key, self._view.version
-        whole, digest = ReadRecord(key, True, False, wall_ms, version), ReadRecord(key, False, False, wall_ms, version)  # noqa: FBT003
+        whole = ReadRecord(key, whole=True, wall_ms=wall_ms, ring_version=version)
+        digest = ReadRecord(key, wall_ms=wall_ms, ring_version=version)
         replies = await self._send(whole, digest)
         if not replies:
             return None

@@ -89,7 +89,8 @@ class QuorumReader:
             whole = one.whole and self._whole
             self._whole &= not whole
             self.follow(one.node, one.future, whole=whole)
-        for _ in range(self.fold.r + self._is_hedged - len(pending)):
+        wanted = self.fold.r + 1 if self._is_hedged else self.fold.r
+        for _ in range(wanted - len(pending)):
             self._send_next()
         for node in self._at_once:
             if node not in self._sent_s:

@@ -193,7 +193,7 @@ async def store_record_at(
     request: StoreRecord | StoreWrites,
     body: Body,
     fold: WriteFold,
-    fallbacks: Callable[[], Sequence[str]] = tuple,
+    fallbacks: Callable[[], Sequence[str]] = lambda: (),
 ) -> WriteFold:
     """Send a record to all nodes that a fold waits for, and return the fold at its verdict, MET or LOST. Remaining
     requests continue in the background."""

@@ -73,7 +73,11 @@ class Outbox:
         begin: Callable[[Coroutine[Any, Any, None]], object],
     ) -> None:
         """begin: starts a task."""
-        self._queue, self._pages, self._deliver, self._clock, self._begin = queue, pages, deliver, clock, begin
+        self._queue = queue
+        self._pages = pages
+        self._deliver = deliver
+        self._clock = clock
+        self._begin = begin
         self._loop = asyncio.get_running_loop()
         self._open = _Page(pages.new_path(queue))
         self._held: dict[_Page, None] = {}

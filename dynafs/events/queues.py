@@ -23,7 +23,11 @@ class Queues:
         self, store: Store, pages: Pages, deliver: Deliver, clock: Clock, lister: ListingReader, quorum: QuorumPolicy
     ) -> None:
         """quorum: of the cluster's own records."""
-        self.pages, self._deliver, self._clock, self._lister, self._quorum = pages, deliver, clock, lister, quorum
+        self.pages = pages
+        self._deliver = deliver
+        self._clock = clock
+        self._lister = lister
+        self._quorum = quorum
         self._tasks = BoundedTasks("delivery of events", sys.maxsize)  # each queue limits its own
         self._outboxes: dict[str, Outbox] = {}
         self._keeper = BacklogKeeper(store, pages, deliver, clock, self._tasks, self._held_paths)

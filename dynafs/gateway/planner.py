@@ -41,25 +41,25 @@ class Planner:
     async def target(self, write: Write, policy: StoredPolicy) -> Target:
         """Return the target of a write in a bucket of this policy. Raises PolicyRefused, ReadQuorumLost, and like
         `check_lock`."""
-        name, condition, request, replaces, override, _, lock, marks_missing, recheck, event, actor, _ = write
-        quorum = self._buckets.quorum(policy, *override, is_write=True)
+        name, replaces = write.name, write.replaces
+        quorum = self._buckets.quorum(policy, *write.quorum, is_write=True)
         if replaces is Replaces.CURRENT:
             replaces = await self._current(name, quorum) if policy.keeps_both else None
-        if lock is not NO_LOCK:
+        if write.lock is not NO_LOCK:
             await self.check_lock(write)
-        marks_missing = marks_missing and (await self._buckets.versioning(name.bucket)).is_versioned
+        marks_missing = write.marks_missing and (await self._buckets.versioning(name.bucket)).is_versioned
         return Target(
             name,
             quorum,
             policy.keeps_both,
-            condition,
-            request,
+            write.condition,
+            write.request,
             replaces,
-            lock=lock,
+            lock=write.lock,
             marks_missing=marks_missing,
-            recheck=recheck,
-            event=event,
-            actor=actor,
+            recheck=write.recheck,
+            event=write.event,
+            actor=write.actor,
         )
 
     async def check_lock(self, write: Write) -> None:

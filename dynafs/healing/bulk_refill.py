@@ -38,7 +38,11 @@ class BulkRefill:
         self, cluster: Cluster, store: Store, disk: DiskHistory, transfers: Transfers, merge: Merge, jobs: JobRegistry
     ) -> None:
         """merge: merges a peer's record into the local one."""
-        self._cluster, self._store, self._disk, self._transfers, self._merge = cluster, store, disk, transfers, merge
+        self._cluster = cluster
+        self._store = store
+        self._disk = disk
+        self._transfers = transfers
+        self._merge = merge
         self.job = jobs.add("refill", self._run, None, UNLIMITED)
         self.records = RecordStream(cluster, store, disk, transfers.window, merge)
         self._is_due = False

@@ -51,7 +51,7 @@ class FragmentRefill:
     @property
     def _counts_from_s(self) -> float:
         """A fill that begins earlier does not count. The peers that a fill meets may put this off."""
-        return self._began_s + self._is_lost * self._cluster.limits.after_loss_s
+        return self._began_s + self._cluster.limits.after_loss_s if self._is_lost else self._began_s
 
     def _on_loss(self) -> None:
         self._is_lost = True

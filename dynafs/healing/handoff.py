@@ -111,7 +111,7 @@ class Handoff:
                 # If this fails, the hints stay for the next run.
                 await self._rescue.before_removal()
             moves = (
-                Move(partial(self._process, one, size, left, peers), is_up * size, size, is_up * size)
+                Move(partial(self._process, one, size, left, peers), size if is_up else 0, size, size if is_up else 0)
                 for one, size in zip(due, await self._sizes_of(due), strict=True)
             )
             await self._window.run(job, moves)
@@ -152,7 +152,8 @@ class Handoff:
         count = 0
         for node in self._heirs(hint, peers):
             try:
-                count += await self._send(hint._replace(target=node))
+                if await self._send(hint._replace(target=node)):
+                    count += 1
             except PeerRefused as error:
                 self.job.note(error)
         return self._is_enough(hint, count)
@@ -175,7 +176,8 @@ class Handoff:
             # At once, or it could be the hint of a newer write of the same record.
             await self._store.remove_hint(hint)
             await self._drop_copy(hint)
-            self.job.status.mended += is_sent
+            if is_sent:
+                self.job.status.mended += 1
             self.job.status.items += 1
         del left[hint]
         self._hints.note_removed()

@@ -54,7 +54,11 @@ class RecordStream:
 
     def __init__(self, cluster: Cluster, store: Store, disk: DiskHistory, window: Window, merge: Merge) -> None:
         """merge: merges a peer's record into the local one."""
-        self._cluster, self._store, self._disk, self._window, self._merge = cluster, store, disk, window, merge
+        self._cluster = cluster
+        self._store = store
+        self._disk = disk
+        self._window = window
+        self._merge = merge
 
     async def copy(
         self,

@@ -65,7 +65,11 @@ class Refill:
         founding: Founding,
     ) -> None:
         """note_loss: called with the evidence of a lost disk."""
-        self._cluster, self._trees, self._disk, self._consensus, self._bulk = cluster, trees, disk, consensus, bulk
+        self._cluster = cluster
+        self._trees = trees
+        self._disk = disk
+        self._consensus = consensus
+        self._bulk = bulk
         self._note_loss, self._zombies, self._founding = note_loss, zombies, founding
         disk.observe(self._restart)
         self._founds_alone = disk.is_blank and not cluster.others and not founding.has_unknown_peers

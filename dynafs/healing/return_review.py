@@ -172,7 +172,10 @@ class ReturnReview:
         others, readers = _Others(record, replied, failures), view.readers(file_hash(key))
         r = self._services.buckets.own_quorum.at(len(readers)).r
         # An owner that refills may be waiting for this node, but says nothing about what a silent one has.
-        if len(replied) + (0 if others.silent else len(failures)) + (self._cluster.me in readers) < r:
+        count = len(replied) if others.silent else len(replied) + len(failures)
+        if self._cluster.me in readers:
+            count += 1
+        if count < r:
             raise ReadQuorumLost(r, replied, failures)
         return others
 

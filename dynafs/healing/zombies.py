@@ -56,7 +56,11 @@ class ZombieSweep:
     ) -> None:
         """grace_s: minimum age of a reaped tombstone. review: see `ReturnReview`."""
         self._review = review
-        self._cluster, self._store, self._disk, self._clock, self._grace_s = cluster, store, disk, clock, grace_s
+        self._cluster = cluster
+        self._store = store
+        self._disk = disk
+        self._clock = clock
+        self._grace_s = grace_s
         self._rescue, self._after, self._removed = rescue, b"", 0
 
     @property

@@ -87,7 +87,11 @@ class Window:
     """Runs the moves of several jobs of one node, in the order in which they come."""
 
     def __init__(
-        self, share: Callable[[], float], timeout_s: float, calls_max: int, round_trip_s: Callable[[], float] = float
+        self,
+        share: Callable[[], float],
+        timeout_s: float,
+        calls_max: int,
+        round_trip_s: Callable[[], float] = lambda: 0.0,
     ) -> None:
         """share: of the full pace that clients leave. timeout_s: of a request. calls_max: to one peer; most of them are
         left to clients. round_trip_s: to the farthest peer."""

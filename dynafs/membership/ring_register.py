@@ -221,7 +221,7 @@ class RingRegister:
     async def abstain(self) -> None:
         """End the recovery from a lost disk. The node's votes on the next version may be lost, so on that one it votes
         in unanimous ballots only. Of two members, every ballot is unanimous."""
-        abstains_to = self.state.version + (len(self.state.voters) > 2)
+        abstains_to = self.state.version + 1 if len(self.state.voters) > 2 else self.state.version
         await self._store.put_fact(SILENCE_FACT, str(abstains_to).encode())
         self._abstains_to = abstains_to
         log.info("ring.remembered", version=self.state.version)

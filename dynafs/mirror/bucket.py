@@ -125,7 +125,8 @@ class _Files:
             is_denied = isinstance(error, RequestFailed) and error.status == 403 and error.code != "InvalidObjectState"
             report.error(self._context.source.name(key), f"{error}{_DENIED_HINT if is_denied else ''}")
             if isinstance(error, RequestFailed):
-                self._outages += error.is_transient
+                if error.is_transient:
+                    self._outages += 1
                 self.may_follow |= is_denied or error.is_transient or error.is_stale or error.is_full
         if self._outages >= OUTAGE_FILES:
             raise MirrorFailed(f"gave up for this pass after {OUTAGE_FILES} files failed in a row")

@@ -160,7 +160,8 @@ class CopyCount:
             report.name(MissingCopy(shown(entry.key), entry.what, copies, bad, fragments))
         if chunk is not None:
             add(report.chunks, copies)
-            report.coded += chunk.is_coded and not bad
+            if chunk.is_coded and not bad:
+                report.coded += 1
             report.survives = weaker(report.survives, chunk.survives)
         else:
             self._add_record(entry.key, entry.seen, tuple(node for node in entry.states if node not in bad))
@@ -170,7 +171,8 @@ class CopyCount:
             self._report.deleted += 1
         elif not key.startswith(b"\0"):
             add(self._report.files, len(nodes))
-            self._report.noncurrent += file_key(key) != key
+            if file_key(key) != key:
+                self._report.noncurrent += 1
             if nodes not in self._rated:
                 self._rated.add(nodes)
                 # The scan has found the record somewhere, if only at a fallback.

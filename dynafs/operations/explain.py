@@ -114,7 +114,8 @@ class Explainer:
     async def _count(self, ids: Sequence[bytes], version: Version, explanation: Explanation) -> None:
         for one in await self._inspector.whereabouts(ids, version):
             explanation.chunk_count += 1
-            explanation.coded_chunks += one.is_coded
+            if one.is_coded:
+                explanation.coded_chunks += 1
             explanation.survives = weaker(explanation.survives, one.survives)
             # What a conversion has left of the other form still protects the chunk.
             good = {place: state for place, state in one.states.items() if state == "present"}

@@ -16,7 +16,11 @@ class HealthMetrics:
     """Exports what `ring check` would report about this node."""
 
     def __init__(self, cluster: Cluster, store: Store, disk: DiskHistory, jobs: JobRegistry, clock: Clock) -> None:
-        self._cluster, self._store, self._disk, self._jobs, self._clock = cluster, store, disk, jobs, clock
+        self._cluster = cluster
+        self._store = store
+        self._disk = disk
+        self._jobs = jobs
+        self._clock = clock
         self._started_ms = clock.wall_ms()
 
     def update(self, *, is_ready: bool, is_refilling_fragments: bool, is_healing: bool) -> None:

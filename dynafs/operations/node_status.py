@@ -119,9 +119,9 @@ class StatusSurvey:
         disk: DiskHistory,
         register: RingRegister,
         dead_bytes: Callable[[], int | None] = lambda: None,
-        transfers: Callable[[], tuple[TransferStatus, ...]] = tuple,
+        transfers: Callable[[], tuple[TransferStatus, ...]] = lambda: (),
         coding: Callable[[], CodingStatus] = CodingStatus,
-        waits_for_room: Callable[[], bool] = bool,
+        waits_for_room: Callable[[], bool] = lambda: False,
     ) -> None:
         self._transfers, self._coding, self._waits_for_room = transfers, coding, waits_for_room
         self._cluster, self._store, self._clock = cluster, store, clock
@@ -206,7 +206,7 @@ class StatusSurvey:
     async def find_gaps(self, newcomers: Sequence[str]) -> list[str]:
         """Return which of the newcomers and live members cannot reach each other, as sentences; empty if all can.
 
-        Waits up to MEETING_MAX_S for them to connect.
+        Waits up to CONNECT_MAX_S for them to connect.
         """
         members = [node for node in self._cluster.view.nodes if self._cluster.is_up(node)]
         nodes = tuple(dict.fromkeys((*members, *newcomers)))

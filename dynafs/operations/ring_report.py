@@ -56,7 +56,7 @@ def member_statuses(survey: Survey, trips_s: Mapping[str, float]) -> list[Member
                 is_refilling=report.is_refilling,
                 is_shut_out=node in shut_out,
                 waits_for_room=report.waits_for_room,
-                absence="out" if node in view.out else "returning" * (node in view.away),
+                absence="out" if node in view.out else "returning" if node in view.away else "",
                 is_vacated=node in view.vacated,
             )
         )

@@ -36,7 +36,8 @@ class PeerLink:
     def add_body(self, size_bytes: int, took_s: float) -> None:
         """Add the time from the first byte of a reply to its last."""
         if size_bytes >= MEASURED_SIZE_BYTES_MIN:
-            self._slow_share += NEWEST_WEIGHT * ((took_s > size_bytes / FAST_BYTES_PER_S) - self._slow_share)
+            sample = 1.0 if took_s > size_bytes / FAST_BYTES_PER_S else 0.0
+            self._slow_share += NEWEST_WEIGHT * (sample - self._slow_share)
 
     @property
     def is_distant(self) -> bool:

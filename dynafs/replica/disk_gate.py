@@ -55,7 +55,11 @@ class DiskGate:
     ) -> None:
         """wait_checked: see `RollbackWatch`."""
         self._register = register
-        self._me, self._disk, self._peers, self._membership, self._handler = me, disk, peers, membership, handler
+        self._me = me
+        self._disk = disk
+        self._peers = peers
+        self._membership = membership
+        self._handler = handler
         self._store, self._wait_checked, self._limits = store, wait_checked, limits
         self._loop = asyncio.get_running_loop()
         #: when a rollback was found; operations in flight may still hold a reply that the disk gave before

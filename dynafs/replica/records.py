@@ -77,7 +77,11 @@ class RecordService:
         check_former: CheckFormer,
     ) -> None:
         self._check_former = check_former
-        self._store, self._stamps, self._fence, self._hints, self._promises = store, stamps, fence, hints, promises
+        self._store = store
+        self._stamps = stamps
+        self._fence = fence
+        self._hints = hints
+        self._promises = promises
         self._on_replaced, self._on_blocked, self._digests = on_replaced, on_blocked, RecordDigests()
 
     def register(self, dispatcher: Dispatcher) -> None:

@@ -110,7 +110,8 @@ class _Layout:
             if other != leaving:
                 if self.disk_of[other] == disk:
                     return False
-                inside += self.zone_of[other] == zone
+                if self.zone_of[other] == zone:
+                    inside += 1
         return inside < self.zone_limit
 
     def keep(self, previous: Ring) -> None:

@@ -111,7 +111,7 @@ def run_plan(plan: Plan, show: Callable[[str], None] | None = None) -> Outcome:
         history.counts["ring changes"] = world.ring_state.epoch_max - world.founded.epoch
 
     faults: list[str] = [fault.kind for fault in plan.faults]
-    return run_script(plan.options, script, faults + ["lost_disk"] * plan.has_last_loss, show)
+    return run_script(plan.options, script, [*faults, "lost_disk"] if plan.has_last_loss else faults, show)
 
 
 async def _run_steps(world: World, history: History, plan: Plan) -> None:

@@ -42,7 +42,11 @@ class ChunkReader:
         submit: Callable[[ChunkWrite], asyncio.Future[None]],
     ) -> None:
         """submit: queues a write in the lane."""
-        self._disk, self._index, self._segments, self._marks, self._submit = disk, disk.index, segments, marks, submit
+        self._disk = disk
+        self._index = disk.index
+        self._segments = segments
+        self._marks = marks
+        self._submit = submit
         self._loop = asyncio.get_running_loop()
         self._loader, self._checksums = loader, ChunkChecksums()
         #: quarantined chunks that are not to be read now

@@ -254,7 +254,7 @@ class ChunkTable:
             entries.update(added)
             return _with_headers(added)
 
-        places = writer.append(_with_headers(entries), latecomers if is_synced and not is_moved else list)
+        places = writer.append(_with_headers(entries), latecomers if is_synced and not is_moved else None)
         if is_synced:
             began_s = self._monotonic_s()
             writer.sync()
@@ -326,7 +326,9 @@ def _is_followed(write: ChunkWrite) -> bool:
 
 
 def _with_headers(entries: dict[bytes, Entry]) -> Entries:
-    return [
-        (encode_entry_header(chunk_id, upload_id, key, len(body), is_compressed=plain_bytes is not None), body)
-        for chunk_id, (upload_id, key, body, _, plain_bytes, _) in entries.items()
-    ]
+    found: Entries = []
+    for chunk_id, one in entries.items():
+        is_compressed = one.plain_size_bytes is not None
+        header = encode_entry_header(chunk_id, one.upload_id, one.key, len(one.body), is_compressed=is_compressed)
+        found.append((header, one.body))
+    return found

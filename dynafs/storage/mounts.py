@@ -16,7 +16,7 @@ def check_mounts(data_dir: Path, settings: StorageSettings, *, may_be_nested: bo
         return
     for path in filter(None, (str(data_dir), settings.index_dir)):
         real = Path(os.path.realpath(path))
-        if not any(map(_is_disk, (real, *real.parents[: 1 + may_be_nested]))):
+        if not any(map(_is_disk, (real, *real.parents[: 2 if may_be_nested else 1]))):
             raise StoreRefused(
                 f"no disk is mounted at {real} or {real.parent}, and storage.require_mount is set; mount the disk"
             )

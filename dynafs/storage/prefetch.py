@@ -89,7 +89,7 @@ class ChunkLoader:
         finally:
             del self._loading[piece_id]
         is_slow = self._loop.time() - began_s > SEEK_S + part.size_bytes / FAST_BYTES_PER_S
-        self._slow_share += NEWEST_WEIGHT * (is_slow - self._slow_share)
+        self._slow_share += NEWEST_WEIGHT * ((1.0 if is_slow else 0.0) - self._slow_share)
 
     async def close(self) -> None:
         """Drop what waits, and let the running loads end."""

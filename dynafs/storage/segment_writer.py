@@ -48,7 +48,7 @@ class SegmentWriter:
         """Return the preallocated space after the last entry. Any thread may ask."""
         return max(self._preallocated - self.offset, 0) if self._is_granted else 0
 
-    def append(self, entries: Entries, more: Callable[[], Entries] = list) -> list[ChunkPlace]:
+    def append(self, entries: Entries, more: Callable[[], Entries] | None = None) -> list[ChunkPlace]:
         """Append (header, body) entries and return the places of the bodies. Durable only after `sync`.
 
         more: asked after each write for entries that have arrived meanwhile. After a failure, none of the entries
@@ -65,7 +65,7 @@ class SegmentWriter:
                     end += len(header) + len(body)
                 self._preallocate(file, start, end)
                 _write_all(file, buffers, start)
-                entries = more() if end < self._size_bytes_max else []
+                entries = more() if more is not None and end < self._size_bytes_max else []
         except Exception as error:
             self._abandon()
             if isinstance(error, OSError):

@@ -28,8 +28,9 @@ def key_warning(key: AccessKey, buckets: Iterable[str]) -> str:
     names = sorted(buckets)
     more = f" and {len(names) - _NAMED_MAX} more" if len(names) > _NAMED_MAX else ""
     how = "has admin" if key.allows(Right.ADMIN, names[0]) else "has, by its policy, permissions of an admin"
+    noun = "buckets" if len(names) > 1 else "bucket"
     return (
-        f"{key.id} {how} in the locked bucket{'s' * (len(names) > 1)} {', '.join(names[:_NAMED_MAX])}{more}, so it can "
+        f"{key.id} {how} in the locked {noun} {', '.join(names[:_NAMED_MAX])}{more}, so it can "
         f"bypass governance retention or stop the locking of new versions. {_ADVICE}"
     )
 

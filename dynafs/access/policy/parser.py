@@ -225,7 +225,10 @@ def _allows_listening(element: Element) -> bool:
 def _targets(resource: str, bucket: str) -> list[str]:
     """Return the kinds of `Action.target` that a resource can match in a bucket, for some user."""
     pattern = Pattern(re.sub(r"\$\{\w[^}]*\}", "*", resource))
-    return ["file"] * pattern.may_extend(f"{bucket}/") + ["bucket", "listing"] * pattern.matches(bucket)
+    kinds = ["file"] if pattern.may_extend(f"{bucket}/") else []
+    if pattern.matches(bucket):
+        kinds += ["bucket", "listing"]
+    return kinds
 
 
 def _check_targets(named: list[Element], targets: set[str]) -> None:

@@ -92,7 +92,8 @@ class SparingUp(Up):
                 raise
 
     async def _transfer_if(self, name: str, on_progress: Progress) -> None:
-        (bucket, prefix, _), file, listed = self._folder, self._files[name], self._listed.get(name)
+        bucket, prefix, _ = self._folder
+        file, listed = self._files[name], self._listed.get(name)
         with on_condition():
             stored = await replace_file(
                 self._client, Path(file.path), bucket, prefix + name, listed.etag if listed else None, on_progress

@@ -33,14 +33,14 @@ async def _outlook(client: DynafsClient, target: str) -> _Outlook:
     except ServerRefused:
         return await _tried_outlook(client, bucket, path)
     if found.status == "off":
-        return _Outlook(False, "The bucket has no versioning.")
+        return _Outlook(can_undo=False, sentence="The bucket has no versioning.")
     if found.status == "suspended":
-        return _Outlook(False, "Versioning is suspended; only versions written while it was on stay.")
+        return _Outlook(can_undo=False, sentence="Versioning is suspended; only versions written while it was on stay.")
     period = counted(found.keep_days, "day") if found.keep_days else ""
     if found.other_rules:
         limit = f" after {period} or sooner" if period else ""
-        return _Outlook(True, f"{_UNLESS}{limit}: {', '.join(found.other_rules)}.")
-    return _Outlook(True, f"This can be undone for {period}." if period else "This can be undone.")
+        return _Outlook(can_undo=True, sentence=f"{_UNLESS}{limit}: {', '.join(found.other_rules)}.")
+    return _Outlook(can_undo=True, sentence=f"This can be undone for {period}." if period else "This can be undone.")
 
 
 async def _tried_outlook(client: DynafsClient, bucket: str, path: str) -> _Outlook:
@@ -49,9 +49,9 @@ async def _tried_outlook(client: DynafsClient, bucket: str, path: str) -> _Outlo
         await client.restore_point(bucket, path)
     except ServerRefused as error:
         if error.remote_code == BucketStateInvalid.code:
-            return _Outlook(False, "Versioning is off or suspended.")
-        return _Outlook(None, f"The bucket's versioning cannot be read ({error.message}).")
-    return _Outlook(True, f"{_UNLESS}.")
+            return _Outlook(can_undo=False, sentence="Versioning is off or suspended.")
+        return _Outlook(can_undo=None, sentence=f"The bucket's versioning cannot be read ({error.message}).")
+    return _Outlook(can_undo=True, sentence=f"{_UNLESS}.")
 
 
 async def end_of_question(client: DynafsClient, targets: Iterable[str]) -> str:

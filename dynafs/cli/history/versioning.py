@@ -94,7 +94,7 @@ def chosen_mode(
     """Return the mode whose option was given, and its value. clearing: the name of the option that asks for neither."""
     modes = (RetentionMode.GOVERNANCE, governance), (RetentionMode.COMPLIANCE, compliance)
     given = [(mode, text) for mode, text in modes if text is not None]
-    if len(given) + is_cleared > 1:
+    if len(given) > 1 or (given and is_cleared):
         fail(f"--governance, --compliance and {clearing}: use one of them", EXIT_USAGE)
     return given[0] if given else None
 

@@ -31,7 +31,7 @@ class RoleImport:
                 self.roles[name] = self._role(name, statements)
             except (RequestInvalid, PolicyInvalid) as error:
                 has_deny = not all(one.is_allow for one in statements)
-                effect = "; without its Deny other roles could allow more, so none is imported" * has_deny
+                effect = "; without its Deny other roles could allow more, so none is imported" if has_deny else ""
                 self.skipped[f"role {name}"] = error.message + effect
                 lacks_deny |= has_deny
         if lacks_deny:

@@ -146,7 +146,7 @@ def _opened_by(prompt: Path) -> int:
     """Return the process that listens at a node's prompt, 0 for none. A node opens its prompt after all its ports."""
     try:
         with short_path(prompt) as place, socket.socket(socket.AF_UNIX) as probe:
-            probe.setblocking(False)
+            probe.setblocking(False)  # noqa: FBT003  a builtin that takes no keywords
             probe.connect(place)
             pid, _, _ = _PEER.unpack(probe.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _PEER.size))
     except OSError:

@@ -17,6 +17,7 @@ from dynafs.cli.output import EXIT_REFUSED
 from dynafs.cli.terminal import err, marked, out
 from dynafs.client import DynafsClient
 from dynafs.errors import DynafsError, NotFound, RequestInvalid, ServerRefused
+from dynafs.errors.counts import counted
 from dynafs.ring.fragments import SLOTS
 
 #: Pause between two looks at the job.
@@ -105,7 +106,7 @@ def missing_in(report: Census) -> str:
     for what, counts in (("file", report.files), ("chunk", report.chunks), ("partition", report.partitions)):
         count = sum(number for copies, number in counts.items() if copies != report.n)
         if count:
-            parts.append(f"{count} {what}{'s' * (count > 1)}")
+            parts.append(counted(count, what))
     named = [
         f"{one.path} {one.what} ({', '.join(f'{node} {state}' for node, state in one.nodes.items())})"
         for one in report.lacking[:NAMED_MAX]
@@ -122,8 +123,8 @@ def survival_in_words(survives: Survival, hardware: Tolerance | None = None) -> 
         disks, zones, remark = min(disks, hardware.disks), min(zones, hardware.machines), ""
     if disks <= 0:
         return "cannot be read from the nodes that answer" if disks else "may not survive the loss of another disk"
-    of_zones = f" or {zones} zone{'s' * (zones > 1)}" if zones else ", but not of a zone"
-    return f"survives the loss of {disks} more disk{'s' * (disks > 1)}{of_zones}{remark}"
+    of_zones = f" or {counted(zones, 'zone')}" if zones else ", but not of a zone"
+    return f"survives the loss of {counted(disks, 'more disk')}{of_zones}{remark}"
 
 
 def _print_report(report: Census) -> None:

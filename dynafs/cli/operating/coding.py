@@ -4,6 +4,7 @@ from dynafs.api.operating.coding import CodeStatus, PlannedCode, Tolerance
 from dynafs.cli.operating.progress import duration_in_words
 from dynafs.cli.output import human_size
 from dynafs.cli.terminal import out
+from dynafs.errors.counts import counted
 
 
 def tolerance_in_words(found: Tolerance) -> str:
@@ -12,7 +13,7 @@ def tolerance_in_words(found: Tolerance) -> str:
         return "losing one disk can lose data"
     # Zones that share a machine fail together.
     counts = {"disk": found.disks, "machine": found.machines, "zone": min(found.zones, found.machines)}
-    survived = " or ".join(f"{count} {kind}{'s' * (count > 1)}" for kind, count in counts.items() if count)
+    survived = " or ".join(counted(count, kind) for kind, count in counts.items() if count)
     fatal = next((f", but not of a {kind}" for kind, count in counts.items() if not count), "")
     return f"data survives the loss of any {survived}{fatal}"
 

@@ -11,6 +11,7 @@ from dynafs.cli.operating.census import survival_in_words
 from dynafs.cli.output import EXIT_REFUSED, split_target
 from dynafs.cli.targets import path_argument
 from dynafs.cli.terminal import marked, out
+from dynafs.errors.counts import counted
 
 
 @connected
@@ -33,7 +34,7 @@ def explain(
 def _print_page(found: Explanation) -> None:
     out.say(f"{found.bucket}/{found.path}  partition {found.partition}")
     count = len(found.versions)
-    what = "deleted" if found.deleted else "not found" if not count else f"{count} version{'s' * (count > 1)}"
+    what = "deleted" if found.deleted else "not found" if not count else counted(count, "version")
     if found.version_id:
         what = f"{'delete marker' if found.is_delete_marker else 'version'} {found.version_id}"
     out.say(f"{what}  {', '.join(found.versions)}")

@@ -220,7 +220,7 @@ def _print_quorums(found: RingPlan) -> None:
     if found.quorums:
         out.say(f"copies go from {found.n_before} to {found.n} and cannot be lowered again; quorums:")
     for one in found.quorums:
-        names = ", ".join(["new buckets"] * one.is_default + one.buckets)
+        names = ", ".join(["new buckets", *one.buckets] if one.is_default else one.buckets)
         more = f" and {one.bucket_count - len(one.buckets)} more" if one.bucket_count > len(one.buckets) else ""
         out.say(f"  r={one.r} w={one.w} (now r={one.r_before} w={one.w_before}) for {names}{more}")
 

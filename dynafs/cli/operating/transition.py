@@ -120,7 +120,7 @@ async def _wait(client: DynafsClient, found: RingTransfers, *, is_quiet: bool) -
         while found.step != "stable":
             for row in found.nodes:
                 if row.node in bars:
-                    name = row.node + WAITS_FOR_ROOM * row.waits_for_room
+                    name = row.node + WAITS_FOR_ROOM if row.waits_for_room else row.node
                     progress.update(bars[row.node], completed=_completed(row), description=name)
             await asyncio.sleep(POLL_S)
             found = await client.transfers()

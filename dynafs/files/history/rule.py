@@ -134,7 +134,7 @@ class Rule:
             is_null,
             not draft.is_file,
             lock,
-            older=max(before.older + head.is_version - (note is not None), 0),
+            older=max(before.older + (1 if head.is_version else 0) - (0 if note is None else 1), 0),
             null_id=internal_id(number, draft.upload_id) if is_null else before.null_id,
             note=note,
             first=before.first or number,

@@ -158,7 +158,8 @@ class Conversion:
                 outcome = await self._pieces.convert(view, piece)
             stored_bytes[outcome] += piece.stored_bytes
             self.job.status.items += 1
-            self.job.status.mended += outcome is Outcome.CONVERTED
+            if outcome is Outcome.CONVERTED:
+                self.job.status.mended += 1
             if outcome is not Outcome.PENDING:
                 # Not left to the window, which counts failures too: a job that waits would seem to be nearly done.
                 self.job.progress.advance(piece.size_bytes)

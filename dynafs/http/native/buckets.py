@@ -148,10 +148,9 @@ class BucketRoutes:
         except ReadQuorumLost:
             rights, everyone = [None] * len(names), None
         found = []
-        described = zip(names, policies, quotas, usages, rules, rights, strict=True)
-        for name, policy, quota, usage, lifecycle, public in described:
+        for number, (name, policy) in enumerate(zip(names, policies, strict=True)):
             if isinstance(policy, StoredPolicy):
-                files, size_bytes = usage or (None, None)
+                files, size_bytes = usages[number] or (None, None)
                 versioning = await self._versioning(name)
                 settings = await services.bucket_settings.shown(name)
                 access_rules = rules_of(name, settings)
@@ -159,11 +158,11 @@ class BucketRoutes:
                     Bucket(
                         name,
                         services.buckets.in_effect(policy),
-                        quota,
+                        quotas[number],
                         files,
                         size_bytes,
-                        lifecycle,
-                        public,
+                        rules[number],
+                        rights[number],
                         versioning.status,
                         versioning.object_lock,
                         has_public_folders=bool(everyone and everyone.folders_in(name)),

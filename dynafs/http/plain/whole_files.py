@@ -124,14 +124,14 @@ class WholeFiles:
         found = await self._api.find(read, connection)
         if found is None:
             return None
-        name, version, fields, caller, whole_fields = found
+        name, version, fields = found.name, found.version, found.fields
         status, wanted = 200, ByteRange(0, version.size_bytes)
         if "Range" in read.headers:
             if (only := _only_range(read, version.size_bytes)) is None:
                 return None
             status, wanted, fields["Content-Range"] = 206, only, only.content_range(version.size_bytes)
-        if whole_fields and wanted == (0, version.size_bytes):
-            fields = {**whole_fields, **fields}
+        if found.whole_fields and wanted == (0, version.size_bytes):
+            fields = {**found.whole_fields, **fields}
         fields["Content-Length"] = str(wanted.stop - wanted.start)
         if read.method == "HEAD":
             return status, fields, b""
@@ -140,7 +140,7 @@ class WholeFiles:
         if version.inline is not None:
             download = await self._files.open(name, version, [wanted])
             return status, fields, b"".join([piece.data async for piece in download.pieces()])
-        client = Outflow(connection, caller.share(connection.address), self._settings, name)
+        client = Outflow(connection, found.caller.share(connection.address), self._settings, name)
         loaded = await self._files.read_whole(name, version, client, wanted)
         return None if loaded is None else (status, fields, Chunk(*loaded, client))
 

@@ -36,7 +36,9 @@ class SiteHosts:
         public = urlsplit(self._settings.public_url or f"http://{self._settings.listen}")
         port = "" if public.port in (None, DEFAULT_PORTS[public.scheme]) else f":{public.port}"
         domains = [public.hostname] if self._settings.public_url else self._domains
-        hosts = [bucket] * ("." in bucket or not domains) + [f"{bucket}.{domain}" for domain in domains]
+        hosts = [f"{bucket}.{domain}" for domain in domains]
+        if "." in bucket or not domains:
+            hosts.insert(0, bucket)
         return tuple(f"{public.scheme}://{host}{port}/" for host in hosts if self.bucket(host) == bucket)
 
 

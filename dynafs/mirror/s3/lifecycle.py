@@ -68,7 +68,7 @@ def split(rule: Document) -> Iterator[tuple[str, Document]]:
     if isinstance(expiration := rule.get("Expiration"), dict):
         core = {name: value for name, value in expiration.items() if name not in _FURTHER}
         further = [name for name in _FURTHER if normalized({name: expiration.get(name, "false")})]
-        actions[:1] = [("Expiration", {"Expiration": core})] * bool(core)
+        actions[:1] = [("Expiration", {"Expiration": core})] if core else []
         actions += [(name, {"Expiration": core | {name: expiration[name]}}) for name in further]
     for name, action in actions or [("all", {})]:
         yield name, rest | action

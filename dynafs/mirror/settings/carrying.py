@@ -201,7 +201,7 @@ class Carrier:
         skipped = self._options.skipped
         is_ineffective = _BLOCK not in skipped and _SWITCHES[name][1] in switches(self._ours(_BLOCK))
         is_denied = name is _ACL and _POLICY not in skipped and bool(policies.statements(self._ours(_POLICY), "Deny"))
-        return [_BLOCK] * is_ineffective + [_POLICY] * is_denied
+        return [one for one, is_needed in ((_BLOCK, is_ineffective), (_POLICY, is_denied)) if is_needed]
 
     def _would_lift_deny(self, ours: str, theirs: str | None) -> bool:
         return not policies.has_all(ours, theirs, "Deny") and not self._is_copy(_POLICY, theirs)

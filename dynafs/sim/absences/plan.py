@@ -44,7 +44,7 @@ def draw_absence_plan(seed: int) -> Plan:
     names = [f"n{i}" for i in range(1, (plan.options.founders or plan.options.nodes) + 1)]
     absent, cause, rebuild_after_s = rng.choice(names), rng.choice(CAUSES), rng.choice(REBUILDS_AFTER_S)
     away_s = rng.uniform(4.0, 6.0)
-    out_s = away_s + OUT_AFTER_S + SILENCE_S * (cause != "absence")
+    out_s = away_s + OUT_AFTER_S + (0 if cause == "absence" else SILENCE_S)
     course = _Course(away_s, out_s, out_s + rebuild_after_s, out_s + rng.choice(ABSENCES_S) * rng.uniform(0.9, 1.1))
     moved = _draw_acts(rng, course, max(step.at_s for steps in plan.clients for step in steps))
     faults = [*_at(plan.faults, moved), *_draw_absences(rng, plan, names, absent, cause, course)]

@@ -46,7 +46,10 @@ def draw_coded_plan(seed: int) -> Plan:
     clients = tuple(tuple(map(_adapted, steps)) for steps in plan.clients)
     end_s, is_coded = max(step.at_s for steps in clients for step in steps), rng.random() < 0.7
     changes = _draw_changes(rng, names[: len(founders)], end_s, is_coded=is_coded)
-    moments = [rng.uniform(0, end_s), *(one.at_s + CONVERSION_AFTER_S * (one.kind == "code") for one in changes)]
+    moments = [
+        rng.uniform(0, end_s),
+        *(one.at_s + CONVERSION_AFTER_S if one.kind == "code" else one.at_s for one in changes),
+    ]
     faults = [*plan.faults, *_draw_faults(rng, plan, dict(zip(names, zones, strict=True)), moments)]
     return msgspec.structs.replace(
         plan,

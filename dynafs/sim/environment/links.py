@@ -53,7 +53,8 @@ class Links:
         size_bytes += HEADER_SIZE_BYTES * math.ceil((size_bytes or 1) / PACKET_SIZE_BYTES)
         wait_s = self._enqueue(source, "up", size_bytes)
         if wait_s is None or self._rng.random() < self.of(source).lost:
-            self._loop.call_soon(on_end, False, context=self.context)  # noqa: FBT003
+            has_arrived = False
+            self._loop.call_soon(on_end, has_arrived, context=self.context)
             return
         wait_s += self.delay_s(source, target) * self._rng.uniform(1, 1.02)
         self._loop.call_later(wait_s, self._descend, source, target, size_bytes, on_end, context=self.context)

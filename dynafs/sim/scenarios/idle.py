@@ -136,7 +136,8 @@ async def large_store_rests_between_scrubs(stage: Stage) -> None:
     status, busy_s = stage.world.nodes["n1"].services.jobs["scrub"].status, 0
     for _ in range(300):
         await asyncio.sleep(1.0)
-        busy_s += status.state == "busy"
+        if status.state == "busy":
+            busy_s += 1
     expect(status.runs >= 3, f"{status.runs} passes in three periods")
     expect(busy_s < 100, f"the scrub has used the disk for {busy_s} of 300 s")
     await restart_with(stage, quick)

@@ -201,7 +201,7 @@ async def return_moves_only_differences(stage: Stage) -> None:
     send = world.network.send
 
     def count(source: Life, target: str, target_life: int, data: bytes) -> None:
-        received.append(len(data) * (target == ABSENT))
+        received.append(len(data) if target == ABSENT else 0)
         send(source, target, target_life, data)
 
     world.network.send = count  # type: ignore[method-assign]

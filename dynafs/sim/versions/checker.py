@@ -219,4 +219,4 @@ class _File:
 def _shown(event: Event) -> str:
     """Return an event with the times of the trace, which does not count the days that pass at once."""
     called, returned = (f"{(at_s - EPOCH_MS / 1000) % DAY_S:.4f}" if at_s < math.inf else "?" for at_s in event.span)
-    return f"{'maybe ' * event.is_optional}{event.text} [{called}-{returned}]"
+    return f"{'maybe ' if event.is_optional else ''}{event.text} [{called}-{returned}]"

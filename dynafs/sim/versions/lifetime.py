@@ -65,7 +65,8 @@ def edited(edit: Edit) -> Event:
             return state if _forbids(state, edit, edit.span.called - SKEW_S) else None
         return None if _forbids(state, edit, now_s) else _after(state, edit)
 
-    text = f"{edit.kind}{' with bypass' * edit.bypasses} {edit.outcome} {edit.wanted if edit.kind != 'purge' else ''}"
+    kind = f"{edit.kind} with bypass" if edit.bypasses else edit.kind
+    text = f"{kind} {edit.outcome} {edit.wanted if edit.kind != 'purge' else ''}"
     return Event(edit.span, text, apply, edit.outcome == "unknown", edit.outcome == "locked")
 
 

@@ -65,7 +65,7 @@ class CountWrites:
             if counts is None:
                 counts = self._known[row_key] = _decoded(self._index.get("node", row_key))
             self._changed.add(row_key)
-            counts[position] += bool(after) - bool(before)
+            counts[position] += (1 if after else 0) - (1 if before else 0)
             counts[ROW_SLICES + position] += sum(after) - sum(before)
 
     def write_to(self, batch: Batch) -> None:

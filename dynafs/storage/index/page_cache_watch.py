@@ -48,7 +48,8 @@ class PageCacheWatch:
             if resource.getrusage(_THREAD).ru_inblock == blocks:
                 is_hit = took_s < SLOW_S
             else:
-                self._seek_share += NEWEST_WEIGHT * ((took_s >= SEEK_S) - self._seek_share)
+                sample = 1.0 if took_s >= SEEK_S else 0.0
+                self._seek_share += NEWEST_WEIGHT * (sample - self._seek_share)
                 self._trusted_from_s = began_s + DISTRUST_S if self._seek_share > 0.5 else 0.0
             return result
         finally:

@@ -189,6 +189,6 @@ def _damaged(family: str, _: Exception) -> StoreFailed:
 
 def _options() -> Any:
     options = Options(raw_mode=True)
-    options.create_if_missing(False)  # noqa: FBT003  the library's signature
+    options.create_if_missing(create_if_missing=False)
     options.set_max_open_files(OPEN_TABLES_MAX)
     return options

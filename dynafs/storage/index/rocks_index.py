@@ -153,7 +153,7 @@ class RocksIndex(Index):
             return rows.get(key)
         value: bytes | None
         try:
-            may_exist, value = self._tables[family].key_may_exist(key, True)  # noqa: FBT003  with its value
+            may_exist, value = self._tables[family].key_may_exist(key, fetch=True)
         except KeyError:
             raise closed_error() from None
         if may_exist and not value:
@@ -263,7 +263,7 @@ class RocksIndex(Index):
             if self._removals[family] >= REMOVALS_MAX and self._may_flush(family):
                 self._removals[family] = 0
                 try:
-                    self._tables[family].flush(False)  # noqa: FBT003
+                    self._tables[family].flush(wait=False)
                 except Exception as error:  # noqa: BLE001  the batch is applied; the next write reports the problem
                     log.debug("store.flush_failed", family=family, error=str(error))
 
@@ -275,7 +275,7 @@ class RocksIndex(Index):
             began_s = time.monotonic()
             try:
                 # Not WriteOptions.sync: rocksdict holds the interpreter lock during that, but releases it here.
-                self._db.flush_wal(True)  # noqa: FBT003
+                self._db.flush_wal(sync=True)
             except Exception as error:  # noqa: BLE001  it is raised
                 self._fail_write(error, "sync the index")
             self._padding.after_sync(time.monotonic() - began_s)
@@ -403,7 +403,7 @@ class RocksIndex(Index):
     def _close_database(self) -> None:
         if not all(map(self._may_flush, FAMILIES)):
             # rocksdict flushes each family that it lets go of, holding the interpreter lock. The rows are in the log.
-            self._db.cancel_all_background(False)  # noqa: FBT003  without waiting
+            self._db.cancel_all_background(wait=False)
         self._writers.is_open, self._resident.rows = False, None
         self._tables.clear()
         self._handles.clear()

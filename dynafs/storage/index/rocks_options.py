@@ -22,8 +22,8 @@ def index_options(cache_size_bytes: int, write_buffer_size_bytes: int, disk_byte
     cache = Cache.new_hyper_clock_cache(cache_size_bytes, 0)
     options, _ = Options.load_latest(str(OPTIONS_DIRECTORY))
     _set_family(options, cache, disk_bytes)
-    options.create_if_missing(True)  # noqa: FBT003  the library's signature
-    options.create_missing_column_families(True)  # noqa: FBT003
+    options.create_if_missing(create_if_missing=True)
+    options.create_missing_column_families(create_missing_cfs=True)
     options.set_db_write_buffer_size(write_buffer_size_bytes)
     options.set_max_total_wal_size(8 * write_buffer_size_bytes)
     options.set_keep_log_file_num(4)

@@ -85,7 +85,7 @@ def read_index(fd: int, layout: Layout, extent: Extent) -> list[tuple[bytes, Ext
         key_bytes, at = _varint(block, at + 1)
         if layout.has_value_sizes:
             _, at = _varint(block, at)
-        key = block[at : at + key_bytes - 8 * layout.has_sequence_numbers]
+        key = block[at : at + key_bytes - (8 if layout.has_sequence_numbers else 0)]
         listed, at = _handle(block, at + key_bytes)
         found.append((key, listed))
     if not found:

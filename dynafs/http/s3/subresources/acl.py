@@ -56,7 +56,8 @@ class AclOperations:
         await self._services.buckets.find(call.bucket)
         rights = await self._services.public_access.rights(call.bucket)
         headers = {PUBLIC_GRANTS: "true"} if await self._services.public_access.has_any(call.bucket) else None
-        return _acl(["READ"] * (Right.LIST in rights) + ["WRITE"] * (Right.WRITE in rights), headers)
+        grants = [grant for grant, right in (("READ", Right.LIST), ("WRITE", Right.WRITE)) if right in rights]
+        return _acl(grants, headers)
 
     async def replace_of_bucket(self, call: S3Call) -> web.StreamResponse:
         """Make a bucket public or private."""
@@ -81,9 +82,9 @@ class AclOperations:
             # The document cannot tell a file's own ACL from what it has by its bucket.
             fields[ACL_FIELD] = acl or "none"
             if acl:
-                return _acl(["READ"] * (acl == PUBLIC_READ), fields)
+                return _acl(["READ"] if acl == PUBLIC_READ else [], fields)
         needed = action_on(Action.GET_FILE, call.version_id).right
-        return _acl(["READ"] * (needed in await services.public_access.rights(call.bucket)), fields)
+        return _acl(["READ"] if needed in await services.public_access.rights(call.bucket) else [], fields)
 
     async def replace(self, call: S3Call) -> web.StreamResponse:
         """Replace the ACL of a file, unless its bucket ignores that."""

@@ -53,7 +53,8 @@ def _size_in(element: Element, name: str, kind: object) -> int | None:
     try:
         return None if text is None else int(msgspec.convert(text.strip(), kind, strict=False))
     except msgspec.ValidationError:
-        raise S3Error("InvalidRequest", f"'{name}' must be from {int(name == _UNDER)} to {SIZE_BYTES_MAX}") from None
+        least = 1 if name == _UNDER else 0
+        raise S3Error("InvalidRequest", f"'{name}' must be from {least} to {SIZE_BYTES_MAX}") from None
 
 
 def _tags_in(element: Element) -> dict[str, str]:
@@ -81,7 +82,7 @@ def shown_filter(files: FileFilter, form: AndForm | None, *, is_empty: bool) -> 
     """Return the inside of a Filter. is_empty: it was written without any element."""
     tags = [{"Key": key, "Value": value} for key, value in (files.tags or {}).items()]
     sizes = {_OVER: files.size_bytes_over, _UNDER: files.size_bytes_under}
-    count = bool(files.prefix) + len(tags) + sum(one is not None for one in sizes.values())
+    count = (1 if files.prefix else 0) + len(tags) + sum(one is not None for one in sizes.values())
     has_prefix = files.prefix or form is AndForm.WITH_PREFIX or not (count or is_empty)
     conditions: dict[str, Content] = {"Prefix": files.prefix if has_prefix else None, "Tag": tags, **sizes}
     return {"And": conditions} if form or count > 1 else conditions
